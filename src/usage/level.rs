@@ -213,6 +213,10 @@ impl Shared<Usage> {
     /// Gives the tracker a word per processor. Without memory for it, tries again later.
     fn grow(&self, slow: &mut Slow) {
         self.counter.forget_moves();
+        // A thread that was counting moves meanwhile can ask a second time. The first words are in use.
+        if !self.counter.words.load(Relaxed).is_null() {
+            return;
+        }
         let count = sync::processors().next_power_of_two().min(128);
         let mut words = Vec::new_in(self.heap().clone());
         if words.try_reserve_exact(count).is_ok() && self.extras(slow).is_ok() {
