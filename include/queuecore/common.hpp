@@ -1,0 +1,87 @@
+// Errors, and what the parts share. Programs include <queuecore.hpp>.
+
+#ifndef QUEUECORE_COMMON_HPP
+#define QUEUECORE_COMMON_HPP
+
+#include "../queuecore.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <cstring>
+#include <exception>
+#include <functional>
+#include <memory>
+#include <stdexcept>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace queuecore {
+
+// A call failed. what() has the sentence of qc_last_error().
+class Error : public std::runtime_error {
+  public:
+    explicit Error(qc_status status)
+        : std::runtime_error(std::string(qc_status_string(status)) + ": " + qc_last_error()), status_(status) {}
+    qc_status status() const noexcept { return status_; }
+
+  private:
+    qc_status status_;
+};
+
+namespace detail {
+
+inline void check(qc_status status) {
+    if (status != QC_OK) throw Error(status);
+}
+
+// Returns false for the one error that the caller expects.
+inline bool check_unless(qc_status expected, qc_status status) {
+    if (status == expected) return false;
+    check(status);
+    return true;
+}
+
+template <typename Struct>
+Struct sized(Struct options = {}) noexcept {
+    options.struct_size = sizeof(Struct);
+    return options;
+}
+
+// A function of the host that C calls through its address. It may replace or destroy itself while it runs.
+template <typename... Arguments>
+class Callback {
+  public:
+    Callback() = default;
+    explicit Callback(std::function<void(Arguments...)> function) {
+        using Function = std::function<void(Arguments...)>;
+        if (function) shared_ = std::make_unique<std::shared_ptr<Function>>(std::make_shared<Function>(std::move(function)));
+    }
+    // The function for C, or nullptr for an empty one.
+    auto function() const noexcept { return shared_ ? &call : nullptr; }
+    void* context() const noexcept { return shared_.get(); }
+
+  private:
+    static void call(void* context, Arguments... arguments) noexcept {
+        const auto running = *static_cast<std::shared_ptr<std::function<void(Arguments...)>>*>(context);
+        (*running)(arguments...);
+    }
+
+    std::unique_ptr<std::shared_ptr<std::function<void(Arguments...)>>> shared_;
+};
+
+template <auto destroy>
+struct Destroy {
+    template <typename Object>
+    void operator()(Object* object) const noexcept {
+        destroy(object);
+    }
+};
+
+} // namespace detail
+
+} // namespace queuecore
+
+#endif

@@ -1,0 +1,120 @@
+// queuecore::Cursor. Programs include <queuecore.hpp>.
+
+#ifndef QUEUECORE_CURSOR_HPP
+#define QUEUECORE_CURSOR_HPP
+
+#include "usage.hpp"
+
+namespace queuecore {
+
+// Where a queue keeps its messages. It must outlive the cursor, and must not use it.
+class Store {
+  public:
+    virtual ~Store() = default;
+    // Writes the committed messages from first to last to `out`, in order, and returns how many: at most max_messages, and at
+    // most max_bytes unless the first one is larger. 0 means that there are none. An exception reaches the caller of
+    // Cursor::pull(). Before you throw, free the bodies that you have loaded.
+    virtual std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
+                              qc_message* out) = 0;
+    // The cursor gives up a message that was in memory, and that no consumer holds: free the body.
+    virtual void discard(const qc_message&) noexcept {}
+};
+
+// Decides which messages of a stored queue are in memory. One thread at a time.
+class Cursor {
+  public:
+    // `usage` counts the memory of this queue. It may be destroyed first.
+    Cursor(const Usage& usage, Store& store, qc_cursor_options options = {}) : state_(new State(store)) {
+        auto functions = detail::sized<qc_store>();
+        functions.ctx = state_.get();
+        functions.fetch = fetch;
+        functions.discard = discard;
+        options = detail::sized(options);
+        detail::check(qc_cursor_create(usage.c_ptr(), &functions, &options, &state_->cursor));
+    }
+
+    // After a restart: the store holds messages from first to last.
+    void open(std::uint64_t first, std::uint64_t last) { detail::check(qc_cursor_open(c_ptr(), first, last)); }
+    void configure(qc_cursor_options options) {
+        options = detail::sized(options);
+        detail::check(qc_cursor_configure(c_ptr(), &options));
+    }
+
+    // Adds a message. If its write is still open, committed() or aborted() must follow. Returns false if the cursor does not
+    // refer to the body: free it as soon as it is stored.
+    bool push(const qc_message& message, bool is_open = false) {
+        int kept = 0;
+        detail::check(qc_cursor_push(c_ptr(), &message, is_open, &kept));
+        return kept != 0;
+    }
+    void committed(std::uint64_t sequence) { detail::check(qc_cursor_committed(c_ptr(), sequence)); }
+    void aborted(std::uint64_t sequence) { detail::check(qc_cursor_aborted(c_ptr(), sequence)); }
+
+    // Writes up to `max` messages to `out`, in order, and returns how many; consumers hold them now. After 0, `wait` says what
+    // the queue waits for, and the function of on_ready() is called once when another pull may return something. After an
+    // exception, try again by yourself.
+    std::size_t pull(qc_message* out, std::size_t max, qc_wait* wait = nullptr) {
+        std::size_t count = 0;
+        const qc_status status = qc_cursor_pull(c_ptr(), max, out, &count, wait);
+        if (const auto error = std::exchange(state_->error, nullptr)) std::rethrow_exception(error);
+        detail::check(status);
+        return count;
+    }
+    // Any thread that frees memory may call `ready`. It must not use the cursor, only schedule a pull.
+    void on_ready(std::function<void()> ready) {
+        detail::Callback<> next(std::move(ready));
+        detail::check(qc_cursor_on_ready(c_ptr(), next.function(), next.context()));
+        state_->ready = std::move(next);
+    }
+
+    // A consumer is done with a message, or returns it to its place in the queue. Both return false if consumers do not hold
+    // the message.
+    bool ack(std::uint64_t sequence) { return detail::check_unless(QC_ERR_NOT_FOUND, qc_cursor_ack(c_ptr(), sequence)); }
+    bool requeue(std::uint64_t sequence) {
+        return detail::check_unless(QC_ERR_NOT_FOUND, qc_cursor_requeue(c_ptr(), sequence));
+    }
+    // You have removed a message from the store, or all that are committed and not held. If a consumer holds the message, free
+    // its body when the consumer is done.
+    void remove(std::uint64_t sequence) { detail::check(qc_cursor_remove(c_ptr(), sequence)); }
+    void clear() { detail::check(qc_cursor_clear(c_ptr())); }
+    // Any thread.
+    qc_cursor_stats stats() const {
+        auto stats = detail::sized<qc_cursor_stats>();
+        detail::check(qc_cursor_get_stats(c_ptr(), &stats));
+        return stats;
+    }
+    qc_cursor* c_ptr() const noexcept { return state_ ? state_->cursor : nullptr; }
+
+  private:
+    // Keeps its address when the cursor is moved.
+    struct State {
+        explicit State(Store& messages) : store(messages) {}
+        State(const State&) = delete;
+        ~State() { qc_cursor_destroy(cursor); }
+
+        Store& store;
+        std::exception_ptr error;
+        detail::Callback<> ready;
+        qc_cursor* cursor = nullptr;
+    };
+
+    static int fetch(void* state, std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
+                     qc_message* out, std::size_t* count) noexcept {
+        try {
+            *count = static_cast<State*>(state)->store.fetch(first, last, max_messages, max_bytes, out);
+            return 0;
+        } catch (...) {
+            static_cast<State*>(state)->error = std::current_exception();
+            return -1;
+        }
+    }
+    static void discard(void* state, const qc_message* message) noexcept {
+        static_cast<State*>(state)->store.discard(*message);
+    }
+
+    std::unique_ptr<State> state_;
+};
+
+} // namespace queuecore
+
+#endif

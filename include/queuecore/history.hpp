@@ -1,0 +1,258 @@
+// queuecore::History. Programs include <queuecore.hpp>.
+
+#ifndef QUEUECORE_HISTORY_HPP
+#define QUEUECORE_HISTORY_HPP
+
+#include "common.hpp"
+
+namespace queuecore {
+
+// A map of live messages, each with a value of type V, that remembers erased ones for a time window.
+//
+// V is any type that can be moved. Small trivial types are stored in the history itself, others on the heap.
+template <typename V>
+class History {
+    static constexpr bool is_inline = std::is_trivially_copyable_v<V> && std::is_default_constructible_v<V> && sizeof(V) <= 8;
+
+  public:
+    // A reference to the value, or a copy of a small one.
+    using Reference = std::conditional_t<is_inline, const V, V&>;
+
+    // What the history knew of a key.
+    struct Lookup {
+        qc_entry entry = 0;              // the live message with this key, old or new; 0: none
+        qc_presence before = QC_ABSENT;  // before the call
+        bool added = false;
+    };
+
+    // Remembers keys for window_ns after their insertion; with 0, only while they are live.
+    explicit History(std::int64_t window_ns, qc_history_options options = {}) {
+        options = detail::sized(options);
+        qc_history* history = nullptr;
+        detail::check(qc_history_create(window_ns, &options, &history));
+        history_.reset(history);
+    }
+    History(History&&) noexcept = default;
+    History& operator=(History&& other) noexcept {
+        if (this != &other) {
+            destroy_values();
+            history_ = std::move(other.history_);
+        }
+        return *this;
+    }
+    ~History() { destroy_values(); }
+
+    // Adds a message unless its key is a duplicate. At max_live it is not added either: then entry is 0. After std::move(value),
+    // the caller keeps a value that is not added, if V can be assigned.
+    Lookup insert(const qc_key& key, V&& value, std::int64_t now) { return insert(key, std::move(value), now, now); }
+    Lookup insert(const qc_key& key, const V& value, std::int64_t now) { return insert(key, V(value), now, now); }
+    // Same as insert(), with a time for the start of the window.
+    Lookup insert(const qc_key& key, V&& value, std::int64_t inserted_at, std::int64_t now) {
+        return add(qc_history_insert, key, value, inserted_at, now);
+    }
+    Lookup insert(const qc_key& key, const V& value, std::int64_t inserted_at, std::int64_t now) {
+        return insert(key, V(value), inserted_at, now);
+    }
+    // Same as insert(), but a remembered key becomes live again. For replicas and recovery.
+    Lookup readmit(const qc_key& key, V&& value, std::int64_t inserted_at, std::int64_t now) {
+        return add(qc_history_readmit, key, value, inserted_at, now);
+    }
+    Lookup readmit(const qc_key& key, const V& value, std::int64_t inserted_at, std::int64_t now) {
+        return readmit(key, V(value), inserted_at, now);
+    }
+
+    // The message was acknowledged: destroys the value and remembers the key. Returns false if the message is not live.
+    bool erase(qc_entry entry) { return end(qc_history_erase, entry); }
+    // Removes a live message without remembering it. Returns false if it is not live.
+    bool forget(qc_entry entry) { return end(qc_history_forget, entry); }
+
+    // With now = QC_NO_TIME a key is found until it has been removed, expired or not.
+    Lookup find(const qc_key& key, std::int64_t now) const {
+        qc_lookup found;
+        detail::check(qc_history_find(history_.get(), &key, now, &found));
+        return {found.entry, found.before, false};
+    }
+    // The value of a live message.
+    Reference operator[](qc_entry entry) const { return load(get(entry).value); }
+
+    // How far a batch has come, and why it stopped.
+    struct Batch {
+        std::size_t done = 0;
+        qc_status status = QC_OK; // or QC_ERR_FULL, QC_ERR_NO_MEMORY, QC_ERR_NOT_FOUND
+    };
+    // Adds messages in order, in about half the time of single calls. Moves the values of those that it adds. If it stops
+    // early, the rest of `results` says "not added".
+    Batch insert_batch(const qc_key* keys, V* values, std::size_t count, std::int64_t now, Lookup* results) {
+        std::vector<Stored> owners(count);
+        std::vector<std::uint64_t> stored(count);
+        std::vector<qc_lookup> found(count);
+        std::size_t moved = 0;
+        try {
+            for (; moved < count; ++moved) {
+                owners[moved].take(std::move(values[moved]));
+                stored[moved] = owners[moved].bits;
+            }
+        } catch (...) {
+            for (std::size_t i = 0; i < moved; ++i) owners[i].give_back(values[i]);
+            throw;
+        }
+        Batch batch;
+        batch.status = qc_history_insert_batch(history_.get(), keys, stored.data(), count, now, found.data(), &batch.done);
+        for (std::size_t i = 0; i < count; ++i) {
+            results[i] = i < batch.done ? Lookup{found[i].entry, found[i].before, found[i].before == QC_ABSENT} : Lookup{};
+            if (results[i].added) owners[i].release();
+        }
+        for (std::size_t i = 0; i < count; ++i) owners[i].give_back(values[i]);
+        return checked(batch);
+    }
+    // Erases messages in order. Stops at the first one that is not live.
+    Batch erase_batch(const qc_entry* entries, std::size_t count) {
+        Batch batch;
+        if constexpr (is_inline) {
+            batch.status = qc_history_erase_batch(history_.get(), entries, count, &batch.done);
+        } else {
+            while (batch.done < count && erase(entries[batch.done])) ++batch.done;
+            if (batch.done < count) batch.status = QC_ERR_NOT_FOUND;
+        }
+        return checked(batch);
+    }
+
+    // The live message after another one in the order of insertion; the first one after 0; 0 at the end.
+    qc_entry next(qc_entry entry = 0) const { return qc_history_next(history_.get(), entry); }
+    // Key, time and entry of a live message.
+    qc_record get(qc_entry entry) const {
+        qc_record record;
+        detail::check(qc_history_get(history_.get(), entry, &record));
+        return record;
+    }
+    // Calls visit(const qc_record&, const V* value) for up to `max` messages in the order of insertion, live and remembered;
+    // the value of a remembered one is nullptr. Start with position = 0. Returns false at the end.
+    template <typename Visit>
+    bool scan(std::uint64_t& position, std::size_t max, Visit visit) const {
+        std::vector<qc_record> records(max);
+        std::size_t count = 0;
+        detail::check(qc_history_scan(history_.get(), &position, records.data(), max, &count));
+        for (std::size_t i = 0; i < count; ++i) {
+            qc_record& record = records[i];
+            // The visits before may have erased it.
+            if (record.entry != 0 && !is_live(record.entry)) record.entry = 0;
+            if (record.entry == 0) {
+                visit(static_cast<const qc_record&>(record), static_cast<const V*>(nullptr));
+            } else {
+                Reference value = load(record.value);
+                visit(static_cast<const qc_record&>(record), static_cast<const V*>(std::addressof(value)));
+            }
+        }
+        return count > 0;
+    }
+
+    // Removes expired keys of a queue that gets no messages: visits up to `max` old records. Returns whether there are more.
+    bool gc(std::int64_t now, std::size_t max) {
+        int more = 0;
+        detail::check(qc_history_gc(history_.get(), now, max, nullptr, &more));
+        return more != 0;
+    }
+    void clear() {
+        destroy_values();
+        detail::check(qc_history_clear(history_.get()));
+    }
+    void set_window(std::int64_t window_ns) { detail::check(qc_history_set_window(history_.get(), window_ns)); }
+    // Any thread.
+    qc_history_stats stats() const {
+        auto stats = detail::sized<qc_history_stats>();
+        detail::check(qc_history_get_stats(history_.get(), &stats));
+        return stats;
+    }
+    qc_history* c_ptr() const noexcept { return history_.get(); }
+
+  private:
+    // A value as the history stores it: the value itself, or its address.
+    struct Stored {
+        std::uint64_t bits = 0;
+
+        Stored() = default;
+        Stored(const Stored&) = delete;
+        ~Stored() { destroy(bits); }
+
+        void take(V&& value) {
+            if constexpr (is_inline) {
+                std::memcpy(&bits, &value, sizeof value);
+            } else {
+                bits = reinterpret_cast<std::uintptr_t>(new V(std::move(value)));
+            }
+        }
+        // The history owns it now.
+        void release() { bits = 0; }
+        // Moves it back to the caller, if it was not released.
+        void give_back(V& value) {
+            if constexpr (!is_inline && std::is_move_assignable_v<V>) {
+                if (bits != 0) value = std::move(load(bits));
+            }
+        }
+    };
+    static Reference load(std::uint64_t stored) {
+        if constexpr (is_inline) {
+            V value;
+            std::memcpy(&value, &stored, sizeof value);
+            return value;
+        } else {
+            return *reinterpret_cast<V*>(static_cast<std::uintptr_t>(stored));
+        }
+    }
+    static void destroy(std::uint64_t stored) noexcept {
+        if constexpr (!is_inline) delete reinterpret_cast<V*>(static_cast<std::uintptr_t>(stored));
+    }
+
+    template <typename Insert>
+    Lookup add(Insert function, const qc_key& key, V& value, std::int64_t inserted_at, std::int64_t now) {
+        Stored stored;
+        stored.take(std::move(value));
+        qc_lookup found{};
+        const qc_status status = function(history_.get(), &key, stored.bits, inserted_at, now, &found);
+        const bool added = status == QC_OK && found.entry != 0 && found.before != QC_LIVE;
+        if (added) stored.release();
+        stored.give_back(value);
+        if (!detail::check_unless(QC_ERR_FULL, status)) return {};
+        return {found.entry, found.before, added};
+    }
+
+    bool is_live(qc_entry entry) const noexcept {
+        qc_record record;
+        return qc_history_get(history_.get(), entry, &record) == QC_OK;
+    }
+
+    template <typename End>
+    bool end(End function, qc_entry entry) {
+        if constexpr (is_inline) {
+            return detail::check_unless(QC_ERR_NOT_FOUND, function(history_.get(), entry));
+        } else {
+            qc_record record;
+            if (!detail::check_unless(QC_ERR_NOT_FOUND, qc_history_get(history_.get(), entry, &record))) return false;
+            detail::check(function(history_.get(), entry));
+            destroy(record.value);
+            return true;
+        }
+    }
+
+    static Batch checked(Batch batch) {
+        if (batch.status != QC_ERR_FULL && batch.status != QC_ERR_NO_MEMORY && batch.status != QC_ERR_NOT_FOUND) {
+            detail::check(batch.status);
+        }
+        return batch;
+    }
+
+    void destroy_values() noexcept {
+        if constexpr (!is_inline) {
+            qc_record record;
+            for (qc_entry entry = history_ ? next() : 0; entry != 0; entry = next(entry)) {
+                if (qc_history_get(history_.get(), entry, &record) == QC_OK) destroy(record.value);
+            }
+        }
+    }
+
+    std::unique_ptr<qc_history, detail::Destroy<qc_history_destroy>> history_;
+};
+
+} // namespace queuecore
+
+#endif

@@ -1,0 +1,154 @@
+// queuecore::Usage. Programs include <queuecore.hpp>.
+
+#ifndef QUEUECORE_USAGE_HPP
+#define QUEUECORE_USAGE_HPP
+
+#include "common.hpp"
+
+namespace queuecore {
+
+// A memory counter with a limit. All threads may use it at any time, except for listen().
+class Usage {
+  public:
+    // Without a limit if limit_bytes is 0. A parent counts everything that its children count, and may be destroyed first.
+    explicit Usage(std::uint64_t limit_bytes, const Usage* parent = nullptr) : Usage(with(limit_bytes, parent)) {}
+    explicit Usage(qc_usage_options options = {}) {
+        options = detail::sized(options);
+        qc_usage* usage = nullptr;
+        detail::check(qc_usage_create(&options, &usage));
+        usage_.reset(usage);
+    }
+    Usage(Usage&&) noexcept = default;
+    Usage& operator=(Usage&& other) noexcept {
+        const Usage old(std::move(*this)); // is destroyed in the right order
+        usage_ = std::move(other.usage_);
+        listener_ = std::move(other.listener_);
+        return *this;
+    }
+
+    // Counts bytes, whatever the limit is.
+    void increase(std::uint64_t bytes) { detail::check(qc_usage_increase(usage_.get(), bytes)); }
+    void decrease(std::uint64_t bytes) { detail::check(qc_usage_decrease(usage_.get(), bytes)); }
+
+    // Counts bytes if they fit below the limit, here and of all parents.
+    bool try_reserve(std::uint64_t bytes) {
+        return detail::check_unless(QC_ERR_FULL, qc_usage_try_reserve(usage_.get(), bytes));
+    }
+    // Any duration. If it is negative, a deadline has passed.
+    using Timeout = std::chrono::duration<double, std::nano>;
+    static constexpr Timeout forever = Timeout::max();
+    // Same as try_reserve(), but waits for space. Returns QC_OK, QC_ERR_TIMEOUT, QC_ERR_STOPPED, or QC_ERR_FULL if a limit is less than bytes.
+    [[nodiscard]] qc_status reserve(std::uint64_t bytes, Timeout timeout = forever) {
+        return waited(qc_usage_reserve(usage_.get(), bytes, nanoseconds(timeout)));
+    }
+    // Waits until neither this tracker nor a parent is full. Returns QC_OK, QC_ERR_TIMEOUT or QC_ERR_STOPPED.
+    [[nodiscard]] qc_status wait_for_space(Timeout timeout = forever) {
+        return waited(qc_usage_wait_for_space(usage_.get(), nanoseconds(timeout)));
+    }
+
+    // For cancel(). Dropping it does not cancel the request.
+    class Request;
+    // Same as reserve(), for threads that must not block. Any thread calls `notify` once with the status, possibly before
+    // this returns.
+    Request reserve_async(std::uint64_t bytes, std::function<void(qc_status)> notify);
+    // Calls `notify` once when this tracker, its parents aside, is below a percentage of its limit.
+    Request notify_below(int percent, std::function<void(qc_status)> notify);
+    // Returns true if `notify` will not be called; false if it was, or this is called from inside it.
+    bool cancel(const Request& request);
+
+    std::int64_t bytes() const noexcept { return qc_usage_bytes(usage_.get()); }
+    int percent() const noexcept { return qc_usage_percent(usage_.get()); }
+    // Whether this tracker or a parent is at its limit.
+    bool is_full() const noexcept { return qc_usage_is_full(usage_.get()) != 0; }
+
+    // Calls `listener` with the old and the new percentage after it has changed; an empty function removes the listener. Only one
+    // thread at a time may call this.
+    void listen(std::function<void(std::int32_t, std::int32_t)> listener) {
+        Listener next(std::move(listener));
+        detail::check(qc_usage_listen(usage_.get(), next.function(), next.context()));
+        listener_ = std::move(next);
+    }
+
+    void set_limit(std::uint64_t bytes) { detail::check(qc_usage_set_limit(usage_.get(), bytes)); }
+    void set_percent_step(std::uint32_t percent) { detail::check(qc_usage_set_percent_step(usage_.get(), percent)); }
+    void set_bytes(std::int64_t bytes) { detail::check(qc_usage_set_bytes(usage_.get(), bytes)); }
+    // Ends all waits here and below with QC_ERR_STOPPED, and refuses new ones until start(). Counting goes on, and so do
+    // reservations that need not wait.
+    void stop() { detail::check(qc_usage_stop(usage_.get())); }
+    void start() { detail::check(qc_usage_start(usage_.get())); }
+    qc_usage_stats stats() const {
+        auto stats = detail::sized<qc_usage_stats>();
+        detail::check(qc_usage_get_stats(usage_.get(), &stats));
+        return stats;
+    }
+    qc_usage* c_ptr() const noexcept { return usage_.get(); }
+
+  private:
+    using Listener = detail::Callback<std::int32_t, std::int32_t>;
+
+    static qc_usage_options with(std::uint64_t limit_bytes, const Usage* parent) {
+        qc_usage_options options{};
+        options.limit_bytes = limit_bytes;
+        if (parent != nullptr) {
+            parent->stats(); // fails if the parent was moved to another object
+            options.parent = parent->c_ptr();
+        }
+        return options;
+    }
+    // For C, where a negative time means forever.
+    static std::int64_t nanoseconds(Timeout timeout) noexcept {
+        return timeout.count() > 9e18 ? -1 : static_cast<std::int64_t>(std::max(timeout.count(), 0.0));
+    }
+    static qc_status waited(qc_status status) {
+        if (status != QC_ERR_TIMEOUT && status != QC_ERR_STOPPED && status != QC_ERR_FULL) detail::check(status);
+        return status;
+    }
+
+    Listener listener_; // outlives the tracker, which may call it until it is destroyed
+    std::unique_ptr<qc_usage, detail::Destroy<qc_usage_destroy>> usage_;
+};
+
+class Usage::Request {
+    friend class Usage;
+
+    struct Call {
+        std::function<void(qc_status)> notify;
+        std::shared_ptr<Call> self; // until the function has been called or the request is cancelled
+    };
+
+    template <typename Ask>
+    Request(std::function<void(qc_status)> notify, Ask ask) : call_(std::make_shared<Call>()) {
+        call_->notify = std::move(notify);
+        call_->self = call_;
+        const qc_status status = ask(call_->notify ? answer : nullptr, call_.get(), &ticket_);
+        if (status != QC_OK) call_->self.reset();
+        detail::check(status);
+    }
+    static void answer(void* call, qc_status status) noexcept {
+        const std::shared_ptr<Call> running = std::move(static_cast<Call*>(call)->self);
+        running->notify(status);
+    }
+
+    std::shared_ptr<Call> call_;
+    std::uint64_t ticket_ = 0;
+};
+
+inline Usage::Request Usage::reserve_async(std::uint64_t bytes, std::function<void(qc_status)> notify) {
+    return Request(std::move(notify), [&](qc_notify_fn answer, void* call, std::uint64_t* ticket) {
+        return qc_usage_reserve_async(usage_.get(), bytes, answer, call, ticket);
+    });
+}
+inline Usage::Request Usage::notify_below(int percent, std::function<void(qc_status)> notify) {
+    return Request(std::move(notify), [&](qc_notify_fn answer, void* call, std::uint64_t* ticket) {
+        return qc_usage_notify_below(usage_.get(), percent, answer, call, ticket);
+    });
+}
+inline bool Usage::cancel(const Request& request) {
+    const bool cancelled = detail::check_unless(QC_ERR_NOT_FOUND, qc_usage_cancel(usage_.get(), request.ticket_));
+    if (cancelled) request.call_->self.reset();
+    return cancelled;
+}
+
+} // namespace queuecore
+
+#endif
