@@ -44,7 +44,7 @@ class InstalledBrokerIT {
                 .redirectOutput(HOME.resolve("console.log").toFile())
                 .start();
         url = awaitLog("Listening for connections at: (tcp\\S+)").group(1);
-        awaitLog("INFO .* queuecore 0.2.0 counts the memory of this broker");
+        awaitLog("INFO .* queuecore 0.2.1 counts the memory of this broker");
     }
 
     @AfterEach
