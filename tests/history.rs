@@ -41,7 +41,7 @@ trait Subject {
 
 impl Subject for History {
     fn new(window: i64) -> History {
-        History::new(window, &Options::default(), &Heap::new(None).unwrap()).unwrap()
+        History::new(window, &Options::default(), &Heap::system().unwrap()).unwrap()
     }
     fn insert(&mut self, key: &Key, value: u64, inserted_at: i64, now: i64, is_readmit: bool) -> Lookup {
         let call = if is_readmit { History::readmit } else { History::insert };
@@ -624,7 +624,8 @@ unsafe extern "C" fn free(_: *mut c_void, block: *mut c_void, size: usize, align
 fn refusing_history(window: i64) -> History {
     let host = HostAllocator { alloc, free, ctx: std::ptr::null_mut() };
     let options = Options { hash_seed: 1, ..Options::default() };
-    History::new(window, &options, &Heap::new(Some(host)).unwrap()).unwrap()
+    // SAFETY: the functions use the global allocator.
+    History::new(window, &options, &unsafe { Heap::with_host(host) }.unwrap()).unwrap()
 }
 
 /// Refuses every allocation in turn. The call that needed it changes nothing, and the next one works.

@@ -8,7 +8,7 @@ const W: i64 = 120;
 const SECOND: i64 = 1_000_000_000;
 
 fn history(window: i64, options: Options) -> History {
-    History::new(window, &options, &Heap::new(None).unwrap()).unwrap()
+    History::new(window, &options, &Heap::system().unwrap()).unwrap()
 }
 
 fn key(number: u64) -> [u8; 16] {
@@ -214,4 +214,11 @@ fn a_time_stamp_ahead_of_the_others_keeps_its_window() {
     history.erase(early).unwrap();
     add(&mut history, 2, 1095 * SECOND);
     assert_eq!([1449, 1451].map(|now| history.find(&key(1), now * SECOND).before), [Remembered, Absent]);
+}
+
+#[test]
+fn bytes_are_counted_with_the_default_heap() {
+    let mut history = History::new(W, &Options::default(), &Heap::default()).unwrap();
+    (0..1000).for_each(|number| _ = add(&mut history, number, 0));
+    assert!(history.bytes() > 28_000, "{}", history.bytes());
 }

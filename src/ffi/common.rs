@@ -139,6 +139,7 @@ impl qc_allocator {
 
     /// A heap that counts its bytes.
     pub(super) fn heap(&self) -> Result<Heap, Error> {
-        Heap::new(self.host()?)
+        // SAFETY: the header asks the same of a `qc_allocator`.
+        self.host()?.map_or_else(Heap::system, |host| unsafe { Heap::with_host(host) })
     }
 }

@@ -126,7 +126,7 @@ pub unsafe extern "C" fn qc_usage_create(
         };
         let heap = match given.allocator.host()? {
             None => Heap::default(),
-            host => Heap::new(host)?,
+            Some(_) => given.allocator.heap()?,
         };
         let options = Options { parent, limit: given.limit_bytes, percent_step: given.percent_step };
         let usage = Usage::new(options, &heap)?;

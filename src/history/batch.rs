@@ -1,6 +1,6 @@
 //! Batches: the same as single calls in a row, but their cache misses overlap.
 
-use super::{Entry, History, Key, Lookup, hash_of};
+use super::{Entry, History, Key, Lookup};
 use crate::error::Result;
 
 /// Buckets are prefetched this many keys ahead: about as many misses as a processor core handles at once.
@@ -35,7 +35,7 @@ impl History {
     /// Loads the bucket of a key into the cache, and returns the key's hash.
     #[inline(always)]
     fn prefetch(&self, key: &Key) -> u64 {
-        let hash = hash_of(&self.hash, key);
+        let hash = self.hash.of(key);
         self.index.prefetch(self.index.home(hash));
         hash
     }

@@ -1,7 +1,7 @@
 //! How expired keys leave: a few with every insertion, or by `gc` while no messages arrive. And `clear`.
 
+use super::History;
 use super::index::Index;
-use super::{History, hash_of};
 use allocator_api2::vec::Vec;
 
 /// An insertion visits this many expired records. One would keep pace.
@@ -78,10 +78,10 @@ impl History {
     fn pass_oldest(&mut self) -> bool {
         let Some((chunk, first)) = self.log.head() else { return false };
         let place = chunk.passed;
-        let home = self.index.home(hash_of(&self.hash, chunk.key(place)));
+        let home = self.index.home(self.hash.of(chunk.key(place)));
         let ahead = place + AHEAD;
         if ahead < chunk.len() {
-            self.index.prefetch(self.index.home(hash_of(&self.hash, chunk.key(ahead))));
+            self.index.prefetch(self.index.home(self.hash.of(chunk.key(ahead))));
             chunk.prefetch_key(ahead + AHEAD);
         }
         let is_live = chunk.is_live(place);
@@ -96,7 +96,7 @@ impl History {
     #[cold]
     fn clean_ended(&mut self, record: u32, now: i64) -> Option<bool> {
         let row = self.log.row(record)?;
-        let home = self.index.home(hash_of(&self.hash, &row.key));
+        let home = self.index.home(self.hash.of(&row.key));
         if self.has_expired(row.inserted_at, now) || self.index.find(home, |other| other == record).is_none()
         {
             self.log.remove(record, &mut self.moves);
@@ -120,7 +120,7 @@ impl History {
             let (inserted_at, is_removed) = if let Some(record) = self.log.first_ended()
                 && let Some(row) = self.log.row(record)
             {
-                let home = self.index.home(hash_of(&self.hash, &row.key));
+                let home = self.index.home(self.hash.of(&row.key));
                 self.log.remove(record, &mut self.moves);
                 (row.inserted_at, self.index.remove(home, record, &mut self.moves))
             } else if let Some(oldest) = self.log.oldest() {

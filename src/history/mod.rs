@@ -17,6 +17,7 @@
 mod batch;
 mod chunk;
 mod cleanup;
+mod hash;
 mod index;
 mod log;
 mod pool;
@@ -29,11 +30,9 @@ use crate::error::{Error, Result};
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
 use cleanup::PER_INSERT;
-use foldhash::SharedSeed;
-use foldhash::quality::SeedableRandomState;
+use hash::KeyHash;
 use index::{Home, Index, Moves, prefetch};
 use log::{Log, Row};
-use std::hash::{BuildHasher, Hasher};
 
 /// The identifier of a message.
 pub type Key = [u8; 16];
@@ -113,7 +112,7 @@ pub struct Stats {
 // The fields that each call needs come first, so that they share cache lines.
 #[repr(C)]
 pub struct History {
-    hash: SeedableRandomState,
+    hash: KeyHash,
     /// In nanoseconds.
     window: i64,
     max_live: u64,
@@ -142,11 +141,11 @@ struct New<'a> {
 /// The longest window, about a year. A longer one counts as this.
 const MAX_WINDOW: i64 = 1 << 55;
 
-struct Keys<'a>(&'a Log, &'a SeedableRandomState);
+struct Keys<'a>(&'a Log, &'a KeyHash);
 
 impl index::Keys for Keys<'_> {
     fn hash_of(&self, record: u32) -> u64 {
-        self.0.key(record).map_or(0, |key| hash_of(self.1, key))
+        self.0.key(record).map_or(0, |key| self.1.of(key))
     }
 
     fn prefetch(&self, record: u32) {
@@ -154,27 +153,17 @@ impl index::Keys for Keys<'_> {
     }
 }
 
-#[inline(always)]
-fn hash_of(state: &SeedableRandomState, key: &Key) -> u64 {
-    let mut hasher = state.build_hasher();
-    hasher.write_u128(u128::from_le_bytes(*key));
-    hasher.finish()
-}
-
 impl History {
     /// Creates a history that remembers keys for `window_ns` after their insertion; with 0, only while they
     /// are live.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the window is negative.
+    /// [`Error::Invalid`] if the window is negative, [`Error::NoMemory`].
     pub fn new(window_ns: i64, options: &Options, heap: &Heap) -> Result<History> {
         let no_limit_if_0 = |limit| if limit == 0 { u64::MAX } else { limit };
-        let hash = match options.hash_seed {
-            0 => SeedableRandomState::random(),
-            seed => SeedableRandomState::with_seed(seed, SharedSeed::global_fixed()),
-        };
+        let heap = &heap.counting()?;
         let mut history = History {
-            hash,
+            hash: KeyHash::new(options.hash_seed),
             window: 0,
             max_live: no_limit_if_0(options.max_live),
             max_remembered: no_limit_if_0(options.max_remembered),
@@ -212,7 +201,7 @@ impl History {
     /// [`Error::Full`] at the limit of live messages, [`Error::NoMemory`].
     #[inline]
     pub fn insert(&mut self, key: &Key, value: u64, inserted_at: i64, now: i64) -> Result<Lookup> {
-        self.add(key, hash_of(&self.hash, key), value, inserted_at, now, false)
+        self.add(key, self.hash.of(key), value, inserted_at, now, false)
     }
 
     /// Does the same as [`insert`](Self::insert), but a remembered key becomes live again. For replicas and
@@ -221,7 +210,7 @@ impl History {
     /// # Errors
     /// As for `insert`.
     pub fn readmit(&mut self, key: &Key, value: u64, inserted_at: i64, now: i64) -> Result<Lookup> {
-        self.add(key, hash_of(&self.hash, key), value, inserted_at, now, true)
+        self.add(key, self.hash.of(key), value, inserted_at, now, true)
     }
 
     #[inline(always)]
@@ -320,7 +309,7 @@ impl History {
     /// Returns what is known of a key. With [`NO_TIME`] it is found until it has been removed, expired or
     /// not.
     pub fn find(&self, key: &Key, now: i64) -> Lookup {
-        let home = self.index.home(hash_of(&self.hash, key));
+        let home = self.index.home(self.hash.of(key));
         let known = self.index.find(home, |record| self.log.key(record) == Some(key));
         known.map_or(Lookup::ABSENT, |record| self.look_up(record, now))
     }
@@ -351,7 +340,7 @@ impl History {
     /// [`Error::NotFound`] if it is not live.
     pub fn forget(&mut self, entry: Entry) -> Result<()> {
         let key = if self.log.is_live(entry) { self.log.key(entry.record()) } else { None };
-        let home = self.index.home(hash_of(&self.hash, key.ok_or(not_found(entry))?));
+        let home = self.index.home(self.hash.of(key.ok_or(not_found(entry))?));
         self.moves.restart();
         self.log.remove(entry.record(), &mut self.moves);
         self.index.remove(home, entry.record(), &mut self.moves);
@@ -369,7 +358,7 @@ impl History {
         u64::from(self.index.len()) - self.log.live_len
     }
 
-    /// Returns the memory in use.
+    /// Returns the memory in use. If other objects share a heap that counts its bytes, theirs is included.
     pub fn bytes(&self) -> u64 {
         self.heap.bytes()
     }

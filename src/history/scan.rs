@@ -1,6 +1,6 @@
 //! Reading entries: one live message, or all messages in order, for a replica that takes over.
 
-use super::{Entry, History, Key, hash_of, not_found};
+use super::{Entry, History, Key, not_found};
 use crate::error::Result;
 
 /// A message, live or remembered.
@@ -45,7 +45,7 @@ impl History {
             let row = self.log.row(record)?;
             let entry = row.value.map(|_| at);
             // Of a dead record, the index tells whether the key is still remembered.
-            let home = self.index.home(hash_of(&self.hash, &row.key));
+            let home = self.index.home(self.hash.of(&row.key));
             if entry.is_some() || self.index.find(home, |other| other == record).is_some() {
                 let value = row.value.unwrap_or_default();
                 return Some(Record { key: row.key, value, inserted_at: row.inserted_at, entry });

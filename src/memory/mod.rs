@@ -3,13 +3,15 @@
 //! All allocations here can fail, and a failure is [`Error::NoMemory`]. `std`'s `Arc` ends the process instead, which is
 //! why [`Shared`] exists.
 
+mod shared;
+
+pub use shared::Shared;
+
 use crate::error::{Error, Result};
 use crate::sync::{Count, Ordering::*};
 use allocator_api2::alloc::{AllocError, Allocator, Global};
 use std::alloc::Layout;
 use std::ffi::c_void;
-use std::marker::PhantomData;
-use std::ops::Deref;
 use std::ptr::NonNull;
 
 /// The host's allocator: two functions and a pointer that both get. Any thread may call them.
@@ -33,7 +35,15 @@ pub struct Heap(Option<NonNull<Source>>);
 struct Source {
     heaps: Count,
     bytes: Count,
-    host: Option<HostAllocator>,
+    backend: Backend,
+}
+
+enum Backend {
+    /// Rust's global allocator.
+    Process,
+    /// The same, but large blocks are mapped.
+    System,
+    Host(HostAllocator),
 }
 
 // SAFETY: a `Source` is only read, apart from its atomics. The host's functions accept calls from any thread.
@@ -42,9 +52,42 @@ unsafe impl Send for Heap {}
 unsafe impl Sync for Heap {}
 
 impl Heap {
-    /// Creates a heap that counts its bytes, over the host's allocator or the system's.
+    /// Creates a heap that counts its bytes, and gives large blocks back to the system when they are freed.
+    ///
+    /// ```
+    /// assert_eq!(queuecore::Heap::system()?.bytes(), 0);
+    /// # Ok::<(), queuecore::Error>(())
+    /// ```
+    pub fn system() -> Result<Heap> {
+        Heap::over(Backend::System)
+    }
+
+    /// Creates a heap that counts its bytes, over the host's allocator.
+    ///
+    /// # Safety
+    /// Until the heap, its clones and all objects made with them are dropped, any threads may call both
+    /// functions with `ctx`, also at the same time. `alloc` returns NULL, or a block of that size and
+    /// alignment that nothing else uses until it is passed to `free`.
+    pub unsafe fn with_host(host: HostAllocator) -> Result<Heap> {
+        Heap::over(Backend::Host(host))
+    }
+
+    /// [`Heap::system`] for `None`. Otherwise [`Heap::with_host`], whose conditions the caller must meet.
+    #[deprecated(
+        since = "0.2.1",
+        note = "unsound with a wrong allocator: use `Heap::system` or `Heap::with_host`"
+    )]
     pub fn new(host: Option<HostAllocator>) -> Result<Heap> {
-        let source = Source { heaps: Count::new(1), bytes: Count::new(0), host };
+        Heap::over(host.map_or(Backend::System, Backend::Host))
+    }
+
+    /// This heap if it counts its bytes, or else one that does, over the same allocator.
+    pub(crate) fn counting(&self) -> Result<Heap> {
+        if self.0.is_some() { Ok(self.clone()) } else { Heap::over(Backend::Process) }
+    }
+
+    fn over(backend: Backend) -> Result<Heap> {
+        let source = Source { heaps: Count::new(1), bytes: Count::new(0), backend };
         let layout = Layout::new::<Source>();
         let block = source.allocate(layout).ok_or(Error::NoMemory)?.cast();
         // SAFETY: the block is new and has the layout of a `Source`.
@@ -78,7 +121,7 @@ impl Drop for Heap {
         if self.source().is_some_and(|source| source.heaps.fetch_sub(1, AcqRel) == 1) {
             // SAFETY: this was the last heap. The source moves out of its block, and then frees it.
             let source = unsafe { block.read() };
-            // SAFETY: `new` allocated the block from this source with this layout.
+            // SAFETY: `over` allocated the block from this source with this layout.
             unsafe { source.deallocate(block.cast(), Layout::new::<Source>()) };
         }
     }
@@ -123,31 +166,31 @@ fn is_mapped(layout: Layout) -> bool {
 impl Source {
     /// The size of the layout is not 0.
     fn allocate(&self, layout: Layout) -> Option<NonNull<u8>> {
-        match self.host {
-            Some(host) => {
+        match self.backend {
+            Backend::Host(host) => {
                 // SAFETY: the host promises that `alloc` can be called with any size and alignment.
                 let block = unsafe { (host.alloc)(host.ctx, layout.size(), layout.align()) };
                 NonNull::new(block.cast())
             }
-            None if is_mapped(layout) && layout.size() == HUGE_PAGE => map_huge_page(),
-            None if is_mapped(layout) => map(layout.size()),
+            Backend::System if is_mapped(layout) && layout.size() == HUGE_PAGE => map_huge_page(),
+            Backend::System if is_mapped(layout) => map(layout.size()),
             // SAFETY: the size is not 0.
-            None => NonNull::new(unsafe { std::alloc::alloc(layout) }),
+            _ => NonNull::new(unsafe { std::alloc::alloc(layout) }),
         }
     }
 
     /// # Safety
     /// `allocate` returned the block for the same layout, and it is not used any more.
     unsafe fn deallocate(&self, block: NonNull<u8>, layout: Layout) {
-        match self.host {
+        match self.backend {
             // SAFETY: as the caller promises.
-            Some(host) => unsafe {
+            Backend::Host(host) => unsafe {
                 (host.free)(host.ctx, block.as_ptr().cast(), layout.size(), layout.align())
             },
             // SAFETY: as the caller promises.
-            None if is_mapped(layout) => unsafe { unmap(block, layout.size()) },
+            Backend::System if is_mapped(layout) => unsafe { unmap(block, layout.size()) },
             // SAFETY: as the caller promises.
-            None => unsafe { std::alloc::dealloc(block.as_ptr(), layout) },
+            _ => unsafe { std::alloc::dealloc(block.as_ptr(), layout) },
         }
     }
 }
@@ -191,92 +234,6 @@ unsafe fn unmap(block: NonNull<u8>, size: usize) {
     }
 }
 
-/// A reference-counted pointer like `std::sync::Arc`, but a full heap is an error and does not end the process.
-pub struct Shared<T>(NonNull<Counted<T>>, PhantomData<Counted<T>>);
-
-struct Counted<T> {
-    pointers: Count,
-    heap: Heap,
-    value: T,
-}
-
-// SAFETY: as for `Arc`: all threads get `&T`, and the last one drops the value.
-unsafe impl<T: Send + Sync> Send for Shared<T> {}
-// SAFETY: as above.
-unsafe impl<T: Send + Sync> Sync for Shared<T> {}
-
-impl<T> Shared<T> {
-    /// Moves a value into memory from a heap.
-    pub fn new(value: T, heap: &Heap) -> Result<Shared<T>> {
-        let block = heap.allocate(Layout::new::<Counted<T>>()).map_err(|_| Error::NoMemory)?.cast();
-        let counted = Counted { pointers: Count::new(1), heap: heap.clone(), value };
-        // SAFETY: the block is new and has the layout of a `Counted<T>`.
-        unsafe { block.write(counted) };
-        Ok(Shared(block, PhantomData))
-    }
-
-    /// Where the value lies.
-    pub(crate) fn heap(&self) -> &Heap {
-        // SAFETY: as in `deref`.
-        unsafe { &self.0.as_ref().heap }
-    }
-
-    /// Returns the value's address. The value lives until `from_raw` has made a pointer of it again.
-    pub fn into_raw(self) -> *const T {
-        let value = std::ptr::from_ref(&*self);
-        std::mem::forget(self);
-        value
-    }
-
-    /// The pointer that `into_raw` has taken.
-    ///
-    /// # Safety
-    /// `value` is from `into_raw`. Each call of that permits one call of this.
-    pub unsafe fn from_raw(value: *const T) -> Shared<T> {
-        // SAFETY: the value is part of a `Counted<T>`.
-        let counted = unsafe { value.byte_sub(std::mem::offset_of!(Counted<T>, value)) };
-        // SAFETY: no value has the address 0.
-        Shared(unsafe { NonNull::new_unchecked(counted.cast_mut().cast()) }, PhantomData)
-    }
-
-    /// Whether two pointers refer to the same value.
-    pub fn is_same(&self, other: &Shared<T>) -> bool {
-        self.0 == other.0
-    }
-}
-
-impl<T> Deref for Shared<T> {
-    type Target = T;
-
-    #[inline]
-    fn deref(&self) -> &T {
-        // SAFETY: the value lives until the last pointer is dropped.
-        unsafe { &self.0.as_ref().value }
-    }
-}
-
-impl<T> Clone for Shared<T> {
-    fn clone(&self) -> Shared<T> {
-        // SAFETY: as in `deref`.
-        unsafe { self.0.as_ref() }.pointers.fetch_add(1, Relaxed);
-        Shared(self.0, PhantomData)
-    }
-}
-
-impl<T> Drop for Shared<T> {
-    fn drop(&mut self) {
-        // AcqRel: what other threads did with the value happens before it is dropped.
-        // SAFETY: as in `deref`.
-        if unsafe { self.0.as_ref() }.pointers.fetch_sub(1, AcqRel) == 1 {
-            // SAFETY: this was the last pointer. The value moves out of the block, which is then freed.
-            let Counted { heap, value, .. } = unsafe { self.0.read() };
-            drop(value);
-            // SAFETY: `new` allocated the block from this heap with this layout.
-            unsafe { heap.deallocate(self.0.cast(), Layout::new::<Counted<T>>()) };
-        }
-    }
-}
-
 #[cfg(all(test, not(loom)))]
 #[allow(clippy::expect_used, reason = "these are tests")]
 mod tests {
@@ -304,8 +261,9 @@ mod tests {
     fn everything_comes_from_the_host_and_returns_to_it() {
         let counter = AtomicU64::new(0);
         let ctx = (&raw const counter).cast_mut().cast();
-        let heap =
-            Heap::new(Some(HostAllocator { alloc: count_alloc, free: count_free, ctx })).expect("a heap");
+        // SAFETY: the functions use the global allocator, and the counter outlives the heap.
+        let heap = unsafe { Heap::with_host(HostAllocator { alloc: count_alloc, free: count_free, ctx }) }
+            .expect("a heap");
         let shared = Shared::new([1_u64; 100], &heap).expect("memory");
         let mut numbers = Vec::new_in(heap.clone());
         numbers.try_reserve_exact(10_000).expect("memory");
@@ -326,12 +284,13 @@ mod tests {
             std::ptr::null_mut()
         }
         let host = HostAllocator { alloc: refuse, free: count_free, ctx: std::ptr::null_mut() };
-        assert_eq!(Heap::new(Some(host)).err(), Some(Error::NoMemory));
+        // SAFETY: the allocator returns no block.
+        assert_eq!(unsafe { Heap::with_host(host) }.err(), Some(Error::NoMemory));
     }
 
     #[test]
     fn large_blocks_of_the_system_are_mapped_and_unmapped() {
-        let heap = Heap::new(None).expect("a heap");
+        let heap = Heap::system().expect("a heap");
         for size in [1 << 20, HUGE_PAGE] {
             let mut large = Vec::new_in(heap.clone());
             large.resize(size, 3_u8);

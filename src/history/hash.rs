@@ -1,0 +1,30 @@
+//! The hash that leads from a key to its bucket.
+
+use super::Key;
+use foldhash::SharedSeed;
+use foldhash::quality::FoldHasher;
+use std::hash::{BuildHasher, Hasher, RandomState};
+
+/// foldhash with seeds of its own. No list of keys collides for all seeds, but it is not cryptographic.
+#[repr(C)]
+pub(super) struct KeyHash(u64, SharedSeed);
+
+impl KeyHash {
+    /// With 0, the seeds are random.
+    pub(super) fn new(seed: u64) -> KeyHash {
+        if seed != 0 {
+            return KeyHash(seed, SharedSeed::global_fixed().clone());
+        }
+        // foldhash's own seeds are made of addresses and the time. Those of `std` are from the kernel, but
+        // the children of a `fork` inherit them.
+        let (state, process) = (RandomState::new(), std::process::id());
+        KeyHash(state.hash_one((process, 0)), SharedSeed::from_u64(state.hash_one((process, 1))))
+    }
+
+    #[inline(always)]
+    pub(super) fn of(&self, key: &Key) -> u64 {
+        let mut hasher = FoldHasher::with_seed(self.0, &self.1);
+        hasher.write_u128(u128::from_le_bytes(*key));
+        hasher.finish()
+    }
+}
