@@ -59,7 +59,8 @@ test-cpp: build ## C and C++: the promises of the headers, through the shared li
 	@ctest --test-dir $(target)/test-build --output-on-failure --stop-on-failure $(jobs)
 
 test-docs: build ## Build and run the programs in docs/, and compare them with the pages
-	@scripts/install-deps.sh cpp
+	@scripts/install-deps.sh cpp java
+	@scripts/build-java.sh package -DskipTests --projects queuecore
 	@scripts/test-docs.sh
 
 test-java: ## Java: the tracker, and ActiveMQ brokers with the agent
@@ -150,8 +151,8 @@ test-dist: ## Install each package of dist/ into an empty place, and use it ther
 
 ##@ Change the code
 .PHONY: lint fmt
-lint: ## Check format, clippy, API docs, shell scripts and the generated header
-	@scripts/install-deps.sh lint
+lint: build ## Check format, clippy, API docs, shell scripts, the generated header, C, C++ and Java
+	@scripts/install-deps.sh cpp java bench lint
 	@scripts/lint.sh
 
 fmt: ## Format the Rust code

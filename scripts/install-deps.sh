@@ -26,7 +26,10 @@ for part in "$@"; do
     bench)
         has_header boost/unordered/unordered_flat_map.hpp || missing+=(libboost1.81-dev)
         ;;
-    lint) command -v shellcheck >/dev/null || missing+=(shellcheck) ;;
+    lint)
+        command -v shellcheck >/dev/null || missing+=(shellcheck)
+        command -v clang-tidy >/dev/null || missing+=(clang-tidy)
+        ;;
     esac
 done
 ((${#missing[@]})) || exit 0

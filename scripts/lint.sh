@@ -2,15 +2,24 @@
 # Checks everything that can be checked without running it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+target=${CARGO_TARGET_DIR:-target}
 
 echo "format" && cargo fmt --all --check
 echo "clippy" && cargo clippy --workspace --all-targets --locked --quiet -- -D warnings
 echo "clippy for loom" &&
-    RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-target}/loom" \
+    RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
         cargo clippy --lib --profile test --locked --quiet -- -D warnings
+echo "Rust programs in docs/"
+for source in docs/examples/*.rs; do
+    [[ -e $source ]] || continue
+    rustfmt --edition 2024 --check "$source"
+    clippy-driver --edition 2024 -D warnings --emit metadata --out-dir "$target/lint" "$source" \
+        --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$target/release/deps"
+done
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --locked --quiet
 echo "shell scripts" && shellcheck -x scripts/*.sh .ci/run
 echo "C header" && scripts/check-header.sh
+echo "C, C++ and Java" && scripts/lint-sources.sh
 
 echo "left-overs"
 found=$(git grep -nIE '\b(TO[D]O|FIX[M]E|X[X]X)\b|(^|[^[:alnum:]._$}])/(work|home|root|Users)/|[[:alnum:]._-]+@[[:alnum:]-]+\.[[:alpha:]]{2,}' \

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Builds and runs the programs in docs/examples, and compares them with the pages that show them.
+# test-docs.sh [PROGRAM...]: builds and runs programs in docs/examples, all by default, and compares the pages with them.
 #
 # A page shows a program after a line `<!-- docs/examples/NAME -->`. What the program prints stands in its last comment,
-# after "prints:".
+# after "prints:". The programs need `make build`, those in Java `scripts/build-java.sh`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 programs=$target/docs-test
 mkdir -p "$programs"
 passed=0 failed=0
@@ -22,12 +23,26 @@ check() {
     fi
 }
 
+build_and_run() {
+    local source=$1 program=$programs/${1##*/}.out
+    local flags=(-O1 -Wall -Wextra -Wpedantic -Werror -Iinclude -o "$program" -L"$target/release" -lqueuecore -pthread)
+    if grep -q sqlite3 "$source"; then flags+=(-lsqlite3); fi
+    case $source in
+    *.c) gcc -std=c99 "$source" "${flags[@]}" ;;
+    *.cpp) g++ -std=c++17 "$source" "${flags[@]}" ;;
+    *.rs)
+        rustc --edition 2024 -D warnings "$source" -o "$program" \
+            --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$target/release/deps"
+        ;;
+    *.java)
+        java -cp "java/queuecore/target/queuecore-$version.jar" "$source"
+        return
+        ;;
+    esac && LD_LIBRARY_PATH=$target/release "$program"
+}
+
 runs() {
-    local source=$1 program=$programs/${1##*/}.out compiler=(g++ -std=c++17)
-    [[ $source != *.c ]] || compiler=(gcc -std=c99)
-    "${compiler[@]}" -O1 -Wall -Wextra -Wpedantic -Werror -Iinclude "$source" -o "$program" \
-        -L"$target/release" -lqueuecore -pthread &&
-        diff <(sed -n 's|^// prints: ||p' "$source") <(LD_LIBRARY_PATH=$target/release "$program")
+    build_and_run "$1" | diff <(sed -n 's|^// prints: ||p' "$1") -
 }
 
 # The code block after the marker must be the file.
@@ -47,7 +62,9 @@ links_exist() {
     return $status
 }
 
-for source in docs/examples/*.c docs/examples/*.cpp; do
+shopt -s nullglob
+(($#)) || set -- docs/examples/*.{c,cpp,rs,java}
+for source in "$@"; do
     check "$source" runs "$source"
 done
 while IFS= read -r page; do
@@ -55,6 +72,6 @@ while IFS= read -r page; do
     while read -r file; do
         check "$file in $page" shows "$page" "$file"
     done < <(sed -n 's|^<!-- \(docs/examples/.*\) -->$|\1|p' "$page")
-done < <(git ls-files '*.md')
+done < <(find . -name target -prune -o -name '*.md' -printf '%P\n')
 echo "$passed passed, $failed failed"
 ((failed == 0))

@@ -14,10 +14,9 @@ foreach(source IN LISTS c_tests cpp_tests)
   get_filename_component(name ${source} NAME)
   string(REPLACE "." "_" target ${name})
   add_executable(${target} ${source})
-  target_link_libraries(${target} PRIVATE queuecore::queuecore)
+  target_link_libraries(${target} PRIVATE queuecore::queuecore Threads::Threads)
+  # bde/ imitates the few headers of BDE that BlazingMQ's map needs.
+  target_include_directories(${target} PRIVATE blazingmq/bde ../bindings/blazingmq)
   add_test(NAME ${name} COMMAND ${target})
   set_tests_properties(${name} PROPERTIES TIMEOUT 120)
 endforeach()
-
-# bde/ imitates the few headers of BDE that BlazingMQ's map needs.
-target_include_directories(blazingmq_test_cpp PRIVATE blazingmq/bde ../bindings/blazingmq)

@@ -1,0 +1,71 @@
+#!/usr/bin/env bash
+# lint-sources.sh [FILE...]: checks C and C++ files with clang-tidy, and Java files with `javac -Xlint -Werror`.
+# Paths start at the top of the repository. Without any, it checks all files that were added after version 0.2.0.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+scratch=${CARGO_TARGET_DIR:-$PWD/target}/lint
+baseline=9f67689
+maven=(mvn --batch-mode --quiet -Dstyle.color=never)
+
+added_files() {
+    local patterns=('*.c' '*.h' '*.cpp' '*.hpp' '*.java')
+    git diff --name-only --no-renames --diff-filter=A $baseline -- "${patterns[@]}"
+    git ls-files --others --exclude-standard -- "${patterns[@]}"
+}
+
+# tidy HEADERS FILE: also reports faults in the included headers that match the regular expression.
+tidy() {
+    local headers=$1 file=$2 flags=(-x c++ -std=c++17) output
+    [[ $file != *.c ]] || flags=(-std=c99)
+    # A header that C programs include is checked as C.
+    if [[ $file == *.h ]] && git grep --quiet --untracked "include.*[\"/<]${file##*/}" -- '*.c'; then
+        flags=(-x c -std=gnu99)
+    fi
+    if [[ $file == *.h || $file == *.hpp ]]; then
+        flags+=(-Wno-unused-function -Wno-unused-variable -Wno-pragma-once-outside-header)
+    fi
+    # By default, the analyzer spends seconds on each function that uses the C++ library.
+    output=$(clang-tidy --quiet --header-filter="$headers" "$file" -- -Wall -Wextra "${flags[@]}" \
+        -Xclang -analyzer-config -Xclang max-nodes=10000 -Iinclude -Ibindings/blazingmq -Itests/blazingmq/bde 2>&1) ||
+        { echo "$output" && return 1; }
+}
+export -f tidy
+
+lint_native() {
+    local headers
+    headers=$(IFS='|' && echo "/(${*##*/})\$")
+    printf '%s\0' "$@" | xargs -0 -n 1 -P "$(nproc)" bash -c 'tidy "$@"' - "$headers"
+}
+
+lint_java() {
+    # java/pom.xml sets these options for its modules. The other files need their classes.
+    "${maven[@]}" -f java/pom.xml test-compile
+    local file module classpath
+    local -A dependencies
+    mkdir -p "$scratch"
+    for file in "$@"; do
+        [[ $file != java/queuecore*/src/*/java/* ]] || continue
+        classpath=java/queuecore/target/classes:java/queuecore-activemq/target/classes
+        module=$(cut -d / -f 1,2 <<<"$file")
+        if [[ -e $module/pom.xml ]]; then
+            if [[ ! -v dependencies[$module] ]]; then
+                "${maven[@]}" -f "$module/pom.xml" dependency:build-classpath -Dmdep.outputFile="$scratch/classpath"
+                dependencies[$module]=$(<"$scratch/classpath")
+            fi
+            classpath+=:$module/src/main/java:$module/src/test/java:${dependencies[$module]}
+        fi
+        javac -Xlint:all,-path -Werror -proc:none -implicit:none -cp "$classpath" -d "$scratch" "$file"
+    done
+}
+
+files=("$@") native=() java=()
+if (($# == 0)); then
+    scripts/has-commit.sh $baseline
+    mapfile -t files < <(added_files)
+fi
+for file in "${files[@]}"; do
+    [[ -f $file ]] || { echo "No such file: $file" >&2 && exit 1; }
+    if [[ $file == *.java ]]; then java+=("$file"); else native+=("$file"); fi
+done
+((${#native[@]} == 0)) || lint_native "${native[@]}"
+((${#java[@]} == 0)) || lint_java "${java[@]}"
