@@ -16,7 +16,7 @@
 //! - `store.rs`: messages, and what the host's store does
 //! - `queue.rs`: messages in memory
 
-mod policy;
+pub mod policy;
 mod pull;
 mod queue;
 mod ready;

@@ -1,14 +1,35 @@
-//! The rules that decide what is in memory. They know no store, no tracker and no clock.
+//! The rules that decide what is in memory. They know no store, no tracker and no clock, so a broker that keeps its own
+//! cursors can use them too.
 //!
-//! ```text
-//!              usage reaches the high mark, a parent is full, or bypass_cache
-//! +---------+ ----------------------------------------------------------------> +------------+
-//! | caching |                                                                   | store only |
-//! +---------+ <---------------------------------------------------------------- +------------+
-//!                    a push finds that the cursor has caught up with the store
+//! The less urgent a use of memory is, the earlier a parent refuses it:
+//!
+//! | up to | of a parent's limit may be filled with |
+//! |---|---|
+//! | 70 % | new messages of any queue |
+//! | 90 % | new messages of queues whose consumers keep up, and whole pages |
+//! | 98 % | half a share of such new messages, and room for a read of unknown size |
+//! | 100 % | what consumers ask for, or a share if that is more |
+//! | 110 % | the guaranteed shares, which are borrowed from the parent's budget |
+//!
+//! ```
+//! use queuecore::cursor::policy::{Demand, Parent};
+//!
+//! let broker = Parent::new(1_000_000, 10);
+//! let mut queue = Demand::default();
+//! assert_eq!(broker.cache_mark(&queue), 70);
+//! queue.wanted_bytes = Some(30_000);
+//! assert_eq!(broker.read_from_free(950_000, &queue), 30_000);
+//! assert_eq!(broker.read_from_free(1_000_000, &queue), 0);
+//! assert_eq!(broker.read_from_budget(&queue), 10_000);
 //! ```
 
 use crate::error::{Error, Result};
+
+const IDLE_MARK: u32 = 70;
+const ACTIVE_MARK: u32 = 90;
+const LAST_MARK: u32 = 98;
+/// A limit is so many times its budget.
+const BUDGETS: u64 = 10;
 
 /// A parent at or above this percentage of its limit gives memory only to queues that use less than their share.
 pub(super) const PARENT_MARK: u32 = 90;
@@ -89,6 +110,113 @@ pub enum Wait {
     Memory,
     /// A parent's usage is at or above 90 %, and consumers hold more than half of the queue's share.
     Parent,
+}
+
+/// What a queue has, and what it asks for. Start from the default.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Demand {
+    /// Somebody takes messages from the queue.
+    pub has_consumers: bool,
+    /// The messages in memory that no consumer holds.
+    pub cached_bytes: u64,
+    /// The messages that consumers hold.
+    pub held_bytes: u64,
+    /// The message that is to be cached, or the likely size of the next one to be read; 0: unknown.
+    pub message_bytes: u64,
+    /// The messages that consumers ask for now; `None`: their size is unknown.
+    pub wanted_bytes: Option<u64>,
+    /// A whole page; 1 MiB by default.
+    pub page_bytes: u64,
+}
+
+impl Default for Demand {
+    #[inline]
+    fn default() -> Self {
+        Demand {
+            has_consumers: false,
+            cached_bytes: 0,
+            held_bytes: 0,
+            message_bytes: 0,
+            wanted_bytes: None,
+            page_bytes: Options::default().page_bytes,
+        }
+    }
+}
+
+/// A limit that several queues share. Where a queue has more than one, the strictest answer counts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Parent {
+    limit: u64,
+    queues: u64,
+}
+
+impl Parent {
+    /// A limit in bytes (0: unlimited), and the number of queues below it.
+    #[inline]
+    pub fn new(limit: u64, queues: u64) -> Parent {
+        Parent { limit: if limit == 0 { u64::MAX } else { limit }, queues: queues.max(1) }
+    }
+
+    /// How many bytes all queues together may borrow beyond the limit.
+    pub fn budget(self) -> u64 {
+        self.limit / BUDGETS
+    }
+
+    /// One queue's part of the budget.
+    pub fn share(self) -> u64 {
+        self.budget() / self.queues
+    }
+
+    /// A new message may be cached while the usage is below this percentage of the limit; 0: never.
+    #[inline]
+    pub fn cache_mark(self, queue: &Demand) -> u32 {
+        // This runs for each message, so it compares with the share without a division.
+        let scaled = queue.cached_bytes.saturating_mul(self.queues).saturating_mul(BUDGETS);
+        let mark = match queue.has_consumers {
+            true if scaled <= self.limit / 2 => LAST_MARK,
+            true if scaled <= self.limit || queue.cached_bytes < queue.page_bytes => ACTIVE_MARK,
+            _ => IDLE_MARK,
+        };
+        // No message takes the usage more than 1 % beyond the mark.
+        match queue.message_bytes.saturating_mul(100) {
+            size if size <= self.limit => mark,
+            size => u64::from(mark).saturating_sub(size / self.limit) as u32,
+        }
+    }
+
+    /// How many bytes a queue may read into the free memory, if `usage` bytes are in use; 0: none.
+    pub fn read_from_free(self, usage: u64, queue: &Demand) -> u64 {
+        let room = |percent| room(usage, self.limit, percent);
+        let least = self.least_read(queue);
+        if room(100) < least {
+            return 0;
+        }
+        let wanted = queue.wanted_bytes.map_or(room(LAST_MARK), |wanted| wanted.max(self.share()));
+        wanted.max(room(ACTIVE_MARK)).min(queue.page_bytes).max(least).min(room(100))
+    }
+
+    /// How many bytes a queue may read although no memory is free; 0: none. The caller keeps the sum of what is borrowed
+    /// within [`Parent::budget`]: shares shrink when queues are added, so they alone are no bound.
+    pub fn read_from_budget(self, queue: &Demand) -> u64 {
+        // Half a share at least, to avoid short pages.
+        if queue.held_bytes > self.share() / 2 {
+            return 0;
+        }
+        (self.share() - queue.held_bytes).min(queue.page_bytes)
+    }
+
+    /// The fewest bytes that are worth a read. Without the part of what consumers hold, each acknowledgement at a full
+    /// parent would cause a read of one message. A guess never keeps a queue from more than 1 % of the limit.
+    pub(super) fn least_read(self, queue: &Demand) -> u64 {
+        (queue.held_bytes / 8).min(queue.page_bytes).max(queue.message_bytes).min(self.limit / 100).max(1)
+    }
+}
+
+/// The bytes from a usage up to a percentage of a limit.
+fn room(usage: u64, limit: u64, percent: u32) -> u64 {
+    let mark = u128::from(limit) * u128::from(percent) / 100;
+    u64::try_from(mark).unwrap_or(u64::MAX).saturating_sub(usage)
 }
 
 /// The size of a page.
