@@ -1,0 +1,77 @@
+# shellcheck shell=bash disable=SC2034 # the scripts that read this file use the variables
+# What the tests of packages and of old programs share. They read it at the top of the repository.
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+
+passed=0
+set -o errtrace
+trap 'echo "FAILED after $passed tests, in line $LINENO of ${BASH_SOURCE[0]}: $BASH_COMMAND" >&2' ERR
+pass() { passed=$((passed + 1)) && echo "ok  $1"; }
+
+# quietly COMMAND...: shows the command and its output only if it fails.
+quietly() {
+    local output
+    output=$("$@" 2>&1) || { printf '%s\n' "$*" "$output" >&2 && return 1; }
+}
+
+soname() { readelf --dynamic "$1" | sed -n 's/.*(SONAME).*\[\(.*\)\]/\1/p'; }
+
+# page_lines HEADING LANGUAGE [FOLDER]: prints a code block of docs/packages.md, with the folder for /path/to/queuecore.
+page_lines() {
+    awk -v heading="### $1" -v fence='```'"$2" '
+        inside && /^```/ { exit }
+        inside { print; next }
+        /^#/ { in_section = $0 == heading }
+        in_section && $0 == fence { inside = 1 }
+        END { exit !inside }' docs/packages.md | sed "s|/path/to/queuecore|${3:-$PWD}|"
+}
+
+# page_script HEADING: prints the commands of a section, for a shell that has the rights it needs.
+page_script() {
+    echo 'set -e; sudo() { "$@"; }'
+    page_lines "$1" sh
+}
+
+# new_project FOLDER: writes a CMake project that knows nothing of this repository. Its last lines come from standard input.
+new_project() {
+    mkdir -p "$1"
+    cp docs/examples/history.cpp "$1/broker.cpp"
+    printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' 'project(broker CXX)' 'set(CMAKE_CXX_STANDARD 17)' \
+        'add_executable(broker broker.cpp)' "$(cat)" >"$1/CMakeLists.txt"
+}
+
+# run_broker COMMAND...: the program of such a project must print what its source says.
+run_broker() { "$@" | diff <(sed -n 's|^// prints: ||p' docs/examples/history.cpp) -; }
+
+# build_and_run FOLDER [CMAKE OPTION...]
+build_and_run() {
+    quietly cmake -S "$1" -B "$1/build" "${@:2}"
+    quietly cmake --build "$1/build"
+    run_broker "$1/build/broker"
+}
+
+# check_static_library ARCHIVE: a plugin with all of it exports the functions of queuecore.h, and nothing else.
+check_static_library() {
+    "${CROSS_COMPILE:-}gcc" -shared -Wl,--no-undefined,--whole-archive "$1" -Wl,--no-whole-archive -lpthread -ldl -lm -o "$1.plugin"
+    diff <(grep -oP '\bqc_\w+(?=\()' tests/abi.txt | sort -u) <(exports "$1.plugin")
+    rm "$1.plugin"
+}
+
+exports() { "${CROSS_COMPILE:-}nm" --dynamic --defined-only "$1" | awk '{ print $3 }' | sort; }
+
+# check_installed PREFIX FOLDER: uses an installed library as the page says, in a new project in the folder.
+check_installed() {
+    local prefix=$1 project=$2
+    diff -r --exclude=blazingmq include "$prefix/include"
+    diff -r bindings/blazingmq "$prefix/include/queuecore/blazingmq"
+    check_static_library "$prefix/lib/libqueuecore.a"
+    {
+        page_lines find_package cmake
+        echo 'add_library(plugin MODULE broker.cpp)'
+        page_lines 'The static library' cmake
+    } | new_project "$project"
+    build_and_run "$project" -DCMAKE_PREFIX_PATH="$prefix"
+    exports "$project/build/libplugin.so" | awk '/^qc_/ { exit 1 }'
+    page_script pkg-config | env --chdir="$project" PKG_CONFIG_PATH="$prefix/lib/pkgconfig" sh
+    LD_LIBRARY_PATH=$prefix/lib run_broker "$project/broker"
+}

@@ -1,0 +1,80 @@
+#!/usr/bin/env bash
+# test-compat.sh [abi] [headers] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
+# working. Without arguments, it runs all four checks. They need `make build` and scripts/build-java.sh.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+today=$PWD
+(($#)) || set -- abi headers rust java
+
+# Each check runs in a copy of the release's sources.
+
+# Its C and C++ tests, examples and demo, built with its headers, run with today's library.
+check_abi() {
+    local project
+    [[ $(soname "$target/release/libqueuecore.so") == "libqueuecore.so.${release%.*}" ]]
+    for project in tests cpp-example; do
+        quietly cmake -S $project -B "../$project" -DCMAKE_CXX_FLAGS=-O1 -Dqueuecore_DIR="$PWD/cmake" -DQUEUECORE_TARGET_DIR="$target"
+        quietly cmake --build "../$project" -j "$(nproc)"
+    done
+    quietly ctest --test-dir ../tests --output-on-failure --no-tests=error -j "$(nproc)"
+    CARGO_TARGET_DIR=$target quietly scripts/test-docs.sh docs/examples/*.{c,cpp}
+    quietly ../cpp-example/queuecore-demo ../demo
+}
+
+# They and its benchmarks compile with today's headers.
+check_headers() {
+    local folders=(tests docs/examples cpp-example benches)
+    local flags=(-fsyntax-only -Wall -Wextra -Werror -Wno-deprecated-declarations
+        -I"$today/include" -I"$today/bindings/blazingmq" -I"$today/tests/blazingmq/bde")
+    find "${folders[@]}" -name '*.c' -print0 | xargs -0 gcc -std=c99 "${flags[@]}"
+    find "${folders[@]}" -name '*.cpp' -print0 | xargs -0 -n 1 -P "$(nproc)" g++ -std=c++17 "${flags[@]}"
+}
+
+# Its Rust tests and benchmarks compile with today's crate: the old package becomes one that depends on it.
+check_rust() {
+    rm -r src build.rs
+    sed -i -e 's/^name = "queuecore"$/name = "old-programs"/' -e '/^members = /d' -e '/^\[lib\]$/,/^$/d' \
+        -e "/^\[dependencies\]$/a queuecore = { path = '$today' }" Cargo.toml
+    cp "$today/Cargo.lock" .
+    quietly cargo check --all-targets --target-dir "$target"
+}
+
+# Its Java tests, compiled with its classes, run with today's jars. They also compile with them.
+check_java() {
+    local module jar classpath options
+    quietly mvn --batch-mode -f java/pom.xml test-compile dependency:build-classpath \
+        -Dmdep.outputFile=target/classpath -DexcludeGroupIds=org.queuecore,org.ow2.asm
+    quietly mvn --batch-mode -f java/pom.xml --non-recursive dependency:copy -DoutputDirectory="$PWD" -Dmdep.stripVersion \
+        -Dartifact=org.junit.platform:junit-platform-console-standalone:1.14.4
+    for module in queuecore queuecore-activemq; do
+        jar=$today/java/$module/target/$module-$version.jar
+        classpath=$jar:junit-platform-console-standalone.jar:$(<java/$module/target/classpath)
+        options=(-Xcheck:jni)
+        [[ $module == queuecore ]] || options=("-javaagent:$jar" "-Dagent=$jar")
+        # InstalledBrokerIT tests the release's manual, which names the release's jar.
+        quietly java -ea "${options[@]}" -cp "java/$module/target/test-classes:$classpath" \
+            org.junit.platform.console.ConsoleLauncher execute --scan-classpath java/$module/target/test-classes \
+            --include-classname '.*(Test|IT)' --exclude-classname '.*InstalledBrokerIT' --fail-if-no-tests
+        find java/$module/src/test -name '*.java' -print0 | quietly xargs -0 javac -proc:none -cp "$classpath" -d recompiled
+    done
+}
+
+while read -r -u 3 release commit; do
+    cd "$today"
+    if ! scripts/has-commit.sh "$commit"; then
+        [[ -z ${CI:-} ]] || exit 1
+        echo "SKIPPED: the programs of $release"
+        continue
+    fi
+    sources=$target/compat/$release/sources
+    rm -rf "$sources"
+    mkdir -p "$sources"
+    git archive "$commit" | tar -x -C "$sources"
+    [[ ! -e tests/compat/$release.patch ]] || patch --quiet --force -p1 -d "$sources" <"tests/compat/$release.patch"
+    cd "$sources"
+    for check in "$@"; do
+        "check_$check"
+        pass "programs of $release: $check"
+    done
+done 3< <(grep '^[0-9]' tests/compat/releases.txt)
