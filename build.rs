@@ -17,10 +17,11 @@ fn name_library() -> Result<(), Box<dyn Error>> {
     if env::var("CARGO_CFG_TARGET_OS")? != "linux" {
         return Ok(());
     }
-    // Until 1.0, each minor version has an ABI of its own.
+    // All versions 0.2.x share one soname.
     let (major, minor) = (env::var("CARGO_PKG_VERSION_MAJOR")?, env::var("CARGO_PKG_VERSION_MINOR")?);
     let soname = format!("libqueuecore.so.{}", if major == "0" { format!("0.{minor}") } else { major });
-    println!("cargo::rustc-cdylib-link-arg=-Wl,-soname,{soname}");
+    // Not `rustc-cdylib-link-arg`: cargo also passes that to each shared library that depends on this crate.
+    println!("cargo::rustc-link-arg=-Wl,-soname,{soname}");
     // OUT_DIR is <profile folder>/build/<package>/out.
     let out = env::var("OUT_DIR")?;
     if let Some(profile) = Path::new(&out).ancestors().nth(3) {

@@ -19,9 +19,10 @@ install -Dm 755 "$built/libqueuecore.so" "$root/$libdir/libqueuecore.so.$version
 ln -sf "libqueuecore.so.$version" "$root/$libdir/$soname"
 ln -sf "$soname" "$root/$libdir/libqueuecore.so"
 install -Dm 644 "$built/libqueuecore.a" "$root/$libdir/libqueuecore.a"
+scripts/hide-symbols.sh "$root/$libdir/libqueuecore.a"
 install -Dm 644 -t "$root/include" include/queuecore.h include/queuecore.hpp
 install -Dm 644 -t "$root/include/queuecore" include/queuecore/*.hpp
-install -Dm 644 -t "$root/include/queuecore/blazingmq" bindings/blazingmq/bmqc_orderedhashmapwithhistory.h
+install -Dm 644 -t "$root/include/queuecore/blazingmq" bindings/blazingmq/*.h
 install -Dm 644 -t "$root/$libdir/cmake/queuecore" cmake/queuecoreConfig.cmake cmake/queuecoreConfigVersion.cmake
 mkdir -p "$root/$libdir/pkgconfig"
 sed "s|@VERSION@|$version|; s|@INCLUDE_FROM_LIB@|$(realpath -ms --relative-to="/$libdir" /include)|" \
