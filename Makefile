@@ -20,18 +20,20 @@ endef
 
 ##@ Start here
 .PHONY: demo test
-demo: build ## Replay the three incidents; writes target/demo/index.html
+demo: ## Replay the three incidents; writes target/demo/index.html
 	@scripts/install-deps.sh cpp
+	@$(MAKE) build
 	@$(call cmake,cpp-example,demo-build)
 	@$(target)/demo-build/queuecore-demo $(target)/demo
 
-test: test-rust test-loom test-cpp test-docs test-java ## Run all tests (3 minutes from a fresh clone on 2 cores)
+test: test-rust test-loom test-cpp test-sanitizers test-docs test-java test-compat test-install ## Run all tests but the long ones
 
 ##@ Build
 .PHONY: build header install clean deps
 build: ## Build the shared and the static library: target/release/libqueuecore.{so,a}
 	@scripts/install-deps.sh
 	@cargo build --release --locked --quiet
+	@scripts/hide-symbols.sh $(target)/release/libqueuecore.a
 
 header: ## Write include/queuecore.h from src/ffi
 	@cargo build --features header --locked --quiet
@@ -43,10 +45,10 @@ clean: ## Remove everything that was built
 	@rm -rf $(target) java/*/target
 
 deps: ## Install the Debian packages for all targets. The targets install what they need by themselves
-	@scripts/install-deps.sh cpp java bench lint
+	@scripts/install-deps.sh cpp java bench lint valgrind compat install
 
 ##@ Single test suites
-.PHONY: test-rust test-loom test-cpp test-docs test-java
+.PHONY: test-rust test-loom test-cpp test-sanitizers test-docs test-java test-compat test-install
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
 	@cargo test --locked --quiet
 
@@ -58,6 +60,21 @@ test-cpp: build ## C and C++: the promises of the headers, through the shared li
 	@$(call cmake,tests,test-build)
 	@ctest --test-dir $(target)/test-build --output-on-failure --stop-on-failure $(jobs)
 
+# The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
+fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)
+asan_flags := "-O1 -g1 -fsanitize=address"
+# AddressSanitizer runs threads in parallel, but of the library it sees only the calls of the C library. Valgrind sees each
+# access, but is slow and runs one thread at a time.
+valgrind_tests := $(foreach part,history usage cursor,$(part)_test_c $(part)_test_cpp)
+test-sanitizers: test-cpp ## C and C++ programs with AddressSanitizer, Valgrind and ThreadSanitizer, on the ordinary library
+	@scripts/install-deps.sh valgrind
+	@$(call cmake,tests,asan-hosts,-DCMAKE_C_FLAGS_RELEASE=$(asan_flags) -DCMAKE_CXX_FLAGS_RELEASE=$(asan_flags))
+	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure $(jobs)
+	@for test in $(valgrind_tests); do echo "Valgrind: $$test"; \
+		valgrind --quiet --error-exitcode=1 --fair-sched=yes $(target)/test-build/$$test; done
+	@$(call cmake,tests/tsan,tsan-hosts)
+	@$(fixed_addresses) ctest --test-dir $(target)/tsan-hosts --output-on-failure $(jobs)
+
 test-docs: build ## Build and run the programs in docs/, and compare them with the pages
 	@scripts/install-deps.sh cpp java
 	@scripts/build-java.sh package -DskipTests --projects queuecore
@@ -66,6 +83,15 @@ test-docs: build ## Build and run the programs in docs/, and compare them with t
 test-java: ## Java: the tracker, and ActiveMQ brokers with the agent
 	@scripts/install-deps.sh java
 	@scripts/build-java.sh verify
+
+test-compat: build ## The programs of earlier releases, with today's libraries and sources
+	@scripts/install-deps.sh cpp java bench compat
+	@scripts/build-java.sh
+	@scripts/test-compat.sh
+
+test-install: build ## Install from the sources with the lines of docs/packages.md
+	@scripts/install-deps.sh cpp install
+	@scripts/test-install.sh
 
 ##@ Long test runs
 .PHONY: test-all test-loom-long test-random test-tsan test-asan fuzz check-activemq nightly
@@ -143,7 +169,6 @@ bench-deps:
 ##@ Packages
 .PHONY: dist test-dist
 dist: ## Write archives, Debian packages, a Conan recipe and Java artifacts to dist/
-	@scripts/install-deps.sh java
 	@scripts/dist.sh
 
 test-dist: ## Install each package of dist/ into an empty place, and use it there

@@ -1,4 +1,4 @@
-# Tells find_package(queuecore VERSION) whether this copy fits. Until 1.0, each minor version has an ABI of its own.
+# Tells find_package(queuecore VERSION) whether this copy fits. It does if it has the same soname, and is not older.
 
 set(_queuecore_root "${CMAKE_CURRENT_LIST_DIR}")
 while(NOT EXISTS "${_queuecore_root}/include/queuecore.h" AND NOT _queuecore_root STREQUAL "/")

@@ -38,6 +38,8 @@
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <!-- scripts/build-java.sh puts the native library here, in a folder for its platform. -->
     <native.dir>${maven.multiModuleProjectDirectory}/../target/java/native</native.dir>
+    <!-- Otherwise the agent's jar is made from the last one, and keeps its old classes and libraries. -->
+    <maven.jar.forceCreation>true</maven.jar.forceCreation>
     <activemq.version>6.3.1</activemq.version>
   </properties>
 

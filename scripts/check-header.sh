@@ -2,8 +2,8 @@
 # Checks include/queuecore.h: it is generated from the present code, compiles in all versions of C and C++, and describes the
 # same interface as tests/abi.txt. `check-header.sh --update` writes that file.
 #
-# Within a minor version, programs must keep working. So functions, options and statistics may only be added, the latter two
-# at the end of their struct. Anything else needs a new minor version.
+# Old programs must keep working. So functions, options and statistics may only be added, the latter two
+# at the end of their struct.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

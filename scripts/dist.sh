@@ -8,16 +8,25 @@ version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 series=${version%.*}
 target=${CARGO_TARGET_DIR:-$PWD/target}
 stage=$target/dist
+
+cat <<NOTICE
+This downloads what is missing of:
+  from Debian         a JDK, Maven, python3-venv, and binutils for x86-64 and aarch64
+  from PyPI           cargo-zigbuild and ziglang, a linker for old glibc versions (400 MB in $target/tools)
+  with rustup         Rust's standard library for x86-64 and aarch64
+  from crates.io      the crates in Cargo.lock
+  from Maven Central  Maven's plugins, and the dependencies of the jars
+NOTICE
+scripts/install-deps.sh java dist
 rm -rf dist "$stage"
 mkdir -p dist "$stage"
 
 # The linker for old glibc versions and other processors.
+export PATH=$target/tools/bin:$PATH
 if ! command -v cargo-zigbuild >/dev/null; then
     python3 -m venv "$target/tools"
     "$target/tools/bin/pip" install --quiet cargo-zigbuild ziglang
-    export PATH=$target/tools/bin:$PATH
 fi
-rustup target add aarch64-unknown-linux-gnu x86_64-unknown-linux-gnu >/dev/null 2>&1
 scripts/notices.py queuecore >"$stage/THIRD-PARTY"
 
 # deb NAME ARCHITECTURE DESCRIPTION DEPENDENCIES: builds a Debian package from the folder $stage/NAME.
@@ -45,8 +54,13 @@ CONTROL
 for machine in x86_64 aarch64; do
     triple=$machine-unknown-linux-gnu
     echo "Building for $machine"
+    [[ -d $(rustc --print target-libdir --target $triple) ]] || rustup target add $triple
+    CARGO_PROFILE_RELEASE_STRIP=symbols cargo zigbuild --release --locked --quiet -p queuecore-jni --target $triple.2.28 \
+        --target-dir "$target/jni"
+    install -D -t "$stage/java/native/linux-$machine" "$target/jni/$triple/release/libqueuecore_jni.so"
     CARGO_PROFILE_RELEASE_STRIP=debuginfo cargo zigbuild --release --locked --quiet -p queuecore --target $triple.2.28
     built=$target/$triple/release
+    CROSS_COMPILE=$machine-linux-gnu- scripts/hide-symbols.sh "$built/libqueuecore.a"
 
     archive=queuecore-$version-linux-$machine
     BUILT=$built PREFIX='' DESTDIR=$stage/$archive scripts/install.sh >/dev/null
@@ -68,5 +82,6 @@ mkdir dist/conan
 sed "s/@VERSION@/$version/" scripts/conanfile.py.in >dist/conan/conanfile.py
 
 echo "Building for Java"
-scripts/build-java.sh deploy -DskipTests -Prelease "-DaltDeploymentRepository=dist::default::file://$PWD/dist/maven"
+NATIVE_DIR=$stage/java/native scripts/build-java.sh deploy -DskipTests -Prelease \
+    "-DaltDeploymentRepository=dist::default::file://$PWD/dist/maven"
 ls -1 dist

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# install-deps.sh [cpp] [java] [bench] [lint]: installs the Debian packages that the library needs, and those of its C++
-# programs, its Java parts, its benchmarks and `make lint`. Does nothing if all are there.
+# install-deps.sh [PART...]: installs the Debian packages that the library needs, and those of the parts that are named below.
+# Does nothing if all are there. If it cannot install them, it prints them and the command.
 set -euo pipefail
 
 if ! command -v cargo >/dev/null; then
@@ -24,11 +24,30 @@ for part in "$@"; do
         python3 -c "import ensurepip" 2>/dev/null || missing+=(python3-venv)
         ;;
     bench)
-        has_header boost/unordered/unordered_flat_map.hpp || missing+=(libboost1.81-dev)
+        # Debian 12 has a Boost that is too old as its default.
+        boost=libboost-dev
+        if grep -qs bookworm /etc/os-release; then boost=libboost1.81-dev; fi
+        has_header boost/unordered/unordered_flat_map.hpp || missing+=("$boost")
         ;;
     lint)
         command -v shellcheck >/dev/null || missing+=(shellcheck)
         command -v clang-tidy >/dev/null || missing+=(clang-tidy)
+        ;;
+    valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;
+    compat) command -v patch >/dev/null || missing+=(patch) ;;
+    install)
+        command -v git >/dev/null || missing+=(git)
+        command -v ninja >/dev/null || missing+=(ninja-build)
+        command -v pkg-config >/dev/null || missing+=(pkg-config)
+        ;;
+    dist)
+        command -v x86_64-linux-gnu-ld >/dev/null || missing+=(binutils-x86-64-linux-gnu)
+        command -v aarch64-linux-gnu-ld >/dev/null || missing+=(binutils-aarch64-linux-gnu)
+        ;;
+    test-dist)
+        command -v debootstrap >/dev/null || missing+=(debootstrap)
+        command -v aarch64-linux-gnu-g++ >/dev/null || missing+=(g++-aarch64-linux-gnu)
+        command -v qemu-aarch64-static >/dev/null || missing+=(qemu-user-static)
         ;;
     esac
 done
@@ -38,8 +57,20 @@ if ! command -v apt-get >/dev/null; then
     echo "Please install these packages (the names are Debian's): ${missing[*]}" >&2
     exit 1
 fi
-echo "Installing ${missing[*]}"
+
+ask_for_root() {
+    echo "These packages are missing: ${missing[*]}"
+    echo "Install them as root, then try again:"
+    echo "    apt-get update && apt-get install --no-install-recommends ${missing[*]}"
+    exit 1
+} >&2
+
 sudo=()
-[[ $(id -u) == 0 ]] || sudo=(sudo)
-"${sudo[@]}" apt-get update -qq
-"${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" >/dev/null
+if [[ $(id -u) != 0 ]]; then
+    command -v sudo >/dev/null || ask_for_root
+    sudo=(sudo)
+fi
+echo "Installing ${missing[*]}"
+"${sudo[@]}" apt-get update -qq || ask_for_root
+"${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" >/dev/null ||
+    ask_for_root

@@ -1,115 +1,101 @@
 #!/usr/bin/env bash
-# Installs each package of dist/ into an empty place, builds the README's C++ example with it, and runs that.
+# Installs each package of dist/ into an empty place with the lines of docs/packages.md, and builds and runs a program with it.
 #
-# It needs Debian: it installs debootstrap, a cross compiler, an emulator and abidiff.
+# It needs root on Debian for x86-64. It downloads Conan, and a small Debian system in which it installs packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
-series=${version%.*}
+source scripts/common.sh
 dist=$PWD/dist
+[[ -d $dist/maven ]] || { echo "There are no packages. Run 'make dist' first." >&2 && exit 1; }
+[[ $(id -u) == 0 ]] || { echo "This test needs root, for debootstrap and chroot." >&2 && exit 1; }
 scratch=$(mktemp -d)
-trap 'rm -rf "$scratch"' EXIT
-passed=0
-trap 'echo "FAILED after $passed tests, in line $LINENO of $0" >&2' ERR
-pass() { passed=$((passed + 1)) && echo "ok  $1"; }
+trap 'rm -rf --one-file-system "$scratch"' EXIT
 
-packages=(debootstrap g++-aarch64-linux-gnu qemu-user-static abigail-tools pkg-config)
-dpkg -s "${packages[@]}" >/dev/null 2>&1 || apt-get install -qq -y --no-install-recommends "${packages[@]}" >/dev/null
+scripts/install-deps.sh cpp java install test-dist
+export PATH=$PATH:$target/tools/bin
 if ! command -v conan >/dev/null; then
-    python3 -m venv "$scratch/tools"
-    "$scratch/tools/bin/pip" install --quiet conan
-    export PATH=$scratch/tools/bin:$PATH
+    python3 -m venv "$target/tools"
+    "$target/tools/bin/pip" install --quiet conan
 fi
 
-# A project that knows nothing of this repository: the README's example.
-project=$scratch/project
-mkdir "$project"
-cp docs/examples/history.cpp "$project/main.cpp"
-cat >"$project/CMakeLists.txt" <<CMAKE
-cmake_minimum_required(VERSION 3.16)
-project(example CXX)
-set(CMAKE_CXX_STANDARD 17)
-find_package(queuecore $series REQUIRED)
-add_executable(example main.cpp)
-target_link_libraries(example queuecore::queuecore)
-CMAKE
+on_aarch64() { qemu-aarch64-static -L /usr/aarch64-linux-gnu "$@"; }
 
-# --- Archives
+# check_platform LIBRARY MACHINE
+check_platform() {
+    local newest
+    readelf --file-header "$1" | grep -i "Machine:.*${2/_/-}" >/dev/null
+    newest=$(readelf -V "$1" | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -n 1)
+    [[ $(printf '%s\nGLIBC_2.28\n' "$newest" | sort -V | tail -n 1) == GLIBC_2.28 ]]
+}
+
+# --- The libraries in the archives and the jars
 for machine in x86_64 aarch64; do
     archive=queuecore-$version-linux-$machine
     tar -C "$scratch" -xzf "$dist/$archive.tar.gz"
-    lib=$scratch/$archive/lib
-    newest=$(readelf -V "$lib/libqueuecore.so" | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -n 1)
-    [[ $(printf '%s\nGLIBC_2.28\n' "$newest" | sort -V | tail -n 1) == GLIBC_2.28 ]]
-    pass "$archive runs with glibc 2.28"
+    check_platform "$scratch/$archive/lib/libqueuecore.so" $machine
+    [[ $(soname "$scratch/$archive/lib/libqueuecore.so") == "libqueuecore.so.${version%.*}" ]]
+    pass "$archive needs no more than glibc 2.28"
+    for module in queuecore queuecore-activemq; do
+        library=native/linux-$machine/libqueuecore_jni.so
+        rm -f "$scratch/$library"
+        env --chdir="$scratch" jar xf "$dist/maven/org/queuecore/$module/$version/$module-$version.jar" $library
+        check_platform "$scratch/$library" $machine
+        [[ $(soname "$scratch/$library") != libqueuecore.so* ]]
+        pass "$module.jar has a library for $machine and glibc 2.28"
+    done
 done
-x86=$scratch/queuecore-$version-linux-x86_64
-arm=$scratch/queuecore-$version-linux-aarch64
-cmake -S "$project" -B "$scratch/cmake" -DCMAKE_PREFIX_PATH="$x86" >/dev/null
-cmake --build "$scratch/cmake" >/dev/null
-"$scratch/cmake/example" >/dev/null
-pass "archive, CMake"
-export PKG_CONFIG_PATH=$x86/lib/pkgconfig
-# shellcheck disable=SC2046 # these are several arguments
-g++ -std=c++17 "$project/main.cpp" $(pkg-config --cflags --libs queuecore) -o "$scratch/pkg-config"
-LD_LIBRARY_PATH=$x86/lib "$scratch/pkg-config" >/dev/null
-pass "archive, pkg-config"
+check_installed "$scratch/queuecore-$version-linux-x86_64" "$scratch/with-archive"
+pass "archive in any folder: find_package, pkg-config, static library"
 
 # --- aarch64, emulated: the C tests of all parts
+arm=$scratch/queuecore-$version-linux-aarch64
 for source in tests/c/*.c; do
-    aarch64-linux-gnu-gcc -std=c99 -O1 -I"$arm/include" "$source" -o "$scratch/arm-test" -L"$arm/lib" -lqueuecore -pthread
-    qemu-aarch64-static -L /usr/aarch64-linux-gnu -E LD_LIBRARY_PATH="$arm/lib" "$scratch/arm-test"
+    aarch64-linux-gnu-gcc -std=gnu99 -O1 -I"$arm/include" "$source" -o "$scratch/arm-test" -L"$arm/lib" -lqueuecore -pthread
+    on_aarch64 -E LD_LIBRARY_PATH="$arm/lib" "$scratch/arm-test"
     pass "aarch64, $source"
 done
+CROSS_COMPILE=aarch64-linux-gnu- check_static_library "$arm/lib/libqueuecore.a"
+aarch64-linux-gnu-g++ -std=c++17 -I"$arm/include" docs/examples/history.cpp "$arm/lib/libqueuecore.a" -o "$scratch/arm-test"
+run_broker on_aarch64 "$scratch/arm-test"
+pass "aarch64, static library"
 
 # --- Conan
 export CONAN_HOME=$scratch/conan
-conan profile detect >/dev/null 2>&1
-conan create "$dist/conan" >/dev/null 2>&1
-cat >"$project/conanfile.txt" <<CONAN
-[requires]
-queuecore/$version
-[generators]
-CMakeDeps
-CMakeToolchain
-VirtualRunEnv
-CONAN
-conan install "$project" --output-folder "$scratch/with-conan" >/dev/null 2>&1
-cmake -S "$project" -B "$scratch/with-conan" -DCMAKE_BUILD_TYPE=Release \
-    -DCMAKE_TOOLCHAIN_FILE="$scratch/with-conan/conan_toolchain.cmake" >/dev/null
-cmake --build "$scratch/with-conan" >/dev/null
-# shellcheck disable=SC1091 # Conan writes this file
-(source "$scratch/with-conan/conanrun.sh" && "$scratch/with-conan/example") >/dev/null
+project=$scratch/with-conan
+page_script Conan | quietly sh
+page_lines find_package cmake | new_project "$project"
+page_lines Conan ini >"$project/conanfile.txt"
+quietly conan install "$project" --output-folder "$project/build"
+build_and_run "$project" -DCMAKE_BUILD_TYPE=Release -DCMAKE_TOOLCHAIN_FILE="$project/build/conan_toolchain.cmake"
 pass "Conan"
 
-# --- Debian packages, in a new root file system without Rust
+# --- Debian packages and the archive, in a new root file system without Rust
 root=$scratch/debian
-debootstrap --variant=minbase --include=g++,cmake,make stable "$root" >/dev/null
-cp "$dist"/*_amd64.deb "$root/tmp/"
-cp -r "$project" "$root/tmp/project"
-chroot "$root" sh -ec '
-    dpkg -i /tmp/*.deb
-    cmake -S /tmp/project -B /tmp/build
-    cmake --build /tmp/build
-    /tmp/build/example' >/dev/null
-pass "Debian packages"
+quietly debootstrap --variant=minbase --include=g++,cmake,make stable "$root"
+cp -r "$dist" "$root/"
+page_lines find_package cmake | new_project "$root/project"
+install_in_root() {
+    page_script "$1" | quietly chroot "$root" sh
+    # Without a run path, so that the dynamic linker has to find the library.
+    quietly chroot "$root" sh -ec 'rm -rf build; cmake -S project -B build -DCMAKE_SKIP_RPATH=ON; cmake --build build'
+    run_broker chroot "$root" build/broker
+    pass "$1"
+}
+install_in_root 'Debian or Ubuntu'
+quietly chroot "$root" dpkg --purge libqueuecore-dev "libqueuecore${version%.*}"
+install_in_root 'Another Linux'
 
 # --- Java: a Maven project that knows only the repository folder, and a broker with the agent
 java=$scratch/java
 mkdir "$java"
+broker='<dependency><groupId>org.apache.activemq</groupId><artifactId>activemq-broker</artifactId><version>5.18.6</version></dependency>'
 cat >"$java/pom.xml" <<POM
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId>
   <artifactId>example</artifactId>
   <version>1</version>
-  <repositories>
-    <repository><id>dist</id><url>file://$dist/maven</url></repository>
-  </repositories>
-  <dependencies>
-    <dependency><groupId>org.queuecore</groupId><artifactId>queuecore</artifactId><version>$version</version></dependency>
-    <dependency><groupId>org.apache.activemq</groupId><artifactId>activemq-broker</artifactId><version>5.18.6</version></dependency>
-  </dependencies>
+  $(page_lines Maven xml | sed "/<dependencies>/a $broker")
 </project>
 POM
 cat >"$java/Example.java" <<'JAVA'
@@ -135,7 +121,7 @@ JAVA
 repository=$scratch/m2 # so that nothing comes from a local build
 mvn --batch-mode --quiet -f "$java/pom.xml" -Dmaven.repo.local="$repository" dependency:build-classpath -Dmdep.outputFile="$java/classpath"
 javac -cp "$(cat "$java/classpath")" -d "$java" "$java/Example.java"
-java -javaagent:"$dist/maven/org/queuecore/queuecore-activemq/$version/queuecore-activemq-$version.jar" \
-    -cp "$java:$(cat "$java/classpath")" Example >/dev/null 2>&1
+quietly java -javaagent:"$dist/maven/org/queuecore/queuecore-activemq/$version/queuecore-activemq-$version.jar" \
+    -cp "$java:$(cat "$java/classpath")" Example
 pass "Java artifacts, and a broker with the packaged agent"
 echo "$passed passed, 0 failed"

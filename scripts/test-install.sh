@@ -1,0 +1,65 @@
+#!/usr/bin/env bash
+# Installs from the sources in each way of docs/packages.md, with the lines of that page, and uses the result.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+
+page_script 'make install' | DESTDIR=$scratch/root quietly sh
+check_static_library "$target/release/libqueuecore.a"
+check_installed "$scratch/root/usr/local" "$scratch/installed"
+pass "make install: find_package, pkg-config, static library"
+
+# A repository with the files as they are now, committed or not.
+sources=$scratch/vendored/third_party/queuecore
+mkdir -p "$sources"
+tar -c --exclude={.git,target,./build,./dist} --exclude-caches-all . | tar -x --no-same-owner -C "$sources"
+git -C "$sources" init --quiet --initial-branch=main
+git -C "$sources" add .
+git -C "$sources" -c user.name=test -c user.email=test@example.invalid -c commit.gpgsign=false commit --quiet -m Sources
+
+# Makes the next two builds quicker.
+export CARGO_PROFILE_RELEASE_OPT_LEVEL=0
+page_lines FetchContent cmake "$sources" | new_project "$scratch/fetched"
+build_and_run "$scratch/fetched"
+pass FetchContent
+
+{
+    page_lines add_subdirectory cmake
+    echo 'add_executable(static_broker broker.cpp)'
+    echo 'target_link_libraries(static_broker queuecore::static)'
+} | new_project "$scratch/vendored"
+build_and_run "$scratch/vendored" -G Ninja
+run_broker "$scratch/vendored/build/static_broker"
+check_static_library "$scratch/vendored/build/third_party/queuecore/target/release/libqueuecore.a"
+[[ -z $(git -C "$sources" status --porcelain --ignored) ]]
+pass "add_subdirectory, which writes nothing to the sources"
+
+crate=$scratch/crate
+mkdir -p "$crate/src"
+cp Cargo.lock "$crate"
+printf '%s\n' 'package = { name = "plugin", edition = "2024" }' 'lib.crate-type = ["cdylib"]' >"$crate/Cargo.toml"
+page_lines Cargo toml >>"$crate/Cargo.toml"
+echo '#[unsafe(no_mangle)] extern "C" fn start() { drop(queuecore::Heap::default()) }' >"$crate/src/lib.rs"
+quietly cargo build --manifest-path "$crate/Cargo.toml" --target-dir "$crate/target"
+[[ $(exports "$crate/target/debug/libplugin.so") == start ]]
+[[ $(soname "$crate/target/debug/libplugin.so") != libqueuecore* ]]
+pass "Cargo: a shared library gets neither our symbols nor our soname"
+
+# A machine with Rust and apt-get but no compiler, and a user other than root.
+mkdir "$scratch/bin"
+fake() { printf '#!/bin/sh\n%s\n' "$2" >"$scratch/bin/$1" && chmod +x "$scratch/bin/$1"; }
+prints_the_command() {
+    local output
+    ! output=$(PATH=$scratch/bin "$BASH" scripts/install-deps.sh cpp 2>&1) &&
+        [[ $output == *"apt-get install "*"g++ cmake"* && $output != *"not found"* ]]
+}
+fake cargo true
+fake apt-get false
+fake id 'echo 1000'
+prints_the_command
+fake sudo false
+prints_the_command
+pass "without sudo, or if it refuses, the missing packages and the command are printed"
+echo "$passed passed, 0 failed"

@@ -1,0 +1,20 @@
+# Correct hosts that are built with ThreadSanitizer, while the library is not. They must get no report.
+cmake_minimum_required(VERSION 3.16)
+project(queuecore-tsan-hosts CXX)
+enable_testing()
+
+set(CMAKE_CXX_STANDARD 17)
+add_compile_options(-O1 -g -Wall -Wextra -Werror -fsanitize=thread)
+add_link_options(-fsanitize=thread)
+find_package(queuecore REQUIRED)
+
+file(GLOB sources CONFIGURE_DEPENDS *.cpp)
+foreach(source IN LISTS sources)
+  get_filename_component(name ${source} NAME_WE)
+  foreach(library queuecore static)
+    add_executable(${name}-${library} ${source})
+    target_link_libraries(${name}-${library} PRIVATE queuecore::${library} Threads::Threads)
+    add_test(NAME ${name}-${library} COMMAND ${name}-${library})
+    set_tests_properties(${name}-${library} PROPERTIES TIMEOUT 120)
+  endforeach()
+endforeach()
