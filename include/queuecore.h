@@ -94,6 +94,11 @@ typedef enum qc_presence {
 // A map of live messages that remembers erased ones for a time window, to reject duplicates.
 typedef struct qc_history qc_history;
 
+// The identifier of a message. qc_key_from_bytes() makes one from an ID of any length.
+typedef struct qc_key {
+    uint8_t bytes[16];
+} qc_key;
+
 // Options of a history. 0 is the default of all of them.
 typedef struct qc_history_options {
     size_t struct_size;
@@ -104,21 +109,19 @@ typedef struct qc_history_options {
     // 0: random, since clients choose the keys. Set it for reproducible tests only.
     uint64_t hash_seed;
     qc_allocator allocator;
+    // 1: a remembered key keeps its value, for 8 more bytes. So a duplicate names its original.
+    uint64_t remember_values;
 } qc_history_options;
 
-// The identifier of a message. Fill shorter ones up with zeros.
-typedef struct qc_key {
-    uint8_t bytes[16];
-} qc_key;
-
-// A live message. 0 is none. An entry is never reused for another message.
+// A live message. 0 is none. The entry of an erased message is not found: its number comes again only after
+// 2^32 chunks, of usually 64 to 1,024 messages each.
 typedef uint64_t qc_entry;
 
 // The result of a lookup or an insert.
 typedef struct qc_lookup {
     // The live message with this key, old or new; 0 if there is none.
     qc_entry entry;
-    // Its value, or 0.
+    // Its value; with remember_values also that of a remembered key. Otherwise 0.
     uint64_t value;
     // What the history knew before the call. qc_history_insert() has added the message if this is QC_ABSENT;
     // otherwise it is a duplicate.
@@ -128,7 +131,7 @@ typedef struct qc_lookup {
 // A message, live or remembered.
 typedef struct qc_record {
     qc_key key;
-    // Your value; 0 if the message is remembered.
+    // Your value; 0 if the message is remembered, unless remember_values is set.
     uint64_t value;
     // When its window started. Up to a millionth of the window later than what you have passed; more if
     // that was more than two windows ago.
@@ -150,18 +153,25 @@ typedef struct qc_history_stats {
     uint64_t bytes;
     // The most entries that one call has ever moved in memory.
     uint64_t max_moved;
+    // Inserts that were rejected as duplicates.
+    uint64_t duplicates;
 } qc_history_stats;
+
+// Makes a key from an ID of size bytes: its SipHash-2-4 with 128 bits, the same in all versions and on all
+// processors. secret is 16 random bytes that clients never see; keep it as long as the keys. Any thread.
+qc_status qc_key_from_bytes(const void *id, size_t size, const qc_key *secret, qc_key *out);
 
 // Creates a history that remembers keys for window_ns after their insertion; with 0, only while they are
 // live. More than 2^55 (a year) counts as that. Any thread.
 qc_status qc_history_create(int64_t window_ns, const qc_history_options *options, qc_history **out);
 
-// Destroys a history.
+// Destroys a history, in a time that grows with its size. To spread that out, first call qc_history_clear(),
+// and then qc_history_gc() until there is no more to do.
 void qc_history_destroy(qc_history *history);
 
 // Inserts a message unless its key is a duplicate: live, or inserted less than a window ago. value is yours:
 // a number or a pointer. Its window starts at inserted_at or now, whichever is earlier. Also removes a few
-// expired keys. QC_ERR_FULL: max_live is reached.
+// expired keys, even if it fails. QC_ERR_FULL: max_live is reached.
 qc_status qc_history_insert(qc_history *history,
                             const qc_key *key,
                             uint64_t value,
@@ -187,6 +197,10 @@ qc_status qc_history_forget(qc_history *history, qc_entry entry);
 // Looks up a key. With now = QC_NO_TIME it is found until it has been removed, expired or not.
 qc_status qc_history_find(qc_history *history, const qc_key *key, int64_t now, qc_lookup *out);
 
+// Starts to load the cache line that an insert or a lookup of this key needs, and changes nothing. Call it as
+// soon as you know the key, and do other work before the insert.
+qc_status qc_history_prefetch(qc_history *history, const qc_key *key);
+
 // Inserts messages in order, with inserted_at = now. values may be NULL: 0 for all. A batch takes about half
 // the time of single calls, since its cache misses overlap. It stops at the first error: *done messages have
 // succeeded then, and only their results are written.
@@ -210,21 +224,40 @@ qc_entry qc_history_next(qc_history *history, qc_entry entry);
 qc_status qc_history_get(qc_history *history, qc_entry entry, qc_record *out);
 
 // Returns up to capacity messages, live and remembered, in the order of insertion. Start with *position = 0;
-// *count = 0 is the end. Other calls may come in between: a message that is there all the time is returned. If
-// it is erased meanwhile, it may come a second time, as a remembered one.
+// *count = 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
 qc_status qc_history_scan(qc_history *history,
                           uint64_t *position,
                           qc_record *out,
                           size_t capacity,
                           size_t *count);
 
+// Remembers the keys of records from qc_history_scan() for the rest of their windows, after a restart. old_now
+// is the present on the clock of the records: the time of the scan, plus what has passed since. Records of live
+// messages become remembered too; qc_history_readmit() makes them live. Expired records are skipped. A key that
+// is live here stays so, and one that is remembered keeps the later window. After QC_ERR_NO_MEMORY some records
+// may have been restored; the call can be repeated.
+qc_status qc_history_restore(qc_history *history,
+                             const qc_record *records,
+                             size_t count,
+                             int64_t old_now,
+                             int64_t now);
+
+// The queue is purged: erases up to capacity live messages, oldest first, as qc_history_erase() does, and
+// returns them. Start with *position = 0; *count = 0 is the end. Other calls may come in between: messages that
+// are inserted after the first call stay.
+qc_status qc_history_purge(qc_history *history,
+                           uint64_t *position,
+                           qc_record *out,
+                           size_t capacity,
+                           size_t *count);
+
 // Visits up to max old records, and removes expired keys. Call it now and then while no messages arrive.
-// *more = 1: it stopped at max, or there is memory to free after qc_history_clear(). removed and more may be
-// NULL.
+// If none has arrived since the last call, or for a window, it also frees the memory that is kept for the next
+// burst. *more = 1: there are more keys to remove, or more memory to free. removed and more may be NULL.
 qc_status qc_history_gc(qc_history *history, int64_t now, size_t max, size_t *removed, int32_t *more);
 
-// Removes all messages, live and remembered. Large amounts of memory are freed by later calls, a little at a
-// time.
+// Removes all messages, live and remembered. Large amounts of memory are freed a little at a time, by later
+// inserts and by qc_history_gc().
 qc_status qc_history_clear(qc_history *history);
 
 // Changes the window, for the stored keys too. Keys that have been removed do not come back.

@@ -17,4 +17,7 @@ mod error;
 #[cfg(all(feature = "capi", not(loom)))]
 mod ffi;
 mod memory;
+#[cfg(all(test, not(loom)))]
+#[path = "../tests/common/mod.rs"]
+mod random;
 mod sync;

@@ -209,7 +209,7 @@ fn a_very_old_time_is_not_taken_for_a_new_one() {
 fn a_time_stamp_ahead_of_the_others_keeps_its_window() {
     let mut history = history(300 * SECOND, Options::default());
     let early = add(&mut history, 1, 1150 * SECOND);
-    // The clock is more than a window behind: cleanup passes the message, which is live.
+    // The clock is more than a window behind.
     (0..40).for_each(|number| _ = add(&mut history, 10 + number, number as i64 * 27 * SECOND));
     history.erase(early).unwrap();
     add(&mut history, 2, 1095 * SECOND);

@@ -5,11 +5,25 @@
 
 #include "common.hpp"
 
+#include <optional>
+#include <string_view>
+
 namespace queuecore {
+
+// Makes a key from an ID of any length, the same in all versions and on all processors. `secret` is 16 random bytes that
+// clients never see; keep it as long as the keys.
+inline qc_key key_from_bytes(std::string_view id, const qc_key& secret) {
+    qc_key key;
+    detail::check(qc_key_from_bytes(id.data(), id.size(), &secret, &key));
+    return key;
+}
 
 // A map of live messages, each with a value of type V, that remembers erased ones for a time window.
 //
-// V is any type that can be moved. Small trivial types are stored in the history itself, others on the heap.
+// V is any type that can be moved. Small trivial types are stored in the history itself, others with `new`: the
+// allocator of the options and the statistics do not see these. Their destructors must not use the history.
+//
+// A history that was moved from can be assigned to or destroyed. Other calls throw, or find no message.
 template <typename V>
 class History {
     static constexpr bool is_inline = std::is_trivially_copyable_v<V> && std::is_default_constructible_v<V> && sizeof(V) <= 8;
@@ -23,10 +37,19 @@ class History {
         qc_entry entry = 0;              // the live message with this key, old or new; 0: none
         qc_presence before = QC_ABSENT;  // before the call
         bool added = false;
+
+        // The key is live or remembered, and nothing was added.
+        bool is_duplicate() const noexcept { return !added && before != QC_ABSENT; }
+        // After an insert: the message is no duplicate, but there was no room for it. The producer may send it again.
+        bool is_full() const noexcept { return !added && before == QC_ABSENT; }
     };
 
-    // Remembers keys for window_ns after their insertion; with 0, only while they are live.
+    // Remembers keys for window_ns after their insertion; with 0, only while they are live. options.remember_values needs
+    // a trivial V of at most 8 bytes, since erase() destroys any other: std::invalid_argument.
     explicit History(std::int64_t window_ns, qc_history_options options = {}) {
+        if (options.remember_values != 0 && !is_inline) {
+            throw std::invalid_argument("remember_values needs a trivial value type of at most 8 bytes");
+        }
         options = detail::sized(options);
         qc_history* history = nullptr;
         detail::check(qc_history_create(window_ns, &options, &history));
@@ -34,15 +57,14 @@ class History {
     }
     History(History&&) noexcept = default;
     History& operator=(History&& other) noexcept {
-        if (this != &other) {
-            destroy_values();
-            history_ = std::move(other.history_);
-        }
+        // The old values go last: one of them may own `other`.
+        History old(std::move(other));
+        history_.swap(old.history_);
         return *this;
     }
     ~History() { destroy_values(); }
 
-    // Adds a message unless its key is a duplicate. At max_live it is not added either: then entry is 0. After std::move(value),
+    // Adds a message unless its key is a duplicate. At max_live it is not added either: see is_full(). After std::move(value),
     // the caller keeps a value that is not added, if V can be assigned.
     Lookup insert(const qc_key& key, V&& value, std::int64_t now) { return insert(key, std::move(value), now, now); }
     Lookup insert(const qc_key& key, const V& value, std::int64_t now) { return insert(key, V(value), now, now); }
@@ -65,7 +87,20 @@ class History {
     bool erase(qc_entry entry) { return end(qc_history_erase, entry); }
     // Removes a live message without remembering it. Returns false if it is not live.
     bool forget(qc_entry entry) { return end(qc_history_forget, entry); }
+    // The queue is purged: erases up to `max` live messages, oldest first. Start with position = 0. Returns false at the
+    // end. Other calls may come in between: messages that are inserted after the first call stay.
+    bool purge(std::uint64_t& position, std::size_t max) {
+        qc_record record;
+        std::size_t count = 1;
+        for (std::size_t i = 0; i < max && count != 0; ++i) {
+            detail::check(qc_history_purge(history_.get(), &position, &record, 1, &count));
+            if (count != 0) destroy(record.value);
+        }
+        return count != 0;
+    }
 
+    // Starts to load what insert() or find() needs for this key. Call it early, and do other work in between.
+    void prefetch(const qc_key& key) const { detail::check(qc_history_prefetch(history_.get(), &key)); }
     // With now = QC_NO_TIME a key is found until it has been removed, expired or not.
     Lookup find(const qc_key& key, std::int64_t now) const {
         qc_lookup found;
@@ -74,6 +109,16 @@ class History {
     }
     // The value of a live message.
     Reference operator[](qc_entry entry) const { return load(get(entry).value); }
+    // The value of the message that a key is a duplicate of, live or remembered. Without options.remember_values, all bytes
+    // of a remembered one are 0.
+    template <typename Small = V>
+    std::optional<Small> original(const qc_key& key, std::int64_t now) const {
+        static_assert(History<Small>::is_inline, "only trivial values of at most 8 bytes can be remembered");
+        qc_lookup found;
+        detail::check(qc_history_find(history_.get(), &key, now, &found));
+        if (found.before == QC_ABSENT) return std::nullopt;
+        return load(found.value);
+    }
 
     // How far a batch has come, and why it stopped.
     struct Batch {
@@ -126,24 +171,32 @@ class History {
         return record;
     }
     // Calls visit(const qc_record&, const V* value) for up to `max` messages in the order of insertion, live and remembered;
-    // the value of a remembered one is nullptr. Start with position = 0. Returns false at the end.
+    // the value of a remembered one is nullptr. Start with position = 0. Returns false at the end. If visit throws, the next
+    // call begins with the same message.
     template <typename Visit>
     bool scan(std::uint64_t& position, std::size_t max, Visit visit) const {
-        std::vector<qc_record> records(max);
-        std::size_t count = 0;
-        detail::check(qc_history_scan(history_.get(), &position, records.data(), max, &count));
-        for (std::size_t i = 0; i < count; ++i) {
-            qc_record& record = records[i];
-            // The visits before may have erased it.
-            if (record.entry != 0 && !is_live(record.entry)) record.entry = 0;
+        std::size_t visited = 0;
+        // One at a time, since a visit may change the messages that follow.
+        for (; visited < max; ++visited) {
+            qc_record record;
+            std::uint64_t after = position;
+            std::size_t count = 0;
+            detail::check(qc_history_scan(history_.get(), &after, &record, 1, &count));
+            if (count == 0) break;
             if (record.entry == 0) {
                 visit(static_cast<const qc_record&>(record), static_cast<const V*>(nullptr));
             } else {
                 Reference value = load(record.value);
                 visit(static_cast<const qc_record&>(record), static_cast<const V*>(std::addressof(value)));
             }
+            position = after;
         }
-        return count > 0;
+        return visited > 0;
+    }
+    // Remembers the keys of records from scan() for the rest of their windows: see qc_history_restore(). old_now is the
+    // present on the clock of the records.
+    void restore(const qc_record* records, std::size_t count, std::int64_t old_now, std::int64_t now) {
+        detail::check(qc_history_restore(history_.get(), records, count, old_now, now));
     }
 
     // Removes expired keys of a queue that gets no messages: visits up to `max` old records. Returns whether there are more.
@@ -152,6 +205,8 @@ class History {
         detail::check(qc_history_gc(history_.get(), now, max, nullptr, &more));
         return more != 0;
     }
+    // Removes all messages, live and remembered. Values that were made with `new` are all destroyed now; purge() does that
+    // in parts.
     void clear() {
         destroy_values();
         detail::check(qc_history_clear(history_.get()));
@@ -176,7 +231,7 @@ class History {
 
         void take(V&& value) {
             if constexpr (is_inline) {
-                std::memcpy(&bits, &value, sizeof value);
+                std::memcpy(&bits, std::addressof(value), sizeof value);
             } else {
                 bits = reinterpret_cast<std::uintptr_t>(new V(std::move(value)));
             }
@@ -193,7 +248,7 @@ class History {
     static Reference load(std::uint64_t stored) {
         if constexpr (is_inline) {
             V value;
-            std::memcpy(&value, &stored, sizeof value);
+            std::memcpy(static_cast<void*>(std::addressof(value)), &stored, sizeof value);
             return value;
         } else {
             return *reinterpret_cast<V*>(static_cast<std::uintptr_t>(stored));
@@ -214,11 +269,6 @@ class History {
         stored.give_back(value);
         if (!detail::check_unless(QC_ERR_FULL, status)) return {};
         return {found.entry, found.before, added};
-    }
-
-    bool is_live(qc_entry entry) const noexcept {
-        qc_record record;
-        return qc_history_get(history_.get(), entry, &record) == QC_OK;
     }
 
     template <typename End>

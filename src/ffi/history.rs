@@ -4,20 +4,22 @@ use super::arguments::{Growing, GrowingOutput, Output, array, input, options, ou
 use super::common::{fail, qc_allocator, qc_status};
 use super::object::{Opaque, bytes, call, call_alone, create, destroy, published, read_alone};
 use crate::error::{Error, Result};
-use crate::history::{Entry, History, Lookup, Options, Position, Presence};
+use crate::history::{Entry, History, Lookup, Options, Position, Presence, key_from_bytes};
 use crate::sync::{AtomicU64, Ordering::Relaxed};
+use std::ffi::c_void;
 
 /// A map of live messages that remembers erased ones for a time window, to reject duplicates.
 pub struct qc_history(());
 
-/// The identifier of a message. Fill shorter ones up with zeros.
+/// The identifier of a message. qc_key_from_bytes() makes one from an ID of any length.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_key {
     pub bytes: [u8; 16],
 }
 
-/// A live message. 0 is none. An entry is never reused for another message.
+/// A live message. 0 is none. The entry of an erased message is not found: its number comes again only after
+/// 2^32 chunks, of usually 64 to 1,024 messages each.
 pub type qc_entry = u64;
 
 /// Options of a history. 0 is the default of all of them.
@@ -32,6 +34,8 @@ pub struct qc_history_options {
     /// 0: random, since clients choose the keys. Set it for reproducible tests only.
     pub hash_seed: u64,
     pub allocator: qc_allocator,
+    /// 1: a remembered key keeps its value, for 8 more bytes. So a duplicate names its original.
+    pub remember_values: u64,
 }
 
 // SAFETY: the struct begins with its size, has no padding, and 0 is valid for all fields.
@@ -53,7 +57,7 @@ pub enum qc_presence {
 pub struct qc_lookup {
     /// The live message with this key, old or new; 0 if there is none.
     pub entry: qc_entry,
-    /// Its value, or 0.
+    /// Its value; with remember_values also that of a remembered key. Otherwise 0.
     pub value: u64,
     /// What the history knew before the call. qc_history_insert() has added the message if this is QC_ABSENT;
     /// otherwise it is a duplicate.
@@ -65,7 +69,7 @@ pub struct qc_lookup {
 #[derive(Clone, Copy)]
 pub struct qc_record {
     pub key: qc_key,
-    /// Your value; 0 if the message is remembered.
+    /// Your value; 0 if the message is remembered, unless remember_values is set.
     pub value: u64,
     /// When its window started. Up to a millionth of the window later than what you have passed; more if
     /// that was more than two windows ago.
@@ -89,6 +93,8 @@ pub struct qc_history_stats {
     pub bytes: u64,
     /// The most entries that one call has ever moved in memory.
     pub max_moved: u64,
+    /// Inserts that were rejected as duplicates.
+    pub duplicates: u64,
 }
 
 // SAFETY: as for `qc_history_options`.
@@ -100,6 +106,7 @@ pub(super) struct Published {
     remembered: AtomicU64,
     forgotten_early: AtomicU64,
     max_moved: AtomicU64,
+    duplicates: AtomicU64,
 }
 
 impl Opaque for qc_history {
@@ -114,6 +121,7 @@ impl Opaque for qc_history {
         to.remembered.store(stats.remembered, Relaxed);
         to.forgotten_early.store(stats.forgotten_early, Relaxed);
         to.max_moved.store(stats.max_moved, Relaxed);
+        to.duplicates.store(history.duplicates(), Relaxed);
     }
 }
 
@@ -134,6 +142,22 @@ fn entry_of(entry: qc_entry) -> Result<Entry> {
     Entry::from_bits(entry).ok_or(Error::NotFound { argument: "entry", value: 0 })
 }
 
+/// Makes a key from an ID of size bytes: its SipHash-2-4 with 128 bits, the same in all versions and on all
+/// processors. secret is 16 random bytes that clients never see; keep it as long as the keys. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_key_from_bytes(
+    id: *const c_void,
+    size: usize,
+    secret: *const qc_key,
+    out: *mut qc_key,
+) -> qc_status {
+    // SAFETY: as the top of the header says.
+    call(|| unsafe {
+        let bytes = key_from_bytes(array("id", id.cast(), size)?, &input("secret", secret)?.bytes);
+        Ok(Output::new("out", out)?.write(qc_key { bytes }))
+    })
+}
+
 /// Creates a history that remembers keys for window_ns after their insertion; with 0, only while they are
 /// live. More than 2^55 (a year) counts as that. Any thread.
 #[unsafe(no_mangle)]
@@ -149,13 +173,15 @@ pub unsafe extern "C" fn qc_history_create(
         let options: qc_history_options = unsafe { self::options(options) }?;
         let heap = options.allocator.heap()?;
         let qc_history_options { max_live, max_remembered, hash_seed, .. } = options;
-        let history = History::new(window_ns, &Options { max_live, max_remembered, hash_seed }, &heap)?;
+        let new = if options.remember_values == 0 { History::new } else { History::with_remembered_values };
+        let history = new(window_ns, &Options { max_live, max_remembered, hash_seed }, &heap)?;
         out.write(create(history, &heap)?);
         Ok(())
     })
 }
 
-/// Destroys a history.
+/// Destroys a history, in a time that grows with its size. To spread that out, first call qc_history_clear(),
+/// and then qc_history_gc() until there is no more to do.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_destroy(history: *mut qc_history) {
     // SAFETY: as the top of the header says.
@@ -164,7 +190,7 @@ pub unsafe extern "C" fn qc_history_destroy(history: *mut qc_history) {
 
 /// Inserts a message unless its key is a duplicate: live, or inserted less than a window ago. value is yours:
 /// a number or a pointer. Its window starts at inserted_at or now, whichever is earlier. Also removes a few
-/// expired keys. QC_ERR_FULL: max_live is reached.
+/// expired keys, even if it fails. QC_ERR_FULL: max_live is reached.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_insert(
     history: *mut qc_history,
@@ -235,6 +261,14 @@ pub unsafe extern "C" fn qc_history_find(
             Ok(())
         })
     }
+}
+
+/// Starts to load the cache line that an insert or a lookup of this key needs, and changes nothing. Call it as
+/// soon as you know the key, and do other work before the insert.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_history_prefetch(history: *mut qc_history, key: *const qc_key) -> qc_status {
+    // SAFETY: as the top of the header says.
+    unsafe { read_alone("history", history, |history| Ok(history.prefetch(&input("key", key)?.bytes))) }
 }
 
 /// Inserts messages in order, with inserted_at = now. values may be NULL: 0 for all. A batch takes about half
@@ -327,8 +361,7 @@ pub unsafe extern "C" fn qc_history_get(
 }
 
 /// Returns up to capacity messages, live and remembered, in the order of insertion. Start with *position = 0;
-/// *count = 0 is the end. Other calls may come in between: a message that is there all the time is returned. If
-/// it is erased meanwhile, it may come a second time, as a remembered one.
+/// *count = 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_scan(
     history: *mut qc_history,
@@ -340,24 +373,82 @@ pub unsafe extern "C" fn qc_history_scan(
     // SAFETY: as the top of the header says.
     unsafe {
         read_alone("history", history, |history| {
-            let mut at = Position(Entry::from_bits(*input("position", position)?));
-            let count = Output::new("count", count)?;
-            let mut written = 0;
-            for out in output_array("out", out, capacity)? {
-                let Some(record) = history.scan(&mut at) else { break };
-                out.write(record.into());
-                written += 1;
-            }
-            position.write(at.0.map_or(0, Entry::to_bits));
-            count.write(written);
-            Ok(())
+            write_records(position, out, capacity, count, |at| history.scan(at))
         })
     }
 }
 
+/// Remembers the keys of records from qc_history_scan() for the rest of their windows, after a restart. old_now
+/// is the present on the clock of the records: the time of the scan, plus what has passed since. Records of live
+/// messages become remembered too; qc_history_readmit() makes them live. Expired records are skipped. A key that
+/// is live here stays so, and one that is remembered keeps the later window. After QC_ERR_NO_MEMORY some records
+/// may have been restored; the call can be repeated.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_history_restore(
+    history: *mut qc_history,
+    records: *const qc_record,
+    count: usize,
+    old_now: i64,
+    now: i64,
+) -> qc_status {
+    // SAFETY: as the top of the header says.
+    unsafe {
+        call_alone("history", history, |history| {
+            let records = array("records", records, count)?;
+            history.restore_from(records, |one| (&one.key.bytes, one.value, one.inserted_at), old_now, now)
+        })
+    }
+}
+
+/// The queue is purged: erases up to capacity live messages, oldest first, as qc_history_erase() does, and
+/// returns them. Start with *position = 0; *count = 0 is the end. Other calls may come in between: messages that
+/// are inserted after the first call stay.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_history_purge(
+    history: *mut qc_history,
+    position: *mut u64,
+    out: *mut qc_record,
+    capacity: usize,
+    count: *mut usize,
+) -> qc_status {
+    // SAFETY: as the top of the header says.
+    unsafe {
+        call_alone("history", history, |history| {
+            write_records(position, out, capacity, count, |at| history.purge(at))
+        })
+    }
+}
+
+/// Fills an array with the records of a scan or a purge.
+///
+/// # Safety
+/// Each pointer is NULL or valid; `out` for `capacity` records.
+unsafe fn write_records(
+    position: *mut u64,
+    out: *mut qc_record,
+    capacity: usize,
+    count: *mut usize,
+    mut next: impl FnMut(&mut Position) -> Option<crate::history::Record>,
+) -> Result<()> {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let mut at = Position(Entry::from_bits(*input("position", position)?));
+        let count = Output::new("count", count)?;
+        let mut written = 0;
+        for out in output_array("out", out, capacity)? {
+            let Some(record) = next(&mut at) else { break };
+            out.write(record.into());
+            written += 1;
+        }
+        position.write(at.0.map_or(0, Entry::to_bits));
+        count.write(written);
+        Ok(())
+    }
+}
+
 /// Visits up to max old records, and removes expired keys. Call it now and then while no messages arrive.
-/// *more = 1: it stopped at max, or there is memory to free after qc_history_clear(). removed and more may be
-/// NULL.
+/// If none has arrived since the last call, or for a window, it also frees the memory that is kept for the next
+/// burst. *more = 1: there are more keys to remove, or more memory to free. removed and more may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_gc(
     history: *mut qc_history,
@@ -377,8 +468,8 @@ pub unsafe extern "C" fn qc_history_gc(
     }
 }
 
-/// Removes all messages, live and remembered. Large amounts of memory are freed by later calls, a little at a
-/// time.
+/// Removes all messages, live and remembered. Large amounts of memory are freed a little at a time, by later
+/// inserts and by qc_history_gc().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_clear(history: *mut qc_history) -> qc_status {
     // SAFETY: as the top of the header says.
@@ -415,6 +506,7 @@ pub unsafe extern "C" fn qc_history_get_stats(
             forgotten_early: stats.forgotten_early.load(Relaxed),
             bytes,
             max_moved: stats.max_moved.load(Relaxed),
+            duplicates: stats.duplicates.load(Relaxed),
         });
         Ok(())
     });

@@ -1,6 +1,7 @@
 //! Batches: the same as single calls in a row, but their cache misses overlap.
 
-use super::{Entry, History, Key, Lookup};
+use super::log::Row;
+use super::{Entry, History, Key, Lookup, Record};
 use crate::error::Result;
 
 /// Buckets are prefetched this many keys ahead: about as many misses as a processor core handles at once.
@@ -20,21 +21,99 @@ impl History {
         mut done: impl FnMut(Lookup),
     ) -> Result<()> {
         let mut values = values.iter().copied();
+        self.for_each_prefetched(
+            keys,
+            |key| key,
+            |history, key, hash| {
+                let row =
+                    Row { key: *key, value: values.next().unwrap_or(0), inserted_at: now, is_live: true };
+                history.add(row, hash, now, false).map(&mut done)
+            },
+        )
+    }
+
+    /// Remembers the keys of records from [`scan`](Self::scan) for the rest of their windows, after a restart.
+    /// `old_now` is the present on the clock of the records: the time of the scan, plus what has passed since.
+    ///
+    /// Records of live messages become remembered too; [`readmit`](Self::readmit) makes them live. Expired
+    /// records are skipped. A key that is live here stays so, and one that is remembered keeps the later window.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, history::{History, Options, Presence, Record}};
+    /// let mut history = History::new(100, &Options::default(), &Heap::system()?)?;
+    /// let saved = Record { key: [1; 16], inserted_at: 5000, ..Record::default() };
+    /// history.restore(&[saved], 5070, 0)?;
+    /// assert_eq!(history.find(&saved.key, 29).before, Presence::Remembered);
+    /// assert_eq!(history.find(&saved.key, 30).before, Presence::Absent);
+    /// # Ok::<(), queuecore::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::NoMemory`](crate::Error::NoMemory). Some records may have been restored; the call can be repeated.
+    pub fn restore(&mut self, records: &[Record], old_now: i64, now: i64) -> Result<()> {
+        self.restore_from(records, |record| (&record.key, record.value, record.inserted_at), old_now, now)
+    }
+
+    /// `restore` for any type of record. `fields` returns its key, value and time.
+    pub(crate) fn restore_from<T>(
+        &mut self,
+        records: &[T],
+        fields: impl Fn(&T) -> (&Key, u64, i64),
+        old_now: i64,
+        now: i64,
+    ) -> Result<()> {
+        self.for_each_prefetched(
+            records,
+            |record| fields(record).0,
+            |history, record, hash| {
+                let (key, value, inserted_at) = fields(record);
+                let age = old_now.saturating_sub(inserted_at).max(0);
+                if age < history.window {
+                    let row = Row { key: *key, value, inserted_at: now.saturating_sub(age), is_live: false };
+                    history.add(row, hash, now, false)?;
+                    history.limit_remembered();
+                }
+                Ok(())
+            },
+        )
+    }
+
+    /// Calls `visit` with each item and the hash of its key, up to the first error.
+    #[inline(always)]
+    fn for_each_prefetched<T>(
+        &mut self,
+        items: &[T],
+        key: impl Fn(&T) -> &Key,
+        mut visit: impl FnMut(&mut History, &T, u64) -> Result<()>,
+    ) -> Result<()> {
         let mut hashes = [0; AHEAD];
-        for (hash, key) in hashes.iter_mut().zip(keys) {
-            *hash = self.prefetch(key);
+        for (hash, item) in hashes.iter_mut().zip(items) {
+            *hash = self.hash_and_prefetch(key(item));
         }
-        for (number, key) in keys.iter().enumerate() {
-            let later = keys.get(number + AHEAD).map_or(0, |key| self.prefetch(key));
-            let hash = std::mem::replace(&mut hashes[number % AHEAD], later);
-            done(self.add(key, hash, values.next().unwrap_or(0), now, now, false)?);
+        for (number, item) in items.iter().enumerate() {
+            let later = items.get(number + AHEAD).map_or(0, |item| self.hash_and_prefetch(key(item)));
+            visit(self, item, std::mem::replace(&mut hashes[number % AHEAD], later))?;
         }
         Ok(())
     }
 
-    /// Loads the bucket of a key into the cache, and returns the key's hash.
+    /// Starts to load the cache line that an insertion or a lookup of this key needs. It changes nothing.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, history::{History, Options}};
+    /// # let (mut history, key) = (History::new(100, &Options::default(), &Heap::system()?)?, [1; 16]);
+    /// history.prefetch(&key);
+    /// // Other work, for 200 ns or more.
+    /// history.insert(&key, 0, 0, 0)?;
+    /// # Ok::<(), queuecore::Error>(())
+    /// ```
+    #[inline]
+    pub fn prefetch(&self, key: &Key) {
+        self.hash_and_prefetch(key);
+    }
+
     #[inline(always)]
-    fn prefetch(&self, key: &Key) -> u64 {
+    fn hash_and_prefetch(&self, key: &Key) -> u64 {
         let hash = self.hash.of(key);
         self.index.prefetch(self.index.home(hash));
         hash

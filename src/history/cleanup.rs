@@ -2,20 +2,20 @@
 
 use super::History;
 use super::index::Index;
+use super::log::LATEST;
 use allocator_api2::vec::Vec;
 
-/// An insertion visits this many expired records. One would keep pace.
-pub(super) const PER_INSERT: usize = 4;
-/// The most records that one call visits to forget keys early.
-const MAX_VISITED: usize = 256;
-/// A step of the cleanup moves fewer entries than this.
-const MOVED_BY_STEP: u32 = 128;
-/// Cleanup prefetches buckets this many records ahead, and keys twice as many.
-const AHEAD: u32 = 8;
-/// `clear` frees this much memory at once. Later calls free the rest.
-const FREED_AT_ONCE: u64 = 1 << 20;
-/// They free this many blocks each.
-const BLOCKS: usize = 4;
+/// An insertion removes up to this many expired keys. One would keep pace.
+const PER_INSERT: usize = 4;
+/// One more step of the cleanup and the rest of an insertion move fewer entries than this.
+const MOVED_BY_REST: u32 = 224;
+/// `clear` removes up to this many keys one by one, and keeps their memory for the next ones.
+const MAX_CLEARED_IN_PLACE: u32 = 256;
+/// Otherwise it frees up to this many bytes and blocks at once. Later calls free the rest.
+const BYTES_AT_ONCE: u64 = 1 << 20;
+const BLOCKS_AT_ONCE: usize = 1024;
+/// `gc` frees a block of the rest for this many records that it may visit.
+const VISITS_PER_BLOCK: usize = 8;
 
 /// The result of [`History::gc`].
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -28,131 +28,139 @@ pub struct Cleaned {
 
 impl History {
     /// Visits up to `max` old records, and removes expired keys. Call it now and then while no messages
-    /// arrive.
+    /// arrive. If none has arrived since the last call, or for a window, it also frees the memory that is
+    /// kept for the next burst.
     pub fn gc(&mut self, now: i64, max: usize) -> Cleaned {
-        let mut cleaned = Cleaned { removed: 0, more: false };
-        self.latest = now;
+        let (deadline, end) = (self.deadline(now), self.log.end());
+        let is_idle =
+            self.end_at_gc.replace(end) == Some(end) || (self.window > 0 && self.latest <= deadline);
+        self.set_time(now);
+        let (mut removed, mut is_shrinking) = (0, is_idle);
         for _ in 0..max {
-            if !self.is_due(now) {
-                break;
-            }
             // Each record counts as a call, as far as the number of moved entries is limited.
             self.moves.restart();
-            let Some(is_removed) = self.clean_one(now) else { return cleaned };
-            cleaned.removed += usize::from(is_removed);
-        }
-        cleaned.more = self.free_cleared() || self.is_due(now);
-        cleaned
-    }
-
-    #[inline(always)]
-    pub(super) fn is_due(&self, now: i64) -> bool {
-        self.log.oldest().is_some_and(|oldest| self.has_expired(oldest, now)) || self.log.has_ended()
-    }
-
-    /// Visits up to `max` records that are due. Returns how many keys it has removed.
-    #[cold]
-    pub(super) fn clean(&mut self, now: i64, max: usize) -> usize {
-        let mut removed = 0;
-        for _ in 0..max {
-            if !self.is_due(now) || !self.moves.allow(MOVED_BY_STEP) {
+            // Hosts rely on old live messages counting toward `max`, as they do in BlazingMQ's map.
+            if self.log.visit_live(deadline) {
+                continue;
+            }
+            if self.log.has_expired(deadline) {
+                self.remove_expired(deadline);
+                removed += 1;
+            } else if !is_shrinking {
                 break;
             }
-            let Some(is_removed) = self.clean_one(now) else { break };
-            removed += usize::from(is_removed);
+            is_shrinking = is_idle && self.index.trim(&mut self.moves);
         }
-        removed
+        let has_cleared = (0..=max / VISITS_PER_BLOCK).all(|_| self.free_cleared());
+        let more =
+            has_cleared || self.log.has_expired(deadline) || (is_shrinking && self.index.is_oversized());
+        if is_idle && !more {
+            self.moves.restart();
+            self.log.trim(&mut self.moves);
+            self.index.trim_overflow();
+        }
+        Cleaned { removed, more }
     }
 
-    /// Visits a record that is due. Returns whether a key was removed, or `None` if there is no memory to go on.
+    /// An insertion's share of the cleanup.
     #[inline(always)]
-    pub(super) fn clean_one(&mut self, now: i64) -> Option<bool> {
-        match self.log.first_ended() {
-            Some(record) => self.clean_ended(record, now),
-            None => Some(self.pass_oldest()),
+    pub(super) fn clean(&mut self, now: i64) {
+        self.set_time(now);
+        let deadline = self.deadline(now);
+        if self.log.has_expired(deadline) {
+            self.remove_expired(deadline);
+        }
+        if self.log.has_expired(deadline) || !self.cleared.is_empty() {
+            self.catch_up(deadline);
         }
     }
 
-    /// Goes past the oldest record. If it is a remembered one, its key is removed.
-    #[inline(always)]
-    fn pass_oldest(&mut self) -> bool {
-        let Some((chunk, first)) = self.log.head() else { return false };
-        let place = chunk.passed;
-        let home = self.index.home(self.hash.of(chunk.key(place)));
-        let ahead = place + AHEAD;
-        if ahead < chunk.len() {
-            self.index.prefetch(self.index.home(self.hash.of(chunk.key(ahead))));
-            chunk.prefetch_key(ahead + AHEAD);
-        }
-        let is_live = chunk.is_live(place);
-        let next = chunk.pass();
-        self.log.set_oldest(next, &mut self.moves);
-        !is_live && self.index.remove(home, first + place, &mut self.moves)
-    }
-
-    /// Removes a key that was erased after cleanup had passed it. If the window has not ended, since it was
-    /// raised or the record was passed early, the key goes to the new end of the log instead. The result is that
-    /// of `clean_one`.
     #[cold]
-    fn clean_ended(&mut self, record: u32, now: i64) -> Option<bool> {
-        let row = self.log.row(record)?;
-        let home = self.index.home(self.hash.of(&row.key));
-        if self.has_expired(row.inserted_at, now) || self.index.find(home, |other| other == record).is_none()
-        {
-            self.log.remove(record, &mut self.moves);
-            return Some(self.index.remove(home, record, &mut self.moves));
-        }
-        let (stored, at) = (self.index.len(), row.inserted_at);
-        let entry = self.log.push(&row.key, 0, at, now.max(at), stored, &mut self.moves).ok()?;
-        self.log.end(entry, &mut self.moves);
-        self.log.remove(record, &mut self.moves);
-        self.index.replace(home, record, entry.record());
-        Some(false)
-    }
-
-    /// There are more remembered keys than the limit allows: removes the oldest.
-    #[cold]
-    pub(super) fn forget_oldest(&mut self) {
-        for _ in 0..MAX_VISITED {
-            if self.remembered() <= self.max_remembered || !self.moves.allow(MOVED_BY_STEP) {
+    fn catch_up(&mut self, deadline: i64) {
+        self.free_cleared();
+        for _ in 1..PER_INSERT {
+            if !self.log.has_expired(deadline) || !self.moves.allow(MOVED_BY_REST) {
                 break;
             }
-            let (inserted_at, is_removed) = if let Some(record) = self.log.first_ended()
-                && let Some(row) = self.log.row(record)
-            {
-                let home = self.index.home(self.hash.of(&row.key));
-                self.log.remove(record, &mut self.moves);
-                (row.inserted_at, self.index.remove(home, record, &mut self.moves))
-            } else if let Some(oldest) = self.log.oldest() {
-                (oldest, self.pass_oldest())
-            } else {
-                break;
-            };
-            self.forgotten_early += u64::from(is_removed && !self.has_expired(inserted_at, self.latest));
+            self.remove_expired(deadline);
         }
+    }
+
+    #[inline(always)]
+    fn set_time(&mut self, now: i64) {
+        // The keys of a chunk leave in order. New ones must not wait behind one from the far future.
+        if now < self.latest && self.window > 0 && now < self.deadline(self.latest) {
+            self.log.seal_tail();
+        }
+        self.latest = now;
+    }
+
+    #[inline(always)]
+    fn remove_expired(&mut self, deadline: i64) {
+        let History { log, index, hash, moves, .. } = self;
+        let expired = log.pop_expired(
+            deadline,
+            moves,
+            #[inline(always)]
+            |key| index.prefetch(index.home(hash.of(key))),
+        );
+        if let Some((key, record)) = expired {
+            index.remove(index.home(hash.of(&key)), record, moves);
+        }
+    }
+
+    /// One more key is remembered: removes the oldest if that is one too many.
+    #[inline(always)]
+    pub(super) fn limit_remembered(&mut self) {
+        if self.remembered() > self.max_remembered {
+            self.forget_oldest();
+        }
+    }
+
+    #[cold]
+    fn forget_oldest(&mut self) {
+        let mut deadline = self.deadline(self.latest);
+        if !self.log.has_expired(deadline) {
+            deadline = self.log.seek_first_remembered();
+            self.forgotten_early += 1;
+        }
+        self.remove_expired(deadline);
     }
 
     /// Removes all messages, live and remembered. Large amounts of memory are freed in small steps, by later
-    /// calls.
+    /// insertions and by [`gc`](Self::gc).
     pub fn clear(&mut self) {
+        if self.index.len() > MAX_CLEARED_IN_PLACE {
+            return self.start_afresh();
+        }
+        while self.log.live_len > 0 && self.next(None).is_some_and(|entry| self.forget(entry).is_ok()) {}
+        for _ in 0..self.index.len() {
+            self.moves.restart();
+            self.remove_expired(LATEST);
+        }
+    }
+
+    #[cold]
+    fn start_afresh(&mut self) {
         let log = self.log.take();
         let index = std::mem::replace(&mut self.index, Index::new(&self.heap));
         // Without memory for the list, all is freed now.
         if self.cleared.try_reserve(1).is_ok() {
             self.cleared.push((log, index));
         }
-        let before = self.heap.bytes();
-        while self.free_cleared() && before - self.heap.bytes() < FREED_AT_ONCE {}
+        let goal = self.heap.bytes().saturating_sub(BYTES_AT_ONCE);
+        for _ in 0..BLOCKS_AT_ONCE {
+            if !self.free_cleared() || self.heap.bytes() <= goal {
+                break;
+            }
+        }
     }
 
-    /// Frees some memory that `clear` has left. Returns whether there is more.
-    #[cold]
-    pub(super) fn free_cleared(&mut self) -> bool {
-        for _ in 0..BLOCKS {
-            let Some((log, index)) = self.cleared.last_mut() else { break };
-            if !log.free_some() && !index.free_some() {
-                self.cleared.pop();
-            }
+    /// Frees a block that `clear` has left. Returns whether there is more.
+    fn free_cleared(&mut self) -> bool {
+        let Some((log, index)) = self.cleared.last_mut() else { return false };
+        if !log.free_some() && !index.free_some() {
+            self.cleared.pop();
         }
         if self.cleared.is_empty() {
             self.cleared = Vec::new_in(self.heap.clone());

@@ -5,7 +5,7 @@
 //!                     |
 //!                     | number of a record, for its whole life
 //!                     v
-//!                   log: key and time of every message    (log.rs, chunk.rs)
+//!                   log: key and time of every message    (log/)
 //!                        + a value and a bit while it is live
 //!                     ^ cleanup works at the oldest end   (cleanup.rs)
 //! ```
@@ -15,24 +15,26 @@
 //! there are. The history keeps no clock: each call believes the `now` that it is given.
 
 mod batch;
-mod chunk;
 mod cleanup;
 mod hash;
 mod index;
+mod key;
 mod log;
 mod pool;
 mod scan;
+#[cfg(all(test, not(loom)))]
+mod tests;
 
 pub use cleanup::Cleaned;
+pub use key::key_from_bytes;
 pub use scan::{Position, Record};
 
 use crate::error::{Error, Result};
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
-use cleanup::PER_INSERT;
 use hash::KeyHash;
 use index::{Home, Index, Moves, prefetch};
-use log::{Log, Row};
+use log::{LATEST, Log, Row};
 
 /// The identifier of a message.
 pub type Key = [u8; 16];
@@ -40,7 +42,7 @@ pub type Key = [u8; 16];
 /// Instead of a time, for [`History::find`]: ignore the window.
 pub const NO_TIME: i64 = i64::MIN;
 
-/// A live message. It is never reused for another one.
+/// A live message. The same number comes again only after 2^32 chunks, of usually 64 to 1,024 messages each.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Entry(u64);
 
@@ -74,7 +76,7 @@ pub enum Presence {
 pub struct Lookup {
     /// The live message with this key, be it old or new.
     pub entry: Option<Entry>,
-    /// Its value, or 0.
+    /// Its value. That of a remembered key is 0, except after [`History::with_remembered_values`].
     pub value: u64,
     /// What the history knew before the call. An insertion has added the message if this is `Absent`.
     pub before: Presence,
@@ -112,30 +114,23 @@ pub struct Stats {
 // The fields that each call needs come first, so that they share cache lines.
 #[repr(C)]
 pub struct History {
-    hash: KeyHash,
     /// In nanoseconds.
     window: i64,
     max_live: u64,
     max_remembered: u64,
     forgotten_early: u64,
+    duplicates: u64,
     /// `now` of the latest insertion or cleanup: `forgotten_early` does not count what had expired by then.
     latest: i64,
     moves: Moves,
-    index: Index,
-    log: Log,
     /// What `clear` has left to free.
     cleared: Vec<(Log, Index), Heap>,
+    hash: KeyHash,
+    index: Index,
+    log: Log,
+    /// Where the log ended at the last `gc`.
+    end_at_gc: Option<Entry>,
     heap: Heap,
-}
-
-/// A message that is to be inserted, for `add_known`.
-struct New<'a> {
-    key: &'a Key,
-    home: Home,
-    value: u64,
-    inserted_at: i64,
-    now: i64,
-    is_readmit: bool,
 }
 
 /// The longest window, about a year. A longer one counts as this.
@@ -171,11 +166,33 @@ impl History {
             index: Index::new(heap),
             log: Log::new(heap),
             forgotten_early: 0,
-            latest: 0,
+            duplicates: 0,
+            end_at_gc: None,
+            latest: i64::MIN,
             cleared: Vec::new_in(heap.clone()),
             heap: heap.clone(),
         };
         history.set_window(window_ns)?;
+        Ok(history)
+    }
+
+    /// Creates a history whose remembered keys keep their values, for 8 more bytes each. So a duplicate names
+    /// its original.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, history::{History, Options}};
+    /// let mut history = History::with_remembered_values(1000, &Options::default(), &Heap::system()?)?;
+    /// let original = history.insert(&[1; 16], 6, 0, 0)?;
+    /// history.erase(original.entry.unwrap())?;
+    /// assert_eq!(history.insert(&[1; 16], 7, 10, 10)?.value, 6);
+    /// # Ok::<(), queuecore::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`new`](Self::new).
+    pub fn with_remembered_values(window_ns: i64, options: &Options, heap: &Heap) -> Result<History> {
+        let mut history = History::new(window_ns, options, heap)?;
+        history.log.remembers_values = true;
         Ok(history)
     }
 
@@ -198,10 +215,16 @@ impl History {
     /// earlier.
     ///
     /// # Errors
-    /// [`Error::Full`] at the limit of live messages, [`Error::NoMemory`].
+    /// [`Error::Full`] at the limit of live messages, [`Error::NoMemory`]. Expired keys may have been
+    /// removed all the same.
     #[inline]
     pub fn insert(&mut self, key: &Key, value: u64, inserted_at: i64, now: i64) -> Result<Lookup> {
-        self.add(key, self.hash.of(key), value, inserted_at, now, false)
+        self.add(
+            Row { key: *key, value, inserted_at: inserted_at.min(now), is_live: true },
+            self.hash.of(key),
+            now,
+            false,
+        )
     }
 
     /// Does the same as [`insert`](Self::insert), but a remembered key becomes live again. For replicas and
@@ -210,30 +233,22 @@ impl History {
     /// # Errors
     /// As for `insert`.
     pub fn readmit(&mut self, key: &Key, value: u64, inserted_at: i64, now: i64) -> Result<Lookup> {
-        self.add(key, self.hash.of(key), value, inserted_at, now, true)
+        self.add(
+            Row { key: *key, value, inserted_at: inserted_at.min(now), is_live: true },
+            self.hash.of(key),
+            now,
+            true,
+        )
     }
 
+    /// Adds a record from `now` or earlier, live or remembered, unless its key is a duplicate.
     #[inline(always)]
-    fn add(
-        &mut self,
-        key: &Key,
-        hash: u64,
-        value: u64,
-        inserted_at: i64,
-        now: i64,
-        is_readmit: bool,
-    ) -> Result<Lookup> {
+    fn add(&mut self, row: Row, hash: u64, now: i64, is_readmit: bool) -> Result<Lookup> {
         // The cleanup runs while the processor loads the cache line for the lookup.
         let mut home = self.index.home(hash);
         self.index.prefetch(home);
         self.moves.restart();
-        self.latest = now;
-        if self.is_due(now) {
-            self.clean_one(now);
-            if self.is_due(now) {
-                self.clean(now, PER_INSERT - 1);
-            }
-        }
+        self.clean(now);
         if self.index.is_full() {
             self.grow()?;
         }
@@ -242,68 +257,65 @@ impl History {
         }
         let stored = self.index.len();
         let mut entries = self.index.entries(home);
-        // Not in the future, and not so long ago that the difference does not fit.
-        let age = now.saturating_sub(inserted_at).clamp(0, 2 * MAX_WINDOW);
-        let inserted_at = now.wrapping_sub(age);
-        if let Some(record) = entries.find(|record| self.log.key(record) == Some(key)) {
-            let record = *record;
-            return self.add_known(record, &New { key, home, value, inserted_at, now, is_readmit });
+        if let Some(&mut old) = entries.find(|record| self.log.key(record) == Some(&row.key)) {
+            return self.add_known(old, home, row, now, is_readmit);
         }
-        if self.log.live_len >= self.max_live {
+        if row.is_live && self.log.live_len >= self.max_live {
             return Err(Error::Full { limit: "max_live", value: self.max_live });
         }
-        let entry = self.log.push(key, value, inserted_at, now, stored, &mut self.moves)?;
+        let entry = self.log.push(&row, now, stored, &mut self.moves)?;
         if let Err(error) = entries.insert(entry.record()) {
             self.log.remove(entry.record(), &mut self.moves);
             return Err(error);
         }
-        Ok(Lookup { entry: Some(entry), value, before: Presence::Absent })
+        Ok(Lookup { entry: Some(entry), value: row.value, before: Presence::Absent })
     }
 
     #[cold]
     fn grow(&mut self) -> Result<()> {
-        // After `clear`, the index grows again.
-        self.free_cleared();
         self.index.grow(&Keys(&self.log, &self.hash), &mut self.moves)
     }
 
-    /// Inserts a message whose key is in the index, unless it is a duplicate.
+    /// The rest of `add` for a key that is in the index.
     #[cold]
-    fn add_known(&mut self, old: u32, new: &New) -> Result<Lookup> {
-        let known = self.look_up(old, new.now);
-        if known.before == Presence::Live || (known.before == Presence::Remembered && !new.is_readmit) {
+    fn add_known(&mut self, old: u32, home: Home, row: Row, now: i64, is_readmit: bool) -> Result<Lookup> {
+        let known = self.look_up(old, now);
+        let replaces = match known.before {
+            Presence::Absent => true,
+            Presence::Live => false,
+            Presence::Remembered if row.is_live => is_readmit,
+            Presence::Remembered => self.log.row(old).is_some_and(|old| old.inserted_at < row.inserted_at),
+        };
+        if !replaces {
+            self.duplicates += u64::from(row.is_live);
             return Ok(known);
         }
-        if self.log.live_len >= self.max_live {
+        if row.is_live && self.log.live_len >= self.max_live {
             return Err(Error::Full { limit: "max_live", value: self.max_live });
         }
-        let New { key, value, inserted_at, now, .. } = *new;
-        let entry = self.log.push(key, value, inserted_at, now, self.index.len(), &mut self.moves)?;
-        // The old record stays in the log until cleanup passes it.
-        self.index.replace(new.home, old, entry.record());
-        Ok(Lookup { entry: Some(entry), value, before: known.before })
+        let entry = self.log.push(&row, now, self.index.len(), &mut self.moves)?;
+        self.index.replace(home, old, entry.record());
+        self.log.remove(old, &mut self.moves);
+        Ok(Lookup { entry: Some(entry), value: row.value, before: known.before })
     }
 
     /// What is known of a key that is in the index.
     fn look_up(&self, record: u32, now: i64) -> Lookup {
         match self.log.row(record) {
-            Some(Row { value: Some(value), .. }) => {
+            Some(Row { is_live: true, value, .. }) => {
                 Lookup { entry: Some(self.log.entry(record)), value, before: Presence::Live }
             }
-            Some(row) if now == NO_TIME || !self.has_expired(row.inserted_at, now) => {
-                Lookup { before: Presence::Remembered, ..Lookup::ABSENT }
+            Some(Row { inserted_at, value, .. }) if now == NO_TIME || inserted_at > self.deadline(now) => {
+                Lookup { entry: None, value, before: Presence::Remembered }
             }
             _ => Lookup::ABSENT,
         }
     }
 
-    /// A record that lies more than a window ahead of `now` has also expired, so that a wrong `now` cannot
-    /// stop the cleanup.
+    /// Keys from this time or earlier have expired.
     #[inline(always)]
-    fn has_expired(&self, inserted_at: i64, now: i64) -> bool {
-        let age = now.wrapping_sub(inserted_at);
-        // -window <= age < window, in one comparison.
-        age.wrapping_add(self.window) as u64 >= 2 * self.window as u64
+    fn deadline(&self, now: i64) -> i64 {
+        if self.window == 0 { LATEST } else { now.saturating_sub(self.window) }
     }
 
     /// Returns what is known of a key. With [`NO_TIME`] it is found until it has been removed, expired or
@@ -325,12 +337,10 @@ impl History {
             return self.forget(entry);
         }
         self.moves.restart();
-        if !self.log.end(entry, &mut self.moves) {
+        if !self.log.erase(entry, &mut self.moves) {
             return Err(not_found(entry));
         }
-        if self.remembered() > self.max_remembered {
-            self.forget_oldest();
-        }
+        self.limit_remembered();
         Ok(())
     }
 
@@ -339,11 +349,9 @@ impl History {
     /// # Errors
     /// [`Error::NotFound`] if it is not live.
     pub fn forget(&mut self, entry: Entry) -> Result<()> {
-        let key = if self.log.is_live(entry) { self.log.key(entry.record()) } else { None };
-        let home = self.index.home(self.hash.of(key.ok_or(not_found(entry))?));
         self.moves.restart();
-        self.log.remove(entry.record(), &mut self.moves);
-        self.index.remove(home, entry.record(), &mut self.moves);
+        let key = self.log.remove_live(entry, &mut self.moves).ok_or_else(|| not_found(entry))?;
+        self.index.remove(self.index.home(self.hash.of(&key)), entry.record(), &mut self.moves);
         Ok(())
     }
 
@@ -361,6 +369,12 @@ impl History {
     /// Returns the memory in use. If other objects share a heap that counts its bytes, theirs is included.
     pub fn bytes(&self) -> u64 {
         self.heap.bytes()
+    }
+
+    /// Returns how many insertions were rejected as duplicates.
+    #[inline(always)]
+    pub fn duplicates(&self) -> u64 {
+        self.duplicates
     }
 
     /// Returns the figures that an operator would plot.

@@ -1,4 +1,4 @@
-//! Reading entries: one live message, or all messages in order, for a replica that takes over.
+//! Records: of one live message, or of all messages in order, for a restart, a replica or a purge.
 
 use super::{Entry, History, Key, not_found};
 use crate::error::Result;
@@ -8,7 +8,7 @@ use crate::error::Result;
 pub struct Record {
     /// Its identifier.
     pub key: Key,
-    /// The caller's value; 0 if the message is remembered.
+    /// The caller's value; 0 if the message is remembered, except after [`History::with_remembered_values`].
     pub value: u64,
     /// When the window started. Up to a millionth of the window later than what the caller has passed;
     /// more if that was more than two windows ago.
@@ -17,7 +17,7 @@ pub struct Record {
     pub entry: Option<Entry>,
 }
 
-/// The message that a scan has returned last. The default is the beginning.
+/// The state of a scan or a purge. The default is the beginning.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Position(pub Option<Entry>);
 
@@ -27,29 +27,45 @@ impl History {
     /// # Errors
     /// [`Error::NotFound`](crate::Error::NotFound) if it is not live.
     pub fn get(&self, entry: Entry) -> Result<Record> {
-        let row = if self.log.is_live(entry) { self.log.row(entry.record()) } else { None };
-        let row = row.ok_or(not_found(entry))?;
-        let value = row.value.unwrap_or_default();
-        Ok(Record { key: row.key, value, inserted_at: row.inserted_at, entry: Some(entry) })
+        let record = if self.log.is_live(entry) { self.record(entry) } else { None };
+        record.ok_or_else(|| not_found(entry))
     }
 
     /// Returns the message after a position, and moves the position to it; `None` at the end. All messages
     /// come in the order of insertion, live and remembered. Other calls may come in between: messages that
-    /// are there all the time are returned. One that is erased meanwhile may come a second time, as a
-    /// remembered one.
+    /// are there all the time are returned, once.
     pub fn scan(&self, position: &mut Position) -> Option<Record> {
-        loop {
-            let at = self.log.next_record(position.0)?;
-            position.0 = Some(at);
-            let record = at.record();
-            let row = self.log.row(record)?;
-            let entry = row.value.map(|_| at);
-            // Of a dead record, the index tells whether the key is still remembered.
-            let home = self.index.home(self.hash.of(&row.key));
-            if entry.is_some() || self.index.find(home, |other| other == record).is_some() {
-                let value = row.value.unwrap_or_default();
-                return Some(Record { key: row.key, value, inserted_at: row.inserted_at, entry });
-            }
-        }
+        let next = self.log.next_record(position.0)?;
+        position.0 = Some(next);
+        self.record(next)
+    }
+
+    /// Erases the oldest live message, as [`erase`](Self::erase) does, and returns it; `None` at the end. Other
+    /// calls may come in between: messages that were inserted after the first call with this position stay.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, history::{History, Options, Position}};
+    /// # let mut history = History::new(100, &Options::default(), &Heap::system()?)?;
+    /// history.insert(&[1; 16], 0, 0, 0)?;
+    /// let mut position = Position::default();
+    /// while history.purge(&mut position).is_some() {}
+    /// assert_eq!((history.stats().live, history.stats().remembered), (0, 1));
+    /// # Ok::<(), queuecore::Error>(())
+    /// ```
+    pub fn purge(&mut self, position: &mut Position) -> Option<Record> {
+        let end = *position.0.get_or_insert_with(|| self.log.end());
+        let first = self.next(None).filter(|first| self.log.rank(*first) <= self.log.rank(end))?;
+        let record = self.record(first);
+        self.erase(first).ok().and(record)
+    }
+
+    fn record(&self, entry: Entry) -> Option<Record> {
+        let row = self.log.row(entry.record())?;
+        Some(Record {
+            key: row.key,
+            value: row.value,
+            inserted_at: row.inserted_at,
+            entry: row.is_live.then_some(entry),
+        })
     }
 }

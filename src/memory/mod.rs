@@ -3,13 +3,16 @@
 //! All allocations here can fail, and a failure is [`Error::NoMemory`]. `std`'s `Arc` ends the process instead, which is
 //! why [`Shared`] exists.
 
+mod regions;
 mod shared;
 
+pub use regions::HUGE_PAGE;
 pub use shared::Shared;
 
 use crate::error::{Error, Result};
-use crate::sync::{Count, Ordering::*};
+use crate::sync::{Count, Mutex, Ordering::*, lock};
 use allocator_api2::alloc::{AllocError, Allocator, Global};
+use regions::{BLOCK_ALIGN, Regions};
 use std::alloc::Layout;
 use std::ffi::c_void;
 use std::ptr::NonNull;
@@ -38,15 +41,19 @@ struct Source {
     backend: Backend,
 }
 
+// A heap can be used inside `catch_unwind`: nothing panics under its lock.
+impl std::panic::RefUnwindSafe for Source {}
+
 enum Backend {
     /// Rust's global allocator.
     Process,
-    /// The same, but large blocks are mapped.
-    System,
+    /// The same, but the large blocks of a large heap are mapped.
+    System(Mutex<Regions>),
     Host(HostAllocator),
 }
 
-// SAFETY: a `Source` is only read, apart from its atomics. The host's functions accept calls from any thread.
+// SAFETY: a `Source` is only read, apart from its atomics and what its lock guards.
+// The host's functions accept calls from any thread.
 unsafe impl Send for Heap {}
 // SAFETY: as above.
 unsafe impl Sync for Heap {}
@@ -59,7 +66,7 @@ impl Heap {
     /// # Ok::<(), queuecore::Error>(())
     /// ```
     pub fn system() -> Result<Heap> {
-        Heap::over(Backend::System)
+        Heap::over(Backend::System(Mutex::new(Regions::default())))
     }
 
     /// Creates a heap that counts its bytes, over the host's allocator.
@@ -78,7 +85,7 @@ impl Heap {
         note = "unsound with a wrong allocator: use `Heap::system` or `Heap::with_host`"
     )]
     pub fn new(host: Option<HostAllocator>) -> Result<Heap> {
-        Heap::over(host.map_or(Backend::System, Backend::Host))
+        host.map_or_else(Heap::system, |host| Heap::over(Backend::Host(host)))
     }
 
     /// This heap if it counts its bytes, or else one that does, over the same allocator.
@@ -152,28 +159,29 @@ unsafe impl Allocator for Heap {
     }
 }
 
-/// Blocks of this size and more are mapped one by one, so that they return to the system when they are freed. glibc
-/// keeps them otherwise, and a drained history would go on to occupy memory.
-const MAP_FROM_BYTES: usize = 16 * 1024;
+/// A smaller heap maps nothing, so that thousands of small queues take no mappings.
+const MAP_FROM_HEAP_BYTES: usize = 2 << 20;
+const MAP_FROM_BLOCK_BYTES: usize = 8 << 10;
 
-/// A block of exactly this size becomes a huge page, which makes random reads of large tables a third faster.
-pub const HUGE_PAGE: usize = 2 << 20;
-
-fn is_mapped(layout: Layout) -> bool {
-    layout.size() >= MAP_FROM_BYTES && layout.align() <= 4096 && !cfg!(miri)
+fn may_be_mapped(layout: Layout) -> bool {
+    layout.size() >= MAP_FROM_BLOCK_BYTES && layout.align() <= BLOCK_ALIGN && !cfg!(miri)
 }
 
 impl Source {
     /// The size of the layout is not 0.
     fn allocate(&self, layout: Layout) -> Option<NonNull<u8>> {
-        match self.backend {
+        match &self.backend {
             Backend::Host(host) => {
                 // SAFETY: the host promises that `alloc` can be called with any size and alignment.
                 let block = unsafe { (host.alloc)(host.ctx, layout.size(), layout.align()) };
                 NonNull::new(block.cast())
             }
-            Backend::System if is_mapped(layout) && layout.size() == HUGE_PAGE => map_huge_page(),
-            Backend::System if is_mapped(layout) => map(layout.size()),
+            Backend::System(regions)
+                if may_be_mapped(layout)
+                    && self.bytes.load(Relaxed) + layout.size() >= MAP_FROM_HEAP_BYTES =>
+            {
+                lock(regions).allocate(layout.size())
+            }
             // SAFETY: the size is not 0.
             _ => NonNull::new(unsafe { std::alloc::alloc(layout) }),
         }
@@ -182,55 +190,16 @@ impl Source {
     /// # Safety
     /// `allocate` returned the block for the same layout, and it is not used any more.
     unsafe fn deallocate(&self, block: NonNull<u8>, layout: Layout) {
-        match self.backend {
+        match &self.backend {
             // SAFETY: as the caller promises.
             Backend::Host(host) => unsafe {
                 (host.free)(host.ctx, block.as_ptr().cast(), layout.size(), layout.align())
             },
             // SAFETY: as the caller promises.
-            Backend::System if is_mapped(layout) => unsafe { unmap(block, layout.size()) },
+            Backend::System(regions) if may_be_mapped(layout) && unsafe { lock(regions).free(block) } => {}
             // SAFETY: as the caller promises.
             _ => unsafe { std::alloc::dealloc(block.as_ptr(), layout) },
         }
-    }
-}
-
-fn map(size: usize) -> Option<NonNull<u8>> {
-    let protection = libc::PROT_READ | libc::PROT_WRITE;
-    let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
-    // SAFETY: an anonymous mapping at an address that the kernel chooses affects no other memory.
-    let block = unsafe { libc::mmap(std::ptr::null_mut(), size, protection, flags, -1, 0) };
-    if block == libc::MAP_FAILED { None } else { NonNull::new(block.cast()) }
-}
-
-/// Maps a block that the system turns into a huge page later, in the background. To do so at once takes 0.2 ms and
-/// more, since the system fills the page with zeros.
-fn map_huge_page() -> Option<NonNull<u8>> {
-    // Twice the size contains an aligned block.
-    let mapping = map(2 * HUGE_PAGE)?;
-    let before = mapping.align_offset(HUGE_PAGE);
-    // SAFETY: all is within the new mapping, and only `block` remains of it.
-    unsafe {
-        let block = mapping.add(before);
-        if before > 0 {
-            unmap(mapping, before);
-        }
-        unmap(block.add(HUGE_PAGE), HUGE_PAGE - before);
-        // As soon as a small page is in use, the system does not put a huge one here at the next access.
-        block.write_volatile(0);
-        libc::madvise(block.as_ptr().cast(), HUGE_PAGE, libc::MADV_HUGEPAGE);
-        Some(block)
-    }
-}
-
-/// # Safety
-/// The block is a mapping or a part of one, and it is not used any more.
-unsafe fn unmap(block: NonNull<u8>, size: usize) {
-    // SAFETY: as the caller promises.
-    if unsafe { libc::munmap(block.as_ptr().cast(), size) } != 0 {
-        // The process has too many mappings to split one. The addresses are lost, but not the memory.
-        // SAFETY: as above.
-        unsafe { libc::madvise(block.as_ptr().cast(), size, libc::MADV_DONTNEED) };
     }
 }
 
@@ -291,7 +260,7 @@ mod tests {
     #[test]
     fn large_blocks_of_the_system_are_mapped_and_unmapped() {
         let heap = Heap::system().expect("a heap");
-        for size in [1 << 20, HUGE_PAGE] {
+        for size in [1 << 20, HUGE_PAGE, 3 << 20] {
             let mut large = Vec::new_in(heap.clone());
             large.resize(size, 3_u8);
             assert_eq!((large[0], large[size - 1], heap.bytes()), (3, 3, size as u64));

@@ -173,15 +173,14 @@ impl Index {
         self.entries(home).find(|record| record == old).into_iter().for_each(|record| *record = new);
     }
 
-    /// Removes a record, and shrinks the index if it has become too large. Returns false if the record is not
-    /// there.
+    /// Removes a record, and shrinks a large index if it has become too large.
     #[inline(always)]
-    pub(super) fn remove(&mut self, home: Home, record: u32, moves: &mut Moves) -> bool {
+    pub(super) fn remove(&mut self, home: Home, record: u32, moves: &mut Moves) {
         let is_removed = self.entries(home).remove(record);
-        if self.len < self.shrink_below {
+        debug_assert!(is_removed);
+        if self.is_oversized() && self.first > resize::KEPT_BUCKETS {
             self.shrink(moves);
         }
-        is_removed
     }
 
     /// Frees some memory of an index that is no longer needed. Returns whether there may be more.
@@ -254,6 +253,11 @@ pub(super) fn prefetch<T>(address: *const T) {
         // SAFETY: a prefetch of any address is harmless, and SSE is part of every x86_64.
         unsafe { _mm_prefetch::<_MM_HINT_T0>(address.cast()) };
     }
-    #[cfg(not(target_arch = "x86_64"))]
+    #[cfg(target_arch = "aarch64")]
+    // SAFETY: a prefetch of any address is harmless, and changes no register.
+    unsafe {
+        std::arch::asm!("prfm pldl1keep, [{}]", in(reg) address, options(nostack, readonly, preserves_flags));
+    }
+    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
     let _ = address;
 }

@@ -8,7 +8,7 @@ use super::bucket::{Bucket, Link};
 use crate::error::Result;
 use crate::history::pool::{Element, Pool};
 
-/// Overflow buckets by number. A segment has more than 16 KiB, so that its memory goes back to the system.
+/// Overflow buckets by number. A segment is large enough for its memory to go back to the system.
 pub(super) type Overflow = Pool<Bucket, 256>;
 
 impl Element for Bucket {
@@ -19,14 +19,12 @@ impl Element for Bucket {
 impl Overflow {
     #[inline(always)]
     pub(super) fn bucket(&self, number: u32) -> &Bucket {
-        let Some(bucket) = self.get(number) else { unreachable!("the overflow bucket is not in use") };
-        bucket
+        &self[number]
     }
 
     #[inline(always)]
     pub(super) fn bucket_mut(&mut self, number: u32) -> &mut Bucket {
-        let Some(bucket) = self.get_mut(number) else { unreachable!("the overflow bucket is not in use") };
-        bucket
+        &mut self[number]
     }
 
     /// The overflow buckets behind a link, with their numbers.

@@ -11,6 +11,8 @@ const GROW_FROM: u64 = 66;
 /// It shrinks below this. The difference is such that a steady size causes neither.
 const SHRINK_BELOW: u64 = 64;
 const SHRINK_SLACK: u64 = 4;
+/// Only `trim` shrinks it below this: 128 KiB, so that bursts of up to 13,000 keys do not resize it.
+pub(super) const KEPT_BUCKETS: u32 = 2048;
 /// The most splits after an insert, or merges after a removal. One would keep pace; two catch up.
 const MAX_AT_ONCE: u32 = 2;
 /// The most entries that a split or a merge moves, unless many keys have the same hash.
@@ -38,10 +40,29 @@ impl Index {
         Ok(())
     }
 
+    #[inline(always)]
+    pub(in super::super) fn is_oversized(&self) -> bool {
+        self.len < self.shrink_below
+    }
+
+    /// Shrinks an oversized index a little, however small it is. Returns whether it has shrunk.
+    pub(in super::super) fn trim(&mut self, moves: &mut Moves) -> bool {
+        let before = self.first;
+        if self.is_oversized() {
+            self.shrink(moves);
+        }
+        self.first < before
+    }
+
+    /// Frees the memory that is kept for more overflow buckets.
+    pub(in super::super) fn trim_overflow(&mut self) {
+        self.overflow.trim();
+    }
+
     #[cold]
     pub(super) fn shrink(&mut self, moves: &mut Moves) {
         for _ in 0..MAX_AT_ONCE {
-            if self.len >= self.shrink_below || !moves.allow(MAX_MOVED) || self.merge(moves).is_err() {
+            if !self.is_oversized() || !moves.allow(MAX_MOVED) || self.merge(moves).is_err() {
                 break;
             }
         }

@@ -1,0 +1,108 @@
+//! Which remembered record leaves next.
+//!
+//! Cleanup works in one chunk, the head, from its first remembered record on. When that record has not
+//! expired, the tree finds a chunk whose first one has. So neither live records nor times in the future hold
+//! up the cleanup of other chunks.
+//!
+//! The head's time changes with every step. It is therefore kept here, and is `NEVER` in the tree.
+
+use super::{LATEST, Log, NEVER, NONE, Wanted, join};
+use crate::history::Key;
+use crate::history::index::Moves;
+
+pub(super) struct Head {
+    /// The time of the head's first remembered record.
+    oldest: i64,
+    /// The earliest such time of all other chunks.
+    oldest_elsewhere: i64,
+    pub(super) number: u32,
+    /// No earlier chunk has remembered records.
+    is_first: bool,
+}
+
+impl Head {
+    pub(super) const NONE: Head =
+        Head { oldest: NEVER, oldest_elsewhere: NEVER, number: NONE, is_first: false };
+}
+
+impl Log {
+    /// Whether `pop_expired` would find a record.
+    #[inline(always)]
+    pub(in super::super) fn has_expired(&self, deadline: i64) -> bool {
+        self.head.oldest <= deadline || self.head.oldest_elsewhere <= deadline
+    }
+
+    /// Removes a remembered record from `deadline` or earlier, and returns its key and number. `prefetch`
+    /// gets a key that will follow soon.
+    #[inline(always)]
+    pub(in super::super) fn pop_expired(
+        &mut self,
+        deadline: i64,
+        moves: &mut Moves,
+        prefetch: impl FnOnce(&Key),
+    ) -> Option<(Key, u32)> {
+        if self.head.oldest > deadline {
+            self.move_head(deadline);
+        }
+        let number = self.head.number;
+        let Some(dense) = self.dense_mut(number) else { return self.pop_sparse(moves) };
+        let place = dense.first_remembered;
+        let key = *dense.key(place);
+        if let Some(ahead) = dense.key_ahead(place) {
+            prefetch(ahead);
+        }
+        dense.remove_remembered(place);
+        let (is_thin, is_empty) = (dense.is_thin(), dense.len == 0);
+        self.head.oldest = dense.time(dense.first_remembered);
+        if is_thin && number != self.tail && (is_empty || number != self.thin) {
+            self.settle(number, moves);
+        }
+        Some((key, join(number, place)))
+    }
+
+    #[cold]
+    fn pop_sparse(&mut self, moves: &mut Moves) -> Option<(Key, u32)> {
+        let place = self.tree.nodes.get(self.head.number)?.chunk.next(0, Wanted::Remembered)?;
+        let record = join(self.head.number, place);
+        Some((self.remove(record, moves)?, record))
+    }
+
+    /// Makes the remembered record that was inserted first the next one for `pop_expired`. Returns its time.
+    pub(in super::super) fn seek_first_remembered(&mut self) -> i64 {
+        if !self.head.is_first || self.head.oldest == NEVER {
+            self.move_head(LATEST);
+        }
+        self.head.oldest
+    }
+
+    /// Visits an old live record that stands before the next remembered one, if there is any. Each is visited
+    /// once at most.
+    pub(in super::super) fn visit_live(&mut self, deadline: i64) -> bool {
+        let number = if self.head.number == NONE { self.tail } else { self.head.number };
+        self.dense_mut(number).is_some_and(|dense| dense.visit_live(deadline))
+    }
+
+    /// Moves the head to the first chunk whose first remembered record is from `deadline` or earlier.
+    #[cold]
+    fn move_head(&mut self, deadline: i64) {
+        self.tree.update(self.head.number, |summary| summary.oldest = self.head.oldest);
+        let number = self.tree.first(0, |summary| summary.oldest <= deadline).unwrap_or(NONE);
+        let mut oldest = NEVER;
+        self.tree.update(number, |summary| (oldest, summary.oldest) = (summary.oldest, NEVER));
+        let oldest_elsewhere = self.tree.summary().oldest;
+        self.head = Head { oldest, oldest_elsewhere, number, is_first: deadline == LATEST };
+    }
+
+    /// Notes the time of a chunk's first remembered record.
+    pub(super) fn set_oldest(&mut self, number: u32, oldest: i64) {
+        if number == self.head.number {
+            self.head.oldest = oldest;
+        } else if oldest != NEVER && !self.has_expired(LATEST) {
+            self.head = Head { oldest, oldest_elsewhere: NEVER, number, is_first: true };
+        } else {
+            self.tree.update(number, |summary| summary.oldest = oldest);
+            self.head.oldest_elsewhere = self.tree.summary().oldest;
+            self.head.is_first = false;
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! The chunks in the order of insertion: an AVL tree whose nodes keep their numbers.
+//!
+//! Each node knows whether a chunk at or below it has live records, and the earliest time that cleanup waits
+//! for there. So a search skips any number of other chunks in a few steps. The log comes here a few times per
+//! chunk; to reach a record it needs only the number.
+
+use super::chunk::Chunk;
+use super::{NEVER, NONE, PLACE_BITS};
+use crate::error::Result;
+use crate::history::pool::{Element, Pool};
+use crate::memory::Heap;
+
+const MAX_CHUNKS: u32 = 1 << (32 - PLACE_BITS);
+const OLDER: usize = 0;
+const NEWER: usize = 1;
+
+/// What a search can ask of a chunk, or of all chunks of a subtree.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[repr(C, packed)]
+pub(super) struct Summary {
+    /// The time of the first remembered record; of a subtree, the earliest of these.
+    pub(super) oldest: i64,
+    pub(super) has_live: bool,
+}
+
+impl Summary {
+    const EMPTY: Summary = Summary { oldest: NEVER, has_live: false };
+
+    fn and(self, other: Summary) -> Summary {
+        Summary { oldest: self.oldest.min(other.oldest), has_live: self.has_live | other.has_live }
+    }
+}
+
+#[repr(C)]
+pub(super) struct Node {
+    /// Counts the chunks that were opened. The tree is sorted by it.
+    pub(super) generation: u64,
+    pub(super) chunk: Chunk,
+    children: [u32; 2],
+    own: Summary,
+    subtree: Summary,
+    height: u8,
+}
+
+impl Element for Node {
+    const FREE: Node = Node {
+        generation: 0,
+        chunk: Chunk::Free,
+        children: [NONE; 2],
+        own: Summary::EMPTY,
+        subtree: Summary::EMPTY,
+        height: 1,
+    };
+}
+
+pub(super) struct Tree {
+    pub(super) nodes: Pool<Node, 32>,
+    root: u32,
+}
+
+impl Tree {
+    pub(super) fn new(heap: &Heap) -> Tree {
+        Tree { nodes: Pool::new(heap.clone()), root: NONE }
+    }
+
+    /// The summary of all chunks.
+    pub(super) fn summary(&self) -> Summary {
+        self.subtree(self.root).1
+    }
+
+    /// The first chunk after a generation that is wanted. A subtree must be wanted if, and only if, one of
+    /// its chunks is.
+    pub(super) fn first(&self, after: u64, is_wanted: impl Fn(Summary) -> bool) -> Option<u32> {
+        self.first_below(self.root, after, &is_wanted)
+    }
+
+    fn first_below(&self, top: u32, after: u64, is_wanted: &impl Fn(Summary) -> bool) -> Option<u32> {
+        let node = self.nodes.get(top).filter(|node| is_wanted(node.subtree))?;
+        if node.generation > after {
+            let older = self.first_below(node.children[OLDER], after, is_wanted);
+            if older.is_some() || is_wanted(node.own) {
+                return older.or(Some(top));
+            }
+        }
+        self.first_below(node.children[NEWER], after, is_wanted)
+    }
+
+    /// Adds a chunk for live records, and returns its number.
+    pub(super) fn insert(&mut self, generation: u64, chunk: Chunk) -> Result<u32> {
+        let own = Summary { oldest: NEVER, has_live: true };
+        let number =
+            self.nodes.add(Node { generation, chunk, own, subtree: own, ..Node::FREE }, MAX_CHUNKS)?;
+        self.root = self.replace(self.root, generation, number);
+        Ok(number)
+    }
+
+    /// Changes the summary of a chunk, if there is one with this number.
+    pub(super) fn update(&mut self, number: u32, change: impl FnOnce(&mut Summary)) {
+        let Some(node) = self.nodes.get_mut(number) else { return };
+        let (before, generation) = (node.own, node.generation);
+        change(&mut node.own);
+        if node.own != before {
+            self.summarize(number);
+            self.root = self.replace(self.root, generation, number);
+        }
+    }
+
+    /// Removes a chunk. Its number can be used again.
+    pub(super) fn remove(&mut self, number: u32) -> Chunk {
+        let Node { generation, children: [older, newer], .. } = self.nodes[number];
+        let rest = match self.first_below(newer, 0, &|_| true) {
+            Some(successor) => {
+                let Node { generation, children, .. } = self.nodes[successor];
+                let newer = self.replace(newer, generation, children[NEWER]);
+                self.nodes[successor].children = [older, newer];
+                self.balance(successor)
+            }
+            None => older,
+        };
+        self.root = self.replace(self.root, generation, rest);
+        self.nodes.remove(number).chunk
+    }
+
+    /// Puts a subtree where a generation is or belongs below `top`. Returns the new top.
+    fn replace(&mut self, top: u32, generation: u64, subtree: u32) -> u32 {
+        let Some(node) = self.nodes.get(top).filter(|node| node.generation != generation) else {
+            return subtree;
+        };
+        let side = usize::from(generation > node.generation);
+        self.nodes[top].children[side] = self.replace(node.children[side], generation, subtree);
+        self.balance(top)
+    }
+
+    /// Restores the summary and the balance of a node whose children have changed. Returns the new top.
+    fn balance(&mut self, top: u32) -> u32 {
+        let heights = self.summarize(top);
+        if heights[OLDER].abs_diff(heights[NEWER]) < 2 {
+            return top;
+        }
+        let side = usize::from(heights[NEWER] > heights[OLDER]);
+        let child = self.nodes[top].children[side];
+        let heights = self.summarize(child);
+        if heights[1 - side] > heights[side] {
+            self.nodes[top].children[side] = self.rotate(child, 1 - side);
+        }
+        self.rotate(top, side)
+    }
+
+    /// Lifts a child above its parent, and returns it.
+    fn rotate(&mut self, parent: u32, side: usize) -> u32 {
+        let child = self.nodes[parent].children[side];
+        self.nodes[parent].children[side] =
+            std::mem::replace(&mut self.nodes[child].children[1 - side], parent);
+        self.summarize(parent);
+        self.summarize(child);
+        child
+    }
+
+    /// Computes what a node knows of its subtree. Returns the heights of its children.
+    #[inline(always)]
+    fn summarize(&mut self, number: u32) -> [u8; 2] {
+        let [older, newer] = self.nodes[number].children;
+        let (older, newer) = (self.subtree(older), self.subtree(newer));
+        let node = &mut self.nodes[number];
+        node.height = older.0.max(newer.0) + 1;
+        node.subtree = node.own.and(older.1).and(newer.1);
+        [older.0, newer.0]
+    }
+
+    /// The height and the summary of a subtree.
+    #[inline(always)]
+    fn subtree(&self, top: u32) -> (u8, Summary) {
+        self.nodes.get(top).map_or((0, Summary::EMPTY), |node| (node.height, node.subtree))
+    }
+}
