@@ -391,17 +391,19 @@ qc_status qc_usage_get_stats(const qc_usage *usage, qc_usage_stats *out);
 
 // ----------------------------------------------------------------------------------------------------------- cursor
 
+// For *count in qc_store.fetch: the read goes on in the background.
+#define QC_FETCH_STARTED 1902313472
+
 // What a pull that returned nothing waits for.
 typedef enum qc_wait {
     QC_WAIT_NONE = 0,
     // A new message. Consumers hold all others.
     QC_WAIT_MESSAGES = 1,
-    // The next message is not committed yet.
+    // The store: the next message is not committed yet, or an asynchronous read has not finished.
     QC_WAIT_COMMIT = 2,
     // The queue was full, and its usage is not yet below 7/8 of high_percent.
     QC_WAIT_MEMORY = 3,
-    // A parent of the queue's tracker is at 90 % of its limit or above, and consumers hold more than half of the queue's
-    // share.
+    // A parent of the queue's tracker has no free memory, and the queue cannot borrow from its budget.
     QC_WAIT_PARENT = 4,
 } qc_wait;
 
@@ -428,6 +430,8 @@ typedef struct qc_store {
     // unless the first one is larger. It may stop early, but must not leave one out: *count is 0 before the call,
     // and stays so only if there are none.
     // Returns 0. If the store cannot be read, frees the bodies that it has loaded, and returns a code of yours.
+    // A store that must not block starts the read, sets *count to QC_FETCH_STARTED and returns 0; qc_cursor_fetched()
+    // must follow. out is valid only during this call. A cursor has one read at a time.
     int (*fetch)(void *ctx,
                  uint64_t first,
                  uint64_t last,
@@ -454,6 +458,9 @@ typedef struct qc_cursor_options {
     uint32_t bypass_cache;
     // qc_cursor_configure() ignores it.
     qc_allocator allocator;
+    // 0: a queue of which consumers hold nothing may always load one message. 1: it waits for its turn rather than take a
+    // parent beyond 110 % of its limit. A turn reserves memory, so answer each on_ready with a pull, if only of 0 messages.
+    uint64_t hard_limit;
 } qc_cursor_options;
 
 // What a cursor has now, and what it has done since it was created.
@@ -481,7 +488,8 @@ qc_status qc_cursor_create(qc_usage *usage,
                            const qc_cursor_options *options,
                            qc_cursor **out);
 
-// Destroys a cursor. Discards the messages in memory; those that consumers hold are yours.
+// Destroys a cursor. Discards the messages in memory; those that consumers hold are yours, and so is the result of a
+// read in progress. Its own on_ready may destroy it. No other callback may while a call of this cursor is running.
 void qc_cursor_destroy(qc_cursor *cursor);
 
 // After a restart, tells a new cursor that the store holds messages from first to last. last = 0: it is empty.
@@ -494,6 +502,16 @@ qc_status qc_cursor_configure(qc_cursor *cursor, const qc_cursor_options *option
 // *kept = 0: the cursor does not refer to the body; free it as soon as it is stored. kept may be NULL.
 qc_status qc_cursor_push(qc_cursor *cursor, const qc_message *message, int open, int *kept);
 
+// Same as qc_cursor_push(), for a message whose bytes you have reserved, so that they count once. usage must be the
+// cursor's tracker, and reserved_bytes the size of the message. *kept = 1: the cursor has taken them over. Otherwise they
+// are still yours: decrease them when you free the body.
+qc_status qc_cursor_push_reserved(qc_cursor *cursor,
+                                  const qc_message *message,
+                                  qc_usage *usage,
+                                  uint64_t reserved_bytes,
+                                  int open,
+                                  int *kept);
+
 // The write of a message is complete. Writes may be committed in any order.
 qc_status qc_cursor_committed(qc_cursor *cursor, uint64_t sequence);
 
@@ -502,18 +520,38 @@ qc_status qc_cursor_aborted(qc_cursor *cursor, uint64_t sequence);
 
 // Returns up to max messages in order; consumers hold them now. Loads a page from the store if memory has none. After
 // *count = 0, on_ready is called once when another pull may return something. After an error, try again yourself:
-// QC_ERR_STORE, QC_ERR_NO_MEMORY, or QC_ERR_STOPPED if it would have to wait for a tracker that is stopped. wait may be
-// NULL.
+// QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
+// hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
+// wait, and a failed read is counted and makes the next page smaller.
+// max = 0 says that the consumers have left: it ends the wait, and passes the queue's turn on. wait may be NULL.
 qc_status qc_cursor_pull(qc_cursor *cursor,
                          size_t max,
                          qc_message *out,
                          size_t *count,
                          qc_wait *wait);
 
+// Finishes a read that qc_store.fetch has started. code = 0: these are its messages, by the rules of fetch, and the cursor
+// takes over their bodies. Otherwise the read has failed, and messages is ignored. The next pull that needs a failed or
+// wrong page returns the error. QC_ERR_MISUSE: no read is in progress.
+qc_status qc_cursor_fetched(qc_cursor *cursor,
+                            int code,
+                            const qc_message *messages,
+                            size_t count);
+
 // Sets the function that is called after a pull that returned nothing; NULL: none. Any thread that frees memory calls
 // it, possibly before the pull has returned. It must not use the cursor, only schedule a pull, which may return nothing
-// again.
-qc_status qc_cursor_on_ready(qc_cursor *cursor, void (*ready)(void *ctx), void *ctx);
+// again. It runs inside the call that ends the wait: of this cursor (but not its pull), of another one, or of a tracker. If
+// it takes a lock that the caller may hold, the caller needs qc_cursor_defer_ready().
+qc_status qc_cursor_on_ready(qc_cursor *cursor,
+                             void (*ready)(void *ctx),
+                             void *ctx);
+
+// From now on this thread calls the on_ready of no cursor, until qc_cursor_resume_ready(). Call it before you take a lock
+// that on_ready takes too, and do not sleep before you resume. Pairs may be nested. Any thread.
+void qc_cursor_defer_ready(void);
+
+// Ends this thread's last qc_cursor_defer_ready(). The outermost one makes the calls that are due.
+qc_status qc_cursor_resume_ready(void);
 
 // A consumer is done with a message: releases its memory. The body is yours.
 qc_status qc_cursor_ack(qc_cursor *cursor, uint64_t sequence);
@@ -527,6 +565,12 @@ qc_status qc_cursor_remove(qc_cursor *cursor, uint64_t sequence);
 
 // Forgets all committed messages that consumers do not hold, after you have removed them from the store.
 qc_status qc_cursor_clear(qc_cursor *cursor);
+
+// Discards committed messages that no consumer holds, the newest first, until at least so many bytes are free or none is
+// left. They come back from the store in order, with their redelivery counts. *freed is their size; freed may be NULL.
+qc_status qc_cursor_evict(qc_cursor *cursor,
+                          uint64_t bytes,
+                          uint64_t *freed);
 
 // Returns the statistics. Any thread may call it at any time.
 qc_status qc_cursor_get_stats(const qc_cursor *cursor, qc_cursor_stats *out);

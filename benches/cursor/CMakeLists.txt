@@ -6,5 +6,5 @@ add_compile_options(-Wall -Wextra -Werror)
 find_package(queuecore REQUIRED)
 find_package(SQLite3 REQUIRED)
 
-add_executable(bench-cursor main.cpp stores.cpp)
+add_executable(bench-cursor main.cpp scaling.cpp stores.cpp)
 target_link_libraries(bench-cursor PRIVATE queuecore::queuecore SQLite::SQLite3)

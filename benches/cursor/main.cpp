@@ -3,8 +3,11 @@
 //   whole pages   consumers read a backlog, once in pages and once one message at a time, as ActiveMQ's cursor did
 //   idle queue    the same backlog, alone and beside an idle queue that holds 70 % of the broker's memory
 //   cached        push, pull and acknowledgement of messages that stay in memory, through the C functions
+//   scaling       calls with ten times the queues, or held messages
 //
 // The variants take turns. The results are medians, or ratios of medians.
+#include "samples.hpp"
+#include "scaling.hpp"
 #include "stores.hpp"
 
 #include <algorithm>
@@ -19,15 +22,6 @@ namespace {
 
 constexpr std::int64_t broker_limit = 64 << 20;
 constexpr std::size_t prefetch = 32;
-
-struct Samples {
-    std::vector<double> values;
-    double at(double part) {
-        std::sort(values.begin(), values.end());
-        return values[static_cast<std::size_t>(part * static_cast<double>(values.size() - 1))];
-    }
-    double median() { return at(0.5); }
-};
 
 struct Backlog {
     Samples rate;       // messages per second
@@ -140,6 +134,9 @@ void run(const std::string& file) {
     std::printf("A message that stays in memory\n  push, pull and ack %.1f ns (%.1f to %.1f)\n\n", cached.median(), cached.at(0.1),
                 cached.at(0.9));
 
+    const double scaling = measure_scaling();
+    std::puts("");
+
     Results results(file.c_str());
     results.add("store_time_vs_one_by_one", one_by_one.store_time.median() / pages.store_time.median(), "ratio",
                 "time in SQLite per message, one by one relative to pages");
@@ -153,6 +150,7 @@ void run(const std::string& file) {
     results.add("rate_beside_idle_queue", beside_idle.rate.median() / alone.rate.median(), "ratio",
                 "messages per second beside an idle queue relative to alone");
     results.add("cached_message_ns", cached.median(), "ns", "push, pull and acknowledgement of a message in memory, ns");
+    results.add("worst_scaling", scaling, "ratio", "cost with ten times the queues or held messages, at most");
 }
 
 } // namespace

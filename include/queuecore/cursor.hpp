@@ -14,13 +14,28 @@ class Store {
     // Writes the committed messages from first to last to `out`, in order, and returns how many: at most max_messages, and at
     // most max_bytes unless the first one is larger. 0 means that there are none. An exception reaches the caller of
     // Cursor::pull(). Before you throw, free the bodies that you have loaded.
+    // A store that must not block starts the read and returns QC_FETCH_STARTED; Cursor::fetched() or fetch_failed() must
+    // follow. `out` is valid only during this call.
     virtual std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                               qc_message* out) = 0;
     // The cursor gives up a message that was in memory, and that no consumer holds: free the body.
     virtual void discard(const qc_message&) noexcept {}
 };
 
+// While it exists, this thread calls the on_ready function of no cursor. The calls are made when the thread's last guard is
+// destroyed. Create it before you take a lock that such a function takes too, and do not sleep while you have it.
+class DeferReady {
+  public:
+    DeferReady() noexcept { qc_cursor_defer_ready(); }
+    DeferReady(const DeferReady&) = delete;
+    DeferReady& operator=(const DeferReady&) = delete;
+    ~DeferReady() { qc_cursor_resume_ready(); }
+};
+
 // Decides which messages of a stored queue are in memory. One thread at a time.
+//
+// A cursor that was moved from can be assigned to or destroyed; other calls throw. Its own on_ready function may destroy a
+// cursor. No other callback may while a call of that cursor is running.
 class Cursor {
   public:
     // `usage` counts the memory of this queue. It may be destroyed first.
@@ -52,16 +67,23 @@ class Cursor {
 
     // Writes up to `max` messages to `out`, in order, and returns how many; consumers hold them now. After 0, `wait` says what
     // the queue waits for, and the function of on_ready() is called once when another pull may return something. After an
-    // exception, try again by yourself.
+    // exception, try again by yourself. max = 0 says that the consumers have left.
     std::size_t pull(qc_message* out, std::size_t max, qc_wait* wait = nullptr) {
         std::size_t count = 0;
         const qc_status status = qc_cursor_pull(c_ptr(), max, out, &count, wait);
-        if (const auto error = std::exchange(state_->error, nullptr)) std::rethrow_exception(error);
+        if (status == QC_ERR_STORE && state_->error) std::rethrow_exception(std::exchange(state_->error, nullptr));
         detail::check(status);
         return count;
     }
-    // Any thread that frees memory may call `ready`. It must not use the cursor, only schedule a pull.
+    // Finishes a read that the store has started. The cursor takes over the bodies. If the page is wrong or the read has
+    // failed, the next pull() that needs it throws an Error with QC_ERR_STORE.
+    void fetched(const qc_message* messages, std::size_t count) { detail::check(qc_cursor_fetched(c_ptr(), 0, messages, count)); }
+    void fetch_failed(int code = -1) { detail::check(qc_cursor_fetched(c_ptr(), code != 0 ? code : -1, nullptr, 0)); }
+
+    // Any thread that frees memory may call `ready`. It must not use the cursor, only schedule a pull. It runs inside the call
+    // that ends the wait, such as push() or ack(): if it takes a lock that the caller may hold, the caller needs a DeferReady.
     void on_ready(std::function<void()> ready) {
+        const DeferReady later; // `ready` may be due already, and may destroy this cursor
         detail::Callback<> next(std::move(ready));
         detail::check(qc_cursor_on_ready(c_ptr(), next.function(), next.context()));
         state_->ready = std::move(next);
@@ -77,6 +99,13 @@ class Cursor {
     // its body when the consumer is done.
     void remove(std::uint64_t sequence) { detail::check(qc_cursor_remove(c_ptr(), sequence)); }
     void clear() { detail::check(qc_cursor_clear(c_ptr())); }
+    // Discards committed messages that no consumer holds, the newest first, until at least so many bytes are free or none is
+    // left. Returns their size. They come back from the store in order, with their redelivery counts.
+    std::uint64_t evict(std::uint64_t bytes) {
+        std::uint64_t freed = 0;
+        detail::check(qc_cursor_evict(c_ptr(), bytes, &freed));
+        return freed;
+    }
     // Any thread.
     qc_cursor_stats stats() const {
         auto stats = detail::sized<qc_cursor_stats>();

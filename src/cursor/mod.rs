@@ -7,57 +7,77 @@
 //! ```
 //! `pull` takes messages from memory. If memory has none, it loads a page from the store. It stops at the oldest open write.
 //!
-//! A queue usually has one part that is only in the store, at the end. While writes are open it can have others, between
-//! messages in memory.
+//! A queue usually has one range that is only in the store, at the end. While writes or a read are open it can have others,
+//! between messages in memory. No message of such a range has been delivered, so the store may delete acknowledged ones late.
 //!
-//! - `policy.rs`: the rules, as a state machine
-//! - `pull.rs`: how messages get to the consumers
-//! - `ready.rs`: the callback after a pull that returned nothing
+//! - `policy.rs`: the rules
+//! - `pull.rs`, `read.rs`, `evict.rs`: from memory to the consumers, from the store to memory, and back
+//! - `account.rs`: what the trackers count, and why their limits hold
+//! - `wait.rs`, `turn.rs`, `ready.rs`: when a pull waits, its place at a tracker, and the callback
 //! - `store.rs`: messages, and what the host's store does
-//! - `queue.rs`: messages in memory
+//! - `queue.rs`, `chunk_index.rs`: messages in memory
 
+mod account;
+mod chunk_index;
+mod evict;
 pub mod policy;
 mod pull;
 mod queue;
+mod read;
 mod ready;
 mod store;
+mod turn;
+mod wait;
 
 pub use policy::{Options, Wait};
 pub use pull::Pull;
-pub use store::{Fetch, Message, Store};
+pub use ready::DeferReady;
+pub use store::{FETCH_STARTED, Fetch, Message, Store};
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::Ordering::Relaxed;
 use crate::usage::Usage;
+use account::Account;
 use allocator_api2::vec::Vec;
-use policy::Policy;
-use queue::State::{Held, Ready};
+use policy::{Demand, Policy};
+use queue::State::{Evicted, Held, Ready};
 use queue::{Queue, reserve};
+use read::{Read, Sizes};
 use ready::Notifier;
+use wait::Turns;
 
 /// The part of a queue that is in memory. One thread at a time may use it.
 pub struct Cursor<S: Store> {
     options: Options,
+    has_hard_limit: bool,
+    /// Somebody has pulled, and nothing says that they have left.
+    has_consumers: bool,
     policy: Policy,
     store: S,
     memory: Queue<Message>,
     /// The size of the messages that consumers hold.
     held_bytes: u64,
+    /// Consumers have acknowledged nothing since they last held nothing. They may not before they get more.
+    is_filling_batch: bool,
     /// The sequences of messages whose write is not committed yet.
     open_writes: Queue<u64>,
-    /// What memory lacks, in order.
+    /// The ranges that are only in the store, in order.
     stored: Vec<Stored, Heap>,
     /// The last sequence that was pushed.
     last: u64,
     /// The most messages to ask the store for. It shrinks when the store fails.
     max_fetch: usize,
-    usage: Shared<Usage>,
-    /// What this cursor has added to `usage`. It is never negative.
-    charged: i64,
+    /// The highest sequence that a consumer has had.
+    last_delivered: u64,
+    read: Option<Read>,
+    /// The error of an asynchronous read, until a pull has returned it.
+    failure: Option<Error>,
+    sizes: Option<Sizes>,
+    /// The next message to read, if it was read once and did not fit.
+    refused: Option<Message>,
+    account: Account,
+    turns: Turns,
     notifier: Shared<Notifier>,
-    /// The tracker that will use `notifier`, and the number of that request.
-    waits_for: Option<(Shared<Usage>, u64)>,
     stats: Stats,
     heap: Heap,
 }
@@ -93,25 +113,30 @@ struct Stored {
 impl<S: Store> Cursor<S> {
     /// Creates a cursor for an empty queue. `usage` counts the memory of this queue.
     pub fn new(usage: Shared<Usage>, store: S, options: Options, heap: &Heap) -> Result<Cursor<S>> {
-        let cursor = Cursor {
+        Ok(Cursor {
             options: options.check()?,
+            has_hard_limit: false,
+            has_consumers: false,
             policy: Policy::default(),
             store,
             memory: Queue::new(heap),
             held_bytes: 0,
+            is_filling_batch: true,
             open_writes: Queue::new(heap),
             stored: Vec::new_in(heap.clone()),
             last: 0,
             max_fetch: usize::MAX,
-            usage,
-            charged: 0,
+            last_delivered: 0,
+            read: None,
+            failure: None,
+            sizes: None,
+            refused: None,
+            account: Account::new(usage)?,
+            turns: Turns::default(),
             notifier: Shared::new(Notifier::new(), heap)?,
-            waits_for: None,
             stats: Stats::default(),
             heap: heap.clone(),
-        };
-        cursor.usage.path().skip(1).for_each(|parent| _ = parent.cursors.fetch_add(1, Relaxed));
-        Ok(cursor)
+        })
     }
 
     /// After a restart, tells a new cursor that the store has messages from `first` to `last`. It is empty if `last` is 0.
@@ -134,13 +159,27 @@ impl<S: Store> Cursor<S> {
     /// Changes the options.
     pub fn configure(&mut self, options: Options) -> Result<()> {
         self.options = options.check()?;
-        self.notifier.notify();
+        self.end_wait();
         Ok(())
+    }
+
+    /// Without a hard limit, a queue of which consumers hold nothing may always load one message. With it, the queue waits
+    /// for its turn rather than take a parent beyond 110 % of its limit, and `pull` returns [`Error::Full`] for a message
+    /// that is larger than that limit.
+    ///
+    /// A turn reserves memory. So answer each `on_ready` with a pull, of 0 messages if the consumers have left.
+    pub fn set_hard_limit(&mut self, has_hard_limit: bool) {
+        if std::mem::replace(&mut self.has_hard_limit, has_hard_limit) != has_hard_limit {
+            self.end_wait();
+        }
     }
 
     /// Replaces the callback for pulls that returned nothing. It is called once for each of them, as soon as another pull
     /// may return something; that one may have to wait again. Any thread that frees memory calls it, possibly before the
     /// pull has returned. It must not use the cursor, only schedule a pull.
+    ///
+    /// It runs inside the call that ends the wait: of this cursor (but not `pull`), of another one, or of a tracker. If it
+    /// takes a lock that the caller may hold, the caller needs a [`DeferReady`].
     ///
     /// This method waits until a running call of the old callback has returned, except from inside it. So does dropping
     /// the cursor.
@@ -153,22 +192,50 @@ impl<S: Store> Cursor<S> {
     /// Adds a new message. Returns whether it stays in memory; if not, the host can free its body once it is written.
     /// With `is_open`, the write is still in progress: `committed` or `aborted` must follow.
     pub fn push(&mut self, message: Message, is_open: bool) -> Result<bool> {
-        let sequence = message.sequence;
+        self.add(message, is_open, false)
+    }
+
+    /// A reservation must be for this queue and this message.
+    #[cfg(all(feature = "capi", not(loom)))]
+    pub(crate) fn check_reserved(&self, message: &Message, usage: &Shared<Usage>, bytes: u64) -> Result<()> {
+        if !usage.is_same(&self.account.usage) {
+            return Err(Error::Misuse("the reservation", "is not from the tracker of this cursor"));
+        }
+        if bytes != u64::from(message.size_bytes) {
+            let expected = "the size of the message";
+            return Err(Error::Invalid { argument: "the reservation", value: bytes.into(), expected });
+        }
+        Ok(())
+    }
+
+    /// `is_counted`: the queue's tracker counts the message already. The cursor takes that over if the message stays.
+    #[inline(always)]
+    pub(crate) fn add(&mut self, message: Message, is_open: bool, is_counted: bool) -> Result<bool> {
+        let (sequence, size) = (message.sequence, u64::from(message.size_bytes));
         self.check_next("sequence", sequence)?;
-        let has_caught_up = self.has_caught_up();
-        let is_below = |percent| self.usage.is_below(percent);
-        let stays = self.policy.keeps_new(&self.options, is_below, self.usage.is_full(), has_caught_up);
         if is_open {
             self.open_writes.reserve(0)?;
         }
+        // A copy, since a call that fails changes nothing.
+        let mut policy = self.policy;
+        let usage = &self.account.usage;
+        let demand = Demand { message_bytes: if is_counted { 0 } else { size }, ..self.demand() };
+        let mut stays = policy.keeps_new(&self.options, |mark| usage.is_below(mark), || self.has_caught_up())
+            && self.account.may_cache(&demand);
         if stays {
             self.memory.reserve(self.stored.last().map_or(0, |stored| stored.last))?;
+            stays = is_counted || usage.try_reserve(size).is_ok();
+        }
+        if stays {
             self.memory.push(message);
-            self.charge(message.size_bytes.into());
+            self.account.adopt(size);
         } else {
             self.add_stored(sequence)?;
+            self.sizes = Sizes::with(self.sizes, &message);
             self.stats.not_kept += 1;
         }
+        policy.is_caching = stays;
+        self.policy = policy;
         if is_open {
             self.open_writes.push(sequence);
         }
@@ -194,16 +261,17 @@ impl<S: Store> Cursor<S> {
     /// A consumer is done with a message. Returns it, so that the host can free its body.
     pub fn ack(&mut self, sequence: u64) -> Result<Message> {
         let message = self.remove_held(sequence).ok_or(not_found(sequence))?;
-        self.charge(-i64::from(message.size_bytes));
+        self.account.release(message.size_bytes.into());
         self.notify_if_ready();
         Ok(message)
     }
 
     /// A consumer returns a message. It goes back to its place.
     pub fn requeue(&mut self, sequence: u64) -> Result<()> {
-        let message = self.memory.put_back(sequence).ok_or(not_found(sequence))?;
+        let message = self.memory.set_state(sequence, Held, Ready).ok_or(not_found(sequence))?;
         message.redeliveries = message.redeliveries.saturating_add(1);
         self.held_bytes -= u64::from(message.size_bytes);
+        self.is_filling_batch |= self.held_bytes == 0;
         self.notify_if_ready();
         Ok(())
     }
@@ -213,26 +281,36 @@ impl<S: Store> Cursor<S> {
         let ready = self.memory.remove(sequence, Ready);
         ready.iter().for_each(|message| self.store.discard(message));
         if let Some(message) = ready.or_else(|| self.remove_held(sequence)) {
-            self.charge(-i64::from(message.size_bytes));
+            self.account.release(message.size_bytes.into());
+        }
+        self.memory.remove(sequence, Evicted);
+        self.read.iter_mut().for_each(|read| read.exclude(sequence));
+        if self.refused.take_if(|message| message.sequence == sequence).is_some() {
+            self.forget_sizes();
         }
         self.notify_if_ready();
     }
 
     /// Forgets all messages that are committed and not held by consumers, after the host has removed them from the store.
     pub fn clear(&mut self) {
-        let mut freed = 0;
-        self.memory.retain_ready(|message| {
-            let is_open = self.open_writes.contains(message.sequence);
-            if !is_open {
-                freed += i64::from(message.size_bytes);
-                self.store.discard(message);
+        let (mut freed, mut sequence) = (0, self.memory.first_from(0, Ready));
+        while sequence < u64::MAX {
+            if !self.open_writes.contains(sequence, Ready)
+                && let Some(message) = self.memory.remove(sequence, Ready)
+            {
+                freed += u64::from(message.size_bytes);
+                self.store.discard(&message);
             }
-            is_open
-        });
+            sequence = self.memory.first_from(sequence + 1, Ready);
+        }
+        self.forget_evicted(0..u64::MAX);
+        self.read.iter_mut().for_each(|read| read.is_stale = true);
+        self.failure = None;
+        self.forget_sizes();
         if self.open_writes.len(Ready) == 0 {
             self.stored.clear();
         }
-        self.charge(-freed);
+        self.account.release(freed);
         self.notify_if_ready();
     }
 
@@ -242,8 +320,43 @@ impl<S: Store> Cursor<S> {
         Stats {
             in_memory: self.memory.len(Ready) as u64,
             held: self.memory.len(Held) as u64,
-            bytes: self.charged as u64,
+            bytes: self.account.charged(),
             ..self.stats
+        }
+    }
+
+    /// Whether a call of `on_ready` is still to come.
+    #[cfg(all(feature = "capi", not(loom)))]
+    #[inline]
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.notifier.is_waiting()
+    }
+
+    /// Removes the callback, and waits like `on_ready`.
+    pub(crate) fn remove_on_ready(&mut self) {
+        self.notifier.set_callback(None);
+    }
+
+    /// The rules have changed, so a waiting pull should try again.
+    fn end_wait(&mut self) {
+        self.turns.cancel();
+        self.notifier.notify();
+    }
+
+    /// The messages are gone for which the turns were asked.
+    fn forget_sizes(&mut self) {
+        (self.sizes, self.refused) = (None, None);
+        self.turns.cancel();
+    }
+
+    #[inline]
+    fn demand(&self) -> Demand {
+        Demand {
+            has_consumers: self.has_consumers,
+            cached_bytes: self.account.charged() - self.held_bytes,
+            held_bytes: self.held_bytes,
+            page_bytes: self.options.page_bytes,
+            ..Demand::default()
         }
     }
 
@@ -259,6 +372,7 @@ impl<S: Store> Cursor<S> {
     fn remove_held(&mut self, sequence: u64) -> Option<Message> {
         let message = self.memory.remove(sequence, Held)?;
         self.held_bytes -= u64::from(message.size_bytes);
+        self.is_filling_batch = self.held_bytes == 0;
         Some(message)
     }
 
@@ -276,33 +390,36 @@ impl<S: Store> Cursor<S> {
         Ok(())
     }
 
-    /// Whether new messages can stay in memory again: memory lacks no other, or only a few that are behind an open write.
-    /// If some write is always open, it always lacks a few.
+    /// Whether new messages can stay in memory again: no others are only in the store, or less than a page, behind an open
+    /// write or in the read that is in progress. If one of these is always open, there are always a few.
     fn has_caught_up(&self) -> bool {
+        if self.memory.len(Evicted) > 0 {
+            return false;
+        }
         let Some(oldest) = self.stored.first() else { return true };
         let count: u64 = self.stored.iter().map(|stored| stored.count).sum();
-        count < self.options.page_messages as u64 && self.first_open() <= oldest.first
+        let is_being_read = |(read, sizes): (&Read, Sizes)| sizes.of(count) <= read.fetch.max_bytes;
+        count < self.options.page_messages as u64
+            && (self.first_open() <= oldest.first
+                || self.read.as_ref().zip(self.sizes).is_some_and(is_being_read))
     }
 
     fn first_open(&self) -> u64 {
         self.open_writes.front().copied().unwrap_or(u64::MAX)
     }
 
-    fn charge(&mut self, bytes: i64) {
-        self.charged += bytes;
-        self.usage.count(bytes);
+    fn first_stored(&self) -> u64 {
+        self.stored.first().map_or(u64::MAX, |stored| stored.first)
     }
 }
 
 impl<S: Store> Drop for Cursor<S> {
     fn drop(&mut self) {
-        self.stop_waiting();
-        self.notifier.set_callback(None);
+        self.remove_on_ready();
+        self.turns.cancel();
         while let Some(message) = self.memory.take(u64::MAX) {
             self.store.discard(&message);
         }
-        self.usage.count(-self.charged);
-        self.usage.path().skip(1).for_each(|parent| _ = parent.cursors.fetch_sub(1, Relaxed));
     }
 }
 

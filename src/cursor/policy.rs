@@ -31,9 +31,6 @@ const LAST_MARK: u32 = 98;
 /// A limit is so many times its budget.
 const BUDGETS: u64 = 10;
 
-/// A parent at or above this percentage of its limit gives memory only to queues that use less than their share.
-pub(super) const PARENT_MARK: u32 = 90;
-
 /// How a cursor uses memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
@@ -82,33 +79,16 @@ impl Options {
     }
 }
 
-/// The usage of a tracker and its limit, in bytes.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Level {
-    pub usage: u64,
-    pub limit: u64,
-}
-
-impl Level {
-    pub fn is_below(self, percent: u32) -> bool {
-        u128::from(self.usage) * 100 < u128::from(self.limit) * u128::from(percent)
-    }
-
-    fn free(self) -> u64 {
-        self.limit.saturating_sub(self.usage)
-    }
-}
-
 /// What a pull that returned nothing waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Wait {
     /// A new message. Consumers hold all others.
     Messages,
-    /// The next message is not committed yet.
+    /// The store: the next message is not committed yet, or an asynchronous read has not finished.
     Commit,
     /// The queue's usage reached the high mark, and is not yet below 7/8 of it.
     Memory,
-    /// A parent's usage is at or above 90 %, and consumers hold more than half of the queue's share.
+    /// A parent has no free memory, and the queue cannot borrow from its budget.
     Parent,
 }
 
@@ -192,7 +172,8 @@ impl Parent {
         if room(100) < least {
             return 0;
         }
-        let wanted = queue.wanted_bytes.map_or(room(LAST_MARK), |wanted| wanted.max(self.share()));
+        let unknown = if room(ACTIVE_MARK) > 0 { 0 } else { room(LAST_MARK) };
+        let wanted = queue.wanted_bytes.map_or(unknown, |wanted| wanted.max(self.share()));
         wanted.max(room(ACTIVE_MARK)).min(queue.page_bytes).max(least).min(room(100))
     }
 
@@ -211,6 +192,12 @@ impl Parent {
     pub(super) fn least_read(self, queue: &Demand) -> u64 {
         (queue.held_bytes / 8).min(queue.page_bytes).max(queue.message_bytes).min(self.limit / 100).max(1)
     }
+
+    /// Whether a page may have more messages than consumers ask for. Where memory is short, the first one may not: after
+    /// a restart, thousands of queues would fill the rest with messages that nobody takes.
+    pub(super) fn may_read_ahead(self, usage: u64, queue: &Demand) -> bool {
+        queue.wanted_bytes.is_some() || room(usage, self.limit, ACTIVE_MARK) > 0
+    }
 }
 
 /// The bytes from a usage up to a percentage of a limit.
@@ -219,74 +206,50 @@ fn room(usage: u64, limit: u64, percent: u32) -> u64 {
     u64::try_from(mark).unwrap_or(u64::MAX).saturating_sub(usage)
 }
 
-/// The size of a page.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct PageSize {
-    pub bytes: u64,
-    /// The queue gets this page even if the trackers have no free memory.
-    pub is_guaranteed: bool,
+/// How many bytes a queue's own limit (0: none) leaves for a page. If producers keep the queue full and consumers hold
+/// nothing, no acknowledgement will make room, so the queue may use a tenth more.
+pub(super) fn queue_room(usage: u64, limit: u64, held_bytes: u64) -> u64 {
+    match limit {
+        0 => u64::MAX,
+        _ if held_bytes > 0 || room(usage, limit, LAST_MARK) > 0 => room(usage, limit, 100),
+        _ => room(usage.max(limit), limit, 110),
+    }
 }
 
-#[derive(Default, Debug)]
+/// What the rules remember of a queue.
+///
+/// ```text
+///                  a new message does not stay in memory, or one is evicted
+/// +---------+ ----------------------------------------------------------------> +------------+
+/// | caching |                                                                   | store only |
+/// +---------+ <---------------------------------------------------------------- +------------+
+///                    a push finds that the cursor has caught up with the store
+/// ```
+#[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Policy {
-    /// New messages stay in memory.
-    is_caching: bool,
+    /// The last new message stayed in memory.
+    pub is_caching: bool,
     /// The usage has reached the high mark, and has not been below [`Options::resume_percent`] since.
     is_full: bool,
 }
 
 impl Policy {
     /// `is_below`: whether the queue's usage is below a percentage of its limit.
-    fn update(&mut self, options: &Options, is_below: impl Fn(u32) -> bool) {
+    #[inline]
+    pub fn is_full(&mut self, options: &Options, is_below: impl Fn(u32) -> bool) -> bool {
         self.is_full = !is_below(if self.is_full { options.resume_percent() } else { options.high_percent });
+        self.is_full
     }
 
-    /// Decides whether a new message stays in memory.
+    /// Whether the queue, its parents aside, lets a new message stay in memory.
+    #[inline]
     pub fn keeps_new(
         &mut self,
         options: &Options,
         is_below: impl Fn(u32) -> bool,
-        is_parent_full: bool,
-        has_caught_up: bool,
+        has_caught_up: impl Fn() -> bool,
     ) -> bool {
-        self.update(options, is_below);
-        let has_space = !options.bypass_cache && !self.is_full && !is_parent_full;
-        self.is_caching = has_space && (self.is_caching || has_caught_up);
-        self.is_caching
-    }
-
-    /// Decides how many bytes a pull may load when memory has no message for it. `parents` are the levels above the queue,
-    /// with the number of cursors below each. `held` is what consumers hold.
-    ///
-    /// Each cursor has a guaranteed share of every parent: all shares together are 1/10 of its limit. So a queue goes on
-    /// although others use up the parent. A queue of which consumers hold nothing always goes on, since no
-    /// acknowledgement will ever free memory.
-    pub fn page_size(
-        &mut self,
-        options: &Options,
-        queue: Level,
-        parents: impl Iterator<Item = (Level, u64)> + Clone,
-        held: u64,
-    ) -> std::result::Result<PageSize, Wait> {
-        let share = parents.clone().map(|(parent, cursors)| parent.limit / 10 / cursors.max(1)).min();
-        let share = share.unwrap_or(u64::MAX);
-        let is_parent_short = parents.clone().any(|(parent, _)| !parent.is_below(PARENT_MARK));
-        self.update(options, |percent| queue.is_below(percent));
-        let (bytes, is_guaranteed) = if self.is_full {
-            if held > 0 {
-                return Err(Wait::Memory);
-            }
-            (share.min(queue.limit / 10), true)
-        } else if is_parent_short {
-            // Half a share at least, to avoid short pages.
-            if held > share / 2 {
-                return Err(Wait::Parent);
-            }
-            (share - held, true)
-        } else {
-            (parents.map(|(parent, _)| parent.free()).fold(queue.free(), u64::min), false)
-        };
-        Ok(PageSize { bytes: bytes.min(options.page_bytes), is_guaranteed })
+        !self.is_full(options, is_below) && !options.bypass_cache && (self.is_caching || has_caught_up())
     }
 }
 
@@ -294,82 +257,75 @@ impl Policy {
 mod tests {
     use super::*;
 
-    const CACHED: Options = Options {
-        high_percent: 70,
-        page_messages: 200,
-        page_bytes: 500,
-        lazy_dispatch: false,
-        bypass_cache: false,
-    };
-    const BYPASS: Options = Options { bypass_cache: true, ..CACHED };
+    /// A share is 1,000 bytes.
+    const PARENT: Parent = Parent { limit: 100_000, queues: 10 };
 
-    fn queue(usage: u64) -> Level {
-        Level { usage, limit: 1_000 }
+    fn queue() -> Demand {
+        Demand { page_bytes: 5_000, ..Demand::default() }
     }
 
     #[test]
-    fn when_new_messages_stay_in_memory() {
-        // caching before (if not, the queue was full), options, usage of the queue, parent full, caught up -> caching
+    fn when_a_queue_keeps_new_messages() {
+        // caching before (if not, the queue was full), bypass_cache, percent of the queue, caught up -> keeps
         let rows = [
-            (true, CACHED, 0, false, false, true),
-            (true, CACHED, 699, false, false, true),
-            (true, CACHED, 700, false, true, false),
-            (true, CACHED, 0, true, true, false),
-            (true, BYPASS, 0, false, true, false),
-            (false, CACHED, 0, false, false, false),
-            (false, CACHED, 619, false, true, true),
-            (false, CACHED, 620, false, true, false),
-            (false, CACHED, 700, false, true, false),
-            (false, CACHED, 0, true, true, false),
-            (false, BYPASS, 0, false, true, false),
+            (true, false, 69, false, true),
+            (true, false, 70, true, false),
+            (true, true, 0, true, false),
+            (false, false, 0, false, false),
+            (false, false, 61, true, true),
+            (false, false, 62, true, false),
+            (false, true, 0, true, false),
         ];
-        for (before, options, usage, is_parent_full, has_caught_up, after) in rows {
+        for row @ (before, bypass_cache, percent, has_caught_up, keeps) in rows {
             let mut policy = Policy { is_caching: before, is_full: !before };
-            let is_below = |percent| queue(usage).is_below(percent);
-            let row = format!("{before} {usage} {is_parent_full} {has_caught_up}");
-            assert_eq!(policy.keeps_new(&options, is_below, is_parent_full, has_caught_up), after, "{row}");
+            let options = Options { bypass_cache, ..Options::default() };
+            assert_eq!(policy.keeps_new(&options, |mark| percent < mark, || has_caught_up), keeps, "{row:?}");
         }
     }
 
     #[test]
-    fn how_much_a_pull_loads() {
-        let page = |bytes| Ok(PageSize { bytes, is_guaranteed: false });
-        let guaranteed = |bytes| Ok(PageSize { bytes, is_guaranteed: true });
-        // full before, usage of the queue and of its parent (limit 4,000, 4 cursors), bytes that consumers hold -> page
+    fn how_far_a_parent_caches() {
         let rows = [
-            (false, 0, 0, 0, page(500)),
-            (false, 600, 600, 600, page(400)),
-            (false, 0, 3_599, 0, page(401)),
-            (false, 699, 699, 699, page(301)),
-            (false, 700, 700, 700, Err(Wait::Memory)),
-            (false, 700, 4_000, 1, Err(Wait::Memory)),
-            (false, 700, 700, 0, guaranteed(100)),
-            (true, 619, 619, 619, page(381)),
-            (true, 620, 620, 620, Err(Wait::Memory)),
-            (true, 620, 620, 0, guaranteed(100)),
-            (false, 699, 3_600, 699, Err(Wait::Parent)),
-            (false, 51, 3_600, 51, Err(Wait::Parent)),
-            (false, 50, 3_600, 50, guaranteed(50)),
-            (false, 0, 3_600, 0, guaranteed(100)),
-            (false, 0, 9_000, 0, guaranteed(100)),
+            (false, 0, 1_000, 70),
+            (false, 0, 30_000, 40),
+            (false, 0, u64::MAX, 0),
+            (true, 500, 10, 98),
+            (true, 501, 10, 90),
+            (true, 4_999, 10, 90),
+            (true, 5_000, 10, 70),
         ];
-        for (is_full, usage, parent, held, expected) in rows {
-            // The order of the parents makes no difference, and an empty one changes nothing.
-            let parents = [(Level { usage: parent, limit: 4_000 }, 4), (Level { usage: 0, limit: 8_000 }, 8)];
-            for parents in [&parents[..1], &parents, &[parents[1], parents[0]]] {
-                let mut policy = Policy { is_caching: false, is_full };
-                let size = policy.page_size(&CACHED, queue(usage), parents.iter().copied(), held);
-                assert_eq!(size, expected, "{is_full} {usage} {parent} {held}");
-            }
+        for row @ (has_consumers, cached_bytes, message_bytes, mark) in rows {
+            let queue = Demand { has_consumers, cached_bytes, message_bytes, ..queue() };
+            assert_eq!(PARENT.cache_mark(&queue), mark, "{row:?}");
         }
     }
 
     #[test]
-    fn a_queue_without_parents_has_only_its_own_limit() {
-        let page_size =
-            |usage, held| Policy::default().page_size(&CACHED, queue(usage), [].into_iter(), held);
-        assert_eq!(page_size(699, 699), Ok(PageSize { bytes: 301, is_guaranteed: false }));
-        assert_eq!(page_size(900, 0), Ok(PageSize { bytes: 100, is_guaranteed: true }));
-        assert_eq!(page_size(900, 1), Err(Wait::Memory));
+    fn how_much_a_parent_lets_a_queue_read() {
+        // usage, held, wanted -> from free memory, from the budget
+        let rows = [
+            (0, 0, Some(10), 5_000, 1_000),
+            (88_000, 500, Some(10), 2_000, 500),
+            (95_000, 501, Some(10), 1_000, 0),
+            (95_000, 501, Some(4_000), 4_000, 0),
+            (95_000, 0, None, 3_000, 1_000),
+            (99_900, 800, Some(4_000), 100, 0),
+            (99_901, 800, Some(4_000), 0, 0),
+            (99_000, 90_000, Some(4_000), 1_000, 0),
+            (u64::MAX, 0, Some(10), 0, 1_000),
+        ];
+        for row @ (usage, held_bytes, wanted_bytes, free, budget) in rows {
+            let queue = Demand { held_bytes, wanted_bytes, ..queue() };
+            assert_eq!(PARENT.read_from_free(usage, &queue), free, "{row:?}");
+            assert_eq!(PARENT.read_from_budget(&queue), budget, "{row:?}");
+        }
+    }
+
+    #[test]
+    fn how_much_its_own_limit_lets_a_queue_read() {
+        for (usage, held, room) in [(0, 0, 1_000), (950, 0, 50), (990, 1, 10), (990, 0, 100), (1_070, 0, 30)]
+        {
+            assert_eq!(queue_room(usage, 1_000, held), room, "{usage} {held}");
+        }
     }
 }

@@ -3,9 +3,11 @@
 //!
 //! Messages are stored in chunks: the queue never copies all of them to grow.
 
+use super::chunk_index::{ChunkIndex, STATES, below};
 use crate::error::{Error, Result};
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
+use std::ops::Range;
 
 /// The most items of a chunk: one for each bit of a `u64`.
 const CHUNK: usize = 64;
@@ -27,11 +29,14 @@ pub(super) enum State {
     Ready,
     /// A consumer has it.
     Held,
+    /// Its body is only in the store.
+    Evicted,
 }
 use State::*;
 
 pub(super) struct Queue<T> {
     chunks: Vec<Chunk<T>, Heap>,
+    index: ChunkIndex,
     /// The number of empty chunks. They are removed together, when they are the majority.
     empty: usize,
     /// The chunk that was searched last. The next item is often there, too.
@@ -39,7 +44,7 @@ pub(super) struct Queue<T> {
     /// The first chunk that has a ready item, or the number of chunks.
     next: usize,
     /// The number of items in each state.
-    len: [usize; 2],
+    len: [usize; STATES],
     heap: Heap,
 }
 
@@ -47,18 +52,19 @@ struct Chunk<T> {
     /// The sequence of the first item; `u64::MAX` if the last chunk is empty. It never falls from one chunk to the next.
     first: u64,
     items: Vec<T, Heap>,
-    /// For each state, a bit for each item. An item in neither was removed.
-    bits: [u64; 2],
+    /// For each state, a bit for each item. An item in none was removed.
+    bits: [u64; STATES],
 }
 
 impl<T: Sequenced> Queue<T> {
     pub fn new(heap: &Heap) -> Queue<T> {
         Queue {
             chunks: Vec::new_in(heap.clone()),
+            index: ChunkIndex::new(heap),
             next: 0,
             recent: 0,
             empty: 0,
-            len: [0; 2],
+            len: [0; STATES],
             heap: heap.clone(),
         }
     }
@@ -76,9 +82,43 @@ impl<T: Sequenced> Queue<T> {
         Some(&chunk.items[chunk.bits[Ready as usize].trailing_zeros() as usize])
     }
 
-    /// Whether there is a ready item with this sequence.
-    pub fn contains(&mut self, sequence: u64) -> bool {
-        self.find(sequence, Ready).is_some()
+    /// Whether there is an item with this sequence in this state.
+    pub fn contains(&mut self, sequence: u64, state: State) -> bool {
+        self.find(sequence, state).is_some()
+    }
+
+    /// The first sequence from `start` on whose item is in this state, or `u64::MAX`.
+    #[inline]
+    pub fn first_from(&self, start: u64, state: State) -> u64 {
+        if self.len(state) == 0 {
+            return u64::MAX;
+        }
+        let (at, before) = self.split(start);
+        let first = |at: usize, mask: u64| {
+            let chunk = &self.chunks[at];
+            chunk.items.get((chunk.bits[state as usize] & mask).trailing_zeros() as usize)
+        };
+        let item = first(at, !before).or_else(|| first(self.index.first_from(at + 1, state as usize)?, !0));
+        item.map_or(u64::MAX, T::sequence)
+    }
+
+    /// The last item in this state whose sequence is below `end`.
+    pub fn last_before(&self, end: u64, state: State) -> Option<T> {
+        if self.len(state) == 0 {
+            return None;
+        }
+        let (at, before) = self.split(end);
+        let last = |at: usize, mask: u64| {
+            let chunk = &self.chunks[at];
+            Some(chunk.items[(chunk.bits[state as usize] & mask).checked_ilog2()? as usize])
+        };
+        last(at, before).or_else(|| last(self.index.last_before(at, state as usize)?, !0))
+    }
+
+    /// The chunk where a sequence belongs, and a bit for each of its items before that. There must be a chunk.
+    fn split(&self, sequence: u64) -> (usize, u64) {
+        let at = self.chunks.partition_point(|chunk| chunk.first < sequence).saturating_sub(1);
+        (at, below(self.chunks[at].items.partition_point(|item| item.sequence() < sequence)))
     }
 
     /// Makes sure that the next `push` needs no memory. `gap` is the last sequence that `insert_page` may still have to
@@ -97,6 +137,7 @@ impl<T: Sequenced> Queue<T> {
         // The first chunk grows step by step, since most queues are short.
         reserve(&mut chunk.items, if self.chunks.is_empty() { 1 } else { CHUNK })?;
         reserve(&mut self.chunks, 1)?;
+        self.index.reserve(self.chunks.len() + 1)?;
         self.chunks.push(chunk);
         self.find_next();
         Ok(())
@@ -106,13 +147,17 @@ impl<T: Sequenced> Queue<T> {
     #[inline]
     pub fn push(&mut self, item: T) {
         if let Some(last) = self.chunks.last_mut() {
+            let is_first = last.bits[Ready as usize] == 0;
             last.push(item, Ready);
-            self.next = self.next.min(self.chunks.len() - 1);
+            if is_first {
+                self.next = self.next.min(self.chunks.len() - 1);
+                self.index.set(self.chunks.len() - 1, Ready as usize, true);
+            }
             self.len[Ready as usize] += 1;
         }
     }
 
-    /// Adds items in a gap, before all others that are ready.
+    /// Adds items in a gap.
     pub fn insert_page(&mut self, page: &[T]) -> Result<()> {
         let Some(first) = page.first().map(T::sequence) else { return Ok(()) };
         let mut chunks = Vec::new_in(self.heap.clone());
@@ -124,11 +169,13 @@ impl<T: Sequenced> Queue<T> {
             chunks.push(chunk);
         }
         reserve(&mut self.chunks, chunks.len())?;
-        self.next = self.chunks.partition_point(|chunk| chunk.first < first);
+        self.index.reserve(self.chunks.len() + chunks.len())?;
+        let at = self.chunks.partition_point(|chunk| chunk.first < first);
         for (place, chunk) in chunks.into_iter().enumerate() {
-            self.chunks.insert(self.next + place, chunk);
+            self.chunks.insert(at + place, chunk);
         }
         self.len[Ready as usize] += page.len();
+        self.reindex(at..self.chunks.len());
         Ok(())
     }
 
@@ -140,26 +187,43 @@ impl<T: Sequenced> Queue<T> {
             return None;
         }
         let place = self.chunks[self.next].bits[Ready as usize].trailing_zeros();
-        self.change(self.next, place as usize, Ready, Held);
-        self.find_next();
+        self.enter(self.next, place as usize, Held);
+        self.leave(self.next, place as usize, Ready);
         Some(item)
     }
 
-    /// Takes an item back from the consumer that holds it.
-    pub fn put_back(&mut self, sequence: u64) -> Option<&mut T> {
-        let (at, place) = self.find(sequence, Held)?;
-        self.change(at, place, Held, Ready);
-        self.next = self.next.min(at);
+    /// Changes the state of the item with this sequence, if it is `from`.
+    pub fn set_state(&mut self, sequence: u64, from: State, to: State) -> Option<&mut T> {
+        let (at, place) = self.find(sequence, from)?;
+        self.enter(at, place, to);
+        self.leave(at, place, from);
         Some(&mut self.chunks[at].items[place])
     }
 
-    #[inline]
-    fn change(&mut self, at: usize, place: usize, from: State, to: State) {
-        let bits = &mut self.chunks[at].bits;
-        bits[from as usize] ^= 1 << place;
-        bits[to as usize] ^= 1 << place;
-        self.len[from as usize] -= 1;
-        self.len[to as usize] += 1;
+    #[inline(always)]
+    fn enter(&mut self, at: usize, place: usize, state: State) {
+        let bits = &mut self.chunks[at].bits[state as usize];
+        if *bits == 0 {
+            self.index.set(at, state as usize, true);
+        }
+        *bits |= 1 << place;
+        self.len[state as usize] += 1;
+        if state == Ready {
+            self.next = self.next.min(at);
+        }
+    }
+
+    #[inline(always)]
+    fn leave(&mut self, at: usize, place: usize, state: State) {
+        let bits = &mut self.chunks[at].bits[state as usize];
+        *bits ^= 1 << place;
+        self.len[state as usize] -= 1;
+        if *bits == 0 {
+            self.index.set(at, state as usize, false);
+            if state == Ready {
+                self.find_next();
+            }
+        }
     }
 
     /// Removes the item with this sequence if it is in this state.
@@ -167,30 +231,32 @@ impl<T: Sequenced> Queue<T> {
     #[inline(always)]
     pub fn remove(&mut self, sequence: u64, state: State) -> Option<T> {
         let (at, place) = self.find(sequence, state)?;
-        let chunk = &mut self.chunks[at];
-        chunk.bits[state as usize] ^= 1 << place;
-        self.len[state as usize] -= 1;
+        self.leave(at, place, state);
+        let chunk = &self.chunks[at];
         let item = chunk.items[place];
-        if chunk.bits == [0; 2] {
+        if chunk.bits == [0; STATES] {
             self.free(at);
-        } else if at > 0 && self.chunks[at - 1].bits != [0; 2] {
+        } else if at > 0 && self.chunks[at - 1].bits != [0; STATES] {
             self.merge(at - 1);
         }
-        self.find_next();
         Some(item)
     }
 
-    /// Removes the ready items for which `keep` returns false.
-    pub fn retain_ready(&mut self, mut keep: impl FnMut(&T) -> bool) {
-        for chunk in self.chunks.iter_mut() {
-            for (place, item) in chunk.items.iter().enumerate() {
-                if chunk.is(place, Ready) && !keep(item) {
-                    chunk.bits[Ready as usize] ^= 1 << place;
-                    self.len[Ready as usize] -= 1;
-                }
+    /// Removes the items from this sequence on, which are all evicted. A page can be inserted in their place.
+    pub fn truncate(&mut self, start: u64) {
+        let old_len = self.chunks.len();
+        while let Some(chunk) = self.chunks.last_mut() {
+            let stay = chunk.items.partition_point(|item| item.sequence() < start);
+            self.empty = self.empty.saturating_sub(chunk.items.is_empty().into());
+            self.len[Evicted as usize] -= (chunk.bits[Evicted as usize] & !below(stay)).count_ones() as usize;
+            chunk.bits[Evicted as usize] &= below(stay);
+            chunk.items.truncate(stay);
+            if chunk.len() > 0 {
+                return self.reindex(self.chunks.len() - 1..old_len);
             }
+            self.chunks.pop();
         }
-        self.remove_empty();
+        *self = Queue::new(&self.heap);
     }
 
     /// The chunk of an item in this state, and its place there.
@@ -213,9 +279,17 @@ impl<T: Sequenced> Queue<T> {
 
     #[inline]
     fn find_next(&mut self) {
-        while self.chunks.get(self.next).is_some_and(|chunk| chunk.bits[Ready as usize] == 0) {
-            self.next += 1;
+        let next = if self.len(Ready) == 0 { None } else { self.index.first_from(0, Ready as usize) };
+        self.next = next.unwrap_or(self.chunks.len());
+    }
+
+    /// These chunks have moved, changed or gone.
+    fn reindex(&mut self, chunks: Range<usize>) {
+        for at in chunks {
+            let bits = self.chunks.get(at).map_or([0; STATES], |chunk| chunk.bits);
+            (0..STATES).for_each(|state| self.index.set(at, state, bits[state] != 0));
         }
+        self.find_next();
     }
 
     /// Frees a chunk that is empty now. The last one stays, for the next `push`.
@@ -234,9 +308,10 @@ impl<T: Sequenced> Queue<T> {
 
     #[cold]
     fn remove_empty(&mut self) {
-        self.chunks.retain(|chunk| chunk.bits != [0; 2]);
-        (self.empty, self.recent, self.next) = (0, 0, 0);
-        self.find_next();
+        let old_len = self.chunks.len();
+        self.chunks.retain(|chunk| chunk.bits != [0; STATES]);
+        (self.empty, self.recent) = (0, 0);
+        self.reindex(0..old_len);
     }
 
     /// Merges two neighbours that are nearly empty: a consumer that keeps some messages for long must not keep a chunk for
@@ -244,7 +319,7 @@ impl<T: Sequenced> Queue<T> {
     fn merge(&mut self, at: usize) {
         let [one, two] = [&self.chunks[at], &self.chunks[at + 1]];
         // Consumers hold nothing that comes after a gap, so there is none before `two`.
-        if two.bits[Ready as usize] != 0 || one.len() + two.len() > CHUNK / 2 {
+        if two.bits[Ready as usize] | two.bits[Evicted as usize] != 0 || one.len() + two.len() > CHUNK / 2 {
             return;
         }
         let mut merged = Chunk::new(&self.heap);
@@ -253,20 +328,21 @@ impl<T: Sequenced> Queue<T> {
         }
         for chunk in [one, two] {
             for (place, item) in chunk.items.iter().enumerate() {
-                let states = [Ready, Held].into_iter().filter(|state| chunk.is(place, *state));
+                let states = [Ready, Held, Evicted].into_iter().filter(|state| chunk.is(place, *state));
                 states.for_each(|state| merged.push(*item, state));
             }
         }
         // The second one, so that it can be merged with the next.
         self.chunks[at + 1] = merged;
-        self.chunks[at].bits = [0; 2];
+        self.chunks[at].bits = [0; STATES];
+        self.reindex(at..at + 2);
         self.free(at);
     }
 }
 
 impl<T: Sequenced> Chunk<T> {
     fn new(heap: &Heap) -> Chunk<T> {
-        Chunk { first: u64::MAX, items: Vec::new_in(heap.clone()), bits: [0; 2] }
+        Chunk { first: u64::MAX, items: Vec::new_in(heap.clone()), bits: [0; STATES] }
     }
 
     /// Whether `push` may add an item. There must be no gap between two items of a chunk.
@@ -292,7 +368,7 @@ impl<T: Sequenced> Chunk<T> {
 
     /// The number of items that were not removed.
     fn len(&self) -> usize {
-        (self.bits[0] | self.bits[1]).count_ones() as usize
+        (self.bits[0] | self.bits[1] | self.bits[2]).count_ones() as usize
     }
 }
 
@@ -325,8 +401,12 @@ mod tests {
             let is_growing = step / 20_000 % 2 == 0;
             match (random >> 20) % 1_000 {
                 0 => {
-                    queue.retain_ready(|item| item % 3 != number % 3);
-                    ready.retain(|item| item % 3 != number % 3);
+                    let at = number % (last + 1);
+                    assert_eq!(
+                        queue.first_from(at, Ready),
+                        ready.range(at..).next().map_or(u64::MAX, |item| *item)
+                    );
+                    assert_eq!(queue.last_before(at, Held), held.range(..at).next_back().copied());
                 }
                 // Consumers hold everything before a gap.
                 1..20 if gap.is_empty() => {
@@ -358,7 +438,7 @@ mod tests {
                 700..720 => {
                     let item = held.take(&pick(&held));
                     ready.extend(item);
-                    assert_eq!(queue.put_back(item.unwrap_or(0)).copied(), item);
+                    assert_eq!(queue.set_state(item.unwrap_or(0), Held, Ready).copied(), item);
                 }
                 720..730 => {
                     let item = pick(&ready);
@@ -372,7 +452,7 @@ mod tests {
                 }
             }
             assert_eq!(queue.front(), ready.first());
-            assert_eq!(queue.contains(number % (last + 1)), ready.contains(&(number % (last + 1))));
+            assert_eq!(queue.contains(number % (last + 1), Ready), ready.contains(&(number % (last + 1))));
             assert_eq!((queue.len(Ready), queue.len(Held)), (ready.len(), held.len()));
         }
     }

@@ -2,13 +2,18 @@
 //!
 //! Any thread that frees memory may call it. Only one thread runs it at a time. If another thread has to call it
 //! meanwhile, it leaves that to the first one instead of waiting: hosts take locks in callbacks.
+//!
+//! A thread that has a [`DeferReady`] puts the notifier on a list of its own instead. A notifier is on one list at most,
+//! and the call stays due until some thread makes it.
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{AtomicBool, Condvar, Mutex, Ordering::*, lock, thread_number, wait};
+use crate::sync::{AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, lock, thread_number, wait};
 use crate::usage::call_host;
 use allocator_api2::boxed::Box;
-use std::mem::take;
+use std::cell::Cell;
+use std::marker::PhantomData;
+use std::mem::{ManuallyDrop, replace, take};
 
 type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
 
@@ -25,6 +30,80 @@ struct Calls {
     must_call: bool,
     /// The thread that runs the callback.
     running: Option<usize>,
+    /// Whether it is on the list of some thread, and the next one there.
+    is_deferred: bool,
+    next: Option<Shared<Notifier>>,
+}
+
+/// The state of a thread. It has no destructor, so it can be used while the thread ends.
+#[derive(Default)]
+struct Deferred {
+    guards: Cell<usize>,
+    first: Cell<ManuallyDrop<Option<Shared<Notifier>>>>,
+}
+
+#[cfg(loom)]
+use loom::thread_local;
+thread_local! {
+    static DEFERRED: Deferred = Deferred::default();
+}
+
+/// While it exists, this thread calls the `on_ready` of no cursor. The calls are made when the thread's last guard is
+/// dropped. Create it before you take a lock that `on_ready` takes too, and do not sleep while you have it.
+///
+/// ```
+/// # let queues = std::sync::Mutex::new(());
+/// let _later = queuecore::cursor::DeferReady::begin();
+/// let queues = queues.lock(); // is released first
+/// ```
+#[must_use = "the calls are deferred only while it exists"]
+pub struct DeferReady(PhantomData<*const ()>);
+
+impl DeferReady {
+    /// Begins to defer the calls.
+    pub fn begin() -> DeferReady {
+        DEFERRED.with(|deferred| deferred.guards.update(|guards| guards + 1));
+        DeferReady(PhantomData)
+    }
+
+    /// Ends one guard of this thread. Returns false if it has none.
+    pub(crate) fn end() -> bool {
+        let guards =
+            DEFERRED.with(|deferred| deferred.guards.replace(deferred.guards.get().saturating_sub(1)));
+        if guards == 1 {
+            let mut next = DEFERRED.with(|deferred| ManuallyDrop::into_inner(deferred.first.take()));
+            while let Some(notifier) = next {
+                let mut calls = lock(&notifier.calls);
+                calls.is_deferred = false;
+                next = calls.next.take();
+                notifier.call(calls);
+            }
+        }
+        guards > 0
+    }
+}
+
+impl Drop for DeferReady {
+    fn drop(&mut self) {
+        DeferReady::end();
+    }
+}
+
+impl Shared<Notifier> {
+    /// Calls the callback if a pull is waiting.
+    pub(super) fn notify(&self) {
+        let mut calls = lock(&self.calls);
+        if calls.callback.is_none() || !self.is_waiting.swap(false, AcqRel) {
+            return;
+        }
+        calls.must_call = true;
+        if DEFERRED.with(|deferred| deferred.guards.get()) == 0 {
+            self.call(calls);
+        } else if !replace(&mut calls.is_deferred, true) {
+            let first = ManuallyDrop::new(Some(self.clone()));
+            calls.next = ManuallyDrop::into_inner(DEFERRED.with(|deferred| deferred.first.replace(first)));
+        }
+    }
 }
 
 impl Notifier {
@@ -42,13 +121,8 @@ impl Notifier {
         self.is_waiting.swap(is_waiting, AcqRel);
     }
 
-    /// Calls the callback if a pull is waiting.
-    pub fn notify(&self) {
-        let mut calls = lock(&self.calls);
-        if calls.callback.is_none() || !self.is_waiting.swap(false, AcqRel) {
-            return;
-        }
-        calls.must_call = true;
+    /// Makes the calls that are due.
+    fn call<'a>(&'a self, mut calls: MutexGuard<'a, Calls>) {
         if calls.running.is_some() {
             return;
         }
@@ -68,7 +142,7 @@ impl Notifier {
     /// Replaces the callback. Waits until a running call has returned, except from inside it.
     pub fn set_callback(&self, callback: Option<Callback>) {
         let mut calls = lock(&self.calls);
-        let old = std::mem::replace(&mut calls.callback, callback);
+        let old = replace(&mut calls.callback, callback);
         while calls.running.is_some_and(|thread| thread != thread_number()) {
             calls = wait(&self.returned, calls, None);
         }
@@ -100,8 +174,9 @@ mod loom_models {
         is_removed: AtomicBool,
     }
 
-    fn waiting() -> (Arc<Notifier>, Arc<Host>) {
-        let (notifier, host) = (Arc::new(Notifier::new()), Arc::new(Host::default()));
+    fn waiting() -> (Shared<Notifier>, Arc<Host>) {
+        let (notifier, host) =
+            (Shared::new(Notifier::new(), &Heap::default()).expect("memory"), Arc::new(Host::default()));
         let seen = host.clone();
         let on_ready = move || {
             assert!(!seen.is_running.swap(true, SeqCst), "two calls at once");
@@ -124,6 +199,24 @@ mod loom_models {
             host.wait.store(1, SeqCst);
             notifier.set_waiting(true);
             notifier.notify();
+            thread.join().expect("no panic");
+            assert_eq!(host.called.load(SeqCst), 1);
+        });
+    }
+
+    #[test]
+    fn a_call_that_two_threads_defer_is_made() {
+        loom::model(|| {
+            let (notifier, host) = waiting();
+            let defer = |notifier: Shared<Notifier>| {
+                let _later = DeferReady::begin();
+                notifier.notify();
+            };
+            let other = notifier.clone();
+            let thread = thread::spawn(move || defer(other));
+            host.wait.store(1, SeqCst);
+            notifier.set_waiting(true);
+            defer(notifier);
             thread.join().expect("no panic");
             assert_eq!(host.called.load(SeqCst), 1);
         });

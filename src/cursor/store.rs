@@ -35,21 +35,28 @@ pub struct Fetch {
     pub max_bytes: u64,
 }
 
+/// What [`Store::fetch`] returns instead of a number of messages if the read goes on in the background. No page is that
+/// long, and it is not what a stray -1 becomes.
+pub const FETCH_STARTED: usize = 0x7163_0000;
+
 /// Where the host keeps its messages. Its functions must not call the cursor.
 pub trait Store {
     /// Writes the first messages of a range to the beginning of `page`, in order, and returns their number. It may return
     /// fewer than there are, but it must not leave one out; 0 means that the range is empty. Messages with an open write
     /// are not part of a range. An error is a code of the host's own.
+    ///
+    /// A store that must not block starts a read of at most `page.len()` messages, and returns `Ok(FETCH_STARTED)`. The
+    /// host passes the result to [`Cursor::fetched`](super::Cursor::fetched).
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> std::result::Result<usize, i32>;
 
     /// The cursor gives up a message that was in memory, and that no consumer holds: free the body.
     fn discard(&mut self, _message: &Message) {}
 }
 
-/// Checks a page, of which the store says that it has `count` messages. Returns its size in bytes.
-pub(super) fn check(fetch: &Fetch, count: usize, page: &[Message]) -> Result<u64> {
-    let bytes = page.iter().map(|message| u64::from(message.size_bytes)).sum();
-    if count > page.len() {
+/// Checks a page, of which the store says that it has `count` messages.
+pub(super) fn check(fetch: &Fetch, max_messages: usize, count: usize, page: &[Message]) -> Result<()> {
+    let bytes: u64 = page.iter().map(|message| u64::from(message.size_bytes)).sum();
+    if count > max_messages {
         Err(Error::BadPage("more messages than were asked for"))
     } else if count > 1 && bytes > fetch.max_bytes {
         Err(Error::BadPage("more bytes than were asked for"))
@@ -58,6 +65,6 @@ pub(super) fn check(fetch: &Fetch, count: usize, page: &[Message]) -> Result<u64
     } else if !page.is_sorted_by(|one, next| one.sequence < next.sequence) {
         Err(Error::BadPage("messages out of order"))
     } else {
-        Ok(bytes)
+        Ok(())
     }
 }

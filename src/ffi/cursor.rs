@@ -1,11 +1,11 @@
 //! The C functions of `cursor`.
 
-use super::arguments::{Growing, GrowingOutput, Output, input, options};
+use super::arguments::{Growing, GrowingOutput, Output, array, input, options};
 use super::common::{qc_allocator, qc_status};
 use super::object::{Opaque, call, call_alone, create, destroy, published, shared};
 use super::usage::qc_usage;
-use crate::cursor::{Cursor, Fetch, Message, Options, Pull, Stats, Store, Wait};
-use crate::error::Error;
+use crate::cursor::{Cursor, DeferReady, FETCH_STARTED, Fetch, Message, Options, Pull, Stats, Store, Wait};
+use crate::error::{Error, Result};
 use crate::sync::{AtomicU64, Ordering::Relaxed};
 use std::ffi::{c_int, c_void};
 
@@ -24,6 +24,28 @@ impl Opaque for qc_cursor {
         published.iter().zip(numbers).for_each(|(cell, number)| cell.store(number, Relaxed));
     }
 }
+
+/// Runs a call on a cursor. Its own `on_ready` runs only when the cursor is free again, and so may destroy it.
+///
+/// # Safety
+/// See `call_alone`.
+#[inline(always)]
+unsafe fn change(
+    cursor: *mut qc_cursor,
+    body: impl FnOnce(&mut Cursor<qc_store>) -> Result<()>,
+) -> qc_status {
+    let mut _later = None;
+    let body = |cursor: &mut Cursor<qc_store>| {
+        _later = cursor.is_waiting().then(DeferReady::begin);
+        body(cursor)
+    };
+    // SAFETY: as the caller promises.
+    unsafe { call_alone("cursor", cursor, body) }
+}
+
+/// For *count in qc_store.fetch: the read goes on in the background.
+pub const QC_FETCH_STARTED: usize = 0x7163_0000;
+const _: () = assert!(QC_FETCH_STARTED == FETCH_STARTED);
 
 /// What a cursor knows of a message.
 #[repr(C)]
@@ -57,6 +79,8 @@ pub struct qc_store {
     /// unless the first one is larger. It may stop early, but must not leave one out: *count is 0 before the call,
     /// and stays so only if there are none.
     /// Returns 0. If the store cannot be read, frees the bodies that it has loaded, and returns a code of yours.
+    /// A store that must not block starts the read, sets *count to QC_FETCH_STARTED and returns 0; qc_cursor_fetched()
+    /// must follow. out is valid only during this call. A cursor has one read at a time.
     pub fetch: Option<
         unsafe extern "C" fn(
             ctx: *mut c_void,
@@ -112,6 +136,9 @@ pub struct qc_cursor_options {
     pub bypass_cache: u32,
     /// qc_cursor_configure() ignores it.
     pub allocator: qc_allocator,
+    /// 0: a queue of which consumers hold nothing may always load one message. 1: it waits for its turn rather than take a
+    /// parent beyond 110 % of its limit. A turn reserves memory, so answer each on_ready with a pull, if only of 0 messages.
+    pub hard_limit: u64,
 }
 
 // SAFETY: `repr(C)`, the size first, no padding, and all fields may be 0.
@@ -149,12 +176,15 @@ pub unsafe extern "C" fn qc_cursor_create(
             return Err(Error::Misuse("store", "must have a function fetch"));
         }
         let heap = given.allocator.heap()?;
-        out.write(create(Cursor::new(usage, store, given.into(), &heap)?, &heap)?);
+        let mut cursor = Cursor::new(usage, store, given.into(), &heap)?;
+        cursor.set_hard_limit(given.hard_limit != 0);
+        out.write(create(cursor, &heap)?);
         Ok(())
     })
 }
 
-/// Destroys a cursor. Discards the messages in memory; those that consumers hold are yours.
+/// Destroys a cursor. Discards the messages in memory; those that consumers hold are yours, and so is the result of a
+/// read in progress. Its own on_ready may destroy it. No other callback may while a call of this cursor is running.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_destroy(cursor: *mut qc_cursor) {
     // SAFETY: as the caller promises.
@@ -165,7 +195,7 @@ pub unsafe extern "C" fn qc_cursor_destroy(cursor: *mut qc_cursor) {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_open(cursor: *mut qc_cursor, first: u64, last: u64) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, |cursor| cursor.open(first, last)) }
+    unsafe { change(cursor, |cursor| cursor.open(first, last)) }
 }
 
 /// Changes the options.
@@ -174,8 +204,14 @@ pub unsafe extern "C" fn qc_cursor_configure(
     cursor: *mut qc_cursor,
     options: *const qc_cursor_options,
 ) -> qc_status {
+    let configure = |cursor: &mut Cursor<qc_store>| {
+        // SAFETY: as the caller promises.
+        let given = unsafe { self::options(options)? };
+        cursor.configure(given.into())?;
+        Ok(cursor.set_hard_limit(given.hard_limit != 0))
+    };
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, |cursor| cursor.configure(self::options(options)?.into())) }
+    unsafe { change(cursor, configure) }
 }
 
 /// Adds a new message. open = 1: its write is in progress, and qc_cursor_committed() or qc_cursor_aborted() must follow.
@@ -196,21 +232,49 @@ pub unsafe extern "C" fn qc_cursor_push(
         Ok(())
     };
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, push) }
+    unsafe { change(cursor, push) }
+}
+
+/// Same as qc_cursor_push(), for a message whose bytes you have reserved, so that they count once. usage must be the
+/// cursor's tracker, and reserved_bytes the size of the message. *kept = 1: the cursor has taken them over. Otherwise they
+/// are still yours: decrease them when you free the body.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_cursor_push_reserved(
+    cursor: *mut qc_cursor,
+    message: *const qc_message,
+    usage: *mut qc_usage,
+    reserved_bytes: u64,
+    open: c_int,
+    kept: *mut c_int,
+) -> qc_status {
+    let push = |cursor: &mut Cursor<qc_store>| {
+        // SAFETY: as the caller promises.
+        let (message, usage, kept) = unsafe {
+            (
+                *input("message", message.cast::<Message>())?,
+                shared("usage", usage)?,
+                Output::new("kept", kept)?,
+            )
+        };
+        cursor.check_reserved(&message, &usage.0, reserved_bytes)?;
+        Ok(kept.write(cursor.add(message, open != 0, true)?.into()))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(cursor, push) }
 }
 
 /// The write of a message is complete. Writes may be committed in any order.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_committed(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, |cursor| cursor.committed(sequence)) }
+    unsafe { change(cursor, |cursor| cursor.committed(sequence)) }
 }
 
 /// The write of a message failed. The cursor forgets the message.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_aborted(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, |cursor| cursor.aborted(sequence)) }
+    unsafe { change(cursor, |cursor| cursor.aborted(sequence)) }
 }
 
 /// What a pull that returned nothing waits for.
@@ -220,19 +284,20 @@ pub enum qc_wait {
     QC_WAIT_NONE = 0,
     /// A new message. Consumers hold all others.
     QC_WAIT_MESSAGES = 1,
-    /// The next message is not committed yet.
+    /// The store: the next message is not committed yet, or an asynchronous read has not finished.
     QC_WAIT_COMMIT = 2,
     /// The queue was full, and its usage is not yet below 7/8 of high_percent.
     QC_WAIT_MEMORY = 3,
-    /// A parent of the queue's tracker is at 90 % of its limit or above, and consumers hold more than half of the queue's
-    /// share.
+    /// A parent of the queue's tracker has no free memory, and the queue cannot borrow from its budget.
     QC_WAIT_PARENT = 4,
 }
 
 /// Returns up to max messages in order; consumers hold them now. Loads a page from the store if memory has none. After
 /// *count = 0, on_ready is called once when another pull may return something. After an error, try again yourself:
-/// QC_ERR_STORE, QC_ERR_NO_MEMORY, or QC_ERR_STOPPED if it would have to wait for a tracker that is stopped. wait may be
-/// NULL.
+/// QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
+/// hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
+/// wait, and a failed read is counted and makes the next page smaller.
+/// max = 0 says that the consumers have left: it ends the wait, and passes the queue's turn on. wait may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_pull(
     cursor: *mut qc_cursor,
@@ -271,9 +336,29 @@ pub unsafe extern "C" fn qc_cursor_pull(
     unsafe { call_alone("cursor", cursor, pull) }
 }
 
+/// Finishes a read that qc_store.fetch has started. code = 0: these are its messages, by the rules of fetch, and the cursor
+/// takes over their bodies. Otherwise the read has failed, and messages is ignored. The next pull that needs a failed or
+/// wrong page returns the error. QC_ERR_MISUSE: no read is in progress.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_cursor_fetched(
+    cursor: *mut qc_cursor,
+    code: c_int,
+    messages: *const qc_message,
+    count: usize,
+) -> qc_status {
+    let finish = |cursor: &mut Cursor<qc_store>| match code {
+        // SAFETY: as the caller promises.
+        0 => cursor.fetched(Ok(unsafe { array("messages", messages.cast::<Message>(), count)? })),
+        _ => cursor.fetched(Err(code)),
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(cursor, finish) }
+}
+
 /// Sets the function that is called after a pull that returned nothing; NULL: none. Any thread that frees memory calls
 /// it, possibly before the pull has returned. It must not use the cursor, only schedule a pull, which may return nothing
-/// again.
+/// again. It runs inside the call that ends the wait: of this cursor (but not its pull), of another one, or of a tracker. If
+/// it takes a lock that the caller may hold, the caller needs qc_cursor_defer_ready().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_on_ready(
     cursor: *mut qc_cursor,
@@ -287,29 +372,43 @@ pub unsafe extern "C" fn qc_cursor_on_ready(
     unsafe impl Sync for Context {}
 
     let ctx = Context(ctx);
-    let callback = move || {
-        let Context(ctx) = &ctx;
-        if let Some(ready) = ready {
+    let set = |cursor: &mut Cursor<qc_store>| match ready {
+        Some(ready) => cursor.on_ready(move || {
+            let Context(ctx) = &ctx;
             // SAFETY: as the host promises.
             unsafe { ready(*ctx) };
-        }
+        }),
+        None => Ok(cursor.remove_on_ready()),
     };
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, |cursor| cursor.on_ready(callback)) }
+    unsafe { change(cursor, set) }
+}
+
+/// From now on this thread calls the on_ready of no cursor, until qc_cursor_resume_ready(). Call it before you take a lock
+/// that on_ready takes too, and do not sleep before you resume. Pairs may be nested. Any thread.
+#[unsafe(no_mangle)]
+pub extern "C" fn qc_cursor_defer_ready() {
+    std::mem::forget(DeferReady::begin());
+}
+
+/// Ends this thread's last qc_cursor_defer_ready(). The outermost one makes the calls that are due.
+#[unsafe(no_mangle)]
+pub extern "C" fn qc_cursor_resume_ready() -> qc_status {
+    call(|| DeferReady::end().then_some(()).ok_or(Error::Misuse("this thread", "has not deferred on_ready")))
 }
 
 /// A consumer is done with a message: releases its memory. The body is yours.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_ack(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, |cursor| cursor.ack(sequence).map(|_| ())) }
+    unsafe { change(cursor, |cursor| cursor.ack(sequence).map(|_| ())) }
 }
 
 /// A consumer returns a message. It goes back to its place in the queue.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_requeue(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, |cursor| cursor.requeue(sequence)) }
+    unsafe { change(cursor, |cursor| cursor.requeue(sequence)) }
 }
 
 /// Forgets a message that you have removed from the store, for example because it has expired. It may be in memory, held
@@ -317,14 +416,28 @@ pub unsafe extern "C" fn qc_cursor_requeue(cursor: *mut qc_cursor, sequence: u64
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_remove(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, |cursor| Ok(cursor.remove(sequence))) }
+    unsafe { change(cursor, |cursor| Ok(cursor.remove(sequence))) }
 }
 
 /// Forgets all committed messages that consumers do not hold, after you have removed them from the store.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_clear(cursor: *mut qc_cursor) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, |cursor| Ok(cursor.clear())) }
+    unsafe { change(cursor, |cursor| Ok(cursor.clear())) }
+}
+
+/// Discards committed messages that no consumer holds, the newest first, until at least so many bytes are free or none is
+/// left. They come back from the store in order, with their redelivery counts. *freed is their size; freed may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_cursor_evict(cursor: *mut qc_cursor, bytes: u64, freed: *mut u64) -> qc_status {
+    let evict = |cursor: &mut Cursor<qc_store>| {
+        let evicted = cursor.evict(bytes);
+        // SAFETY: as the caller promises.
+        _ = unsafe { freed.as_mut() }.map(|freed| *freed = evicted);
+        Ok(())
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(cursor, evict) }
 }
 
 /// What a cursor has now, and what it has done since it was created.

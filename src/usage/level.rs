@@ -425,7 +425,7 @@ impl Shared<Usage> {
     }
 
     /// Adds at this level alone.
-    pub(super) fn count_here(&self, change: i64) {
+    pub(crate) fn count_here(&self, change: i64) {
         let rest = match self.counter.count_in_word(change, sync::processor()) {
             Counted::Yes => return,
             Counted::No => change,

@@ -19,6 +19,7 @@
 //! - `request.rs`: a request, on its way through the levels
 //! - `layout.rs`: for bindings that count without a call
 
+mod budget;
 mod counter;
 pub mod layout;
 mod level;
@@ -30,7 +31,7 @@ mod tests;
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, AtomicI64, AtomicU32, Condvar, Ordering::*};
+use crate::sync::{self, AtomicBool, AtomicI64, Condvar, Ordering::*};
 use allocator_api2::boxed::Box;
 use allocator_api2::unsize_box;
 use counter::{Counted, Counter, MAX_BYTES, NEVER};
@@ -54,18 +55,17 @@ pub struct Options {
 /// When the last pointer is dropped, what it still counts is subtracted from its parents.
 #[repr(C, align(64))]
 pub struct Usage {
-    /// How many cursors use trackers below this one.
-    pub(crate) cursors: AtomicU32,
     is_stopped: AtomicBool,
     /// Signals the end of a job of `level.rs`.
     job_done: Condvar,
     counter: Counter,
     parent: Option<Shared<Usage>>,
+    pub(crate) cursors: budget::Budget,
 }
 
-// Two cache lines. Operations write to the first one, and only read the second one, which begins with `high`.
+// Three cache lines. Operations write to the first one, and only read the second one, which begins with `high`.
 #[cfg(not(loom))]
-const _: () = assert!(size_of::<Usage>() == 128 && layout::LAYOUT.high_offset == 64);
+const _: () = assert!(size_of::<Usage>() == 192 && layout::LAYOUT.high_offset == 64);
 
 /// A level that has not counted a change. Those above it have not, either.
 #[derive(Clone, Copy)]
@@ -101,7 +101,7 @@ impl Usage {
         let usage = Usage {
             counter: Counter::new(limit(options.limit)?, percent_step(options.percent_step)?),
             parent: options.parent,
-            cursors: AtomicU32::new(0),
+            cursors: budget::Budget::default(),
             is_stopped: AtomicBool::new(false),
             job_done: Condvar::new(),
         };

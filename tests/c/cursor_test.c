@@ -216,7 +216,8 @@ static void nobody_starves(void) {
     create(&idle, one, NULL);
     create(&from, two, NULL);
     while (push(&idle, idle.fetches + qc_usage_bytes(broker) / 10 + 1, 0)) {}
-    CHECK(qc_usage_bytes(broker) == 1000);
+    CHECK(qc_usage_bytes(broker) == 700);
+    CHECK(qc_usage_try_reserve(one, 300) == QC_OK);
     for (int sequence = 1; sequence <= 100; ++sequence) CHECK(!push(&from, sequence, 0));
     qc_usage_destroy(one);
     qc_usage_destroy(two);

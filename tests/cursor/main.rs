@@ -2,9 +2,13 @@
 #![allow(clippy::disallowed_types, clippy::unwrap_used, clippy::expect_used, reason = "these are tests")]
 #![cfg_attr(fuzzing, no_main, allow(unused, reason = "only the random test runs"))]
 
+mod async_store;
+mod broker;
 #[path = "../common/mod.rs"]
 mod common;
+mod eviction;
 mod field_cases;
+mod limits;
 mod random;
 mod store;
 mod threads;

@@ -1,6 +1,6 @@
 //! A store in memory that can misbehave.
 
-use queuecore::cursor::{Fetch, Message, Store};
+use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Store};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,6 +24,9 @@ pub struct Contents {
     /// A message that the store cannot read.
     pub unreadable: Option<u64>,
     pub fetches: usize,
+    /// The store reads at once, but keeps the result in `started`.
+    pub is_async: bool,
+    pub started: Option<Result<Vec<Message>, i32>>,
     /// The messages of all pages and those that the cursor discarded, since the test last cleared these.
     pub returned: Vec<Message>,
     pub discarded: Vec<Message>,
@@ -78,10 +81,15 @@ impl Store for TestStore {
         }
         match contents.fault {
             Fault::Short => count = count.div_ceil(3),
-            Fault::Fails => return Err(1),
+            Fault::Fails if !contents.is_async => return Err(1),
             Fault::Unordered => page[..count].reverse(),
             Fault::OutsideRange if count > 0 => page[count - 1].sequence = fetch.last + 1,
             _ => {}
+        }
+        if contents.is_async {
+            let result = if contents.fault == Fault::Fails { Err(1) } else { Ok(page[..count].to_vec()) };
+            assert_eq!(contents.started.replace(result), None, "two reads at once");
+            return Ok(FETCH_STARTED);
         }
         contents.returned.extend(&page[..count]);
         Ok(if contents.fault == Fault::TooMany { page.len() + 1 } else { count })

@@ -1,0 +1,90 @@
+//! Finds the next chunk that has an item in some state, without a look at those between. Otherwise a message that is
+//! requeued in front of a million held ones would cost a walk over all of them.
+//!
+//! There is a bit for each chunk and state, and above those a bit for each word that is not 0.
+
+use crate::error::{Error, Result};
+use crate::memory::Heap;
+use allocator_api2::vec::Vec;
+
+pub(super) const STATES: usize = 3;
+
+pub(super) struct ChunkIndex {
+    chunks: Vec<[u64; STATES], Heap>,
+    words: Vec<[u64; STATES], Heap>,
+}
+
+impl ChunkIndex {
+    pub fn new(heap: &Heap) -> ChunkIndex {
+        ChunkIndex { chunks: Vec::new_in(heap.clone()), words: Vec::new_in(heap.clone()) }
+    }
+
+    /// Makes room for so many chunks in all.
+    pub fn reserve(&mut self, chunks: usize) -> Result<()> {
+        for (bits, per_word) in [(&mut self.words, 64 * 64), (&mut self.chunks, 64)] {
+            let len = chunks.div_ceil(per_word).max(bits.len());
+            bits.try_reserve(len - bits.len()).map_err(|_| Error::NoMemory)?;
+            bits.resize(len, [0; STATES]);
+        }
+        Ok(())
+    }
+
+    #[inline]
+    pub fn set(&mut self, chunk: usize, state: usize, has_item: bool) {
+        let set = |bits: &mut [[u64; STATES]], at: usize, bit: bool| {
+            let word = &mut bits[at / 64][state];
+            *word = *word & !(1 << (at % 64)) | u64::from(bit) << (at % 64);
+            *word != 0
+        };
+        let is_used = set(&mut self.chunks, chunk, has_item);
+        set(&mut self.words, chunk / 64, is_used);
+    }
+
+    /// The first chunk from `start` on that has an item in the state.
+    pub fn first_from(&self, start: usize, state: usize) -> Option<usize> {
+        let first = |bits: &[[u64; STATES]], word: usize, start: usize| {
+            let found = bits.get(word)?[state] & !below(start.saturating_sub(word * 64));
+            (found != 0).then(|| word * 64 + found.trailing_zeros() as usize)
+        };
+        first(&self.chunks, start / 64, start).or_else(|| {
+            let word = (0..self.words.len()).find_map(|at| first(&self.words, at, start / 64 + 1))?;
+            first(&self.chunks, word, start)
+        })
+    }
+
+    /// The last such chunk before `end`.
+    pub fn last_before(&self, end: usize, state: usize) -> Option<usize> {
+        let last = |bits: &[[u64; STATES]], word: usize, end: usize| {
+            let found = bits.get(word)?[state] & below(end.saturating_sub(word * 64));
+            Some(word * 64 + found.checked_ilog2()? as usize)
+        };
+        last(&self.chunks, end / 64, end).or_else(|| {
+            let word = (0..self.words.len()).rev().find_map(|at| last(&self.words, at, end / 64))?;
+            last(&self.chunks, word, end)
+        })
+    }
+}
+
+/// A word whose lowest `count` bits are set.
+#[inline]
+pub(super) fn below(count: usize) -> u64 {
+    if count < 64 { (1 << count) - 1 } else { u64::MAX }
+}
+
+#[cfg(all(test, not(loom)))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_the_neighbours_of_every_chunk() {
+        let mut index = ChunkIndex::new(&Heap::default());
+        index.reserve(12_288).expect("memory");
+        let chunks = [1, 63, 64, 700, 4_095, 8_192, 12_287];
+        (0..12_288).for_each(|chunk| index.set(chunk, chunk % 2, true));
+        (0..12_288).for_each(|chunk| index.set(chunk, 1, chunks.contains(&chunk)));
+        for at in 0..=12_288 {
+            assert_eq!(index.first_from(at, 1), chunks.into_iter().find(|chunk| *chunk >= at));
+            assert_eq!(index.last_before(at, 1), chunks.into_iter().rfind(|chunk| *chunk < at));
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! When a pull must wait for memory, and when it is worth another try.
+//!
+//! Only two things end a wait: a call of this cursor, which ends with `notify_if_ready`, or the answer to a turn.
+
+use super::Cursor;
+use super::account::{Claim, used};
+use super::policy::{Parent, Wait};
+use super::store::Store;
+use super::turn::{Goal, Turn};
+use crate::error::{Error, Result};
+
+/// The turns of a cursor: either the first, or one or both of the others.
+#[derive(Default)]
+pub(super) struct Turns {
+    queue: Option<Turn>,
+    parent: Option<Turn>,
+    budget: Option<Turn>,
+}
+
+impl Turns {
+    /// What they were asked for.
+    #[inline]
+    pub fn reason(&self) -> Option<Wait> {
+        match self {
+            Turns { queue: None, parent: None, budget: None } => None,
+            Turns { queue: Some(_), .. } => Some(Wait::Memory),
+            _ => Some(Wait::Parent),
+        }
+    }
+
+    pub fn has_answer(&self) -> bool {
+        [&self.queue, &self.parent, &self.budget].into_iter().flatten().any(|turn| !turn.is_waiting())
+    }
+
+    /// Withdraws them, and gives back what they were granted.
+    #[inline]
+    pub fn cancel(&mut self) {
+        if self.reason().is_some() {
+            *self = Turns::default();
+        }
+    }
+
+    fn is_granted(&self) -> bool {
+        self.parent.iter().chain(&self.budget).any(Turn::is_granted)
+    }
+
+    fn into_claim(self) -> Claim {
+        let [free, loan] = [self.parent, self.budget].map(|turn| turn.map_or(0, |turn| turn.leave()));
+        Claim { free, loan }
+    }
+}
+
+impl<S: Store> Cursor<S> {
+    /// Claims the least room that a read needs, or asks for turns and returns what they wait for.
+    pub(super) fn claim_or_wait(&mut self) -> Result<Option<Wait>> {
+        if self.waits_for_queue()? {
+            return Ok(Some(Wait::Memory));
+        }
+        self.account.update_budgets();
+        if self.turns.is_granted() || self.may_overdraw() || self.account.parents().next().is_none() {
+            self.account.claim = std::mem::take(&mut self.turns).into_claim();
+            return Ok(None);
+        }
+        let bytes = self.least_read();
+        let may_borrow = self.may_borrow(bytes);
+        if self.turns.reason().is_none() && self.account.claim_exactly(bytes, may_borrow) {
+            return Ok(None);
+        }
+        let ask = |turn: &mut Option<Turn>, usage| {
+            turn.take_if(|turn| turn.is_refused());
+            if let (None, Some(usage)) = (&turn, usage) {
+                *turn = Some(Turn::ask(usage, Goal::Reserve(bytes), &self.notifier)?);
+            }
+            Ok(())
+        };
+        match ask(&mut self.turns.parent, self.account.usage.parent()) {
+            // The message exceeds a limit. What becomes of it is decided when consumers hold nothing.
+            Err(Error::Full { .. }) if self.held_bytes > 0 => {}
+            result => result?,
+        }
+        match ask(&mut self.turns.budget, self.account.budget.as_ref().filter(|_| may_borrow)) {
+            Ok(()) | Err(Error::Full { .. }) => Ok(Some(Wait::Parent)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// A full queue waits for its consumers, if they hold anything.
+    fn waits_for_queue(&mut self) -> Result<bool> {
+        let usage = &self.account.usage;
+        let must_wait =
+            self.policy.is_full(&self.options, |mark| usage.is_below(mark)) && self.held_bytes > 0;
+        self.turns.queue.take_if(|turn| !must_wait || !turn.is_waiting());
+        if must_wait && self.turns.queue.is_none() {
+            let turn = Turn::ask(usage, Goal::BelowPercent(self.options.resume_percent()), &self.notifier)?;
+            if !turn.is_granted() {
+                self.turns = Turns { queue: Some(turn), ..Turns::default() };
+            }
+        }
+        Ok(self.turns.queue.is_some())
+    }
+
+    /// The fewest bytes that the next read needs.
+    fn least_read(&self) -> u64 {
+        let mut demand = self.demand();
+        demand.message_bytes = match self.sizes {
+            Some(sizes) => sizes.smallest.into(),
+            // The store returns one message whatever its size, so a hard limit must expect a large one.
+            None if self.has_hard_limit => demand.page_bytes,
+            None => 0,
+        };
+        let least = self.account.strictest(|parent| parent.least_read(&demand));
+        let next = match (self.refused, self.sizes) {
+            (Some(message), _) => message.size_bytes.into(),
+            (None, Some(_)) if self.has_hard_limit => {
+                demand.message_bytes.min(self.account.strictest(Parent::budget))
+            }
+            _ => 0,
+        };
+        least.max(next)
+    }
+
+    /// Whether the queue may load one message for which there is no room: no acknowledgement of its own will make any.
+    pub(super) fn may_overdraw(&self) -> bool {
+        self.held_bytes == 0 && !self.has_hard_limit
+    }
+
+    /// With a hard limit, that one message is borrowed instead, even if it exceeds the share. So is memory that is free
+    /// but held back for a waiting request, if consumers need it to complete a batch: the request may be waiting for them.
+    pub(super) fn may_borrow(&self, bytes: u64) -> bool {
+        let mut demand = self.demand();
+        demand.page_bytes = bytes;
+        (self.held_bytes == 0 && self.has_hard_limit)
+            || bytes <= self.account.strictest(|parent| parent.read_from_budget(&demand))
+            || (self.is_filling_batch
+                && self.account.parents().all(|(usage, _)| used(usage) + bytes <= usage.limit()))
+    }
+
+    /// Calls `on_ready` if a pull is waiting and can go on now.
+    #[inline]
+    pub(super) fn notify_if_ready(&mut self) {
+        if (self.notifier.is_waiting() || self.turns.reason().is_some()) && self.can_go_on() {
+            self.notifier.notify();
+        }
+    }
+
+    /// Also brings the turns up to date, since the reason to wait may have changed. Memory stays reserved only for a
+    /// queue that has waited for it and still needs it: its consumers may be gone.
+    fn can_go_on(&mut self) -> bool {
+        let has_next = self.memory.front().is_some_and(|message| message.sequence < self.end_of_memory());
+        if !has_next && self.next_range().is_err() {
+            self.turns.cancel();
+            return false;
+        }
+        if !has_next && self.failure.is_none() && !self.may_overdraw() && !self.can_evict() {
+            // If a tracker refuses a turn, the next pull returns the error.
+            if self.turns.has_answer() || matches!(self.claim_or_wait(), Ok(Some(_))) {
+                return self.turns.has_answer();
+            }
+            self.account.settle(0);
+        }
+        self.turns.cancel();
+        true
+    }
+}

@@ -1,0 +1,64 @@
+//! Stores that answer later. The random test has the calls during a read.
+
+use crate::broker::{GIB, KIB, MIB, Queue, broker};
+use crate::{bytes, tracker};
+use queuecore::cursor::Wait;
+
+#[test]
+fn a_backlog_takes_as_many_reads_as_with_a_store_that_blocks() {
+    let mut queue = Queue::new(&broker(0), 10_000, KIB).with_async_store();
+    for _ in 0..50 {
+        assert_eq!([queue.pull(1), queue.pull(1)], [Err(Wait::Commit); 2]);
+        assert!(!queue.is_ready() && queue.finish_read() && queue.is_ready());
+        assert_eq!(queue.pull(1_000), Ok(200));
+    }
+    assert_eq!(queue.pull(1), Err(Wait::Messages));
+    assert_eq!((queue.fetches(), queue.cursor.stats().failed_fetches), (50, 0));
+}
+
+#[test]
+fn reads_leave_room_for_producers() {
+    for count in [1, 100] {
+        let broker = tracker(MIB, None);
+        let mut queues: Vec<_> = (0..count).map(|_| Queue::new(&broker, 1, 100).with_async_store()).collect();
+        for queue in &mut queues {
+            queue.usage.set_limit(MIB).unwrap();
+            assert_eq!(queue.pull(1), Err(Wait::Commit));
+            queue.usage.try_reserve(100).unwrap();
+        }
+        drop(queues);
+        assert_eq!(bytes(&broker), 0);
+    }
+}
+
+#[test]
+fn a_page_is_cut_if_producers_have_taken_its_room() {
+    let mut queue = Queue::new(&broker(0), 100, KIB).with_async_store();
+    queue.pull_all();
+    queue.usage.set_limit(100 * KIB).unwrap();
+    queue.usage.try_reserve(60 * KIB).unwrap();
+    queue.finish_read();
+    assert_eq!(queue.pull(100), Ok(40));
+}
+
+#[test]
+fn a_hard_limit_covers_the_reads_in_progress() {
+    let broker = broker(0);
+    let new = |_| Queue::new(&broker, 9, MIB).with_async_store().with_hard_limit();
+    let mut queues: Vec<_> = (0..2_000).map(new).collect();
+    queues.iter_mut().for_each(Queue::pull_all);
+    let reads: u64 = queues.iter().map(Queue::fetches).sum();
+    assert_eq!(reads, (GIB + GIB / 10) / MIB);
+}
+
+#[test]
+fn a_queue_returns_to_memory_although_messages_arrive_during_each_read() {
+    let mut queue = Queue::new(&broker(0), 1_000, KIB).with_async_store();
+    for _ in 0..1_000 {
+        queue.pull_all();
+        queue.ack_all();
+        queue.push(5);
+        queue.finish_read();
+    }
+    assert!(queue.fetches() < 10, "{}", queue.fetches());
+}
