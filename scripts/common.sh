@@ -51,10 +51,12 @@ build_and_run() {
 }
 
 # check_static_library ARCHIVE: a plugin with all of it exports the functions of queuecore.h, and nothing else.
+# A program can be linked with the plugin, so it needs no function that this glibc lacks.
 check_static_library() {
     "${CROSS_COMPILE:-}gcc" -shared -Wl,--no-undefined,--whole-archive "$1" -Wl,--no-whole-archive -lpthread -ldl -lm -o "$1.plugin"
     diff <(grep -oP '\bqc_\w+(?=\()' tests/abi.txt | sort -u) <(exports "$1.plugin")
-    rm "$1.plugin"
+    "${CROSS_COMPILE:-}gcc" -Iinclude docs/examples/usage.c "$1.plugin" -pthread -o "$1.program"
+    rm "$1.plugin" "$1.program"
 }
 
 exports() { "${CROSS_COMPILE:-}nm" --dynamic --defined-only "$1" | awk '{ print $3 }' | sort; }

@@ -11,7 +11,8 @@ trap 'rm -rf "$scratch"' EXIT
 
 "${tools}readelf" --syms --wide "$archive" | awk '$5 == "GLOBAL" && $8 ~ /^qc_/ { print "--undefined=" $8 }' >"$scratch/roots"
 # Section groups are dissolved: the host's linker could drop ours for another library's, whose symbols ours cannot reach.
-"${tools}ld" --relocatable --gc-sections --force-group-allocation "@$scratch/roots" "$archive" -o "$scratch/queuecore.o"
+# No --gc-sections: it turns weak references to functions of a later glibc into strong ones.
+"${tools}ld" --relocatable --force-group-allocation "@$scratch/roots" "$archive" -o "$scratch/queuecore.o"
 "${tools}objcopy" --wildcard --keep-global-symbol='qc_*' --remove-section=.llvmbc --remove-section=.llvmcmd "$scratch/queuecore.o"
 "${tools}ar" rcsD "$scratch/archive" "$scratch/queuecore.o"
 # With a new time, each build would link the host again.

@@ -25,7 +25,7 @@ print("This library contains the Rust standard library (MIT or Apache-2.0) and t
 for package in sorted((packages[id] for id in linked if packages[id]["source"]), key=lambda package: package["name"]):
     print(f"\n{'=' * 80}\n{package['name']} {package['version']}: {package['license']}\n{'=' * 80}")
     folder = pathlib.Path(package["manifest_path"]).parent
-    for file in sorted(folder.glob("LICENSE*")):
+    for file in sorted([*folder.glob("LICENSE*"), *folder.glob("COPYING*")]):
         # The text of the Apache licence comes with the package already.
         if "apache" not in file.name.lower():
             print(file.read_text())
