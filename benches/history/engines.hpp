@@ -45,6 +45,10 @@ class Queuecore {
         return result.entry;
     }
     void erase(Entry entry, std::int64_t) { qc_history_erase(history_, entry); }
+    void prefetch(const qc_key& key) { qc_history_prefetch(history_, &key); }
+    void restore(const qc_record* records, std::size_t count, std::int64_t now) {
+        require(qc_history_restore(history_, records, count, now, now) == QC_OK);
+    }
 
     void insert_batch(const qc_key* keys, std::size_t count, std::int64_t now, Entry* entries) {
         qc_lookup results[64];

@@ -4,6 +4,7 @@
 //   tight     message after message. Each one begins when the one before is finished, as in a dispatcher
 //   between   with other work between two messages: 256 random cache lines in 64 MB. Only the library's calls are timed.
 //             This is what a broker sees, whose dispatcher does other things between two messages
+//   prefetch  with 200 ns of computation before each insert, with and without a prefetch before that
 //
 // All maps take turns in one process, and the results are medians of several rounds. The last line of each size
 // is not a map, but what a single cache miss costs.
@@ -112,6 +113,21 @@ class OtherWork {
     std::uint64_t state_ = 1;
 };
 
+// Work without memory, each step of which needs the one before.
+void compute(std::uint64_t steps) {
+    for (std::uint64_t i = 0, state = steps; i < steps; ++i) {
+        state = mix(state);
+        asm volatile("" : "+r"(state));
+    }
+    finish();
+}
+
+double time_compute(std::uint64_t steps) {
+    const std::int64_t begin = clock_ns();
+    for (int i = 0; i < 2000; ++i) compute(steps);
+    return static_cast<double>(clock_ns() - begin) / 2000;
+}
+
 // Not a map: it changes one random cache line in a table as large as the index of queuecore.
 class OneCacheLine {
   public:
@@ -183,12 +199,19 @@ class Stream {
 
     // Nanoseconds per message.
     double time_tight(std::uint64_t count) {
+        return time_after(count, [](const qc_key&) {});
+    }
+
+    // The same, including a call of `before` for each message.
+    template <typename Before>
+    double time_after(std::uint64_t count, Before before) {
         std::int64_t spent = 0;
         std::array<qc_key, 1024> keys;
         for (std::uint64_t done = 0; done < count; done += keys.size()) {
             for (std::size_t i = 0; i < keys.size(); ++i) keys[i] = make_key(sent_ + i);
             const std::int64_t begin = clock_ns();
             for (const qc_key& key : keys) {
+                before(key);
                 message(key);
                 finish();
             }
@@ -380,6 +403,53 @@ void live_and_die(const Plan& plan, const Calibration& calibration) {
     add("insert_p9999_" + size + "_ns", insert_p9999(entries, 1'000'000, calibration), "ns");
 }
 
+void add_ratio(const std::string& name, const std::vector<double>& ratios) {
+    const auto [low, high] = std::minmax_element(ratios.begin(), ratios.end());
+    add(name, median(ratios), "ratio");
+    add(name + "_spread", *high - *low, "ratio");
+}
+
+// The time with a prefetch, divided by that without: of the library's calls, and including the other work.
+void compare_prefetch(const Plan& plan, const std::string& size, std::uint64_t entries) {
+    Stream<Queuecore> stream(entries);
+    stream.send(entries + settle);
+    get_huge_pages();
+    std::uint64_t steps = 10;
+    while (std::min({time_compute(steps), time_compute(steps), time_compute(steps)}) < 200) ++steps;
+    std::vector<double> calls, total;
+    for (int round = 0; round < plan.rounds; ++round) {
+        const double without = stream.time_after(40 * 1024, [&](const qc_key&) { compute(steps); });
+        const double work = median({time_compute(steps), time_compute(steps), time_compute(steps)});
+        const double with = stream.time_after(40 * 1024, [&](const qc_key& key) {
+            stream.engine().prefetch(key);
+            compute(steps);
+        });
+        calls.push_back((with - work) / (without - work));
+        total.push_back(with / without);
+    }
+    add_ratio("prefetch_" + size, calls);
+    add("prefetch_" + size + "_with_work", median(total), "ratio");
+}
+
+// The time to restore a history, divided by that to insert the same keys in batches. The two take turns.
+double restore_ratio(std::uint64_t entries) {
+    Queuecore restored(gap), inserted(gap);
+    std::vector<qc_key> keys(64 * batch);
+    std::vector<qc_record> records(keys.size());
+    std::array<qc_entry, batch> added;
+    std::int64_t restoring = 0, inserting = 0;
+    for (std::uint64_t done = 0; done < entries; done += keys.size()) {
+        for (std::size_t i = 0; i < keys.size(); ++i) records[i].key = keys[i] = make_key(done + i);
+        const std::int64_t begin = clock_ns();
+        for (std::size_t i = 0; i < keys.size(); i += batch) restored.restore(&records[i], batch, 0);
+        const std::int64_t middle = clock_ns();
+        for (std::size_t i = 0; i < keys.size(); i += batch) inserted.insert_batch(&keys[i], batch, 0, added.data());
+        restoring += middle - begin;
+        inserting += clock_ns() - middle;
+    }
+    return static_cast<double>(restoring) / static_cast<double>(inserting);
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -402,7 +472,10 @@ int main(int argc, char** argv) {
 #else
         compare<Queuecore, Blazingmq, StdMap, Hashbrown, OneCacheLine>(plan, size, entries, work, calibration);
 #endif
+        compare_prefetch(plan, size, entries);
     }
+    const auto& [largest, most] = plan.sizes.back();
+    add_ratio("restore_" + largest, {restore_ratio(most), restore_ratio(most), restore_ratio(most)});
 #ifndef HAS_BOOST_FLAT_MAP
     std::printf("boost::unordered_flat_map is left out: it needs Boost 1.81 (Debian: libboost1.81-dev)\n");
 #endif

@@ -89,8 +89,11 @@ impl History {
     #[inline(always)]
     fn set_time(&mut self, now: i64) {
         // The keys of a chunk leave in order. New ones must not wait behind one from the far future.
-        if now < self.latest && self.window > 0 && now < self.deadline(self.latest) {
-            self.log.seal_tail();
+        if now < self.latest {
+            std::hint::cold_path();
+            if self.window > 0 && now < self.deadline(self.latest) {
+                self.log.seal_tail();
+            }
         }
         self.latest = now;
     }
@@ -101,11 +104,12 @@ impl History {
         let expired = log.pop_expired(
             deadline,
             moves,
+            hash,
             #[inline(always)]
-            |key| index.prefetch(index.home(hash.of(key))),
+            |hash| index.prefetch(index.home(hash)),
         );
-        if let Some((key, record)) = expired {
-            index.remove(index.home(hash.of(&key)), record, moves);
+        if let Some((hash, record)) = expired {
+            index.remove(index.home(hash), record, moves);
         }
     }
 

@@ -315,7 +315,7 @@ impl History {
     /// Keys from this time or earlier have expired.
     #[inline(always)]
     fn deadline(&self, now: i64) -> i64 {
-        if self.window == 0 { LATEST } else { now.saturating_sub(self.window) }
+        if self.window == 0 { LATEST } else { now.max(i64::MIN + self.window) - self.window }
     }
 
     /// Returns what is known of a key. With [`NO_TIME`] it is found until it has been removed, expired or

@@ -79,8 +79,9 @@ impl Dense {
         (self.len, self.live_len, self.first_remembered, self.visited) = (0, 0, NONE, 0);
         self.tick_log2 = (64 - window.leading_zeros()).saturating_sub(MAX_WINDOW_TICKS.ilog2());
         let quarter = (MAX_WINDOW_TICKS << self.tick_log2) as i64;
-        self.base = now.saturating_sub(2 * quarter);
-        (now.saturating_sub(quarter), self.base.saturating_add(i64::from(u32::MAX) << self.tick_log2))
+        let span = i64::from(u32::MAX) << self.tick_log2;
+        self.base = now.saturating_sub(2 * quarter).min(LATEST - span);
+        (now.saturating_sub(quarter), self.base + span)
     }
 
     pub(super) fn capacity(&self) -> u32 {
@@ -111,7 +112,7 @@ impl Dense {
         assert!(!self.is_full() && self.values.len() != self.values.capacity());
         // Rounded up, so that the window never ends early.
         let ns = (row.inserted_at.max(self.base) - self.base) as u64 + ((1 << self.tick_log2) - 1);
-        self.records.push(Record { key: row.key, time: (ns >> self.tick_log2) as u32 });
+        self.records.push(Record { key: row.key, time: (ns >> self.tick_log2).min(u32::MAX.into()) as u32 });
         self.values.push(row.value);
         self.len += 1;
         if row.is_live {
@@ -139,7 +140,7 @@ impl Dense {
     #[inline(always)]
     pub(super) fn time(&self, place: u32) -> i64 {
         let Some(record) = self.records.get(place as usize) else { return NEVER };
-        self.base.saturating_add(i64::from(record.time) << self.tick_log2).min(LATEST)
+        self.base + (i64::from(record.time) << self.tick_log2)
     }
 
     #[inline(always)]
@@ -205,10 +206,14 @@ impl Dense {
 
     #[inline(always)]
     pub(super) fn remove_remembered(&mut self, place: u32) {
-        self.states[place as usize / 64].remembered &= !(1 << (place % 64));
+        let bits = &mut self.states[place as usize / 64].remembered;
+        *bits &= !(1 << (place % 64));
         self.len -= 1;
         if place == self.first_remembered {
-            self.first_remembered = self.next(place, Wanted::Remembered).unwrap_or(NONE);
+            self.first_remembered = match *bits {
+                0 => self.next(place, Wanted::Remembered).unwrap_or(NONE),
+                bits => place / 64 * 64 + bits.trailing_zeros(),
+            };
         }
     }
 

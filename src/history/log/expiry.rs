@@ -8,6 +8,7 @@
 
 use super::{LATEST, Log, NEVER, NONE, Wanted, join};
 use crate::history::Key;
+use crate::history::hash::KeyHash;
 use crate::history::index::Moves;
 
 pub(super) struct Head {
@@ -32,24 +33,27 @@ impl Log {
         self.head.oldest <= deadline || self.head.oldest_elsewhere <= deadline
     }
 
-    /// Removes a remembered record from `deadline` or earlier, and returns its key and number. `prefetch`
-    /// gets a key that will follow soon.
+    /// Removes a remembered record from `deadline` or earlier, and returns its hash and number. `prefetch`
+    /// gets a hash that will follow soon.
     #[inline(always)]
     pub(in super::super) fn pop_expired(
         &mut self,
         deadline: i64,
         moves: &mut Moves,
-        prefetch: impl FnOnce(&Key),
-    ) -> Option<(Key, u32)> {
+        hash: &KeyHash,
+        prefetch: impl FnOnce(u64),
+    ) -> Option<(u64, u32)> {
         if self.head.oldest > deadline {
             self.move_head(deadline);
         }
         let number = self.head.number;
-        let Some(dense) = self.dense_mut(number) else { return self.pop_sparse(moves) };
+        let Some(dense) = self.dense_mut(number) else {
+            return self.pop_sparse(moves).map(|(key, record)| (hash.of(&key), record));
+        };
         let place = dense.first_remembered;
-        let key = *dense.key(place);
+        let popped = (hash.of(dense.key(place)), join(number, place));
         if let Some(ahead) = dense.key_ahead(place) {
-            prefetch(ahead);
+            prefetch(hash.of(ahead));
         }
         dense.remove_remembered(place);
         let (is_thin, is_empty) = (dense.is_thin(), dense.len == 0);
@@ -57,7 +61,7 @@ impl Log {
         if is_thin && number != self.tail && (is_empty || number != self.thin) {
             self.settle(number, moves);
         }
-        Some((key, join(number, place)))
+        Some(popped)
     }
 
     #[cold]
@@ -85,20 +89,29 @@ impl Log {
     /// Moves the head to the first chunk whose first remembered record is from `deadline` or earlier.
     #[cold]
     fn move_head(&mut self, deadline: i64) {
-        self.tree.update(self.head.number, |summary| summary.oldest = self.head.oldest);
+        self.release_head();
         let number = self.tree.first(0, |summary| summary.oldest <= deadline).unwrap_or(NONE);
-        let mut oldest = NEVER;
-        self.tree.update(number, |summary| (oldest, summary.oldest) = (summary.oldest, NEVER));
-        let oldest_elsewhere = self.tree.summary().oldest;
-        self.head = Head { oldest, oldest_elsewhere, number, is_first: deadline == LATEST };
+        self.make_head(number, deadline == LATEST);
+    }
+
+    fn release_head(&mut self) {
+        self.tree.update(self.head.number, |summary| summary.oldest = self.head.oldest);
+    }
+
+    fn make_head(&mut self, number: u32, is_first: bool) {
+        self.tree.update(number, |summary| summary.oldest = NEVER);
+        let oldest = self.tree.nodes.get(number).map_or(NEVER, |node| node.chunk.oldest());
+        self.head = Head { oldest, oldest_elsewhere: self.tree.summary().oldest, number, is_first };
     }
 
     /// Notes the time of a chunk's first remembered record.
     pub(super) fn set_oldest(&mut self, number: u32, oldest: i64) {
         if number == self.head.number {
             self.head.oldest = oldest;
-        } else if oldest != NEVER && !self.has_expired(LATEST) {
-            self.head = Head { oldest, oldest_elsewhere: NEVER, number, is_first: true };
+        } else if oldest != NEVER && !self.has_expired(oldest) {
+            // It leaves before all others. So acknowledgements in an old backlog need no search.
+            self.release_head();
+            self.make_head(number, false);
         } else {
             self.tree.update(number, |summary| summary.oldest = oldest);
             self.head.oldest_elsewhere = self.tree.summary().oldest;

@@ -219,7 +219,7 @@ impl Log {
         let (mut dense, values) = self.spares.take(rows.clamp(MIN_ROWS, MAX_ROWS))?;
         self.tail_times = dense.reset(values, now, self.window);
         self.generation += if self.generation as u32 == u32::MAX { 2 } else { 1 };
-        self.tail = self.tree.insert(self.generation, Chunk::Dense(dense))?;
+        self.tail = self.tree.push(self.generation, Chunk::Dense(dense))?;
         if self.first_live == NONE {
             self.first_live = self.tail;
         }

@@ -36,6 +36,7 @@ pub(super) struct Node {
     /// Counts the chunks that were opened. The tree is sorted by it.
     pub(super) generation: u64,
     pub(super) chunk: Chunk,
+    parent: u32,
     children: [u32; 2],
     own: Summary,
     subtree: Summary,
@@ -46,6 +47,7 @@ impl Element for Node {
     const FREE: Node = Node {
         generation: 0,
         chunk: Chunk::Free,
+        parent: NONE,
         children: [NONE; 2],
         own: Summary::EMPTY,
         subtree: Summary::EMPTY,
@@ -56,11 +58,12 @@ impl Element for Node {
 pub(super) struct Tree {
     pub(super) nodes: Pool<Node, 32>,
     root: u32,
+    last: u32,
 }
 
 impl Tree {
     pub(super) fn new(heap: &Heap) -> Tree {
-        Tree { nodes: Pool::new(heap.clone()), root: NONE }
+        Tree { nodes: Pool::new(heap.clone()), root: NONE, last: NONE }
     }
 
     /// The summary of all chunks.
@@ -85,53 +88,93 @@ impl Tree {
         self.first_below(node.children[NEWER], after, is_wanted)
     }
 
-    /// Adds a chunk for live records, and returns its number.
-    pub(super) fn insert(&mut self, generation: u64, chunk: Chunk) -> Result<u32> {
+    /// Adds a chunk for live records after all others, and returns its number.
+    pub(super) fn push(&mut self, generation: u64, chunk: Chunk) -> Result<u32> {
         let own = Summary { oldest: NEVER, has_live: true };
         let number =
             self.nodes.add(Node { generation, chunk, own, subtree: own, ..Node::FREE }, MAX_CHUNKS)?;
-        self.root = self.replace(self.root, generation, number);
+        let last = std::mem::replace(&mut self.last, number);
+        self.link(last, NEWER, number);
+        self.repair(last);
         Ok(number)
     }
 
     /// Changes the summary of a chunk, if there is one with this number.
     pub(super) fn update(&mut self, number: u32, change: impl FnOnce(&mut Summary)) {
         let Some(node) = self.nodes.get_mut(number) else { return };
-        let (before, generation) = (node.own, node.generation);
+        let before = node.own;
         change(&mut node.own);
         if node.own != before {
-            self.summarize(number);
-            self.root = self.replace(self.root, generation, number);
+            self.repair(number);
         }
     }
 
     /// Removes a chunk. Its number can be used again.
     pub(super) fn remove(&mut self, number: u32) -> Chunk {
-        let Node { generation, children: [older, newer], .. } = self.nodes[number];
-        let rest = match self.first_below(newer, 0, &|_| true) {
-            Some(successor) => {
-                let Node { generation, children, .. } = self.nodes[successor];
-                let newer = self.replace(newer, generation, children[NEWER]);
-                self.nodes[successor].children = [older, newer];
-                self.balance(successor)
-            }
-            None => older,
-        };
-        self.root = self.replace(self.root, generation, rest);
+        let [older, newer] = self.nodes[number].children;
+        if older == NONE || newer == NONE {
+            self.unlink(number);
+        } else {
+            // The next chunk has one child at most. It leaves its own place, and takes that of this one.
+            let next = self.outermost(newer, OLDER);
+            self.unlink(next);
+            let Node { children, subtree, height, .. } = self.nodes[number];
+            (self.nodes[next].subtree, self.nodes[next].height) = (subtree, height);
+            self.replace(number, next);
+            self.link(next, OLDER, children[OLDER]);
+            self.link(next, NEWER, children[NEWER]);
+            self.repair(next);
+        }
+        if number == self.last {
+            self.last = self.outermost(self.root, NEWER);
+        }
         self.nodes.remove(number).chunk
     }
 
-    /// Puts a subtree where a generation is or belongs below `top`. Returns the new top.
-    fn replace(&mut self, top: u32, generation: u64, subtree: u32) -> u32 {
-        let Some(node) = self.nodes.get(top).filter(|node| node.generation != generation) else {
-            return subtree;
-        };
-        let side = usize::from(generation > node.generation);
-        self.nodes[top].children[side] = self.replace(node.children[side], generation, subtree);
-        self.balance(top)
+    fn outermost(&self, mut number: u32, side: usize) -> u32 {
+        while let Some(node) = self.nodes.get(number)
+            && node.children[side] != NONE
+        {
+            number = node.children[side];
+        }
+        number
+    }
+
+    /// Makes a subtree the child of a node, or the root if the parent is `NONE`.
+    fn link(&mut self, parent: u32, side: usize, child: u32) {
+        *self.nodes.get_mut(parent).map_or(&mut self.root, |parent| &mut parent.children[side]) = child;
+        if let Some(child) = self.nodes.get_mut(child) {
+            child.parent = parent;
+        }
+    }
+
+    /// Takes a node with at most one child out of the tree.
+    fn unlink(&mut self, number: u32) {
+        let Node { parent, children: [older, newer], .. } = self.nodes[number];
+        self.replace(number, if older == NONE { newer } else { older });
+        self.repair(parent);
+    }
+
+    /// Puts a subtree in the place of another one.
+    fn replace(&mut self, old: u32, new: u32) {
+        let parent = self.nodes[old].parent;
+        let side = usize::from(self.nodes.get(parent).is_some_and(|parent| parent.children[NEWER] == old));
+        self.link(parent, side, new);
+    }
+
+    /// Balances a node that has changed, and its ancestors as far as the change concerns them.
+    fn repair(&mut self, mut number: u32) {
+        while let Some(&Node { parent, height, subtree, .. }) = self.nodes.get(number) {
+            let top = self.balance(number);
+            if self.subtree(top) == (height, subtree) {
+                break;
+            }
+            number = parent;
+        }
     }
 
     /// Restores the summary and the balance of a node whose children have changed. Returns the new top.
+    #[inline(always)]
     fn balance(&mut self, top: u32) -> u32 {
         let heights = self.summarize(top);
         if heights[OLDER].abs_diff(heights[NEWER]) < 2 {
@@ -141,7 +184,7 @@ impl Tree {
         let child = self.nodes[top].children[side];
         let heights = self.summarize(child);
         if heights[1 - side] > heights[side] {
-            self.nodes[top].children[side] = self.rotate(child, 1 - side);
+            self.rotate(child, 1 - side);
         }
         self.rotate(top, side)
     }
@@ -149,8 +192,9 @@ impl Tree {
     /// Lifts a child above its parent, and returns it.
     fn rotate(&mut self, parent: u32, side: usize) -> u32 {
         let child = self.nodes[parent].children[side];
-        self.nodes[parent].children[side] =
-            std::mem::replace(&mut self.nodes[child].children[1 - side], parent);
+        self.replace(parent, child);
+        self.link(parent, side, self.nodes[child].children[1 - side]);
+        self.link(child, 1 - side, parent);
         self.summarize(parent);
         self.summarize(child);
         child
