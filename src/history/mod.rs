@@ -232,6 +232,7 @@ impl History {
     ///
     /// # Errors
     /// As for `insert`.
+    #[inline]
     pub fn readmit(&mut self, key: &Key, value: u64, inserted_at: i64, now: i64) -> Result<Lookup> {
         self.add(
             Row { key: *key, value, inserted_at: inserted_at.min(now), is_live: true },
@@ -320,6 +321,7 @@ impl History {
 
     /// Returns what is known of a key. With [`NO_TIME`] it is found until it has been removed, expired or
     /// not.
+    #[inline]
     pub fn find(&self, key: &Key, now: i64) -> Lookup {
         let home = self.index.home(self.hash.of(key));
         let known = self.index.find(home, |record| self.log.key(record) == Some(key));
@@ -357,6 +359,7 @@ impl History {
 
     /// Returns the live message after another one, in the order of insertion; the first one after `None`. The
     /// other one need not be live any more.
+    #[inline]
     pub fn next(&self, after: Option<Entry>) -> Option<Entry> {
         self.log.next_live(after)
     }

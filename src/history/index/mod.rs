@@ -156,6 +156,9 @@ impl Index {
         if let Some(lane) = bucket.find(home.tag, &is_it) {
             return Some(bucket.records[lane]);
         }
+        if !bucket.link.may_hold(home.tag) {
+            return None;
+        }
         let (number, lane) = self.overflow.find_entry(bucket.link, home.tag, &is_it)?;
         Some(self.overflow.bucket(number).records[lane])
     }

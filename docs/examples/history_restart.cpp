@@ -1,0 +1,50 @@
+#include <queuecore.hpp>
+
+#include <iostream>
+#include <sstream>
+
+using History = queuecore::History<std::uint64_t>; // the value is the sequence number of the message
+constexpr std::int64_t second = 1'000'000'000;
+
+// The monotonic clock starts anew at a reboot, so the file gets the times of the wall clock.
+void save(const History& history, std::ostream& file, std::int64_t now, std::int64_t wall_clock) {
+    const auto write = [&](qc_record record, const std::uint64_t*) {
+        record.inserted_at += wall_clock - now;
+        file.write(reinterpret_cast<const char*>(&record), sizeof record);
+    };
+    std::uint64_t position = 0;
+    while (history.scan(position, 1000, write)) {
+        // Between two parts, the broker can do other work.
+    }
+}
+
+void load(History& history, std::istream& file, std::int64_t now, std::int64_t wall_clock) {
+    qc_record records[256];
+    while (file) {
+        file.read(reinterpret_cast<char*>(records), sizeof records);
+        history.restore(records, static_cast<std::size_t>(file.gcount()) / sizeof(qc_record), wall_clock, now);
+    }
+}
+
+int main() {
+    const qc_key secret{{42}}; // In a broker: 16 bytes from getrandom(), made once and stored.
+    const qc_key key = queuecore::key_from_bytes("shop-7/order-2024-000113", secret);
+    qc_history_options options{};
+    options.remember_values = 1;
+    std::stringstream file;
+
+    // Message 6 arrives and is acknowledged. 100 s later the broker stops.
+    History before(300 * second, options);
+    before.erase(before.insert(key, 6, 9000 * second).entry);
+    save(before, file, 9100 * second, 1'700'000'000 * second);
+
+    // The reboot takes 60 s, so 140 s of the window are left. The monotonic clock shows 10 s.
+    History after(300 * second, options);
+    load(after, file, 10 * second, 1'700'000'060 * second);
+    for (const std::int64_t now : {149 * second, 151 * second}) {
+        const auto put = after.insert(key, 7, now);
+        std::cout << (put.is_duplicate() ? "duplicate of " : "new: ") << after.original(key, now).value_or(0) << '\n';
+    }
+}
+// prints: duplicate of 6
+// prints: new: 7
