@@ -403,24 +403,25 @@ void live_and_die(const Plan& plan, const Calibration& calibration) {
     add("insert_p9999_" + size + "_ns", insert_p9999(entries, 1'000'000, calibration), "ns");
 }
 
-void add_ratio(const std::string& name, const std::vector<double>& ratios) {
-    const auto [low, high] = std::minmax_element(ratios.begin(), ratios.end());
+// The median, and the distance between the quartiles.
+void add_ratio(const std::string& name, std::vector<double> ratios) {
+    std::sort(ratios.begin(), ratios.end());
     add(name, median(ratios), "ratio");
-    add(name + "_spread", *high - *low, "ratio");
+    add(name + "_spread", ratios[ratios.size() * 3 / 4] - ratios[ratios.size() / 4], "ratio");
 }
 
 // The time with a prefetch, divided by that without: of the library's calls, and including the other work.
-void compare_prefetch(const Plan& plan, const std::string& size, std::uint64_t entries) {
+void compare_prefetch(const std::string& size, std::uint64_t entries) {
     Stream<Queuecore> stream(entries);
     stream.send(entries + settle);
     get_huge_pages();
     std::uint64_t steps = 10;
     while (std::min({time_compute(steps), time_compute(steps), time_compute(steps)}) < 200) ++steps;
     std::vector<double> calls, total;
-    for (int round = 0; round < plan.rounds; ++round) {
-        const double without = stream.time_after(40 * 1024, [&](const qc_key&) { compute(steps); });
-        const double work = median({time_compute(steps), time_compute(steps), time_compute(steps)});
-        const double with = stream.time_after(40 * 1024, [&](const qc_key& key) {
+    for (int round = 0; round < 101; ++round) {
+        const double without = stream.time_after(2048, [&](const qc_key&) { compute(steps); });
+        const double work = time_compute(steps);
+        const double with = stream.time_after(2048, [&](const qc_key& key) {
             stream.engine().prefetch(key);
             compute(steps);
         });
@@ -472,7 +473,7 @@ int main(int argc, char** argv) {
 #else
         compare<Queuecore, Blazingmq, StdMap, Hashbrown, OneCacheLine>(plan, size, entries, work, calibration);
 #endif
-        compare_prefetch(plan, size, entries);
+        compare_prefetch(size, entries);
     }
     const auto& [largest, most] = plan.sizes.back();
     add_ratio("restore_" + largest, {restore_ratio(most), restore_ratio(most), restore_ratio(most)});

@@ -268,7 +268,7 @@ pub unsafe extern "C" fn qc_history_find(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_prefetch(history: *mut qc_history, key: *const qc_key) -> qc_status {
     // SAFETY: as the top of the header says.
-    unsafe { read_alone("history", history, |history| Ok(history.prefetch(&input("key", key)?.bytes))) }
+    unsafe { call_alone("history", history, |history| Ok(history.prefetch(&input("key", key)?.bytes))) }
 }
 
 /// Inserts messages in order, with inserted_at = now. values may be NULL: 0 for all. A batch takes about half

@@ -97,7 +97,7 @@ impl History {
         Ok(())
     }
 
-    /// Starts to load the cache line that an insertion or a lookup of this key needs. It changes nothing.
+    /// Starts to load the cache line that an insertion or a lookup of this key needs. It changes no result.
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options}};
@@ -108,8 +108,11 @@ impl History {
     /// # Ok::<(), queuecore::Error>(())
     /// ```
     #[inline]
-    pub fn prefetch(&self, key: &Key) {
+    pub fn prefetch(&mut self, key: &Key) {
         self.hash_and_prefetch(key);
+        // An insertion prefetches a bucket for the cleanup while it waits for its own. Now it will not wait.
+        // But a prefetch takes time to find its page, and several in a row share that time.
+        self.log.look_ahead(AHEAD as u32 / 2, |key| self.index.prefetch(self.index.home(self.hash.of(key))));
     }
 
     #[inline(always)]

@@ -44,6 +44,7 @@ struct Test {
 impl Test {
     fn insert(&mut self, key: Key) {
         let (value, now) = (self.calls, self.now);
+        bounded(&mut self.history, |history| history.prefetch(&key));
         let lookup = bounded(&mut self.history, |history| history.readmit(&key, value, now, now)).unwrap();
         if lookup.before != Presence::Live {
             let record = Record { key, value, inserted_at: now, entry: lookup.entry };

@@ -42,11 +42,13 @@ pub(super) struct Dense {
     /// A tick is 2^tick_log2 ns: less than a millionth of the window.
     tick_log2: u32,
     base: i64,
+    /// `look_ahead` has passed on the keys before this place.
+    looked_at: u32,
+    /// `gc` has visited the live records before this place.
+    visited: u32,
     records: Vec<Record, Heap>,
     /// One value per place, or none if no record needs its value.
     values: Values,
-    /// `gc` has visited the live records before this place.
-    visited: u32,
     states: [States; MAX_ROWS as usize / 64],
 }
 
@@ -64,6 +66,7 @@ impl Dense {
             records,
             values: Vec::new_in(heap.clone()),
             visited: 0,
+            looked_at: 0,
             states: Default::default(),
         };
         Box::try_new_in(chunk, heap.clone()).map_err(|_| Error::NoMemory)
@@ -76,7 +79,8 @@ impl Dense {
         self.records.clear();
         self.values = values;
         self.states = Default::default();
-        (self.len, self.live_len, self.first_remembered, self.visited) = (0, 0, NONE, 0);
+        (self.len, self.live_len, self.first_remembered) = (0, 0, NONE);
+        (self.looked_at, self.visited) = (0, 0);
         self.tick_log2 = (64 - window.leading_zeros()).saturating_sub(MAX_WINDOW_TICKS.ilog2());
         let quarter = (MAX_WINDOW_TICKS << self.tick_log2) as i64;
         let span = i64::from(u32::MAX) << self.tick_log2;
@@ -129,11 +133,20 @@ impl Dense {
         &self.records[place as usize].key
     }
 
-    /// The key that cleanup will probably reach a few steps after a place. Loads a later one into the cache.
+    /// Passes on `count` keys that cleanup will probably reach in a few steps, unless an earlier call has
+    /// covered the first of them. Loads later ones into the cache.
     #[inline(always)]
-    pub(super) fn key_ahead(&self, place: u32) -> Option<&Key> {
-        prefetch(self.records.as_ptr().wrapping_add(place as usize + 2 * AHEAD));
-        self.records.get(place as usize + AHEAD).map(|record| &record.key)
+    pub(super) fn look_ahead(&mut self, count: u32, visit: impl Fn(&Key)) {
+        let from = self.first_remembered.min(MAX_ROWS) as usize + AHEAD;
+        if from < self.looked_at as usize {
+            return;
+        }
+        for place in from..from + count as usize {
+            let Some(record) = self.records.get(place) else { break };
+            prefetch(std::ptr::from_ref(record).wrapping_add(AHEAD));
+            visit(&record.key);
+            self.looked_at = place as u32 + 1;
+        }
     }
 
     /// The time of a record; `NEVER` for `NONE`.

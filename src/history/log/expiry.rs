@@ -41,7 +41,7 @@ impl Log {
         deadline: i64,
         moves: &mut Moves,
         hash: &KeyHash,
-        prefetch: impl FnOnce(u64),
+        prefetch: impl Fn(u64),
     ) -> Option<(u64, u32)> {
         if self.head.oldest > deadline {
             self.move_head(deadline);
@@ -52,9 +52,7 @@ impl Log {
         };
         let place = dense.first_remembered;
         let popped = (hash.of(dense.key(place)), join(number, place));
-        if let Some(ahead) = dense.key_ahead(place) {
-            prefetch(hash.of(ahead));
-        }
+        dense.look_ahead(1, |key| prefetch(hash.of(key)));
         dense.remove_remembered(place);
         let (is_thin, is_empty) = (dense.is_thin(), dense.len == 0);
         self.head.oldest = dense.time(dense.first_remembered);
@@ -62,6 +60,14 @@ impl Log {
             self.settle(number, moves);
         }
         Some(popped)
+    }
+
+    /// Prefetches for the next `count` calls of `pop_expired`, unless that is done already.
+    #[inline(always)]
+    pub(in super::super) fn look_ahead(&mut self, count: u32, prefetch: impl Fn(&Key)) {
+        if let Some(dense) = self.dense_mut(self.head.number) {
+            dense.look_ahead(count, prefetch);
+        }
     }
 
     #[cold]
