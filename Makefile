@@ -148,8 +148,13 @@ bench: bench-history bench-usage bench-cursor bench-blazingmq ## All of these ex
 bench-history: bench-deps ## Against BlazingMQ's map, std, boost and hashbrown
 	@benches/history/run.sh
 
-bench-usage: bench-deps ## Against a lock, an atomic number and a sharded sum; also at the limit
+bench-usage: build bench-deps ## Against an atomic number and a lock; simulated CPUs, the limit, waiters, single calls
+	@$(call cmake,benches/usage,bench-build/usage)
+	@cd $(target)/bench-build/usage && { ./many-cpus && ./two-threads 717 && ./two-threads 7170 && \
+		printf '\nWithout rseq:' && GLIBC_TUNABLES=glibc.pthread.rseq=0 ./two-threads 717 && ./waiters && echo; } | \
+		tee $(target)/bench/usage.txt
 	@cargo bench --locked --quiet --bench usage
+	@cargo bench --locked --quiet --package queuecore-usage-calls
 
 bench-cursor: build bench-deps ## Whole pages against one message at a time, from SQLite and a slow store
 	@$(call cmake,benches/cursor,bench-build/cursor)

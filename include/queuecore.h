@@ -316,25 +316,31 @@ qc_status qc_usage_create(const qc_usage_options *options, qc_usage **out);
 // more. Requests that were made at it end with QC_ERR_STOPPED, before this returns.
 void qc_usage_destroy(qc_usage *usage);
 
-// Counts bytes here and in all parents. Never blocks, and never fails for lack of space: the limit may be exceeded.
-qc_status qc_usage_increase(qc_usage *usage, uint64_t bytes);
+// Counts bytes here and in all parents. Never waits for space and never fails for lack of it: the limit may be exceeded.
+// It may take the tracker's lock for a moment, run callbacks that have become due, and call the allocator at the first
+// contention.
+qc_status qc_usage_increase(qc_usage *usage,
+                            uint64_t bytes);
 
-// Subtracts bytes here and in all parents. Never blocks.
+// Subtracts bytes here and in all parents. Otherwise like qc_usage_increase().
 qc_status qc_usage_decrease(qc_usage *usage, uint64_t bytes);
 
-// Counts bytes only if they fit below the limit here and of all parents; otherwise returns QC_ERR_FULL. Give them back
-// with qc_usage_decrease(). If a parent refuses, another reservation at this tracker may fail at the same moment.
-qc_status qc_usage_try_reserve(qc_usage *usage, uint64_t bytes);
+// Counts bytes only if they fit below the limit here and of all parents, and are not held back for a request that waits;
+// otherwise returns QC_ERR_FULL. Give them back with qc_usage_decrease(). If a parent refuses, other threads may see the
+// bytes at this tracker for a moment.
+qc_status qc_usage_try_reserve(qc_usage *usage,
+                               uint64_t bytes);
 
-// Same, but waits for space: up to timeout_ns, forever if negative. Running threads may overtake waiting ones for some
-// milliseconds. Returns QC_ERR_FULL at once if the bytes exceed a limit.
+// Same, but waits for space: up to timeout_ns, forever if negative. Others may overtake the oldest request for a while;
+// then freed memory is held back for it. Returns QC_ERR_FULL at once if the bytes exceed a limit.
 qc_status qc_usage_reserve(qc_usage *usage, uint64_t bytes, int64_t timeout_ns);
 
 // Waits until no level is full, without reserving anything: up to timeout_ns, forever if negative.
 qc_status qc_usage_wait_for_space(qc_usage *usage, int64_t timeout_ns);
 
 // Same as qc_usage_reserve(), for threads that must not block. notify is called once, by any thread, possibly before this
-// returns. *ticket is for qc_usage_cancel(); it is 0 if notify has been called already. ticket may be NULL.
+// returns. *ticket is for qc_usage_cancel(), or 0 if the request need not wait. It is written before notify is called,
+// which may free it. ticket may be NULL. See also qc_usage_tick().
 qc_status qc_usage_reserve_async(qc_usage *usage,
                                  uint64_t bytes,
                                  qc_notify_fn notify,
@@ -349,6 +355,11 @@ qc_status qc_usage_notify_below(qc_usage *usage,
                                 void *ctx,
                                 uint64_t *ticket);
 
+// Watches the clock for the requests of qc_usage_reserve_async(), here and at all parents: the library has no thread to do
+// so. Call it every 10 to 100 ms, and go on once you have begun. Then memory is held back for a request of any size, and
+// given to the others if no more is freed. May run callbacks.
+qc_status qc_usage_tick(qc_usage *usage);
+
 // Cancels a request. QC_OK: notify will not be called. QC_ERR_NOT_FOUND: it was called, and has returned.
 qc_status qc_usage_cancel(qc_usage *usage, uint64_t ticket);
 
@@ -358,6 +369,10 @@ int64_t qc_usage_bytes(const qc_usage *usage);
 // Returns the bytes in use as a percentage of this tracker's own limit; may exceed 100. Exact while no other call is
 // running. 0 for NULL, and without a limit.
 int32_t qc_usage_percent(const qc_usage *usage);
+
+// Returns 1 if this tracker, its parents aside, is below a percentage of its limit. The same as qc_usage_percent() <
+// percent with a percent_step of 1, but threads share memory only near this one mark. 0 for NULL.
+int32_t qc_usage_is_below(const qc_usage *usage, int32_t percent);
 
 // Returns 1 if this tracker or a parent has reached its limit. Exact while no other call is running. 0 for NULL.
 int32_t qc_usage_is_full(const qc_usage *usage);

@@ -10,14 +10,13 @@ pub(crate) use std::time::Instant;
 
 #[cfg(not(loom))]
 mod processor;
+pub(crate) mod tsan;
 
 #[cfg(not(loom))]
 mod real {
-    use super::Instant;
-    #[cfg(feature = "capi")]
-    pub(crate) use super::processor::known_processor;
-    pub(crate) use super::processor::{processor, processors, rank};
-    pub(crate) use parking_lot::MutexGuard;
+    pub(crate) use super::processor::*;
+    use super::{Instant, tsan};
+    use std::ops::{Deref, DerefMut};
 
     // Names of our own, since the ban in `clippy.toml` also covers re-exports.
     pub(crate) type AtomicBool = std::sync::atomic::AtomicBool;
@@ -31,12 +30,40 @@ mod real {
     pub(crate) type Mutex<T> = parking_lot::Mutex<T>;
     pub(crate) type Condvar = parking_lot::Condvar;
 
+    /// A held lock that ThreadSanitizer knows of.
+    pub(crate) struct MutexGuard<'a, T>(parking_lot::MutexGuard<'a, T>);
+
+    impl<T> Deref for MutexGuard<'_, T> {
+        type Target = T;
+
+        fn deref(&self) -> &T {
+            &self.0
+        }
+    }
+
+    impl<T> DerefMut for MutexGuard<'_, T> {
+        fn deref_mut(&mut self) -> &mut T {
+            &mut self.0
+        }
+    }
+
+    impl<T> Drop for MutexGuard<'_, T> {
+        fn drop(&mut self) {
+            tsan::release(&*self.0);
+        }
+    }
+
+    fn held<T>(guard: parking_lot::MutexGuard<'_, T>) -> MutexGuard<'_, T> {
+        tsan::acquire(&*guard);
+        MutexGuard(guard)
+    }
+
     pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-        mutex.lock()
+        held(mutex.lock())
     }
 
     pub(crate) fn try_lock<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
-        mutex.try_lock()
+        mutex.try_lock().map(held)
     }
 
     /// Sleeps until `condition` is notified or `deadline` has come; `None` is never. May return early.
@@ -45,10 +72,12 @@ mod real {
         mut guard: MutexGuard<'a, T>,
         deadline: Option<Instant>,
     ) -> MutexGuard<'a, T> {
+        tsan::release(&*guard);
         match deadline {
-            Some(deadline) => _ = condition.wait_until(&mut guard, deadline),
-            None => condition.wait(&mut guard),
+            Some(deadline) => _ = condition.wait_until(&mut guard.0, deadline),
+            None => condition.wait(&mut guard.0),
         }
+        tsan::acquire(&*guard);
         guard
     }
 
@@ -173,15 +202,13 @@ mod real {
         PROCESSOR.with(Cell::get)
     }
 
-    pub(crate) fn known_processor() -> Option<usize> {
-        Some(processor())
+    pub(crate) fn prepare_processor() {}
+
+    pub(crate) fn processors_in_use() -> usize {
+        2
     }
 
-    pub(crate) fn rank(processor: usize) -> usize {
-        processor
-    }
-
-    pub(crate) fn processors() -> usize {
+    pub(crate) fn processors_of_machine() -> usize {
         2
     }
 
@@ -197,6 +224,17 @@ pub(crate) use real::*;
 
 /// For counts of references and bytes. They are the real ones under loom too, since the models would only take longer.
 pub(crate) type Count = std::sync::atomic::AtomicUsize;
+
+/// Counts one reference less, and returns whether it was the last. What the others did with the object happens before that.
+#[inline]
+pub(crate) fn drop_reference(references: &Count) -> bool {
+    tsan::release(references);
+    let is_last = references.fetch_sub(1, Ordering::AcqRel) == 1;
+    if is_last {
+        tsan::acquire(references);
+    }
+    is_last
+}
 
 /// A number that no earlier call has returned, from 1.
 pub(crate) fn next_number() -> u64 {

@@ -7,6 +7,47 @@
 
 namespace queuecore {
 
+// Bytes that a tracker counts until this is destroyed. It must not outlive the tracker, which may be moved.
+class [[nodiscard]] Reservation {
+  public:
+    Reservation() = default;
+    Reservation(Reservation&& other) noexcept : usage_(other.usage_), status_(other.status_), bytes_(other.detach()) {}
+    Reservation& operator=(Reservation&& other) noexcept {
+        Reservation old(std::move(other));
+        std::swap(usage_, old.usage_);
+        std::swap(status_, old.status_);
+        std::swap(bytes_, old.bytes_);
+        return *this;
+    }
+    ~Reservation() { release(); }
+
+    // False if it was refused, released, detached or moved.
+    explicit operator bool() const noexcept { return usage_ != nullptr; }
+    // Why it was refused, as Usage::reserve() says it; otherwise QC_OK.
+    qc_status status() const noexcept { return status_; }
+    std::uint64_t bytes() const noexcept { return bytes_; }
+    // Gives the bytes back now.
+    void release() noexcept {
+        if (qc_usage* const usage = usage_) qc_usage_decrease(usage, detach());
+    }
+    // Returns the number of bytes, and leaves them counted: somebody has to decrease() them.
+    std::uint64_t detach() noexcept {
+        usage_ = nullptr;
+        return std::exchange(bytes_, 0);
+    }
+    // The tracker, or nullptr.
+    qc_usage* c_ptr() const noexcept { return usage_; }
+
+  private:
+    friend class Usage;
+    Reservation(qc_usage* usage, std::uint64_t bytes, qc_status status) noexcept
+        : usage_(status == QC_OK ? usage : nullptr), status_(status), bytes_(status == QC_OK ? bytes : 0) {}
+
+    qc_usage* usage_ = nullptr;
+    qc_status status_ = QC_OK;
+    std::uint64_t bytes_ = 0;
+};
+
 // A memory counter with a limit. All threads may use it at any time, except for listen().
 class Usage {
   public:
@@ -20,9 +61,9 @@ class Usage {
     }
     Usage(Usage&&) noexcept = default;
     Usage& operator=(Usage&& other) noexcept {
-        const Usage old(std::move(*this)); // is destroyed in the right order
-        usage_ = std::move(other.usage_);
-        listener_ = std::move(other.listener_);
+        Usage old(std::move(other)); // is destroyed in the right order
+        std::swap(usage_, old.usage_);
+        std::swap(listener_, old.listener_);
         return *this;
     }
 
@@ -41,6 +82,11 @@ class Usage {
     [[nodiscard]] qc_status reserve(std::uint64_t bytes, Timeout timeout = forever) {
         return waited(qc_usage_reserve(usage_.get(), bytes, nanoseconds(timeout)));
     }
+    // Same as try_reserve() and reserve(), with an object that gives the bytes back.
+    Reservation try_acquire(std::uint64_t bytes) { return {c_ptr(), bytes, try_reserve(bytes) ? QC_OK : QC_ERR_FULL}; }
+    Reservation acquire(std::uint64_t bytes, Timeout timeout = forever) { return {c_ptr(), bytes, reserve(bytes, timeout)}; }
+    // Such an object for bytes that are counted already, by increase() or reserve_async().
+    Reservation adopt(std::uint64_t bytes) noexcept { return {c_ptr(), bytes, QC_OK}; }
     // Waits until neither this tracker nor a parent is full. Returns QC_OK, QC_ERR_TIMEOUT or QC_ERR_STOPPED.
     [[nodiscard]] qc_status wait_for_space(Timeout timeout = forever) {
         return waited(qc_usage_wait_for_space(usage_.get(), nanoseconds(timeout)));
@@ -55,18 +101,24 @@ class Usage {
     Request notify_below(int percent, std::function<void(qc_status)> notify);
     // Returns true if `notify` will not be called; false if it was, or this is called from inside it.
     bool cancel(const Request& request);
+    // For hosts that use reserve_async(): call it every 10 to 100 ms. See qc_usage_tick().
+    void tick() { detail::check(qc_usage_tick(usage_.get())); }
 
     std::int64_t bytes() const noexcept { return qc_usage_bytes(usage_.get()); }
     int percent() const noexcept { return qc_usage_percent(usage_.get()); }
+    // Whether this tracker, its parents aside, is below a percentage of its limit. Scales better than percent().
+    bool is_below(int percent) const noexcept { return qc_usage_is_below(usage_.get(), percent) != 0; }
     // Whether this tracker or a parent is at its limit.
     bool is_full() const noexcept { return qc_usage_is_full(usage_.get()) != 0; }
 
     // Calls `listener` with the old and the new percentage after it has changed; an empty function removes the listener. Only one
     // thread at a time may call this.
     void listen(std::function<void(std::int32_t, std::int32_t)> listener) {
-        Listener next(std::move(listener));
-        detail::check(qc_usage_listen(usage_.get(), next.function(), next.context()));
-        listener_ = std::move(next);
+        // Stored first: the new listener may run, and replace itself or destroy this object, before the call returns.
+        Listener old = std::exchange(listener_, Listener(std::move(listener)));
+        const qc_status status = qc_usage_listen(usage_.get(), listener_.function(), listener_.context());
+        if (status != QC_OK) listener_ = std::move(old);
+        detail::check(status);
     }
 
     void set_limit(std::uint64_t bytes) { detail::check(qc_usage_set_limit(usage_.get(), bytes)); }
@@ -144,8 +196,10 @@ inline Usage::Request Usage::notify_below(int percent, std::function<void(qc_sta
     });
 }
 inline bool Usage::cancel(const Request& request) {
-    const bool cancelled = detail::check_unless(QC_ERR_NOT_FOUND, qc_usage_cancel(usage_.get(), request.ticket_));
-    if (cancelled) request.call_->self.reset();
+    // A copy: the cancel may run callbacks of other requests, which may destroy this one. A moved request has none.
+    const auto call = request.call_;
+    const bool cancelled = call && detail::check_unless(QC_ERR_NOT_FOUND, qc_usage_cancel(usage_.get(), request.ticket_));
+    if (cancelled) call->self.reset();
     return cancelled;
 }
 

@@ -162,10 +162,10 @@ unsafe fn call_and_publish<O: Opaque>(
     status
 }
 
-/// Finds an object that all threads may use at the same time, for work that cannot panic.
+/// Finds an object that all threads may use at the same time.
 ///
 /// # Safety
-/// See `find`.
+/// See `find`. The reference ends before any code of the host runs, which may destroy the object.
 #[inline(always)]
 pub(super) unsafe fn shared<'a, O: Opaque<Value: Sync>>(
     argument: &'static str,
@@ -173,41 +173,8 @@ pub(super) unsafe fn shared<'a, O: Opaque<Value: Sync>>(
 ) -> Result<&'a O::Value> {
     // SAFETY: as the caller promises.
     let object = unsafe { find(argument, pointer) }?;
-    if object.state.load(Relaxed) == BROKEN {
-        return Err(Error::Internal);
-    }
     // SAFETY: nobody has an exclusive reference, as `call_alone` is not used for such objects.
     Ok(unsafe { &*object.value.get() })
-}
-
-/// Runs a call on an object that all threads may use at the same time.
-///
-/// # Safety
-/// See `find`.
-#[inline(always)]
-pub(super) unsafe fn call_shared<O: Opaque<Value: Sync>>(
-    argument: &'static str,
-    pointer: *const O,
-    body: impl FnOnce(&O::Value) -> Result<()>,
-) -> qc_status {
-    // SAFETY: as the caller promises.
-    let object = match unsafe { find(argument, pointer) } {
-        Ok(object) => object,
-        Err(error) => return fail(error),
-    };
-    if object.state.load(Relaxed) == BROKEN {
-        return fail(Error::Internal);
-    }
-    // SAFETY: nobody has an exclusive reference, as `call_alone` is not used for such objects.
-    let value = unsafe { &*object.value.get() };
-    match catch_unwind(AssertUnwindSafe(|| body(value))) {
-        Ok(Ok(())) => qc_status::QC_OK,
-        Ok(Err(error)) => fail(error),
-        Err(_) => {
-            object.state.store(BROKEN, Relaxed);
-            fail(Error::Internal)
-        }
-    }
 }
 
 /// Returns the statistics of an object. Any thread may call it, also while another thread uses the object.

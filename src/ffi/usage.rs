@@ -2,11 +2,12 @@
 
 use super::arguments::{Growing, GrowingOutput, Output, options as read_options};
 use super::common::{fail, qc_allocator, qc_status};
-use super::object::{Opaque, call, call_shared, create, destroy, shared};
+use super::object::{Opaque, call, create, destroy, shared};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::known_processor;
-use crate::usage::{Options, Rest, Usage};
+use crate::sync::{Ordering::Relaxed, known_processor, tsan};
+use crate::usage::tracker::Unfinished;
+use crate::usage::{Goal, Options, Usage, amount, below};
 use std::ffi::c_void;
 use std::time::Duration;
 
@@ -99,14 +100,31 @@ impl Callback<unsafe extern "C" fn(*mut c_void, i32, i32)> {
     }
 }
 
-/// Runs a call on a tracker. It keeps the tracker alive, since a callback may destroy the host's pointer meanwhile.
+/// The tracker behind a pointer, for work that cannot panic.
 ///
 /// # Safety
-/// As for `call_shared`.
+/// As for `shared`.
+#[inline(always)]
+unsafe fn tracker<'a>(usage: *const qc_usage) -> Result<&'a Shared<Usage>> {
+    // SAFETY: as the caller promises.
+    let Handle(usage) = unsafe { shared("usage", usage) }?;
+    if usage.is_broken.load(Relaxed) { Err(Error::Internal) } else { Ok(usage) }
+}
+
+/// Runs a call that may call back. A callback may destroy the host's pointer, so this takes one of its own. That writes to
+/// memory which all threads share.
+///
+/// # Safety
+/// The pointer is NULL or valid when the call begins.
 #[inline(never)]
 unsafe fn call_usage(usage: *const qc_usage, body: impl FnOnce(&Shared<Usage>) -> Result<()>) -> qc_status {
-    // SAFETY: as the caller promises.
-    unsafe { call_shared("usage", usage, |handle| body(&handle.0.clone())) }
+    // SAFETY: as the caller promises. The reference ends with this statement.
+    let usage = unsafe { tracker(usage) }.cloned();
+    let status = call(|| body(usage.as_ref().map_err(|error| *error)?));
+    if let (Ok(usage), qc_status::QC_ERR_INTERNAL) = (&usage, status) {
+        usage.is_broken.store(true, Relaxed);
+    }
+    status
 }
 
 /// Creates a tracker.
@@ -143,110 +161,119 @@ pub unsafe extern "C" fn qc_usage_destroy(usage: *mut qc_usage) {
     unsafe { destroy("usage", usage) };
 }
 
-/// Counts bytes here and in all parents. Never blocks, and never fails for lack of space: the limit may be exceeded.
+/// Counts bytes here and in all parents. Never waits for space and never fails for lack of it: the limit may be exceeded.
+/// It may take the tracker's lock for a moment, run callbacks that have become due, and call the allocator at the first
+/// contention.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_increase(usage: *mut qc_usage, bytes: u64) -> qc_status {
     // SAFETY: the caller passes NULL or a valid pointer.
     unsafe { count(usage, bytes, 1) }
 }
 
-/// Subtracts bytes here and in all parents. Never blocks.
+/// Subtracts bytes here and in all parents. Otherwise like qc_usage_increase().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_decrease(usage: *mut qc_usage, bytes: u64) -> qc_status {
     // SAFETY: the caller passes NULL or a valid pointer.
     unsafe { count(usage, bytes, -1) }
 }
 
-/// Most calls end in this function. It cannot panic and calls nothing back, so it needs no guard. Everything else is done by
-/// functions that it calls at its end: so it has no registers to save, see `Usage::count_on`.
+/// Most calls end in this function. All else is left to others, so that it has few registers to save,
+/// which the processor would have to write before the atomic operation.
 ///
 /// # Safety
-/// As for `call_shared`.
+/// As for `call_usage`.
 #[inline(always)]
 unsafe fn count(usage: *mut qc_usage, bytes: u64, sign: i64) -> qc_status {
     // SAFETY: as the caller promises.
-    // SAFETY: as the caller promises.
-    if let Ok(handle) = unsafe { shared("usage", usage) }
-        && let Ok(amount) = crate::usage::amount(bytes)
+    if let Ok((found, amount)) = unsafe { arguments(usage, bytes) }
         && let Some(processor) = known_processor()
     {
-        return match handle.0.count_on(processor, amount * sign) {
-            None => qc_status::QC_OK,
-            // SAFETY: as above.
-            Some(rest) => unsafe { count_rest(usage, amount * sign, rest) },
-        };
+        let finish = |unfinished: Unfinished<'_>| unfinished.finish(amount * sign);
+        // SAFETY: as above.
+        return unsafe { attend_if(found.add_quickly(amount * sign, processor).is_some_and(finish), usage) };
     }
     // SAFETY: as above.
     unsafe { count_slowly(usage, bytes, sign) }
 }
 
 /// # Safety
-/// As for `call_shared`.
+/// As for `call_usage`.
 #[inline(never)]
 unsafe fn count_slowly(usage: *mut qc_usage, bytes: u64, sign: i64) -> qc_status {
     // SAFETY: as the caller promises.
-    let (found, amount) = match unsafe { arguments(usage, bytes) } {
-        Ok(found) => found,
-        Err(error) => return fail(error),
-    };
-    match found.count_in_words(amount * sign) {
-        None => qc_status::QC_OK,
+    match unsafe { arguments(usage, bytes) }.map(|(found, amount)| found.add(amount * sign)) {
         // SAFETY: as above.
-        Some(rest) => unsafe { count_rest(usage, amount * sign, rest) },
+        Ok(must_attend) => unsafe { attend_if(must_attend, usage) },
+        Err(error) => fail(error),
     }
 }
 
-/// The tracker and the amount, for calls that do not need `call_usage`: it writes to memory that all threads share.
+/// # Safety
+/// As for `call_usage`.
+#[inline(always)]
+unsafe fn attend_if(must_attend: bool, usage: *mut qc_usage) -> qc_status {
+    // SAFETY: as the caller promises.
+    if must_attend { unsafe { call_usage(usage, |usage| Ok(usage.attend())) } } else { qc_status::QC_OK }
+}
+
+/// # Safety
+/// As for `shared`.
+#[inline(always)]
+unsafe fn arguments<'a>(usage: *const qc_usage, bytes: u64) -> Result<(&'a Usage, i64)> {
+    // SAFETY: as the caller promises.
+    Ok((unsafe { tracker(usage) }?, amount(bytes)?))
+}
+
+/// Reserves bytes. If they do not fit, `when_full` goes on.
 ///
 /// # Safety
-/// As for `call_shared`.
-#[inline]
-unsafe fn arguments<'a>(usage: *const qc_usage, bytes: u64) -> Result<(&'a Shared<Usage>, i64)> {
+/// As for `call_usage`.
+#[inline(always)]
+unsafe fn reserve(
+    usage: *mut qc_usage,
+    bytes: u64,
+    when_full: impl FnOnce(&Shared<Usage>, Error) -> Result<()>,
+) -> qc_status {
     // SAFETY: as the caller promises.
-    let handle = unsafe { shared("usage", usage) }?;
-    Ok((&handle.0, crate::usage::amount(bytes)?))
+    match unsafe { arguments(usage, bytes) }.map(|(found, amount)| found.reserve_quickly(amount)) {
+        Ok(Some(false)) => qc_status::QC_OK,
+        // SAFETY: as above.
+        Ok(result) => unsafe {
+            call_usage(usage, move |usage| {
+                usage.finish_reservation(bytes as i64, result).or_else(|full| when_full(usage, full))
+            })
+        },
+        Err(error) => fail(error),
+    }
 }
 
-/// # Safety
-/// As for `call_shared`.
-#[inline(never)]
-unsafe fn count_rest(usage: *mut qc_usage, change: i64, rest: Rest<'_>) -> qc_status {
-    let body = |usage: &Shared<Usage>| {
-        usage.count_in_totals(change, rest);
-        Ok(())
-    };
-    // SAFETY: as the caller promises.
-    unsafe { call_usage(usage, body) }
-}
-
-/// Counts bytes only if they fit below the limit here and of all parents; otherwise returns QC_ERR_FULL. Give them back
-/// with qc_usage_decrease(). If a parent refuses, another reservation at this tracker may fail at the same moment.
+/// Counts bytes only if they fit below the limit here and of all parents, and are not held back for a request that waits;
+/// otherwise returns QC_ERR_FULL. Give them back with qc_usage_decrease(). If a parent refuses, other threads may see the
+/// bytes at this tracker for a moment.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_try_reserve(usage: *mut qc_usage, bytes: u64) -> qc_status {
     // SAFETY: the caller passes NULL or a valid pointer.
-    let (found, bytes) = match unsafe { arguments(usage, bytes) } {
-        Ok(found) => found,
-        Err(error) => return fail(error),
-    };
-    match found.reserve_in_words(bytes) {
-        None => qc_status::QC_OK,
-        // SAFETY: as above.
-        Some(level) => unsafe { call_usage(usage, |usage| usage.reserve_in_totals(level, bytes)) },
-    }
+    unsafe { reserve(usage, bytes, |_, full| Err(full)) }
 }
 
-/// Same, but waits for space: up to timeout_ns, forever if negative. Running threads may overtake waiting ones for some
-/// milliseconds. Returns QC_ERR_FULL at once if the bytes exceed a limit.
+/// Same, but waits for space: up to timeout_ns, forever if negative. Others may overtake the oldest request for a while;
+/// then freed memory is held back for it. Returns QC_ERR_FULL at once if the bytes exceed a limit.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_reserve(usage: *mut qc_usage, bytes: u64, timeout_ns: i64) -> qc_status {
     // SAFETY: the caller passes NULL or a valid pointer.
-    unsafe { call_usage(usage, |usage| usage.reserve(bytes, timeout(timeout_ns))) }
+    unsafe {
+        reserve(usage, bytes, move |usage, _| usage.wait(Goal::Reserve(bytes as i64), timeout(timeout_ns)))
+    }
 }
 
 /// Waits until no level is full, without reserving anything: up to timeout_ns, forever if negative.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_wait_for_space(usage: *mut qc_usage, timeout_ns: i64) -> qc_status {
     // SAFETY: the caller passes NULL or a valid pointer.
+    if unsafe { tracker(usage) }.is_ok_and(|usage| !usage.is_full()) && !tsan::is_active() {
+        return qc_status::QC_OK;
+    }
+    // SAFETY: as above.
     unsafe { call_usage(usage, |usage| usage.wait_for_space(timeout(timeout_ns))) }
 }
 
@@ -255,7 +282,8 @@ fn timeout(nanoseconds: i64) -> Option<Duration> {
 }
 
 /// Same as qc_usage_reserve(), for threads that must not block. notify is called once, by any thread, possibly before this
-/// returns. *ticket is for qc_usage_cancel(); it is 0 if notify has been called already. ticket may be NULL.
+/// returns. *ticket is for qc_usage_cancel(), or 0 if the request need not wait. It is written before notify is called,
+/// which may free it. ticket may be NULL. See also qc_usage_tick().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_reserve_async(
     usage: *mut qc_usage,
@@ -266,8 +294,8 @@ pub unsafe extern "C" fn qc_usage_reserve_async(
 ) -> qc_status {
     // SAFETY: the caller passes NULL or valid pointers.
     unsafe {
-        request(usage, notify, ctx, ticket, |usage, callback| {
-            usage.reserve_async(bytes, move |result| callback.call(result))
+        request(notify, ctx, ticket, |start| {
+            reserve(usage, bytes, |usage, _| start(usage, Goal::Reserve(bytes as i64)))
         })
     }
 }
@@ -283,39 +311,46 @@ pub unsafe extern "C" fn qc_usage_notify_below(
     ticket: *mut u64,
 ) -> qc_status {
     // SAFETY: the caller passes NULL or valid pointers.
-    unsafe {
-        request(usage, notify, ctx, ticket, |usage, callback| {
-            usage.notify_below(percent, move |result| callback.call(result))
-        })
-    }
+    unsafe { request(notify, ctx, ticket, |start| call_usage(usage, |usage| start(usage, below(percent)?))) }
 }
 
+/// Runs `body`, which starts a request if it has to. If it succeeds and no request waits, calls `notify` at once.
+///
 /// # Safety
-/// As for `call_shared`. `ticket` is NULL or valid for a write, and `notify` can be called with `ctx`.
+/// `ticket` is NULL or valid for a write until `notify` is called, and `notify` can be called with `ctx`.
+#[inline(always)]
 unsafe fn request(
-    usage: *mut qc_usage,
     notify: qc_notify_fn,
     ctx: *mut c_void,
     ticket: *mut u64,
-    start: impl FnOnce(
-        &Shared<Usage>,
-        Callback<unsafe extern "C" fn(*mut c_void, qc_status)>,
-    ) -> Result<Option<u64>>,
+    body: impl FnOnce(&mut dyn FnMut(&Shared<Usage>, Goal) -> Result<()>) -> qc_status,
 ) -> qc_status {
-    let body = |usage: &Shared<Usage>| {
-        let callback = Callback(notify.ok_or(Error::Misuse("notify", "is NULL"))?, ctx);
-        let number = start(usage, callback)?;
+    let Some(notify) = notify else { return fail(Error::Misuse("notify", "is NULL")) };
+    let (callback, mut is_waiting) = (Callback(notify, ctx), false);
+    let store_ticket = |number| {
         if !ticket.is_null() {
-            // SAFETY: as the caller promises.
-            unsafe { ticket.write(number.unwrap_or(0)) };
+            // SAFETY: as the caller promises: both uses below come before the callback.
+            unsafe { ticket.write(number) };
         }
-        if number.is_none() {
-            callback.call(Ok(()));
-        }
-        Ok(())
     };
-    // SAFETY: as the caller promises.
-    unsafe { call_usage(usage, body) }
+    let status = body(&mut |usage, goal| {
+        is_waiting = usage.call_back(goal, move |result| callback.call(result), store_ticket)?.is_some();
+        Ok(())
+    });
+    if status == qc_status::QC_OK && !is_waiting {
+        store_ticket(0);
+        callback.call(Ok(()));
+    }
+    status
+}
+
+/// Watches the clock for the requests of qc_usage_reserve_async(), here and at all parents: the library has no thread to do
+/// so. Call it every 10 to 100 ms, and go on once you have begun. Then memory is held back for a request of any size, and
+/// given to the others if no more is freed. May run callbacks.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_usage_tick(usage: *mut qc_usage) -> qc_status {
+    // SAFETY: the caller passes NULL or a valid pointer.
+    unsafe { call_usage(usage, |usage| Ok(usage.tick())) }
 }
 
 /// Cancels a request. QC_OK: notify will not be called. QC_ERR_NOT_FOUND: it was called, and has returned.
@@ -337,36 +372,33 @@ pub unsafe extern "C" fn qc_usage_bytes(usage: *const qc_usage) -> i64 {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_percent(usage: *const qc_usage) -> i32 {
     // SAFETY: the caller passes NULL or a valid pointer.
-    let known = unsafe { shared("usage", usage) }.ok().and_then(|handle| handle.0.known_percent());
+    unsafe { read(usage, |usage| usage.percent()) }
+}
+
+/// Returns 1 if this tracker, its parents aside, is below a percentage of its limit. The same as qc_usage_percent() <
+/// percent with a percent_step of 1, but threads share memory only near this one mark. 0 for NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_usage_is_below(usage: *const qc_usage, percent: i32) -> i32 {
+    let percent = percent.max(0) as u32;
+    // SAFETY: the caller passes NULL or a valid pointer.
+    let known = unsafe { tracker(usage) }.ok().and_then(|usage| usage.known_below(percent));
     // SAFETY: as above.
-    known.unwrap_or_else(|| unsafe { read(usage, |usage| usage.percent()) })
+    known.map_or_else(|| unsafe { read(usage, move |usage| usage.is_below(percent).into()) }, i32::from)
 }
 
 /// Returns 1 if this tracker or a parent has reached its limit. Exact while no other call is running. 0 for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_is_full(usage: *const qc_usage) -> i32 {
     // SAFETY: the caller passes NULL or a valid pointer.
-    match unsafe { shared("usage", usage) } {
-        Ok(handle) => handle.0.is_full().into(),
-        Err(error) => {
-            fail(error);
-            0
-        }
-    }
+    unsafe { read(usage, |usage| usage.is_full().into()) }
 }
 
 /// # Safety
-/// As for `call_shared`.
+/// As for `call_usage`. `body` runs no code of the host.
+#[inline(never)]
 unsafe fn read<T: Default>(usage: *const qc_usage, body: impl FnOnce(&Shared<Usage>) -> T) -> T {
-    let mut result = T::default();
     // SAFETY: as the caller promises.
-    unsafe {
-        call_usage(usage, |usage| {
-            result = body(usage);
-            Ok(())
-        })
-    };
-    result
+    unsafe { tracker(usage) }.map(body).map_err(fail).unwrap_or_default()
 }
 
 /// Calls listener after each change of the percentage: never on two threads at once, and outside of all locks. It may skip

@@ -124,8 +124,7 @@ impl Clone for Heap {
 impl Drop for Heap {
     fn drop(&mut self) {
         let Some(block) = self.0 else { return };
-        // AcqRel: what other threads did with the heap happens before it ends.
-        if self.source().is_some_and(|source| source.heaps.fetch_sub(1, AcqRel) == 1) {
+        if self.source().is_some_and(|source| crate::sync::drop_reference(&source.heaps)) {
             // SAFETY: this was the last heap. The source moves out of its block, and then frees it.
             let source = unsafe { block.read() };
             // SAFETY: `over` allocated the block from this source with this layout.

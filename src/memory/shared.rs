@@ -2,7 +2,7 @@
 
 use super::Heap;
 use crate::error::{Error, Result};
-use crate::sync::{Count, Ordering::*};
+use crate::sync::{Count, Ordering::*, drop_reference};
 use allocator_api2::alloc::Allocator;
 use std::alloc::Layout;
 use std::marker::PhantomData;
@@ -83,9 +83,8 @@ impl<T> Clone for Shared<T> {
 
 impl<T> Drop for Shared<T> {
     fn drop(&mut self) {
-        // AcqRel: what other threads did with the value happens before it is dropped.
         // SAFETY: as in `deref`.
-        if unsafe { self.0.as_ref() }.pointers.fetch_sub(1, AcqRel) == 1 {
+        if drop_reference(unsafe { &self.0.as_ref().pointers }) {
             // SAFETY: this was the last pointer. The value moves out of the block, which is then freed.
             let Counted { heap, value, .. } = unsafe { self.0.read() };
             drop(value);

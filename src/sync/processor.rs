@@ -1,54 +1,99 @@
 //! Which processor runs the calling thread: what per-processor memory is chosen by.
+//!
+//! Processors are numbered from 0 in the order in which the process first counts on them. So one that may only use
+//! processors 2 and 6 finds them under 0 and 1.
 
 use super::{AtomicU32, Ordering::Relaxed};
 
-/// The system's number of the processor that runs this thread. The thread may move at any moment.
-#[inline]
-pub(crate) fn processor() -> usize {
-    known_processor().unwrap_or_else(|| {
-        #[cfg(all(target_os = "linux", target_arch = "x86_64", not(miri)))]
-        rseq::find();
-        // SAFETY: the function takes no arguments and only reads.
-        usize::try_from(unsafe { libc::sched_getcpu() }).unwrap_or(0)
-    })
+/// Our numbers plus 1 by those of the system, or 0.
+static NUMBERS: [AtomicU32; 1024] = [const { AtomicU32::new(0) }; 1024];
+static IN_USE: AtomicU32 = AtomicU32::new(0);
+
+#[cfg(test)]
+thread_local! {
+    /// Lets a test play the processors of a large machine.
+    pub(crate) static PLAYED: std::cell::Cell<Option<usize>> = const { std::cell::Cell::new(None) };
 }
 
-/// The same, if one instruction can tell: since glibc 2.35, the kernel keeps the number in thread-local memory
-/// (`struct rseq`). A call of the C library costs as much as an atomic operation.
-#[cfg(all(target_os = "linux", target_arch = "x86_64", not(miri)))]
+/// The number of the processor that runs this thread. The thread may move at any moment.
+#[inline(always)]
+pub(crate) fn processor() -> usize {
+    // SAFETY: the function takes no arguments and only reads.
+    let system = rseq::processor().unwrap_or_else(|| unsafe { libc::sched_getcpu() } as usize);
+    #[cfg(test)]
+    let system = PLAYED.get().unwrap_or(system);
+    number_of(system).unwrap_or_else(|| give_number(system))
+}
+
+/// The same, if that needs no call of a function, which costs as much as an atomic operation.
 #[inline(always)]
 pub(crate) fn known_processor() -> Option<usize> {
-    let offset = rseq::OFFSET.load(Relaxed);
-    if offset == 0 {
-        return None;
-    }
-    let number: u32;
-    // SAFETY: the C library has registered a `struct rseq` at this distance from the thread pointer, for each thread. Its
-    // first field is the number of a processor at any time. The instruction only reads it.
-    unsafe {
-        std::arch::asm!("mov {:e}, dword ptr fs:[{}]", out(reg) number, in(reg) offset,
-            options(nostack, preserves_flags, readonly));
-    }
-    Some(number as usize)
+    number_of(rseq::processor()?)
 }
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64", not(miri))))]
-pub(crate) fn known_processor() -> Option<usize> {
-    None
+#[inline(always)]
+fn number_of(system: usize) -> Option<usize> {
+    (NUMBERS[system % NUMBERS.len()].load(Relaxed) as usize).checked_sub(1)
 }
 
+#[cold]
+fn give_number(system: usize) -> usize {
+    let number = &NUMBERS[system % NUMBERS.len()];
+    // Only one thread draws a number for a processor. Until it has one, others use 0.
+    if number.compare_exchange(0, 1, Relaxed, Relaxed).is_ok() {
+        number.store(IN_USE.fetch_add(1, Relaxed) + 1, Relaxed);
+    }
+    number_of(system).unwrap_or(0)
+}
+
+/// How many processors have a number.
+pub(crate) fn processors_in_use() -> usize {
+    IN_USE.load(Relaxed) as usize
+}
+
+/// How many processors may get one, wherever the calling thread is pinned. The C library may allocate.
+pub(crate) fn processors_of_machine() -> usize {
+    // A container may show fewer processors than its threads are allowed on.
+    // SAFETY: all bytes of the set may be 0, and the call writes no more than its size. `sysconf` only reads.
+    let (configured, allowed) = unsafe {
+        let mut set: libc::cpu_set_t = std::mem::zeroed();
+        libc::sched_getaffinity(0, size_of_val(&set), &raw mut set);
+        (libc::sysconf(libc::_SC_NPROCESSORS_CONF), libc::CPU_COUNT(&set))
+    };
+    (configured.max(allowed.into()) as usize).max(processors_in_use())
+}
+
+pub(crate) use rseq::prepare as prepare_processor;
+
+/// Since glibc 2.35, the kernel keeps the number of the processor in thread-local memory (`struct rseq`).
 #[cfg(all(target_os = "linux", target_arch = "x86_64", not(miri)))]
 mod rseq {
-    use crate::sync::{AtomicBool, AtomicI64, Ordering::Relaxed};
+    use crate::sync::{AtomicBool, AtomicI64, Ordering::Relaxed, tsan};
     use std::ffi::CStr;
 
     /// Where `struct rseq` is, relative to the thread pointer; 0 if it is not known, or does not exist.
-    pub(super) static OFFSET: AtomicI64 = AtomicI64::new(0);
+    static OFFSET: AtomicI64 = AtomicI64::new(0);
 
-    /// Sets `OFFSET`, in the first call.
-    pub(super) fn find() {
+    #[inline(always)]
+    pub(super) fn processor() -> Option<usize> {
+        let offset = OFFSET.load(Relaxed);
+        if offset == 0 {
+            return None;
+        }
+        let number: u32;
+        // SAFETY: the C library has registered a `struct rseq` at this distance from the thread pointer, for each thread. Its
+        // first field is the number of a processor at any time. The instruction only reads it.
+        unsafe {
+            std::arch::asm!("mov {:e}, dword ptr fs:[{}]", out(reg) number, in(reg) offset,
+                options(nostack, preserves_flags, readonly));
+        }
+        Some(number as usize)
+    }
+
+    /// Makes `known_processor` work, where it can. Not under ThreadSanitizer: the path that needs it has no annotations.
+    pub(crate) fn prepare() {
         static IS_DONE: AtomicBool = AtomicBool::new(false);
-        if IS_DONE.swap(true, Relaxed) {
+        if IS_DONE.load(Relaxed) || IS_DONE.swap(true, Relaxed) || tsan::is_active() {
             return;
         }
         // SAFETY: it looks up names. The C library documents the types of both variables.
@@ -63,38 +108,11 @@ mod rseq {
     }
 }
 
-/// Numbers processors from 0 in the order in which they first call this. So a process that may only use processors 2 and 6
-/// finds them under 0 and 1.
-#[inline]
-pub(crate) fn rank(processor: usize) -> usize {
-    match RANKS[processor % RANKS.len()].load(Relaxed) {
-        0 => first_call(processor),
-        rank => rank as usize - 1,
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64", not(miri))))]
+mod rseq {
+    pub(super) fn processor() -> Option<usize> {
+        None
     }
-}
 
-/// The ranks plus 1, or 0.
-static RANKS: [AtomicU32; 1024] = [const { AtomicU32::new(0) }; 1024];
-
-#[cold]
-fn first_call(processor: usize) -> usize {
-    static NEXT: AtomicU32 = AtomicU32::new(1);
-    let rank = NEXT.fetch_add(1, Relaxed);
-    // Another thread may have done the same for this processor. Then one rank remains unused, which is harmless.
-    RANKS[processor % RANKS.len()].store(rank, Relaxed);
-    rank as usize - 1
-}
-
-/// How many processors this process may use.
-pub(crate) fn processors() -> usize {
-    // Not `available_parallelism`: a quota of processor time does not restrict on which processors the threads run.
-    // SAFETY: all bytes of the set may be 0, and the call writes no more than its size.
-    let count = unsafe {
-        let mut set: libc::cpu_set_t = std::mem::zeroed();
-        match libc::sched_getaffinity(0, size_of_val(&set), &raw mut set) {
-            0 => libc::CPU_COUNT(&set),
-            _ => 0,
-        }
-    };
-    count.max(1) as usize
+    pub(crate) fn prepare() {}
 }

@@ -1,31 +1,26 @@
-//! Counting from another language without a call: where a tracker's words are, and how to change them.
+//! Counting from another language without a call: where a tracker's numbers are, and how to use them. A binding does this for
+//! each level. The names here call a shard a word.
 //!
-//! A binding finds the word of its processor:
+//! A shard is a signed number from 0 to `word_size` times the unit. To count `change` bytes (less if it is negative):
 //! ```text
-//! words = load_acquire(tracker + words_offset)
-//! word  = words == 0 ? tracker + single_word_offset : words + word_stride * (processor() & mask)
-//! ```
-//! A word is a signed number from 0 to 8 times the unit. To count `change` bytes (less if it is negative), the binding
-//! loads the unit. If `abs(change)` is not larger, it loads the word, and exchanges it for `word - change` by an atomic
-//! compare-and-exchange if that is in the range. Then it loads the unit again: if that has changed, it calls `check_words`.
-//!
-//! If the change is too large for the word or the exchange fails, it changes `total` instead, and calls `follow` if
-//! something follows from that. Near the limit, where all words are 0, usually nothing does:
-//! ```text
+//! if abs(change) < largest_change * unit {
+//!     shard = words + word_stride * (processor() & mask)
+//!     if shard - change is in the range, and a compare-and-exchange stores it {
+//!         if the unit has changed meanwhile { check_words() }
+//!         return
+//!     }
+//! }
 //! total = fetch_add(total, change) + change
-//! best  = min((min(high, limit) - total) / 8, (total - low) / 8, limit / 256) / 8 / (mask + 2)
-//! if total < low || total >= high || best >= abs(change) || the exchange has failed { follow(...) }
+//! if the shard was not tried && total < high && total >= low && countdown > 0 { countdown -= 1 } else { follow(...) }
 //! ```
-//! It must read `high` before `low`.
-//!
-//! A binding writes nothing else. A tracker's words stay where they are until the tracker is destroyed, but new ones may be
-//! added, so a binding loads `words` each time.
+//! Loads acquire, in this order. A binding writes nothing else. Only a total out of the bounds *must* be followed; a binding
+//! that leaves out other calls of `follow` is just slower.
 
-use super::counter::{Counter, WORD_SIZE};
-use super::{Usage, sync};
+use super::count::{CAPACITY, LARGEST_CHANGE, Rest};
+use super::shards::Shard;
+use super::tracker::Usage;
 use crate::memory::Shared;
-use crate::sync::Ordering::*;
-use crossbeam_utils::CachePadded;
+use crate::sync::{self, Ordering::*};
 use std::mem::offset_of;
 
 /// Where a tracker has its numbers: distances in bytes from [`address`](Usage::address).
@@ -36,11 +31,11 @@ pub struct Layout {
     pub version: u32,
     /// 8 bytes: the address of the first word, or 0.
     pub words_offset: u32,
-    /// 1 byte: the number of these words minus 1, or 0. It is set before their address.
+    /// 1 byte: the number of these words minus 1, or 0. It only grows.
     pub mask_offset: u32,
     /// The distance of two words.
     pub word_stride: u32,
-    /// 8 bytes, signed: the only word, as long as there are no others.
+    /// 8 bytes, signed: stands in for a word while there are none. The unit is 0 then, so it is never changed.
     pub single_word_offset: u32,
     /// 8 bytes, signed.
     pub total_offset: u32,
@@ -62,26 +57,52 @@ pub struct Layout {
 /// The layout of this version of the library.
 pub const LAYOUT: Layout = Layout {
     version: 2,
-    words_offset: at(offset_of!(Counter, words)),
-    mask_offset: at(offset_of!(Counter, mask)),
-    word_stride: size_of::<CachePadded<u64>>() as u32,
-    single_word_offset: at(offset_of!(Counter, single)),
-    total_offset: at(offset_of!(Counter, total)),
-    high_offset: at(offset_of!(Counter, high)),
-    low_offset: at(offset_of!(Counter, low)),
-    unit_offset: at(offset_of!(Counter, unit)),
-    limit_offset: at(offset_of!(Counter, limit)),
-    percent_offset: at(offset_of!(Counter, percent)),
-    word_size: WORD_SIZE as u32,
+    words_offset: offset_of!(Usage, count.shards.first) as u32,
+    mask_offset: offset_of!(Usage, count.shards.mask) as u32,
+    word_stride: size_of::<Shard>() as u32,
+    single_word_offset: offset_of!(Usage, count.unit) as u32,
+    total_offset: offset_of!(Usage, count.total) as u32,
+    high_offset: offset_of!(Usage, count.high) as u32,
+    low_offset: offset_of!(Usage, count.low) as u32,
+    unit_offset: offset_of!(Usage, count.unit) as u32,
+    limit_offset: offset_of!(Usage, count.limit) as u32,
+    percent_offset: offset_of!(Usage, count.percent) as u32,
+    word_size: CAPACITY as u32,
 };
 
-const fn at(offset: usize) -> u32 {
-    (offset_of!(Usage, counter) + offset) as u32
+// What each count reads begins after the cache line that is written.
+#[cfg(not(loom))]
+const _: () = assert!(LAYOUT.high_offset == 64);
+
+/// More numbers of a tracker, with which a binding needs fewer calls.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Shortcuts {
+    /// Changes below so many units suit a shard.
+    pub largest_change: u32,
+    /// 4 bytes, signed: changes of `total` that need no call of `follow`. A plain store will do.
+    pub countdown_offset: u32,
+    /// 8 bytes: the lowest possible percentage in the upper half, the highest one in the lower half.
+    pub percents_offset: u32,
+    /// 4 bytes: if it is even and the same before and after a load of `total`, that is the usage.
+    pub epoch_offset: u32,
+    /// Twice 8 bytes: bit `n` for `is_below(n)` with `n` from 1 to 99, and bit 0 for `percent()`. While the bit of a
+    /// question is 0, a binding should ask the library, which then keeps credit away from that mark.
+    pub marks_offset: u32,
 }
+
+/// The shortcuts of this version of the library.
+pub const SHORTCUTS: Shortcuts = Shortcuts {
+    largest_change: LARGEST_CHANGE as u32,
+    countdown_offset: offset_of!(Usage, count.countdown) as u32,
+    percents_offset: offset_of!(Usage, count.percents) as u32,
+    epoch_offset: offset_of!(Usage, count.epoch) as u32,
+    marks_offset: offset_of!(Usage, count.marks) as u32,
+};
 
 /// The number by which this thread finds its word. It changes when the thread moves to another processor.
 pub fn processor() -> usize {
-    sync::rank(sync::processor())
+    sync::processor()
 }
 
 impl Usage {
@@ -92,44 +113,38 @@ impl Usage {
 }
 
 impl Shared<Usage> {
-    /// Must follow a change of `total`, which is the new value. `collided`: the exchange of a word has failed.
+    /// Must follow a change of `total`, which is the new value. The last argument is ignored.
     ///
     /// Returns whether the percentage has changed since `watch_percent`, and no other call has returned that.
-    pub fn follow(&self, total: i64, change: i64, collided: bool) -> bool {
-        if collided {
-            self.counter.note_user();
-        }
-        if self.counter.follow(total, change) {
-            self.cross(change);
-        }
-        self.has_changed(change)
+    pub fn follow(&self, total: i64, change: i64, _collided: bool) -> bool {
+        self.report(self.count.after_change(total, change))
     }
 
     /// Must follow an exchange of a word during which the unit has changed. Returns what `follow` does.
     pub fn check_words(&self) -> bool {
-        let slow = sync::lock(&self.counter.slow);
-        self.counter.suspect_words();
-        self.deliver(slow, 0);
-        self.has_changed(0)
+        self.report(self.count.finish(0, Rest::Reclaim))
     }
 
-    fn has_changed(&self, change: i64) -> bool {
-        self.counter.has_changed.load(Acquire) && {
+    fn report(&self, must_attend: bool) -> bool {
+        if must_attend {
+            self.attend();
+        }
+        self.count.has_changed.load(Acquire) && {
             // Under the lock: then the caller reads the percentage after the change.
-            let slow = sync::lock(&self.counter.slow);
-            let has_changed = self.counter.has_changed.swap(false, Relaxed);
+            let locked = self.lock();
+            let has_changed = self.count.has_changed.swap(false, Relaxed);
             // Now there can be bounds again.
-            self.deliver(slow, change);
+            self.deliver(locked);
             has_changed
         }
     }
 
     /// Turns on or off that `follow` reports changes of the percentage from now on.
     pub fn watch_percent(&self, is_on: bool) {
-        let mut slow = sync::lock(&self.counter.slow);
-        self.counter.watch_percent(is_on);
-        self.counter.settle(&mut slow, 0);
-        self.counter.has_changed.store(false, Relaxed);
-        self.deliver(slow, 0);
+        let mut locked = self.lock();
+        self.count.is_watched.store(is_on, Relaxed);
+        self.settle(&mut locked, None);
+        self.count.has_changed.store(false, Relaxed);
+        self.deliver(locked);
     }
 }

@@ -2,14 +2,14 @@
 
 #![allow(clippy::unwrap_used)]
 
-use super::counter::WORD_SIZE;
+use super::count::{CAPACITY, LARGEST_CHANGE};
 use super::*;
 use crate::sync::{AtomicU64, Mutex, PROCESSOR, TICK};
 use loom::thread::{self, JoinHandle};
 use std::sync::Arc;
 
-/// A tracker with this limit has words with credit for amounts up to 4. Those with small limits never have.
-const BIG: i64 = 1 << 14;
+/// A tracker with this limit has credit for amounts up to 5.
+const BIG: i64 = 90;
 
 /// Tries all orders with so many preemptions, or as many as `LOOM_MAX_PREEMPTIONS` says.
 fn model(preemptions: usize, body: impl Fn() + Send + Sync + 'static) {
@@ -25,12 +25,14 @@ fn tracker(limit: i64, parent: Option<&Shared<Usage>>) -> Shared<Usage> {
 }
 
 /// A tracker of `BIG` with credit for both processors, and a usage of 2.
-fn with_words() -> Shared<Usage> {
+fn with_credit() -> Shared<Usage> {
     let usage = tracker(BIG, None);
-    usage.give_words();
+    usage.count.shards.allocate();
+    usage.count.countdown.store(0, Relaxed);
     on(0, || (0..3).for_each(|_| usage.count(1)));
     on(1, || (0..3).for_each(|_| usage.count(1)));
     usage.count(-4);
+    assert!(usage.count.exact().is_none());
     usage
 }
 
@@ -89,10 +91,86 @@ fn the_thread_that_reaches_the_limit_sees_it() {
     });
 }
 
+/// Both threads have seen contention, and each uses the shards as soon as it has any.
+#[test]
+fn two_threads_allocate_the_shards() {
+    model(1, || {
+        let usage = tracker(BIG, None);
+        usage.count.countdown.store(0, Relaxed);
+        let grow_and_count = |usage: &Shared<Usage>| {
+            usage.count.shards.allocate();
+            usage.count(1);
+            usage.count(-3);
+        };
+        let other = spawn(1, &usage, grow_and_count);
+        grow_and_count(&usage);
+        other.join().unwrap();
+        usage.check(-4);
+    });
+}
+
+/// The usage stays below 10 %, but not `total`.
+#[test]
+fn credit_is_not_mistaken_for_usage() {
+    model(2, || {
+        let usage = tracker(BIG, None);
+        usage.count.shards.allocate();
+        usage.count.countdown.store(0, Relaxed);
+        let other = spawn(1, &usage, |usage| (0..2).for_each(|_| usage.count(1)));
+        assert!(usage.is_below(10));
+        other.join().unwrap();
+        usage.check(2);
+    });
+}
+
+#[test]
+fn the_thread_that_crosses_a_mark_sees_it() {
+    model(1, || {
+        let usage = with_credit();
+        assert!(usage.is_below(70));
+        let other = spawn(1, &usage, |usage| [1, 1, -1].into_iter().for_each(|change| usage.count(change)));
+        usage.count(65);
+        assert!(!usage.is_below(70));
+        other.join().unwrap();
+        usage.check(68);
+    });
+}
+
+#[test]
+fn the_ticket_is_stored_before_the_callback_runs() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.count(8);
+        let ticket = Arc::new(AtomicU64::new(0));
+        let seen = ticket.clone();
+        let other = spawn(1, &usage, |usage| usage.count(-8));
+        let callback = move |_| assert_ne!(seen.load(SeqCst), 0);
+        usage.call_back(Goal::Reserve(5), callback, |number| ticket.store(number, SeqCst)).unwrap();
+        other.join().unwrap();
+        usage.check(5);
+    });
+}
+
+/// The older request never fits. Only the alarm of the sleeping thread can notice the stall.
+#[test]
+fn a_sleeper_goes_on_after_a_stall() {
+    let_time_run();
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.count(10);
+        let ticket = usage.reserve_async(8, |_| {}).unwrap().unwrap();
+        let other = spawn(1, &usage, |usage| usage.count(-4));
+        usage.reserve(3, None).unwrap();
+        other.join().unwrap();
+        usage.cancel(ticket).unwrap();
+        usage.check(9);
+    });
+}
+
 #[test]
 fn credit_is_taken_back_while_it_is_used() {
     model(1, || {
-        let usage = with_words();
+        let usage = with_credit();
         let other = spawn(1, &usage, |usage| {
             usage.count(4);
             usage.count(-3);
@@ -107,7 +185,7 @@ fn credit_is_taken_back_while_it_is_used() {
 #[test]
 fn credit_is_given_while_the_limit_is_crossed() {
     model(1, || {
-        let usage = with_words();
+        let usage = with_credit();
         let other = spawn(1, &usage, |usage| (0..3).for_each(|_| usage.count(4)));
         usage.count(BIG);
         assert!(usage.is_full());
@@ -122,8 +200,10 @@ fn credit_is_given_near_a_lower_bound() {
     model(1, || {
         let usage = tracker(1 << 16, None);
         usage.listen(|_, _| {}).unwrap();
-        let first = usage.counter.first_of(5);
+        let first = percent::first_of(5, 1 << 16);
         usage.count(first + 150);
+        usage.count.shards.allocate();
+        usage.count.countdown.store(0, Relaxed);
         let other = spawn(1, &usage, |usage| usage.count(1));
         usage.count(-153);
         other.join().unwrap();
@@ -134,7 +214,7 @@ fn credit_is_given_near_a_lower_bound() {
 #[test]
 fn reservations_stay_within_the_limit() {
     model(1, || {
-        let usage = with_words();
+        let usage = with_credit();
         let other = spawn(1, &usage, |usage| _ = usage.try_reserve(4));
         let is_reserved = usage.try_reserve(BIG as u64 - 3).is_ok();
         other.join().unwrap();
@@ -170,10 +250,10 @@ fn a_release_wakes_an_old_sleeper() {
 }
 
 #[test]
-fn a_release_into_a_word_wakes() {
+fn a_release_into_a_shard_wakes() {
     let_time_run();
     model(1, || {
-        let usage = with_words();
+        let usage = with_credit();
         usage.count(4);
         let other = spawn(1, &usage, |usage| {
             usage.count(-3);
@@ -337,31 +417,21 @@ fn a_wait_ends_when_its_parent_stops() {
 
 /// Counts as `layout.rs` describes it for bindings. Returns whether the percentage has changed.
 fn count_in_binding(usage: &Shared<Usage>, change: i64) -> bool {
-    let counter = &usage.counter;
-    let mask = counter.mask.load(Acquire);
-    let unit = counter.unit.load(Acquire);
-    let mut has_collided = false;
-    if change.abs() <= unit {
-        let words = counter.words.load(Acquire);
-        // SAFETY: there is one word more than the mask says.
-        let word = unsafe { &*words.add(sync::processor() & usize::from(mask)) };
-        let old = word.load(Acquire);
-        if (0..=unit * WORD_SIZE).contains(&(old - change)) {
-            if word.compare_exchange(old, old - change, SeqCst, SeqCst).is_ok() {
-                return counter.unit.load(Acquire) != unit && usage.check_words();
-            }
-            has_collided = true;
+    let count = &usage.count;
+    let unit = count.unit.load(Acquire);
+    let suits_shard = change.abs() < unit * LARGEST_CHANGE;
+    if suits_shard {
+        let shard = count.shards.get(sync::processor()).unwrap();
+        let old = shard.load(Acquire);
+        if (0..=unit * CAPACITY).contains(&(old - change))
+            && shard.compare_exchange(old, old - change, SeqCst, SeqCst).is_ok()
+        {
+            return count.unit.load(Acquire) != unit && usage.check_words();
         }
     }
-    let total = counter.total.fetch_add(change, SeqCst) + change;
-    let high = counter.high.load(Acquire);
-    let low = counter.low.load(Acquire);
-    let limit = counter.limit.load(Acquire);
-    let is_settled = total >= low && total < high && !has_collided && {
-        let distance = (high.min(limit) - total).min(total - low);
-        (distance / 8).min(limit / 256) / WORD_SIZE / (i64::from(mask) + 2) < change.abs()
-    };
-    !is_settled && usage.follow(total, change, has_collided)
+    let total = count.total.fetch_add(change, SeqCst) + change;
+    let is_within = total < count.high.load(Acquire) && total >= count.low.load(Acquire);
+    (suits_shard || !is_within) && usage.follow(total, change, false)
 }
 
 /// Two threads count like a binding, and publish each change of the percentage. Then one of them makes a call that reports
@@ -374,10 +444,11 @@ fn bindings_publish(
 ) {
     model(preemptions, move || {
         let usage = tracker(limit, None);
-        usage.give_words();
+        usage.count.shards.allocate();
         let start = limit / 2 + limit / 200;
         usage.count(start);
         usage.watch_percent(true);
+        (0..2).for_each(|_| usage.count(0));
         let published = Arc::new(Mutex::new(usage.percent()));
         let [here, there] = changes.map(|changes| {
             let published = published.clone();
@@ -410,7 +481,7 @@ fn a_change_of_the_percentage_is_reported_while_a_reservation_fails() {
 }
 
 #[test]
-fn bindings_use_words_while_the_limit_is_set() {
+fn bindings_use_shards_while_the_limit_is_set() {
     bindings_publish(1, 1 << 20, [&[-3], &[-3, -6000]], |usage, limit| {
         usage.set_limit(limit as u64).unwrap()
     });

@@ -14,30 +14,51 @@
 //! # }
 //! ```
 //!
-//! - `counter.rs`: the numbers of one tracker, and why threads do not contend
-//! - `level.rs`: the listener of one tracker, and the requests that it has refused
-//! - `request.rs`: a request, on its way through the levels
-//! - `layout.rs`: for bindings that count without a call
+//! This file is the interface. Each file below uses only those to the right of it:
+//!
+//! ```text
+//! reservation.rs --+               +-- count.rs ---+-- shards.rs       one number per processor
+//! budget.rs -------+-- tracker.rs -+               +-- contention.rs   when a tracker gets shards
+//! layout.rs -------+               |               +-- percent.rs      percentages and marks
+//!                                  +-- waiters.rs -+-- turn.rs         fairness
+//!                                  +-- request.rs  +-- tree.rs         the oldest request that fits
+//!                                  +-- listener.rs
+//! ```
 
 mod budget;
-mod counter;
+mod callback;
+mod contention;
+mod count;
 pub mod layout;
-mod level;
+mod listener;
 #[cfg(all(test, loom))]
 mod loom_models;
+mod percent;
 mod request;
+mod reservation;
+mod shards;
 #[cfg(all(test, not(loom)))]
 mod tests;
+pub(crate) mod tracker;
+mod tree;
+mod turn;
+mod waiters;
+
+pub(crate) use callback::call_host;
+pub(crate) use request::Goal;
+pub use reservation::Reservation;
+pub use tracker::Usage;
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, AtomicI64, Condvar, Ordering::*};
+use crate::sync::{self, Ordering::*, tsan};
 use allocator_api2::boxed::Box;
 use allocator_api2::unsize_box;
-use counter::{Counted, Counter, MAX_BYTES, NEVER};
-use request::{Goal, Request};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use count::{Count, MAX_BYTES};
+use listener::Listener;
+use percent::NEVER;
 use std::time::Duration;
+use tracker::{end, leave};
 
 /// The settings of a new tracker. The default has no limit and no parent.
 #[derive(Clone, Default)]
@@ -49,34 +70,6 @@ pub struct Options {
     /// Percentages are rounded down to a multiple of it; 0: 1.
     pub percent_step: u32,
 }
-
-/// A tracker: counts bytes in use against a limit, and those of its children. All threads may use it at any time.
-///
-/// When the last pointer is dropped, what it still counts is subtracted from its parents.
-#[repr(C, align(64))]
-pub struct Usage {
-    is_stopped: AtomicBool,
-    /// Signals the end of a job of `level.rs`.
-    job_done: Condvar,
-    counter: Counter,
-    parent: Option<Shared<Usage>>,
-    pub(crate) cursors: budget::Budget,
-}
-
-// Three cache lines. Operations write to the first one, and only read the second one, which begins with `high`.
-#[cfg(not(loom))]
-const _: () = assert!(size_of::<Usage>() == 192 && layout::LAYOUT.high_offset == 64);
-
-/// A level that has not counted a change. Those above it have not, either.
-#[derive(Clone, Copy)]
-pub(crate) struct Rest<'a> {
-    level: &'a Usage,
-    /// The change has made this word invalid, and must be taken back.
-    invalid_word: Option<&'a AtomicI64>,
-}
-
-/// Called with the old and the new percentage.
-struct Listener(Box<dyn Fn(i32, i32) + Send + Sync, Heap>);
 
 /// What an operator would plot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -98,14 +91,9 @@ pub struct Stats {
 impl Usage {
     /// Creates a tracker. Its memory comes from the heap.
     pub fn new(options: Options, heap: &Heap) -> Result<Shared<Usage>> {
-        let usage = Usage {
-            counter: Counter::new(limit(options.limit)?, percent_step(options.percent_step)?),
-            parent: options.parent,
-            cursors: budget::Budget::default(),
-            is_stopped: AtomicBool::new(false),
-            job_done: Condvar::new(),
-        };
-        Shared::new(usage, heap)
+        let (limit, step) = (limit(options.limit)?, percent_step(options.percent_step)?);
+        sync::prepare_processor();
+        Shared::new(Usage::with(limit, step, options.parent, heap), heap)
     }
 
     /// The tracker that counts everything that this one counts, too.
@@ -115,53 +103,42 @@ impl Usage {
 
     /// The bytes in use; negative if more was subtracted than added. Exact while no call is running.
     pub fn bytes(&self) -> i64 {
-        self.counter.usage()
+        let bytes = self.count.usage();
+        tsan::acquire(&self.count);
+        bytes
     }
 
     /// Whether this level or one above has reached its limit.
     #[inline]
     pub fn is_full(&self) -> bool {
-        self.counter.is_full() || self.parent.as_ref().is_some_and(|parent| parent.is_full())
+        self.counts().any(Count::is_full)
     }
 
-    /// Same as `count_on`, where the processor may not be known yet.
-    #[inline(never)]
-    pub(crate) fn count_in_words(&self, change: i64) -> Option<Rest<'_>> {
-        self.count_on(sync::processor(), change)
-    }
-
-    /// Counts a change on each level in this processor's word, until one does not suffice.
+    /// Whether this tracker, its parents aside, is below a percentage of its limit. The same as `percent() < percent`
+    /// with a step of 1, but it needs exact counts only near this one mark.
     ///
-    /// This is the path of most calls. It calls no other function, so that its callers have no registers to save: the
-    /// processor completes all writes before an atomic operation.
+    /// ```
+    /// # use queuecore::{Heap, usage::{Options, Usage}};
+    /// let usage = Usage::new(Options { limit: 1000, ..Options::default() }, &Heap::default())?;
+    /// usage.increase(700)?;
+    /// assert!(usage.is_below(71) && !usage.is_below(70));
+    /// # queuecore::Result::Ok(())
+    /// ```
+    #[inline]
+    pub fn is_below(&self, percent: u32) -> bool {
+        self.count.is_below(percent)
+    }
+
+    /// The answer of `is_below`, if the bounds tell it.
+    #[cfg(all(feature = "capi", not(loom)))]
     #[inline(always)]
-    pub(crate) fn count_on(&self, processor: usize, change: i64) -> Option<Rest<'_>> {
-        let mut level = self;
-        loop {
-            match level.counter.count_in_word(change, processor) {
-                Counted::Yes => level = level.parent.as_ref()?,
-                Counted::No => return Some(Rest { level, invalid_word: None }),
-                Counted::Badly(word) => return Some(Rest { level, invalid_word: Some(word) }),
-            }
-        }
-    }
-
-    /// The percentage, if it is kept up to date.
-    pub(crate) fn known_percent(&self) -> Option<i32> {
-        self.counter.known_percent()
-    }
-
-    /// Whether this level, its parents aside, is below a percentage of its limit. Cheap if it is far below.
-    pub(crate) fn is_below(&self, percent: u32) -> bool {
-        let mark = self.counter.limit.load(Relaxed).saturating_mul(percent.into());
-        let is_below = |bytes: i64| bytes.saturating_mul(100) < mark;
-        // `total` is never less than the usage.
-        is_below(self.counter.total.load(Acquire)) || is_below(self.bytes())
+    pub(crate) fn known_below(&self, percent: u32) -> Option<bool> {
+        self.count.known_below(percent)
     }
 
     /// The limit in bytes; 0: unlimited.
     pub fn limit(&self) -> u64 {
-        match self.counter.limit.load(Relaxed) {
+        match self.count.limit() {
             NEVER => 0,
             limit => limit as u64,
         }
@@ -193,21 +170,16 @@ fn percent_step(percent: u32) -> Result<u8> {
     }
 }
 
-/// Runs a callback. If it panics, the panic hook has reported that, and the caller goes on.
-pub(crate) fn call_host(callback: impl FnOnce()) {
-    if cfg!(loom) {
-        return callback();
+/// The goal of `notify_below`.
+pub(crate) fn below(percent: i32) -> Result<Goal> {
+    match percent {
+        1.. => Ok(Goal::Below(percent)),
+        _ => Err(Error::Invalid { argument: "percent", value: percent.into(), expected: "at least 1" }),
     }
-    _ = catch_unwind(AssertUnwindSafe(callback));
 }
 
 impl Shared<Usage> {
-    /// This tracker and its parents.
-    pub(crate) fn path(&self) -> impl Iterator<Item = &Shared<Usage>> + Clone {
-        std::iter::successors(Some(self), |level| level.parent.as_ref())
-    }
-
-    /// Counts bytes here and on all levels above. Never blocks, and never fails for lack of space.
+    /// Counts bytes here and on all levels above. Never waits for space, and never fails for lack of it.
     #[inline]
     pub fn increase(&self, bytes: u64) -> Result<()> {
         self.count(amount(bytes)?);
@@ -221,70 +193,43 @@ impl Shared<Usage> {
         Ok(())
     }
 
-    #[inline]
-    pub(crate) fn count(&self, change: i64) {
-        if let Some(rest) = self.count_in_words(change) {
-            self.count_in_totals(change, rest);
-        }
-    }
-
-    /// Goes on where `count_on` has stopped.
-    #[inline(never)]
-    pub(crate) fn count_in_totals(&self, change: i64, rest: Rest<'_>) {
-        let Some(level) = self.path().find(|level| std::ptr::eq(&***level, rest.level)) else { return };
-        let left = rest.invalid_word.map_or(change, |word| level.counter.take_back(word, change));
-        let is_crossed = level.counter.count_in_total(left);
-        if let Some(parent) = &level.parent {
-            parent.count(change);
-        }
-        if is_crossed {
-            level.cross(left);
-        }
-    }
-
-    /// Counts bytes if they fit below the limits of all levels; otherwise returns `Error::Full`.
+    /// Counts bytes if they fit below the limits of all levels, and are not held back for a request that waits; otherwise
+    /// returns `Error::Full`.
     #[inline]
     pub fn try_reserve(&self, bytes: u64) -> Result<()> {
         let bytes = amount(bytes)?;
-        match self.reserve_in_words(bytes) {
-            None => Ok(()),
-            Some(level) => self.reserve_in_totals(level, bytes),
-        }
+        self.finish_reservation(bytes, self.reserve_quickly(bytes))
     }
 
-    /// Reserves on each level in the processor's word, until one does not suffice. Returns the number of that level.
-    #[inline(always)]
-    pub(crate) fn reserve_in_words(&self, bytes: i64) -> Option<usize> {
-        let processor = sync::processor();
-        self.path().position(|level| !level.counter.reserve_in_word(bytes, processor))
-    }
-
-    /// Goes on where `reserve_in_words` has stopped. If a level refuses, takes the bytes back from those before.
-    #[inline(never)]
-    pub(crate) fn reserve_in_totals(&self, level: usize, bytes: i64) -> Result<()> {
-        if bytes == 0 {
-            return Ok(());
-        }
-        let Some(full) = self.path().nth(level).and_then(|level| level.take(bytes, bytes, false).err())
-        else {
-            return Ok(());
-        };
-        self.path().take(level).for_each(|level| level.count_here(-bytes));
-        Err(full.full())
-    }
-
-    /// Like `try_reserve`, but waits for space; `None`: forever. Running threads may overtake waiting ones for some
-    /// milliseconds. Fails at once if the bytes exceed the limit of a level.
+    /// Like `try_reserve`, but waits for space; `None`: forever. Fails at once if the bytes exceed the limit of a level.
+    #[inline]
     pub fn reserve(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
         match self.try_reserve(bytes) {
-            Err(Error::Full { .. }) => Shared::<Request>::wait(self, Goal::Reserve(bytes as i64), timeout),
+            Err(Error::Full { .. }) => self.wait(Goal::Reserve(bytes as i64), timeout),
             result => result,
         }
     }
 
+    /// Like `try_reserve`, with a guard that gives the bytes back.
+    pub fn try_acquire(&self, bytes: u64) -> Result<Reservation<'_>> {
+        self.try_reserve(bytes).map(|()| Reservation::new(self, bytes))
+    }
+
+    /// Like `reserve`, with a guard that gives the bytes back.
+    pub fn acquire(&self, bytes: u64, timeout: Option<Duration>) -> Result<Reservation<'_>> {
+        self.reserve(bytes, timeout).map(|()| Reservation::new(self, bytes))
+    }
+
+    /// A guard for bytes that are counted already, by `increase` or `reserve_async`.
+    pub fn adopt(&self, bytes: u64) -> Result<Reservation<'_>> {
+        amount(bytes).map(|_| Reservation::new(self, bytes))
+    }
+
     /// Waits until no level is full, without reserving anything.
     pub fn wait_for_space(&self, timeout: Option<Duration>) -> Result<()> {
-        if self.is_full() { Shared::<Request>::wait(self, Goal::Space, timeout) } else { Ok(()) }
+        let result = if self.is_full() { self.wait(Goal::Space, timeout) } else { Ok(()) };
+        self.counts().for_each(tsan::acquire);
+        result
     }
 
     /// Like `reserve`, for threads that must not block. `None`: the bytes are reserved. Otherwise any thread calls back
@@ -295,7 +240,7 @@ impl Shared<Usage> {
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Option<u64>> {
         match self.try_reserve(bytes) {
-            Err(Error::Full { .. }) => self.call_back(Goal::Reserve(bytes as i64), callback),
+            Err(Error::Full { .. }) => self.call_back(Goal::Reserve(bytes as i64), callback, drop),
             result => result.map(|()| None),
         }
     }
@@ -307,45 +252,58 @@ impl Shared<Usage> {
         percent: i32,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Option<u64>> {
-        if percent < 1 {
-            return Err(Error::Invalid {
-                argument: "percent",
-                value: percent.into(),
-                expected: "at least 1",
-            });
-        }
-        self.call_back(Goal::Below(percent), callback)
+        self.call_back(below(percent)?, callback, drop)
     }
 
-    fn call_back(
+    /// Makes a request with a callback. `store_ticket` gets the ticket before the callback can run.
+    pub(crate) fn call_back(
         &self,
         goal: Goal,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
+        store_ticket: impl FnOnce(u64),
     ) -> Result<Option<u64>> {
         let callback = Box::try_new_in(callback, self.heap().clone()).map_err(|_| Error::NoMemory)?;
-        let request = Shared::<Request>::start(self, goal, unsize_box!(callback))?;
-        Ok(request.map(|request| request.number))
+        let request = self.submit(goal, Some(unsize_box!(callback)))?;
+        let Some(result) = request.publish(store_ticket) else { return Ok(Some(request.ticket)) };
+        leave(&request);
+        result.map(|()| None)
+    }
+
+    /// Watches the clock for requests with a callback, here and at all parents: the library has no thread to do so.
+    ///
+    /// Call it every 10 to 100 ms, and go on once you have begun. Then memory is held back for a request of any size, and
+    /// given to the others if no more is freed.
+    pub fn tick(&self) {
+        for level in self.path() {
+            let mut locked = level.lock();
+            locked.waiters.has_ticks = true;
+            if locked.waiters.turn().is_some() {
+                level.deliver(locked);
+            }
+        }
     }
 
     /// Cancels a request: its callback will not be called. If it has been called, returns `Error::NotFound`, and waits
     /// until that call has returned, except from inside it.
     pub fn cancel(&self, ticket: u64) -> Result<()> {
-        let request = self.find_request(ticket).filter(|request| !request.is_sleeping());
-        match request {
-            Some(request) if request.cancel() => Ok(()),
-            _ => Err(Error::NotFound { argument: "ticket", value: ticket }),
+        if let Some(request) = self.find_request(ticket) {
+            if request.withdraw() {
+                return Ok(leave(&request));
+            }
+            request.join();
         }
+        Err(Error::NotFound { argument: "ticket", value: ticket })
     }
 
     /// Like `cancel`, but does not wait: the callback may be running.
     pub(crate) fn withdraw(&self, ticket: u64) {
-        _ = self.find_request(ticket).map(|request| request.withdraw());
+        self.find_request(ticket).filter(|request| request.withdraw()).inspect(leave);
     }
 
     /// The bytes in use as a percentage of the limit; may exceed 100. Exact while no call is running.
     #[inline]
     pub fn percent(&self) -> i32 {
-        self.known_percent().unwrap_or_else(|| self.find_percent())
+        self.count.percent()
     }
 
     /// Calls `listener` with the old and the new percentage after each change, outside of all locks, and never on two
@@ -353,25 +311,23 @@ impl Shared<Usage> {
     /// final value. Replaces the previous listener, and waits until a running call of that one has returned, except from
     /// inside it.
     pub fn listen(&self, listener: impl Fn(i32, i32) + Send + Sync + 'static) -> Result<()> {
-        let listener = Box::try_new_in(listener, self.heap().clone()).map_err(|_| Error::NoMemory)?;
-        self.set_listener(Some(Shared::new(Listener(unsize_box!(listener)), self.heap())?))
+        Ok(self.set_listener(Some(Listener::new(listener, self.heap())?)))
     }
 
     /// Removes the listener.
     pub fn stop_listening(&self) {
-        // Only a new listener needs memory.
-        _ = self.set_listener(None);
+        self.set_listener(None);
     }
 
     /// Changes the limit; 0: unlimited. Requests that exceed it fail. A reservation that runs at the same time may still
     /// count against the old limit.
     pub fn set_limit(&self, bytes: u64) -> Result<()> {
         let limit = limit(bytes)?;
-        let slow = sync::lock(&self.counter.slow);
-        self.counter.limit.store(limit, Relaxed);
-        self.deliver(slow, 0);
+        let locked = self.lock();
+        self.count.configure(|count| count.limit.store(limit, Relaxed));
+        self.deliver(locked);
         for request in self.requests().filter(|request| request.bytes() > limit) {
-            request.end(Err(self.full()));
+            end(&request, Err(self.full()));
         }
         Ok(())
     }
@@ -379,9 +335,9 @@ impl Shared<Usage> {
     /// Changes the step to whose multiples percentages are rounded down; 0: 1.
     pub fn set_percent_step(&self, percent: u32) -> Result<()> {
         let step = percent_step(percent)?;
-        let slow = sync::lock(&self.counter.slow);
-        self.counter.step.store(step, Relaxed);
-        self.deliver(slow, 0);
+        let locked = self.lock();
+        self.count.configure(|count| count.step.store(step, Relaxed));
+        self.deliver(locked);
         Ok(())
     }
 
@@ -395,43 +351,40 @@ impl Shared<Usage> {
     /// Ends all waits here and below with `Error::Stopped`, and refuses new ones until `start`. Counting goes on,
     /// and so do reservations that need not wait.
     pub fn stop(&self) {
-        self.set_stopped(true);
+        self.lock().waiters.is_stopped = true;
         for request in self.requests() {
-            request.end(Err(Error::Stopped));
+            end(&request, Err(Error::Stopped));
         }
     }
 
     /// Permits waits again.
     pub fn start(&self) {
-        self.set_stopped(false);
+        self.lock().waiters.is_stopped = false;
     }
 
     /// Ends everything that would call back: the listener, and the requests that were made at this tracker. Waits for
     /// running calls, except from inside them.
     pub fn close(&self) {
         self.stop_listening();
-        for request in self.requests().filter(|request| request.usage.is_same(self)) {
-            if !request.end(Err(Error::Stopped)) {
-                request.cancel();
+        for request in self.requests().filter(|request| request.origin.is_same(self)) {
+            if !end(&request, Err(Error::Stopped)) {
+                request.join();
             }
         }
     }
 
     /// Returns the statistics.
     pub fn stats(&self) -> Stats {
-        let mut stats =
-            Stats { bytes: self.bytes(), limit: self.limit(), percent: self.percent(), ..Stats::default() };
-        if let Some(extras) = &*sync::lock(&self.counter.slow) {
-            (stats.waiting, stats.waits, stats.waited) = extras.waits();
-        }
-        stats
-    }
-}
-
-impl Drop for Usage {
-    fn drop(&mut self) {
-        if let Some(parent) = self.parent.take() {
-            parent.count(-self.counter.usage());
+        let bytes = self.bytes();
+        let (limit, percent) = (self.limit(), self.count.step_at(bytes).start as i32);
+        let waiters = &self.lock().waiters;
+        Stats {
+            bytes,
+            limit,
+            percent,
+            waiting: waiters.waiting,
+            waits: waiters.waits,
+            waited: waiters.waited,
         }
     }
 }

@@ -2,8 +2,11 @@
 
 #![allow(clippy::unwrap_used)]
 
+use super::tree::{NO_KEY, NO_KEYS, Node, Tree};
+use super::turn::{Moment, Turn};
 use super::*;
-use crate::sync::{AtomicI64, Mutex};
+use crate::sync::{AtomicI64, Mutex, PLAYED};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread;
 
@@ -37,9 +40,10 @@ fn one_thread_gets_what_arithmetic_says() {
         let mut limit = random.of(&[10, 99, 1000, 100_000, 1 << 20, 1 << 40]);
         let usage = tracker(limit, None);
         if seed % 3 == 0 {
-            usage.give_words();
+            usage.count.shards.allocate();
         }
-        usage.set_percent_step(random.of(&[0, 1, 10, 15])).unwrap();
+        let step = random.of(&[1, 1, 10, 15]);
+        usage.set_percent_step(step as u32).unwrap();
         let events = Arc::new(Mutex::new(Vec::new()));
         let listens = random.below(2) == 0;
         if listens {
@@ -77,7 +81,8 @@ fn one_thread_gets_what_arithmetic_says() {
             if random.below(4) == 0 {
                 usage.check(bytes);
             }
-            let now = usage.counter.percent_of(bytes);
+            let now = (bytes.max(0) * 100 / limit) as i32 / step * step;
+            assert_eq!(usage.percent(), now);
             let expected = if listens && now != percent { vec![(percent, now)] } else { vec![] };
             assert_eq!(std::mem::take(&mut *events.lock()), expected);
             percent = now;
@@ -93,7 +98,7 @@ fn many_threads_reserve_on_two_levels() {
         let parent = tracker(limit, None);
         let children: Vec<_> = (0..3).map(|_| tracker(limit / 2, Some(&parent))).collect();
         let levels = || children.iter().chain([&parent]);
-        levels().for_each(|level| level.give_words());
+        levels().for_each(|level| level.count.shards.allocate());
         let running = AtomicI64::new(0);
         thread::scope(|scope| {
             for number in 0..4 + seed % 5 {
@@ -164,7 +169,7 @@ fn many_threads_count_while_others_listen() {
         let parent = tracker(limit, None);
         let child = tracker(limit / 2, Some(&parent));
         let last = [&parent, &child].map(|level| {
-            level.give_words();
+            level.count.shards.allocate();
             let last = Arc::new(AtomicI64::new(0));
             let seen = last.clone();
             let listener = move |old: i32, new: i32| assert_eq!(seen.swap(new.into(), SeqCst), old.into());
@@ -200,5 +205,127 @@ fn many_threads_count_while_others_listen() {
         [&parent, &child].into_iter().for_each(|level| level.check(sum.load(SeqCst)));
         let last = last.map(|last| last.load(SeqCst));
         assert_eq!(last, [&parent, &child].map(|level| i64::from(level.percent())));
+    }
+}
+
+/// Small changes on many processors carry the usage across marks and limits, mostly on credit.
+#[test]
+fn credit_changes_no_answer() {
+    let (mut steps, mut on_credit) = (0, 0);
+    for seed in 0..40 * rounds() {
+        let mut random = Random(seed);
+        let limit = random.of(&[1_000_003, 64 << 20, 1 << 40]);
+        let usage = tracker(limit, None);
+        let reported = Arc::new(AtomicI64::new(0));
+        if seed % 4 == 0 {
+            let reported = reported.clone();
+            usage.listen(move |_, new| reported.store(new.into(), SeqCst)).unwrap();
+        }
+        let marks = [random.below(100), random.below(120)];
+        let (mut bytes, mut goal) = (0, 0);
+        for step in 0..50_000 {
+            if step % 10_000 == 0 {
+                goal = limit * random.of(&[marks[0], marks[1], 100, 0, 50]) / 100;
+            }
+            PLAYED.set(Some(random.below(8) as usize));
+            let most = if random.below(500) == 0 { limit / 10 } else { limit / 5000 };
+            let amount = 1 + random.below(most);
+            if (bytes < goal) == (random.below(5) == 0) {
+                usage.decrease(amount as u64).unwrap();
+                bytes -= amount;
+            } else if seed % 3 == 0 {
+                usage.increase(amount as u64).unwrap();
+                bytes += amount;
+            } else {
+                assert_eq!(usage.try_reserve(amount as u64).is_ok(), bytes + amount <= limit, "seed {seed}");
+                bytes += if bytes + amount <= limit { amount } else { 0 };
+            }
+            let (percent, mark) = (bytes.max(0) * 100 / limit, random.of(&marks));
+            assert_eq!(usage.is_below(mark as u32), percent < mark, "seed {seed}");
+            assert!(seed % 4 != 0 || reported.load(SeqCst) == percent, "seed {seed}");
+            if seed % 4 == 1 || random.below(3000) == 0 {
+                assert_eq!(i64::from(usage.percent()), percent, "seed {seed}");
+            }
+            usage.check(bytes);
+            steps += 1;
+            on_credit += u64::from(usage.count.exact().is_none());
+        }
+    }
+    assert!(on_credit > steps / 4, "{on_credit} of {steps}");
+}
+
+#[test]
+fn the_tree_finds_what_a_scan_finds() {
+    for seed in 0..20 * rounds() {
+        let (mut random, mut tree, mut model) = (Random(seed), Tree::EMPTY, BTreeMap::new());
+        for _ in 0..5000 {
+            let ticket = random.below(300) as u64;
+            let keys = [(); 3].map(|()| if random.below(2) == 0 { NO_KEY } else { random.below(1000) });
+            if random.below(3) == 0 {
+                tree.set_keys(ticket, NO_KEYS);
+                assert_eq!(tree.remove(ticket).is_some(), model.remove(&ticket).is_some());
+            } else {
+                if !model.contains_key(&ticket) {
+                    tree.insert(Node::new(ticket, (), &Heap::default()).unwrap());
+                }
+                assert_eq!(tree.set_keys(ticket, keys), model.insert(ticket, keys).or(Some(NO_KEYS)));
+            }
+            let (key, at_most) = (random.below(3) as usize, random.below(100));
+            let oldest = model.iter().find(|(_, keys)| keys[key] <= at_most).map(|(ticket, _)| *ticket);
+            assert_eq!(tree.oldest(key, at_most).map(|node| node.ticket), oldest);
+            assert_eq!(tree.smallest()[key], model.values().map(|keys| keys[key]).min().unwrap_or(NO_KEY));
+            assert_eq!(
+                tree.first_from(ticket).map(|node| node.ticket),
+                model.range(ticket..).next().map(|(at, _)| *at)
+            );
+        }
+    }
+}
+
+#[test]
+fn the_tree_stays_shallow() {
+    for stride in [1, 1024, 10_946] {
+        let mut tree = Tree::EMPTY;
+        (0..100_000)
+            .for_each(|number| tree.insert(Node::new(number * stride, (), &Heap::default()).unwrap()));
+        assert!(tree.depth() < 60, "{}", tree.depth());
+    }
+}
+
+/// Plays a full tracker of 6,400 messages on a clock of its own. A producer takes what it may every 10 ms, and a consumer
+/// frees a batch of messages after each pause. Returns how many it has freed, and whether the request has fitted.
+fn play_turn(need: i64, stuck: i64, batch: i64, pause_ms: u64, is_queued: bool) -> (i64, bool) {
+    let (limit, start) = (6400, sync::now());
+    let (mut free, mut freed, mut allowance) = (0, 0, Turn::first_allowance(need, limit, false));
+    let mut turn = Turn::new(1, need, allowance, free);
+    for ms in (10..=pause_ms * (20 * limit / batch) as u64).step_by(10) {
+        if ms % pause_ms == 0 {
+            let count = batch.min(limit - stuck - free);
+            (free, freed) = (free + count, freed + count);
+        }
+        if free >= need {
+            return (freed, true);
+        }
+        let taken = turn.room(free, allowance);
+        (free, allowance) = (free - taken, allowance - taken);
+        let (now, queued, refused) =
+            (start + Duration::from_millis(ms), is_queued.then_some(1), (!is_queued).then_some(1));
+        allowance =
+            turn.observe(&Moment { now, limit, free, allowance, queued, refused }).unwrap_or(allowance);
+    }
+    (freed, false)
+}
+
+#[test]
+fn a_turn_tells_slow_consumers_from_memory_that_is_never_freed() {
+    for is_queued in [false, true] {
+        for (batch, pause_ms) in [(1, 10), (1, 50), (10, 300), (100, 2000), (1000, 100), (1000, 5000)] {
+            for need in [4, 200, 3000, 6400] {
+                let (freed, has_fitted) = play_turn(need, 0, batch, pause_ms, is_queued);
+                assert!(has_fitted && freed <= 2 * 6400, "{need} {batch} {pause_ms} {is_queued}: {freed}");
+            }
+            let (freed, _) = play_turn(3000, 4000, batch, pause_ms, is_queued);
+            assert!(freed >= 10 * 6400, "half of the traffic: {batch} {pause_ms} {is_queued}: {freed}");
+        }
     }
 }

@@ -3,11 +3,11 @@
 //! Java counts by itself as long as that is possible (see `queuecore::usage::layout`), so these are not called for each
 //! message. A tracker is passed by its address.
 
-use jni::EnvUnowned;
 use jni::errors::{Error, ThrowRuntimeExAndDefault};
-use jni::objects::JClass;
+use jni::objects::{JClass, JObject};
 use jni::sys::{jboolean, jint, jlong};
-use queuecore::usage::layout::{self, LAYOUT};
+use jni::{EnvUnowned, jni_sig, jni_str};
+use queuecore::usage::layout::{self, LAYOUT, SHORTCUTS};
 use queuecore::usage::{Options, Usage};
 use queuecore::{Heap, Shared};
 use std::mem::ManuallyDrop;
@@ -34,11 +34,48 @@ fn tracker(address: jlong) -> ManuallyDrop<Shared<Usage>> {
     ManuallyDrop::new(unsafe { Shared::from_raw(usage) })
 }
 
+/// Creates a tracker without a limit. Returns 0 if there is no memory.
+fn create(parent: Option<Shared<Usage>>) -> jlong {
+    let usage = Usage::new(Options { parent, ..Options::default() }, &Heap::default());
+    usage.map_or(0, |usage| usage.into_raw().expose_provenance() as jlong)
+}
+
+/// Makes a request that ends with a call of `Waiter.end`. Returns its ticket, or a constant of `Waiter.java`.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_org_queuecore_Native_reserveAsync<'env>(
+    mut env: EnvUnowned<'env>,
+    _class: JClass<'env>,
+    address: jlong,
+    bytes: jlong,
+    waiter: JObject<'env>,
+) -> jlong {
+    let outcome = env.with_env(|env| {
+        let (machine, waiter) = (env.get_java_vm()?, env.new_global_ref(waiter)?);
+        let end = move |result: queuecore::Result<()>| {
+            // Only threads of Java use the tracker, so this one is attached already.
+            _ = machine.attach_current_thread(|env| {
+                env.call_method(&waiter, jni_str!("end"), jni_sig!("(Z)V"), &[result.is_ok().into()])
+                    .map(drop)
+            });
+        };
+        Ok::<_, Error>(match tracker(address).reserve_async(bytes as u64, end) {
+            Ok(ticket) => ticket.unwrap_or(0) as jlong,
+            Err(queuecore::Error::NoMemory) => -2,
+            Err(_) => -1,
+        })
+    });
+    outcome.resolve::<ThrowRuntimeExAndDefault>()
+}
+
 natives! {
-    /// Creates a tracker without a limit. Returns 0 if there is no memory.
+    /// Creates a tracker without a parent.
     fn Java_org_queuecore_Native_create() -> jlong {
-        let usage = Usage::new(Options::default(), &Heap::default());
-        usage.map_or(0, |usage| usage.into_raw().expose_provenance() as jlong)
+        create(None)
+    }
+
+    /// Creates a tracker below another one.
+    fn Java_org_queuecore_Native_createChild(parent: jlong) -> jlong {
+        create(Some(Shared::clone(&tracker(parent))))
     }
 
     /// Frees a tracker.
@@ -67,7 +104,13 @@ natives! {
             8 => LAYOUT.unit_offset as jint,
             9 => LAYOUT.limit_offset as jint,
             10 => LAYOUT.percent_offset as jint,
-            _ => LAYOUT.word_size as jint,
+            11 => LAYOUT.word_size as jint,
+            12 => SHORTCUTS.largest_change as jint,
+            13 => SHORTCUTS.countdown_offset as jint,
+            14 => SHORTCUTS.percents_offset as jint,
+            15 => SHORTCUTS.epoch_offset as jint,
+            16 => SHORTCUTS.marks_offset as jint,
+            _ => -1,
         }
     }
 
@@ -87,6 +130,21 @@ natives! {
     /// Counts bytes if they fit below the limit.
     fn Java_org_queuecore_Native_tryReserve(address: jlong, bytes: jlong) -> jboolean {
         tracker(address).try_reserve(bytes as u64).is_ok()
+    }
+
+    /// Cancels a request. Returns false if it has ended.
+    fn Java_org_queuecore_Native_cancel(address: jlong, ticket: jlong) -> jboolean {
+        tracker(address).cancel(ticket as u64).is_ok()
+    }
+
+    /// Watches the clock for the requests.
+    fn Java_org_queuecore_Native_tick(address: jlong) {
+        tracker(address).tick();
+    }
+
+    /// Returns whether the usage is below a percentage, which is positive.
+    fn Java_org_queuecore_Native_isBelow(address: jlong, percent: jint) -> jboolean {
+        tracker(address).is_below(percent as u32)
     }
 
     /// Returns the bytes in use.

@@ -15,6 +15,7 @@ import java.lang.reflect.Field;
  */
 final class Memory {
     private static final MethodHandle GET_INT;
+    private static final MethodHandle SET_INT;
     private static final MethodHandle GET_LONG;
     private static final MethodHandle GET_AND_ADD_LONG;
     private static final MethodHandle COMPARE_AND_SET_LONG;
@@ -27,11 +28,13 @@ final class Memory {
                 Object all = type.getMethod("reinterpret", long.class).invoke(none, Long.MAX_VALUE);
                 VarHandle longs = layout("JAVA_LONG");
                 GET_INT = segment(layout("JAVA_INT"), AccessMode.GET_ACQUIRE, all);
+                SET_INT = segment(layout("JAVA_INT"), AccessMode.SET_OPAQUE, all);
                 GET_LONG = segment(longs, AccessMode.GET_ACQUIRE, all);
                 GET_AND_ADD_LONG = segment(longs, AccessMode.GET_AND_ADD, all);
                 COMPARE_AND_SET_LONG = segment(longs, AccessMode.COMPARE_AND_SET, all);
             } else {
                 GET_INT = unsafe("getIntVolatile", int.class);
+                SET_INT = unsafe("putOrderedInt", void.class, int.class);
                 GET_LONG = unsafe("getLongVolatile", long.class);
                 GET_AND_ADD_LONG = unsafe("getAndAddLong", long.class, long.class);
                 COMPARE_AND_SET_LONG = unsafe("compareAndSwapLong", boolean.class, long.class, long.class);
@@ -65,6 +68,14 @@ final class Memory {
     static int getInt(long address) {
         try {
             return (int) GET_INT.invokeExact(address);
+        } catch (Throwable e) {
+            throw impossible(e);
+        }
+    }
+
+    static void setInt(long address, int value) {
+        try {
+            SET_INT.invokeExact(address, value);
         } catch (Throwable e) {
             throw impossible(e);
         }

@@ -4,10 +4,12 @@ package org.queuecore;
 final class Native {
     /** The version of {@code layout} that {@link UsageTracker} follows. */
     private static final int LAYOUT_VERSION = 2;
+    /** The first library that has all of these methods: 0.2.1. */
+    private static final int OLDEST_LIBRARY = 2 << 8 | 1;
 
     static {
         NativeLibrary.load();
-        if (layout(0) != LAYOUT_VERSION) {
+        if (layout(0) != LAYOUT_VERSION || version() < OLDEST_LIBRARY) {
             throw new UnsatisfiedLinkError("queuecore " + NativeLibrary.version() + " does not fit this jar. Use the library of the"
                     + " same version");
         }
@@ -20,6 +22,8 @@ final class Native {
 
     /** Returns the address of a new tracker without a limit, or 0 if there is no memory. */
     static native long create();
+
+    static native long createChild(long parent);
 
     static native void free(long tracker);
 
@@ -41,6 +45,16 @@ final class Native {
     static native boolean checkWords(long tracker);
 
     static native boolean tryReserve(long tracker, long bytes);
+
+    /** Returns a ticket, and calls {@link Waiter#end} later; or returns one of the constants of {@link Waiter}. */
+    static native long reserveAsync(long tracker, long bytes, Waiter waiter);
+
+    /** Returns false if {@link Waiter#end} has been called. */
+    static native boolean cancel(long tracker, long ticket);
+
+    static native void tick(long tracker);
+
+    static native boolean isBelow(long tracker, int percent);
 
     static native long bytes(long tracker);
 

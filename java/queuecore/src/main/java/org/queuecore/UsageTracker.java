@@ -2,6 +2,7 @@ package org.queuecore;
 
 import java.lang.ref.Cleaner;
 import java.lang.ref.Reference;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
@@ -20,10 +21,9 @@ public final class UsageTracker {
     /** The largest limit, and the largest change: 64 PiB. */
     public static final long MAX_BYTES = 1L << 56;
 
-    private static final int WORDS = Native.layout(1);
+    private static final int SHARDS = Native.layout(1);
     private static final int MASK = Native.layout(2);
-    private static final int WORD_STRIDE = Native.layout(3);
-    private static final int SINGLE_WORD = Native.layout(4);
+    private static final int SHARD_STRIDE = Native.layout(3);
     private static final int TOTAL = Native.layout(5);
     private static final int HIGH = Native.layout(6);
     private static final int LOW = Native.layout(7);
@@ -31,14 +31,19 @@ public final class UsageTracker {
     private static final int LIMIT = Native.layout(9);
     private static final int PERCENT = Native.layout(10);
     /** In units. */
-    private static final int WORD_SIZE = Native.layout(11);
+    private static final int CAPACITY = Native.layout(11);
+    private static final int LARGEST_CHANGE = Native.layout(12);
+    private static final int COUNTDOWN = Native.layout(13);
+    private static final int PERCENTS = Native.layout(14);
+    private static final int EPOCH = Native.layout(15);
+    private static final int MARKS = Native.layout(16);
 
     private static final Cleaner CLEANER = Cleaner.create();
     private static final AtomicLong COUNT = new AtomicLong();
 
     private final long address;
-    private long limit;
-    private int percentStep = 1;
+    private final UsageTracker parent;
+    private volatile int percentStep = 1;
 
     /**
      * Creates a tracker.
@@ -48,7 +53,20 @@ public final class UsageTracker {
      * @throws UnsatisfiedLinkError if the native library does not work: see {@link NativeLibrary}
      */
     public UsageTracker(long limit) {
-        long tracker = Native.create();
+        this(limit, null);
+    }
+
+    /**
+     * Creates a tracker below another one. What it still counts when it is garbage-collected is subtracted there.
+     *
+     * @param limit see {@link #setLimit}
+     * @param parent counts everything that the new tracker counts, too; may be null
+     * @throws OutOfMemoryError if there is no native memory
+     */
+    public UsageTracker(long limit, UsageTracker parent) {
+        long tracker = parent == null ? Native.create() : Native.createChild(parent.address);
+        Reference.reachabilityFence(parent);
+        this.parent = parent;
         if (tracker == 0) {
             throw new OutOfMemoryError("no native memory for a UsageTracker");
         }
@@ -71,29 +89,17 @@ public final class UsageTracker {
     }
 
     /**
-     * Counts more bytes. Never blocks, and the limit may be exceeded.
+     * Counts more bytes, here and in all parents. Never waits for space, and the limit may be exceeded.
      *
      * @param bytes at most {@link #MAX_BYTES}; a negative number counts less
-     * @return true if the percentage has changed; only while {@link #watchPercent} is on, and only once for each change
+     * @return true if the percentage has changed, here or in a parent; only where {@link #watchPercent} is on, and only once
+     *     for each change
      * @throws IllegalArgumentException if the number is out of range
      */
     public boolean increase(long bytes) {
-        long tracker = address; // The compiler would load the field again after each access to native memory.
-        boolean hasChanged;
-        long unit = Memory.getLong(tracker + UNIT);
-        if (Math.abs(bytes) > unit || bytes == Long.MIN_VALUE) {
-            hasChanged = increaseTotal(tracker, bytes, false);
-        } else {
-            long word = word(tracker);
-            long old = Memory.getLong(word);
-            long value = old - bytes;
-            boolean fits = value >= 0 && value <= unit * WORD_SIZE;
-            if (!fits || !Memory.compareAndSetLong(word, old, value)) {
-                hasChanged = increaseTotal(tracker, bytes, fits);
-            } else {
-                // Otherwise the library may have emptied the word just before.
-                hasChanged = Memory.getLong(tracker + UNIT) != unit && Native.checkWords(tracker);
-            }
+        boolean hasChanged = increaseLevel(address, bytes);
+        for (UsageTracker level = parent; level != null; level = level.parent) {
+            hasChanged |= increaseLevel(level.address, bytes);
         }
         Reference.reachabilityFence(this);
         return hasChanged;
@@ -110,21 +116,28 @@ public final class UsageTracker {
         return increase(-bytes);
     }
 
-    /** The address of this processor's word. */
-    private static long word(long tracker) {
-        long words = Memory.getLong(tracker + WORDS);
-        if (words == 0) {
-            return tracker + SINGLE_WORD;
+    /** Counts as the Rust module {@code queuecore::usage::layout} describes it. */
+    private static boolean increaseLevel(long tracker, long bytes) {
+        long unit = Memory.getLong(tracker + UNIT);
+        boolean suitsShard = bytes < unit * LARGEST_CHANGE && bytes > -unit * LARGEST_CHANGE;
+        if (suitsShard) {
+            long shard = Memory.getLong(tracker + SHARDS) + (Processors.current() & mask(tracker)) * (long) SHARD_STRIDE;
+            long old = Memory.getLong(shard);
+            long credit = old - bytes;
+            if (credit >= 0 && credit <= unit * CAPACITY && Memory.compareAndSetLong(shard, old, credit)) {
+                // Otherwise the library may have emptied the shard just before.
+                return Memory.getLong(tracker + UNIT) != unit && Native.checkWords(tracker);
+            }
         }
-        return words + (Processors.current() & mask(tracker)) * (long) WORD_STRIDE;
+        return increaseTotal(tracker, bytes, suitsShard);
     }
 
-    /** The number of words minus 1: one byte. */
+    /** The number of shards minus 1: one byte. */
     private static int mask(long tracker) {
         return Memory.getInt(tracker + (MASK & ~3)) >>> 8 * (MASK & 3) & 0xff;
     }
 
-    private static boolean increaseTotal(long tracker, long bytes, boolean hasCollided) {
+    private static boolean increaseTotal(long tracker, long bytes, boolean suitsShard) {
         if (bytes > MAX_BYTES || bytes < -MAX_BYTES) {
             throw new IllegalArgumentException("bytes is " + bytes + "; it must be at most 2^56");
         }
@@ -132,27 +145,19 @@ public final class UsageTracker {
         // `high` first, since it changes last.
         long high = Memory.getLong(tracker + HIGH);
         long low = Memory.getLong(tracker + LOW);
-        if (total >= low && total < high && !hasCollided && !suitsWords(tracker, bytes, total, low, high)) {
+        int countdown = Memory.getInt(tracker + COUNTDOWN);
+        if (total >= low && total < high && !suitsShard && countdown > 0) {
+            Memory.setInt(tracker + COUNTDOWN, countdown - 1);
             return false;
         }
-        int processor = Native.follow(tracker, total, bytes, hasCollided);
+        int processor = Native.follow(tracker, total, bytes, false);
         boolean hasChanged = processor < 0;
         Processors.setCurrent(hasChanged ? ~processor : processor);
         return hasChanged;
     }
 
-    /** Whether the total is so far from the bounds that the library would let words take such a change. */
-    private static boolean suitsWords(long tracker, long bytes, long total, long low, long high) {
-        long limit = Memory.getLong(tracker + LIMIT);
-        long distance = Math.min(Math.min(high, limit) - total, total - low);
-        long most = Math.min(distance / 8, limit / 256) / WORD_SIZE;
-        long change = Math.abs(bytes);
-        // The first comparison keeps the product in range. A division would take longer than the rest.
-        return change <= most && change * (mask(tracker) + 2) <= most;
-    }
-
     /**
-     * Counts more bytes if they fit below the limit.
+     * Counts more bytes if they fit below the limit, here and in all parents, and are not held back for a thread that waits.
      *
      * @param bytes from 0 to {@link #MAX_BYTES}
      * @return whether they were counted; if so, give them back with {@link #decrease}
@@ -168,7 +173,30 @@ public final class UsageTracker {
     }
 
     /**
-     * Returns whether the usage has reached the limit.
+     * Like {@link #tryReserve}, but waits for space. Others may overtake the thread that has waited longest for a while;
+     * then freed memory is held back for it.
+     *
+     * @param bytes from 0 to {@link #MAX_BYTES}
+     * @param timeout how long to wait at most
+     * @param unit the unit of the timeout
+     * @return whether they were counted; false if the time is over, and at once if they exceed a limit
+     * @throws InterruptedException if the thread is interrupted before the bytes are counted
+     * @throws IllegalArgumentException if the number of bytes is out of range
+     */
+    public boolean reserve(long bytes, long timeout, TimeUnit unit) throws InterruptedException {
+        long nanoseconds = unit.toNanos(timeout);
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
+        try {
+            return tryReserve(bytes) || nanoseconds > 0 && new Waiter().reserve(address, bytes, nanoseconds);
+        } finally {
+            Reference.reachabilityFence(this);
+        }
+    }
+
+    /**
+     * Returns whether the usage has reached the limit, here or in a parent.
      *
      * @return always false without a limit
      */
@@ -177,7 +205,36 @@ public final class UsageTracker {
         boolean isFull = (Memory.getInt(tracker + PERCENT) & 1) == 0
                 && Memory.getLong(tracker + TOTAL) >= Memory.getLong(tracker + LIMIT);
         Reference.reachabilityFence(this);
-        return isFull;
+        return isFull || parent != null && parent.isFull();
+    }
+
+    /**
+     * Returns whether this tracker, its parents aside, is below a percentage of its limit. Threads share memory only near
+     * this one mark, so prefer it to {@link #percent} for each message.
+     *
+     * @param percent the mark
+     * @return the same as {@code percent() < percent} with a step of 1
+     */
+    public boolean isBelow(int percent) {
+        long tracker = address;
+        long possible = Memory.getLong(tracker + PERCENTS);
+        boolean isBelow = percent > (possible & 0xffffffffL);
+        if (!isBelow && percent > possible >> 32) {
+            long usage = percent < 128 ? exactUsage(tracker, percent) : -1;
+            long limit = Memory.getLong(tracker + LIMIT);
+            isBelow = limit > MAX_BYTES || (usage < 0 ? Native.isBelow(tracker, percent) : usage * 100 < limit * percent);
+        }
+        Reference.reachabilityFence(this);
+        return isBelow;
+    }
+
+    /** The usage, for a question about a mark, or 0 for the percentage itself. Negative if the library has to answer. */
+    private static long exactUsage(long tracker, int mark) {
+        int epoch = Memory.getInt(tracker + EPOCH);
+        long total = Memory.getLong(tracker + TOTAL);
+        boolean isNoted = mark >= 100 || (Memory.getLong(tracker + MARKS + mark / 64 * 8) >>> mark & 1) == 1;
+        boolean isExact = (epoch & 1) == 0 && Memory.getInt(tracker + EPOCH) == epoch;
+        return isNoted && isExact && total <= MAX_BYTES ? Math.max(total, 0) : -1;
     }
 
     /**
@@ -188,8 +245,10 @@ public final class UsageTracker {
     public int percent() {
         int percent = Memory.getInt(address + PERCENT) >> 1;
         if (percent < 0) {
-            // The library stores it from now on, for some time.
-            percent = Native.percent(address);
+            long usage = percentStep == 1 ? exactUsage(address, 0) : -1;
+            long limit = Memory.getLong(address + LIMIT);
+            percent = usage < 0 ? Native.percent(address)
+                    : limit > MAX_BYTES ? 0 : (int) Math.min(usage * 100 / limit, Integer.MAX_VALUE / 2);
         }
         Reference.reachabilityFence(this);
         return percent;
@@ -207,14 +266,34 @@ public final class UsageTracker {
     }
 
     /**
-     * Changes the limit.
+     * Returns the tracker that counts everything that this one counts, too.
+     *
+     * @return null if there is none
+     */
+    public UsageTracker parent() {
+        return parent;
+    }
+
+    /**
+     * Returns the limit.
+     *
+     * @return in bytes; 0 if there is none
+     */
+    public long limit() {
+        long limit = Memory.getLong(address + LIMIT);
+        Reference.reachabilityFence(this);
+        return limit > MAX_BYTES ? 0 : limit;
+    }
+
+    /**
+     * Changes the limit. Threads that wait for more than that give up.
      *
      * @param bytes the limit; there is none if it is 0, negative, or more than {@link #MAX_BYTES}
      */
     public synchronized void setLimit(long bytes) {
-        if (bytes != limit) {
-            Native.setLimit(address, bytes < 0 || bytes > MAX_BYTES ? 0 : bytes);
-            limit = bytes;
+        long limit = bytes < 0 || bytes > MAX_BYTES ? 0 : bytes;
+        if (limit != limit()) {
+            Native.setLimit(address, limit);
         }
     }
 

@@ -17,11 +17,11 @@ import org.junit.jupiter.api.Test;
 class UsageTrackerTest {
     private static final int THREADS = 8;
 
-    private interface Task {
+    interface Task {
         void run(int thread) throws Exception;
     }
 
-    private static void inParallel(Task task) throws Exception {
+    static void inParallel(Task task) throws Exception {
         ExecutorService threads = Executors.newFixedThreadPool(THREADS);
         List<Future<?>> results = new ArrayList<>();
         for (int thread = 0; thread < THREADS; thread++) {

@@ -1,0 +1,11 @@
+cmake_minimum_required(VERSION 3.16)
+project(bench-usage CXX)
+
+set(CMAKE_CXX_STANDARD 17)
+add_compile_options(-Wall -Wextra -Werror)
+find_package(queuecore REQUIRED)
+link_libraries(queuecore::queuecore Threads::Threads)
+
+add_executable(many-cpus ../../tests/cpp/many_cpus_test.cpp)
+add_executable(two-threads two_threads.cpp)
+add_executable(waiters waiters.cpp)

@@ -1,0 +1,113 @@
+// One thread adds and another subtracts, on a queue below a broker that is half full: the rate of queuecore through its shared
+// library, as a multiple of that of one inlined atomic number per level. The argument is the limit in MiB.
+#include "spread.hpp"
+#include <queuecore.hpp>
+
+#include <atomic>
+#include <thread>
+
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+class Atomic {
+  public:
+    explicit Atomic(std::uint64_t limit, Atomic* parent = nullptr) : limit_(limit), parent_(parent) {}
+    void increase(std::uint64_t bytes) {
+        bytes_ += bytes;
+        if (parent_ != nullptr) parent_->bytes_ += bytes;
+    }
+    void decrease(std::uint64_t bytes) { increase(-bytes); }
+    // Cheaper than a real reservation, which must not exceed the limit.
+    qc_status reserve(std::uint64_t bytes) {
+        increase(bytes);
+        return QC_OK;
+    }
+    bool is_below(int percent) const { return bytes_ * 100 < limit_ * percent; }
+    int percent() const { return static_cast<int>(bytes_ * 100 / limit_); }
+
+  private:
+    std::uint64_t limit_;
+    Atomic* parent_;
+    alignas(128) std::atomic<std::uint64_t> bytes_{0};
+};
+
+enum class Shape { plain, pinned, reserve, is_below, percent };
+
+// Pins the calling thread to the first or the second of its processors.
+void pin(int index) {
+    cpu_set_t set;
+    if (sched_getaffinity(0, sizeof set, &set) != 0) std::abort();
+    for (int cpu = 0; cpu < CPU_SETSIZE; ++cpu) {
+        if (CPU_ISSET(cpu, &set) && index-- != 0) CPU_CLR(cpu, &set);
+    }
+    if (sched_setaffinity(0, sizeof set, &set) != 0) std::abort();
+}
+
+template <Shape shape, typename Tracker>
+bool produce(Tracker& queue, Tracker& broker, std::uint64_t bytes) {
+    if (shape == Shape::reserve) return queue.reserve(bytes) == QC_OK;
+    if (shape == Shape::is_below && !(queue.is_below(70) && broker.is_below(70))) return false;
+    if (shape == Shape::percent && !(queue.percent() < 70 && broker.percent() < 70)) return false;
+    queue.increase(bytes);
+    return true;
+}
+
+// Messages per second. The threads tell each other of whole batches, so that this costs little beside the counting.
+template <Shape shape, typename Tracker>
+double rate(std::uint64_t limit, std::uint64_t bytes) {
+    constexpr int batch = 256, batches_in_flight = 3, batches = 4000;
+    Tracker broker(limit), queue(limit, &broker);
+    queue.increase(limit / 1000 * 455);
+    alignas(128) std::atomic<int> produced{0}, consumed{0};
+    const auto start = Clock::now();
+    std::thread producer([&, bytes] {
+        if (shape == Shape::pinned) pin(0);
+        for (int done = 0; done < batches; produced.store(++done, std::memory_order_release)) {
+            while (done - consumed >= batches_in_flight) {}
+            for (int i = 0; i < batch; ++i) {
+                if (!produce<shape>(queue, broker, bytes)) std::abort();
+            }
+        }
+    });
+    std::thread consumer([&, bytes] {
+        if (shape == Shape::pinned) pin(1);
+        for (int done = 0; done < batches; consumed.store(++done, std::memory_order_release)) {
+            while (done == produced) {}
+            for (int i = 0; i < batch; ++i) queue.decrease(bytes);
+        }
+    });
+    producer.join();
+    consumer.join();
+    return batch * batches / std::chrono::duration<double>(Clock::now() - start).count();
+}
+
+template <Shape shape>
+void row(const char* name, std::uint64_t limit) {
+    std::printf("%-10s", name);
+    std::vector<double> nanoseconds;
+    for (const std::uint64_t kib : {1, 10, 100}) {
+        std::vector<double> ratios(7);
+        for (double& ratio : ratios) {
+            const double ours = rate<shape, queuecore::Usage>(limit, kib << 10);
+            ratio = ours / rate<shape, Atomic>(limit, kib << 10);
+            nanoseconds.push_back(1e9 / ours);
+        }
+        print_spread(ratios);
+    }
+    print_spread(nanoseconds);
+    std::puts("");
+}
+
+} // namespace
+
+int main(int count, char** arguments) {
+    const std::uint64_t mib = count > 1 ? std::stoull(arguments[1]) : 717;
+    std::printf("\none thread adds, another subtracts, limit %lu MiB: times one atomic number per level\n", mib);
+    std::printf("%17s %23s %23s %31s\n", "1 KiB", "10 KiB", "100 KiB", "ns per message");
+    row<Shape::plain>("increase", mib << 20);
+    row<Shape::pinned>("pinned", mib << 20);
+    row<Shape::reserve>("reserve", mib << 20);
+    row<Shape::is_below>("is_below", mib << 20);
+    row<Shape::percent>("percent", mib << 20);
+}

@@ -1,0 +1,479 @@
+//! A tracker owns a count, waiters and a listener. This file joins them, and carries changes and requests through the
+//! *levels*: the tracker and its parents.
+//!
+//! # Invariants
+//! 1. A thread holds the lock of at most one tracker, and takes that of its count only inside it, or alone.
+//! 2. No code of the host runs under a lock: no callback, no allocator, no destructor.
+//! 3. Whoever settles a count or changes the waiters calls `deliver` before it releases the lock.
+//! 4. One thread at a time does the work of a tracker, and looks for more afterwards. Others leave theirs to it. So a
+//!    callback may use the tracker without recursion.
+
+use super::callback::call_host;
+use super::count::{Count, Interest, Rest};
+use super::listener::Listener;
+use super::request::{self, Callback, Ending, Goal};
+use super::tree::Node;
+use super::turn::PATIENCE;
+use super::waiters::{Sleeper, Waiters, Work};
+use crate::error::{Error, Result};
+use crate::memory::{Heap, Shared};
+use crate::sync::{self, AtomicBool, AtomicU32, Condvar, Mutex, MutexGuard, Ordering::*, tsan};
+use std::time::Duration;
+
+pub(super) type Request = Shared<request::Request<Shared<Usage>>>;
+
+/// A tracker: counts bytes in use against a limit, and those of its children. All threads may use it at any time.
+///
+/// When the last pointer is dropped, what it still counts is subtracted from its parents.
+#[repr(C, align(64))]
+pub struct Usage {
+    pub(super) count: Count,
+    pub(super) parent: Option<Shared<Usage>>,
+    /// A call from C has panicked.
+    pub(crate) is_broken: AtomicBool,
+    pub(crate) cursors: Cursors,
+    work_done: Condvar,
+    locked: Mutex<Locked>,
+}
+
+// The lock is not in a cache line that each count reads.
+#[cfg(not(loom))]
+const _: () = assert!(std::mem::offset_of!(Usage, work_done) >= 192);
+
+/// The cursors that use trackers below one.
+pub(crate) struct Cursors {
+    pub(crate) count: AtomicU32,
+    /// Set once, by `budget.rs`.
+    pub(super) budget: Mutex<Option<Shared<Usage>>>,
+}
+
+pub(super) struct Locked {
+    pub(super) waiters: Waiters<Request>,
+    listener: Option<Listener>,
+    /// The thread that does work for this tracker, or 0, and how often one has finished.
+    worker: usize,
+    finished: u64,
+}
+
+/// The level at which `add_quickly` has stopped. Those above it have not counted the change.
+#[derive(Clone, Copy)]
+pub(crate) struct Unfinished<'a>(&'a Usage, Rest);
+
+/// These functions run no code of the host, so a caller need not keep the tracker alive by a pointer of its own, whose
+/// reference count all threads would share. If they return `true`, `attend` must follow.
+impl Usage {
+    pub(super) fn with(limit: i64, step: u8, parent: Option<Shared<Usage>>, heap: &Heap) -> Usage {
+        Usage {
+            count: Count::new(limit, step, heap),
+            parent,
+            is_broken: AtomicBool::new(false),
+            cursors: Cursors { count: AtomicU32::new(0), budget: Mutex::new(None) },
+            work_done: Condvar::new(),
+            locked: Mutex::new(Locked { waiters: Waiters::new(), listener: None, worker: 0, finished: 0 }),
+        }
+    }
+
+    #[inline(always)]
+    pub(super) fn counts(&self) -> impl Iterator<Item = &Count> {
+        std::iter::successors(Some(self), |level| level.parent.as_deref()).map(|level| &level.count)
+    }
+
+    /// Counts a change on each level, until one needs more than an atomic operation.
+    #[inline(always)]
+    pub(crate) fn add_quickly(&self, change: i64, processor: usize) -> Option<Unfinished<'_>> {
+        let mut level = self;
+        loop {
+            match level.count.add_quickly(change, processor) {
+                None => level = level.parent.as_ref()?,
+                Some(rest) => return Some(Unfinished(level, rest)),
+            }
+        }
+    }
+
+    /// Counts a change on all levels.
+    #[inline]
+    pub(crate) fn add(&self, change: i64) -> bool {
+        if tsan::is_active() {
+            self.counts().for_each(tsan::release);
+        }
+        self.add_quickly(change, sync::processor()).is_some_and(|unfinished| unfinished.finish(change))
+    }
+
+    /// Reserves bytes on all levels. `None`: one has refused, maybe because of credit. Unless the result is
+    /// `Some(false)`, `finish_reservation` must follow.
+    #[inline(always)]
+    pub(crate) fn reserve_quickly(&self, bytes: i64) -> Option<bool> {
+        let processor = sync::processor();
+        let first = self.counts().position(|count| !count.reserve_in_shard(bytes, processor));
+        first.map_or(Some(false), |first| self.reserve_from(first, bytes, processor))
+    }
+
+    #[inline(never)]
+    fn reserve_from(&self, first: usize, bytes: i64, processor: usize) -> Option<bool> {
+        // Looks at the parents first. So it is rare that a level gets its bytes back, which others can see for a moment.
+        let refuses = |count: &Count| count.exact().is_some_and(|usage| !count.has_room(usage, bytes, false));
+        if self.counts().skip(first + 1).any(refuses) {
+            self.give_back(bytes, first);
+            return None;
+        }
+        let mut must_attend = false;
+        for (level, count) in self.counts().enumerate().skip(first) {
+            if !count.reserve_in_shard(bytes, processor) {
+                let Some(is_out_of_bounds) = count.reserve_in_total(bytes, false) else {
+                    self.give_back(bytes, level);
+                    return None;
+                };
+                must_attend |= is_out_of_bounds;
+            }
+        }
+        Some(must_attend)
+    }
+
+    /// Undoes a reservation on the first levels. `attend` must follow.
+    #[cold]
+    fn give_back(&self, bytes: i64, levels: usize) {
+        self.counts().take(levels).for_each(|count| _ = count.add(-bytes, sync::processor()));
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Locked> {
+        sync::lock(&self.locked)
+    }
+
+    /// Makes the count exact, with the bounds that waiters and listener need. Returns the usage.
+    pub(super) fn settle(&self, locked: &mut Locked, refused: Option<i64>) -> i64 {
+        self.count.settle(|usage| {
+            let (floor, held_back) =
+                locked.waiters.update(usage, self.count.limit(), &self.count.allowance, refused);
+            Interest { floor, held_back, in_percent: locked.listener.is_some() }
+        })
+    }
+
+    /// The error of a reservation that this level has refused.
+    pub(super) fn full(&self) -> Error {
+        Error::Full { limit: "limit_bytes", value: self.count.limit() as u64 }
+    }
+}
+
+impl Unfinished<'_> {
+    #[inline(never)]
+    pub(crate) fn finish(self, change: i64) -> bool {
+        let Unfinished(level, rest) = self;
+        let must_attend = level.count.finish(change, rest);
+        level
+            .counts()
+            .skip(1)
+            .fold(must_attend, |before, count| before | count.add(change, sync::processor()))
+    }
+}
+
+impl Shared<Usage> {
+    /// This tracker and its parents.
+    pub(crate) fn path(&self) -> impl Iterator<Item = &Shared<Usage>> + Clone {
+        std::iter::successors(Some(self), |level| level.parent.as_ref())
+    }
+
+    /// Counts a change on all levels.
+    #[inline]
+    pub(crate) fn count(&self, change: i64) {
+        if self.add(change) {
+            self.attend();
+        }
+    }
+
+    /// Counts a change at this level alone.
+    pub(crate) fn count_here(&self, change: i64) {
+        if self.count.add(change, sync::processor()) {
+            self.attend();
+        }
+    }
+
+    /// Does what the counts have left to their caller, because it runs code of the host.
+    #[cold]
+    pub(crate) fn attend(&self) {
+        for level in self.path() {
+            let count = &level.count;
+            // The order of calls that stay in different shards would be hidden from ThreadSanitizer.
+            if count.is_contended.load(Relaxed)
+                && count.is_contended.swap(false, Relaxed)
+                && !tsan::is_active()
+            {
+                count.shards.allocate();
+            }
+            if count.is_out_of_bounds() {
+                let locked = level.lock();
+                // Another thread may have settled meanwhile.
+                if count.is_out_of_bounds() {
+                    level.deliver(locked);
+                }
+            }
+        }
+    }
+
+    /// Settles this level, and does what has become possible, one thing after the other, without the lock.
+    pub(super) fn deliver<'a>(&'a self, mut locked: MutexGuard<'a, Locked>) {
+        loop {
+            let usage = self.settle(&mut locked, None);
+            if locked.worker != 0 {
+                return;
+            }
+            let count = &self.count;
+            let percent = || count.step_at(usage).start as i32;
+            if let Some(report) = locked.listener.as_mut().and_then(|listener| listener.report(percent())) {
+                locked = self.work(locked, || call_host(report));
+            } else if let Some(work) =
+                locked.waiters.next(usage, count.limit(), count.allowance.load(Relaxed))
+            {
+                locked = self.work(locked, || match work {
+                    Work::Retry(request) => self.retry(&request),
+                    Work::Notify(request) => _ = end(&request, Ok(())),
+                    Work::SetAlarm(request) => request.set_alarm(),
+                });
+            } else {
+                return;
+            }
+        }
+    }
+
+    fn work<'a>(&'a self, mut locked: MutexGuard<'a, Locked>, work: impl FnOnce()) -> MutexGuard<'a, Locked> {
+        locked.worker = sync::thread_number();
+        drop(locked);
+        work();
+        locked = self.lock();
+        locked.worker = 0;
+        locked.finished += 1;
+        self.work_done.notify_all();
+        locked
+    }
+
+    /// Replaces the listener, and waits for a call of the old one on another thread.
+    pub(super) fn set_listener(&self, listener: Option<Listener>) {
+        let mut locked = self.lock();
+        let old = std::mem::replace(&mut locked.listener, listener);
+        let usage = self.settle(&mut locked, None);
+        if let Some(new) = &mut locked.listener {
+            new.reported = self.count.step_at(usage).start as i32;
+        }
+        let finished = locked.finished;
+        while locked.finished == finished && ![0, sync::thread_number()].contains(&locked.worker) {
+            locked = sync::wait(&self.work_done, locked, None);
+        }
+        self.deliver(locked);
+        drop(old);
+    }
+
+    /// Goes on with the result of `reserve_quickly`.
+    #[inline]
+    pub(crate) fn finish_reservation(&self, bytes: i64, result: Option<bool>) -> Result<()> {
+        if result == Some(false) {
+            return Ok(());
+        }
+        let refusing = if result.is_some() || bytes == 0 { None } else { self.charge(bytes, None) };
+        self.attend();
+        refusing.map_or(Ok(()), |level| Err(level.full()))
+    }
+
+    /// Adds bytes on all levels, or changes nothing and returns the one that refuses. For 0 bytes, one must be free.
+    /// `attend` must follow.
+    fn charge(&self, bytes: i64, request: Option<&Request>) -> Option<&Shared<Usage>> {
+        let has_room =
+            |count: &Count, is_entitled| count.has_room(count.total.load(Acquire), bytes.max(1), is_entitled);
+        let refusing = self.path().find(|level| !level.grants(bytes, request, has_room));
+        if refusing.is_some() || bytes == 0 {
+            return refusing;
+        }
+        let reserve = |count: &Count, is_entitled| count.reserve_in_total(bytes, is_entitled).is_some();
+        let (charged, refusing) =
+            self.path().enumerate().find(|(_, level)| !level.grants(bytes, request, reserve))?;
+        self.give_back(bytes, charged);
+        Some(refusing)
+    }
+
+    /// Makes an attempt at this level. If credit or a turn may be why it fails, repeats it with what the waiters know.
+    fn grants(&self, bytes: i64, request: Option<&Request>, attempt: impl Fn(&Count, bool) -> bool) -> bool {
+        let count = &self.count;
+        if attempt(count, false) {
+            return true;
+        }
+        let mut locked = self.lock();
+        let is_entitled = |locked: &Locked| {
+            request.is_some_and(|it| locked.waiters.is_entitled(it.ticket, it.has_callback(), count.limit()))
+        };
+        if is_entitled(&locked) && attempt(count, true) {
+            return true;
+        }
+        self.settle(&mut locked, request.is_none().then_some(bytes));
+        let is_granted = count.while_exact(|| attempt(count, is_entitled(&locked)));
+        self.deliver(locked);
+        is_granted
+    }
+
+    /// Makes a request, lists it on all levels, and makes the first attempt.
+    pub(super) fn submit(&self, goal: Goal, callback: Option<Callback>) -> Result<Request> {
+        let request = Shared::new(request::Request::new(self.clone(), goal, callback), self.heap())?;
+        if let Some(error) = self.path().find_map(|level| level.list(&request).err()) {
+            unlist(&request, None);
+            return Err(error);
+        }
+        match goal {
+            Goal::Below(_) => self.enqueue(&request),
+            _ => conclude(&request, self.charge(request.bytes(), Some(&request))),
+        }
+        Ok(request)
+    }
+
+    fn list(&self, request: &Request) -> Result<()> {
+        // Declared before the lock, and so dropped after it.
+        let node = Node::new(request.ticket, request.clone(), request.heap())?;
+        let mut locked = self.lock();
+        if locked.waiters.is_stopped {
+            return Err(Error::Stopped);
+        }
+        if request.bytes() > self.count.limit() {
+            return Err(self.full());
+        }
+        if !request.has_callback() && locked.worker == sync::thread_number() {
+            return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
+        }
+        locked.waiters.waiting += u64::from(!matches!(request.goal, Goal::Below(_)));
+        locked.waiters.list(node);
+        Ok(())
+    }
+
+    /// Queues a request here, unless it has been unlisted.
+    fn enqueue(&self, request: &Request) {
+        let mut locked = self.lock();
+        if let Goal::Below(percent) = request.goal {
+            locked.waiters.queue_for_percent(request.ticket, percent);
+        } else {
+            // Under the lock: if it is new now, its alarm finds it queued.
+            let age = || if sync::now() < request.since + PATIENCE { Sleeper::New } else { Sleeper::Old };
+            let sleeper = (!request.has_callback()).then(age);
+            locked.waiters.queue_for_space(
+                request.ticket,
+                request.bytes().max(1),
+                sleeper,
+                self.count.limit(),
+            );
+        }
+        self.deliver(locked);
+    }
+
+    /// Tries again for a request that is queued here.
+    fn retry(&self, request: &Request) {
+        let (refusing, ticket) = (request.origin.charge(request.bytes(), Some(request)), request.ticket);
+        let mut locked = self.lock();
+        if refusing.is_some() {
+            locked.waiters.end_waking(ticket);
+        }
+        if refusing.is_some_and(|level| level.is_same(self)) {
+            drop(locked);
+            return request.origin.attend();
+        }
+        locked.waiters.dequeue(ticket);
+        // A request keeps its room here while it waits for a parent, or the two could refuse it in turn forever. It keeps
+        // none at a parent while it waits for a child, which may be full for good.
+        if !refusing.is_some_and(|refusing| self.path().any(|level| level.is_same(refusing))) {
+            locked.waiters.end_turn(ticket);
+        } else if locked.waiters.turn() == Some(ticket) {
+            self.count.allowance.store(0, Relaxed);
+        }
+        drop(locked);
+        conclude(request, refusing);
+    }
+
+    /// Makes a request, and lets the thread sleep until it has ended or the time is over.
+    pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
+        let request = self.submit(goal, None)?;
+        let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
+        loop {
+            if let Some(result) = request.sleep(deadline) {
+                leave(&request);
+                return result;
+            }
+            for level in self.path() {
+                let mut locked = level.lock();
+                if locked.waiters.after_alarm(request.ticket, request.bytes().max(1), level.count.limit()) {
+                    level.deliver(locked);
+                }
+            }
+        }
+    }
+
+    /// The requests that were made here or below, the oldest first, without the lock.
+    pub(super) fn requests(&self) -> impl Iterator<Item = Request> {
+        let mut next = 0;
+        std::iter::from_fn(move || {
+            self.lock().waiters.first_from(next).inspect(|request| next = request.ticket + 1)
+        })
+    }
+
+    pub(super) fn find_request(&self, ticket: u64) -> Option<Request> {
+        let request = self.lock().waiters.first_from(ticket);
+        request.filter(|request| request.ticket == ticket)
+    }
+}
+
+/// Queues a request at the level that has refused its charge, or else ends it.
+fn conclude(request: &Request, refusing: Option<&Shared<Usage>>) {
+    request.origin.attend();
+    match refusing {
+        Some(level) => level.enqueue(request),
+        // It was cancelled, or its time is over.
+        None if !end(request, Ok(())) => request.origin.count(-request.bytes()),
+        None => {}
+    }
+}
+
+/// Calls the callback of a request, or wakes its thread. Returns false if it has ended already.
+pub(super) fn end(request: &Request, result: Result<()>) -> bool {
+    let ending = request.end(result);
+    if ending == Ending::Called {
+        leave(request);
+    }
+    ending != Ending::TooLate
+}
+
+/// Removes a request that has ended from all levels, which then look after the next ones.
+pub(super) fn leave(request: &Request) {
+    unlist(request, Some(sync::now() - request.since));
+}
+
+fn unlist(request: &Request, waited: Option<Duration>) {
+    for level in request.origin.path() {
+        let mut locked = level.lock();
+        let (node, was_in_the_way) = locked.waiters.unlist(request.ticket);
+        if node.is_some() && !matches!(request.goal, Goal::Below(_)) {
+            locked.waiters.waiting -= 1;
+            locked.waiters.waits += u64::from(waited.is_some());
+            locked.waiters.waited += waited.unwrap_or_default();
+        }
+        if was_in_the_way {
+            level.deliver(locked)
+        } else {
+            drop(locked)
+        }
+        drop(node);
+    }
+}
+
+impl Drop for Usage {
+    fn drop(&mut self) {
+        if let Some(parent) = self.parent.take() {
+            parent.count(-self.count.usage());
+        }
+    }
+}
+
+#[cfg(test)]
+impl Shared<Usage> {
+    /// Checks what must hold while no call runs and no request waits.
+    pub(super) fn check(&self, bytes: i64) {
+        self.count.check(bytes);
+        assert_eq!(self.count.usage(), bytes);
+        assert_eq!(self.count.is_full(), bytes >= self.count.limit());
+        assert_eq!(self.count.reservable.load(Relaxed), self.count.limit());
+        let locked = self.lock();
+        assert!(locked.waiters.first_from(0).is_none() && locked.waiters.waiting == 0, "a request is left");
+        assert_eq!(locked.worker, 0);
+    }
+}
