@@ -5,17 +5,22 @@
  *   qc_usage     a memory counter with a limit, for any number of threads
  *   qc_cursor    decides which messages of a stored queue are kept in memory
  *
- * Errors    Functions return QC_OK or an error code. A call that fails changes nothing and writes no output.
+ * Errors    Functions return QC_OK or an error code. Unless it says otherwise, a call that fails writes no output and
+ *           leaves your messages and bytes as they were; statistics and the cleanup of expired keys may advance.
  *           qc_last_error() describes the calling thread's last failure in a sentence.
  * Threads   A qc_history or a qc_cursor may be used by one thread at a time. A qc_usage may be used by all threads at
  *           any time. No thread may use an object while or after it is destroyed. Destroying NULL does nothing.
  * Options   Zero-initialise the struct, set struct_size to its sizeof, then set what you need. 0 always means the
  *           default, and NULL instead of the struct means defaults for everything. Statistics work the same way: set
  *           struct_size before the call.
- * Time      Nanoseconds of a monotonic clock of yours. The library reads a clock for timeouts only.
+ * Time      Nanoseconds of a monotonic clock of yours. Only a qc_usage reads the system's: for timeouts, fairness,
+ *           statistics, and to notice contention.
  * Callbacks A callback must not throw, must not end its thread, and must not wait for space at the tracker that calls
  *           it. Destroying an object, cancelling a request or replacing a callback waits until a running call of that
- *           callback has returned, except from inside it. After that its ctx may be freed.
+ *           callback has returned, except from inside it. After that its ctx may be freed. Callbacks run inside your own
+ *           calls, and neither they nor your allocator run under a lock of the library.
+ * Fork      The library starts no thread. A child process may use it, and its copies of all objects, only if no other
+ *           thread was inside a call of the library at the time of the fork.
  *
  * This file is generated from src/ffi.
  */

@@ -225,6 +225,9 @@ pub(crate) use real::*;
 /// For counts of references and bytes. They are the real ones under loom too, since the models would only take longer.
 pub(crate) type Count = std::sync::atomic::AtomicUsize;
 
+/// The same for a number that only decides when something is done.
+pub(crate) type Countdown = std::sync::atomic::AtomicI32;
+
 /// Counts one reference less, and returns whether it was the last. What the others did with the object happens before that.
 #[inline]
 pub(crate) fn drop_reference(references: &Count) -> bool {

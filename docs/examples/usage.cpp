@@ -8,12 +8,12 @@ int main() {
     queuecore::Usage broker(100);
     queuecore::Usage queue(0, &broker); // 0: no limit of its own
 
-    queue.try_reserve(60);
+    queuecore::Reservation message = queue.try_acquire(60); // gives its bytes back when it is destroyed
     std::cout << "the broker is at " << broker.percent() << " %\n";
-    if (!queue.try_reserve(50)) std::cout << "50 more bytes do not fit\n";
+    if (!queue.try_acquire(50)) std::cout << "50 more bytes do not fit\n";
 
-    std::thread consumer([&] { queue.decrease(60); });
-    if (queue.reserve(50, 1s) == QC_OK) std::cout << "now they do\n";
+    std::thread consumer([&] { message.release(); });
+    if (const auto next = queue.acquire(50, 1min)) std::cout << "now they do\n";
     consumer.join();
 }
 

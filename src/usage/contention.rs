@@ -12,6 +12,7 @@ const MOVES: u8 = 16;
 const WITHIN: u32 = 500;
 
 #[derive(Default)]
+#[repr(Rust, packed)] // Fits into the cache line of the count.
 pub(super) struct Contention {
     /// The processor of a sample's first count.
     first: Option<u8>,

@@ -62,7 +62,7 @@ pub(super) struct Count {
     pub(super) total: AtomicI64,
     pub(super) marks: Marks,
     /// Changes of `total` until the next review. Threads may overwrite each other's steps.
-    pub(super) countdown: AtomicI32,
+    pub(super) countdown: sync::Countdown,
     /// The caller of `add` is to allocate the shards.
     pub(super) is_contended: AtomicBool,
     state: Mutex<State>,
@@ -89,13 +89,13 @@ pub(super) struct Count {
     pub(super) is_watched: AtomicBool,
     /// The percentage has changed, and no binding has reported that.
     pub(super) has_changed: AtomicBool,
-    /// `State::bounds` are within one step of the percentage.
-    keeps_percent: AtomicBool,
 }
 
 struct State {
     /// The usage within which the last `settle` needs no other.
     bounds: Range<i64>,
+    /// These bounds are within one step of the percentage.
+    keeps_percent: bool,
     contention: Contention,
 }
 
@@ -125,9 +125,13 @@ impl Count {
         Count {
             total: AtomicI64::new(0),
             marks: Marks::new(),
-            countdown: AtomicI32::new(BETWEEN_SAMPLES),
+            countdown: sync::Countdown::new(BETWEEN_SAMPLES),
             is_contended: AtomicBool::new(false),
-            state: Mutex::new(State { bounds: -NEVER..NEVER, contention: Contention::default() }),
+            state: Mutex::new(State {
+                bounds: -NEVER..NEVER,
+                keeps_percent: false,
+                contention: Contention::default(),
+            }),
             high: AtomicI64::new(NEVER),
             low: AtomicI64::new(-NEVER),
             unit: AtomicI64::new(0),
@@ -141,7 +145,6 @@ impl Count {
             step: AtomicU8::new(step),
             is_watched: AtomicBool::new(false),
             has_changed: AtomicBool::new(false),
-            keeps_percent: AtomicBool::new(false),
         }
     }
 
@@ -340,19 +343,19 @@ impl Count {
 
     fn review(&self, state: &mut State, change: i64) {
         if self.shards.exist() {
-            self.make_exact();
+            self.make_exact(state);
             self.shards.widen();
-            self.lend(&state.bounds, change);
+            self.lend(state, change);
         } else if let Some(is_contended) = state.contention.sample(sync::processor()) {
             self.countdown.store(BETWEEN_SAMPLES, Relaxed);
             self.is_contended.store(is_contended, Relaxed);
         }
     }
 
-    /// Goes on credit, if the shards can be large enough for changes like this one. Under the lock.
-    fn lend(&self, bounds: &Range<i64>, change: i64) {
+    /// Goes on credit, if the shards can be large enough for changes like this one.
+    fn lend(&self, state: &State, change: i64) {
         let (usage, limit) = (self.total.load(Acquire), self.limit());
-        let (mut low, mut high) = (bounds.start, bounds.end.min(self.reservable.load(Relaxed)));
+        let (mut low, mut high) = (state.bounds.start, state.bounds.end.min(self.reservable.load(Relaxed)));
         if !(low..high).contains(&usage) {
             return;
         }
@@ -363,7 +366,7 @@ impl Count {
         let unit_without_marks = unit_within(low, high);
 
         let (mut percents, mut percent) = (self.marks.around(percent_of(usage, limit)), NO_PERCENT);
-        if self.keeps_percent.load(Relaxed) || self.marks.contains(EVERY_STEP) {
+        if state.keeps_percent || self.marks.contains(EVERY_STEP) {
             let step = self.step_at(usage);
             percents = percents.start.max(step.start)..percents.end.min(step.end);
             percent = (step.start as i32) << 1;
@@ -393,15 +396,15 @@ impl Count {
     /// Empties the shards, and returns the usage. The bounds stay: running calls compare them with a total with credit.
     #[cold]
     fn reclaim_now(&self) -> i64 {
-        let _state = sync::lock(&self.state);
-        if !self.make_exact() {
+        let state = sync::lock(&self.state);
+        if !self.make_exact(&state) {
             self.empty_shards();
         }
         self.total.load(Acquire)
     }
 
-    /// Reclaims the credit and postpones the review. Returns false if the count was exact. Under the lock.
-    fn make_exact(&self) -> bool {
+    /// Reclaims the credit and postpones the review. Returns false if the count was exact.
+    fn make_exact(&self, state: &State) -> bool {
         self.countdown.store(review_period(self.shards.len()), Relaxed);
         if self.unit.load(Relaxed) == 0 {
             return false;
@@ -409,9 +412,10 @@ impl Count {
         self.unit.store(0, Release);
         self.empty_shards();
         self.percents.store(ALL_PERCENTS, Release);
-        let is_kept = self.keeps_percent.load(Relaxed);
-        self.percent
-            .store(if is_kept { self.percent.load(Relaxed) & !ON_CREDIT } else { NO_PERCENT }, Release);
+        self.percent.store(
+            if state.keeps_percent { self.percent.load(Relaxed) & !ON_CREDIT } else { NO_PERCENT },
+            Release,
+        );
         self.epoch.fetch_add(1, AcqRel);
         true
     }
@@ -423,15 +427,15 @@ impl Count {
 
     /// Runs an attempt that no credit can disturb.
     pub(super) fn while_exact(&self, attempt: impl FnOnce() -> bool) -> bool {
-        let _state = sync::lock(&self.state);
-        self.make_exact();
+        let state = sync::lock(&self.state);
+        self.make_exact(&state);
         attempt()
     }
 
     /// Changes the limit or the step. `settle` must follow.
     pub(super) fn configure(&self, change: impl FnOnce(&Count)) {
         let mut state = sync::lock(&self.state);
-        self.make_exact();
+        self.make_exact(&state);
         state.bounds = 0..0;
         change(self);
     }
@@ -440,11 +444,11 @@ impl Count {
     pub(super) fn settle(&self, interest: impl FnOnce(i64) -> Interest) -> i64 {
         let mut state = sync::lock(&self.state);
         self.high.store(SHUT, Release);
-        self.make_exact();
+        self.make_exact(&state);
         let (usage, limit) = (self.total.fetch_add(0, AcqRel), self.limit());
         tsan::acquire(self);
         let interest = interest(usage);
-        self.reservable.store(limit - interest.held_back, Relaxed);
+        store_if_changed(&self.reservable, limit - interest.held_back);
 
         let (mut bounds, mut percent) = (interest.floor.max(-NEVER)..NEVER, NO_PERCENT);
         let is_watched = self.is_watched.load(Relaxed);
@@ -453,7 +457,7 @@ impl Count {
             bounds = bounds.start.max(first_of(step.start, limit))..first_of(step.end, limit);
             percent = (step.start as i32) << 1;
         }
-        self.keeps_percent.store(percent != NO_PERCENT, Relaxed);
+        state.keeps_percent = percent != NO_PERCENT;
         if self.percent.load(Relaxed) != percent {
             self.percent.store(percent, Release);
             self.has_changed.store(is_watched, Release);
@@ -461,10 +465,17 @@ impl Count {
         if self.has_changed.load(Relaxed) {
             bounds = Range { start: NEVER, end: SHUT };
         }
-        self.low.store(bounds.start, Release);
+        store_if_changed(&self.low, bounds.start);
         self.high.store(bounds.end, Release);
         state.bounds = bounds;
         usage
+    }
+}
+
+/// Spares the readers of a cache line a transfer. Under the lock.
+fn store_if_changed(number: &AtomicI64, value: i64) {
+    if number.load(Relaxed) != value {
+        number.store(value, Release);
     }
 }
 

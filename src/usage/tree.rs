@@ -152,7 +152,7 @@ impl<T> Tree<T> {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, not(loom)))]
 impl<T> Tree<T> {
     pub(super) fn depth(&self) -> usize {
         self.0.as_ref().map_or(0, |node| 1 + node.older.depth().max(node.newer.depth()))
