@@ -62,6 +62,14 @@ class Cursor {
         detail::check(qc_cursor_push(c_ptr(), &message, is_open, &kept));
         return kept != 0;
     }
+    // Same as push(), for a message whose size you have reserved at the queue's tracker, so that it counts once. If the cursor
+    // keeps the message, it takes the reservation over. Otherwise keep that until you free the body.
+    bool push_reserved(const qc_message& message, Reservation& reservation, bool is_open = false) {
+        int kept = 0;
+        detail::check(qc_cursor_push_reserved(c_ptr(), &message, reservation.c_ptr(), reservation.bytes(), is_open, &kept));
+        if (kept != 0) reservation.detach();
+        return kept != 0;
+    }
     void committed(std::uint64_t sequence) { detail::check(qc_cursor_committed(c_ptr(), sequence)); }
     void aborted(std::uint64_t sequence) { detail::check(qc_cursor_aborted(c_ptr(), sequence)); }
 

@@ -36,7 +36,7 @@ pub use store::{FETCH_STARTED, Fetch, Message, Store};
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::usage::Usage;
+use crate::usage::{Reservation, Usage};
 use account::Account;
 use allocator_api2::vec::Vec;
 use policy::{Demand, Policy};
@@ -195,8 +195,22 @@ impl<S: Store> Cursor<S> {
         self.add(message, is_open, false)
     }
 
+    /// Same as `push`, for a message whose bytes are reserved at the queue's tracker, so that they count once. If the message
+    /// stays, the cursor takes them over and leaves `None`. Otherwise keep the reservation until the body is freed.
+    pub fn push_reserved(
+        &mut self,
+        message: Message,
+        reservation: &mut Option<Reservation<'_>>,
+        is_open: bool,
+    ) -> Result<bool> {
+        let reserved = reservation.as_ref().ok_or(Error::Misuse("the reservation", "is empty"))?;
+        self.check_reserved(&message, reserved.usage(), reserved.bytes())?;
+        let stays = self.add(message, is_open, true)?;
+        reservation.take_if(|_| stays).map(Reservation::detach);
+        Ok(stays)
+    }
+
     /// A reservation must be for this queue and this message.
-    #[cfg(all(feature = "capi", not(loom)))]
     pub(crate) fn check_reserved(&self, message: &Message, usage: &Shared<Usage>, bytes: u64) -> Result<()> {
         if !usage.is_same(&self.account.usage) {
             return Err(Error::Misuse("the reservation", "is not from the tracker of this cursor"));

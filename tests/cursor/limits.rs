@@ -168,3 +168,18 @@ fn a_large_waiting_producer_does_not_stop_a_batch() {
     }
     broker.cancel(ticket).unwrap();
 }
+
+#[test]
+fn a_reserved_message_counts_once() {
+    let mut queue = Queue::new(&broker(0), 0, 30 * MIB);
+    for (sequence, stays) in [(1, true), (2, false)] {
+        let mut reservation = queue.usage.try_acquire(30 * MIB).ok();
+        assert!(queue.cursor.push_reserved(queue.disk.message(0), &mut reservation, false).is_err());
+        assert_eq!(
+            queue.cursor.push_reserved(queue.disk.message(sequence), &mut reservation, false),
+            Ok(stays)
+        );
+        assert_eq!(bytes(&queue.usage), sequence * 30 * MIB);
+    }
+    assert_eq!(bytes(&queue.usage), 30 * MIB);
+}
