@@ -90,7 +90,7 @@ impl Account {
     }
 
     /// Messages have left memory.
-    #[inline]
+    #[inline(always)]
     pub fn release(&mut self, bytes: u64) {
         self.charged -= bytes;
         self.usage.count(-(bytes as i64));

@@ -383,6 +383,7 @@ impl<S: Store> Cursor<S> {
         Err(Error::Invalid { argument, value: sequence.into(), expected })
     }
 
+    #[inline(always)]
     fn remove_held(&mut self, sequence: u64) -> Option<Message> {
         let message = self.memory.remove(sequence, Held)?;
         self.held_bytes -= u64::from(message.size_bytes);
@@ -390,6 +391,7 @@ impl<S: Store> Cursor<S> {
         Some(message)
     }
 
+    #[inline(never)]
     fn add_stored(&mut self, sequence: u64) -> Result<()> {
         match self.stored.last_mut() {
             Some(stored) if stored.last == self.last => {
@@ -406,6 +408,7 @@ impl<S: Store> Cursor<S> {
 
     /// Whether new messages can stay in memory again: no others are only in the store, or less than a page, behind an open
     /// write or in the read that is in progress. If one of these is always open, there are always a few.
+    #[inline(never)]
     fn has_caught_up(&self) -> bool {
         if self.memory.len(Evicted) > 0 {
             return false;

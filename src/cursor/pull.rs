@@ -58,6 +58,7 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Takes one step towards having the next message in memory, or returns what that waits for.
+    #[inline(never)]
     fn load(&mut self, wanted: usize) -> Result<Option<Wait>> {
         let range = match self.next_range() {
             Ok(range) => range,

@@ -90,9 +90,11 @@ impl<T: Sequenced> Queue<T> {
     /// The first sequence from `start` on whose item is in this state, or `u64::MAX`.
     #[inline]
     pub fn first_from(&self, start: u64, state: State) -> u64 {
-        if self.len(state) == 0 {
-            return u64::MAX;
-        }
+        if self.len(state) == 0 { u64::MAX } else { self.search_from(start, state) }
+    }
+
+    #[inline(never)]
+    fn search_from(&self, start: u64, state: State) -> u64 {
         let (at, before) = self.split(start);
         let first = |at: usize, mask: u64| {
             let chunk = &self.chunks[at];
@@ -144,7 +146,7 @@ impl<T: Sequenced> Queue<T> {
     }
 
     /// Adds an item after all others, when there is memory for it.
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, item: T) {
         if let Some(last) = self.chunks.last_mut() {
             let is_first = last.bits[Ready as usize] == 0;
@@ -180,7 +182,7 @@ impl<T: Sequenced> Queue<T> {
     }
 
     /// Gives the first ready item to a consumer, if its sequence is below `end`.
-    #[inline]
+    #[inline(always)]
     pub fn take(&mut self, end: u64) -> Option<T> {
         let item = *self.front()?;
         if item.sequence() >= end {
@@ -352,7 +354,7 @@ impl<T: Sequenced> Chunk<T> {
         self.items.len() < CHUNK && (gap == 0 || is_after_gap())
     }
 
-    #[inline]
+    #[inline(always)]
     fn push(&mut self, item: T, state: State) {
         if self.items.is_empty() {
             self.first = item.sequence();

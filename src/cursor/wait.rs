@@ -136,7 +136,7 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Calls `on_ready` if a pull is waiting and can go on now.
-    #[inline]
+    #[inline(always)]
     pub(super) fn notify_if_ready(&mut self) {
         if (self.notifier.is_waiting() || self.turns.reason().is_some()) && self.can_go_on() {
             self.notifier.notify();
@@ -145,6 +145,7 @@ impl<S: Store> Cursor<S> {
 
     /// Also brings the turns up to date, since the reason to wait may have changed. Memory stays reserved only for a
     /// queue that has waited for it and still needs it: its consumers may be gone.
+    #[inline(never)]
     fn can_go_on(&mut self) -> bool {
         let has_next = self.memory.front().is_some_and(|message| message.sequence < self.end_of_memory());
         if !has_next && self.next_range().is_err() {
