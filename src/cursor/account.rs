@@ -9,7 +9,8 @@
 //!
 //! The exceptions are the host's `increase`, and the one message that a cursor without a hard limit may load unpaid.
 
-use super::policy::{Demand, Parent};
+use super::policy::{Demand, Parent, queue_room};
+use super::store::Message;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::Ordering::Relaxed;
@@ -29,11 +30,12 @@ pub(super) struct Account {
     pub claim: Claim,
 }
 
-/// Bytes that are reserved at a queue's parent, and at the budget of that.
+/// Bytes that are reserved at a queue's parent, at the budget of that, and at the queue alone.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Claim {
     pub free: u64,
     pub loan: u64,
+    pub queue: u64,
 }
 
 impl Claim {
@@ -130,13 +132,36 @@ impl Account {
         true
     }
 
+    /// Claims the queue's own room for the first messages of a page that has arrived, one at least. Producers may have
+    /// used some of it during the read. Returns the number of messages and their size.
+    pub fn claim_at_queue(&mut self, page: &[Message], held_bytes: u64) -> (usize, u64) {
+        loop {
+            let (used, limit) = (used(&self.usage), self.usage.limit());
+            let (room, mut count, mut bytes) = (queue_room(used, limit, held_bytes), 0, 0);
+            for size in page.iter().map(|message| u64::from(message.size_bytes)) {
+                if count > 0 && bytes + size > room {
+                    break;
+                }
+                (count, bytes) = (count + 1, bytes + size);
+            }
+            // There is no limit, or the rules permit this page to exceed it.
+            if bytes == 0 || used + bytes > limit {
+                return (count, bytes);
+            }
+            if self.usage.reserve_here(bytes as i64) {
+                self.claim.queue = bytes;
+                return (count, bytes);
+            }
+        }
+    }
+
     /// Counts a page that has arrived, and gives back the rest of the claim.
     pub fn settle(&mut self, bytes: u64) {
-        let Claim { free, loan } = take(&mut self.claim);
+        let Claim { free, loan, queue } = take(&mut self.claim);
         let borrowed = bytes.saturating_sub(free).min(loan);
         self.charged += bytes;
         self.borrowed += borrowed;
-        self.usage.count_here(bytes as i64);
+        self.usage.count_here(bytes as i64 - queue as i64);
         self.usage.parent().inspect(|parent| parent.count(bytes as i64 - free as i64));
         give_back(self.budget.as_ref(), loan - borrowed);
     }
@@ -150,7 +175,7 @@ impl Drop for Account {
     }
 }
 
-/// The bytes in use. This takes the tracker's lock.
+/// The bytes in use. This may take the tracker's lock.
 pub(super) fn used(usage: &Usage) -> u64 {
     usage.bytes().max(0) as u64
 }

@@ -119,7 +119,8 @@ impl<S: Store> Cursor<S> {
         let messages = (last - first + 1).min(if reads_ahead { most } else { most.min(wanted) } as u64);
         // Twice the estimate, so that messages that grow do not make pages short.
         let likely = self.sizes.map_or(u64::MAX, |sizes| sizes.of(2 * messages.min(count)));
-        demand.page_bytes = demand.page_bytes.min(likely).min(self.queue_room());
+        let room = queue_room(used(&self.account.usage), self.account.usage.limit(), self.held_bytes);
+        demand.page_bytes = demand.page_bytes.min(likely).min(room);
         Read {
             // Some stores take 0 for "no limit".
             fetch: Fetch {
@@ -132,10 +133,6 @@ impl<S: Store> Cursor<S> {
             removed: Vec::new_in(self.heap.clone()),
             is_stale: false,
         }
-    }
-
-    fn queue_room(&self) -> u64 {
-        queue_room(used(&self.account.usage), self.account.usage.limit(), self.held_bytes)
     }
 
     /// Keeps or discards each message of a page, of which the store says that it has `count`.
@@ -193,16 +190,9 @@ impl<S: Store> Cursor<S> {
         Ok(kept)
     }
 
-    /// How many messages fit. Producers may have used the queue's room during the read, and a first message can be larger
-    /// than the claim.
+    /// How many messages fit. The first one can be larger than the claim.
     fn claim_fitting(&mut self, messages: &[Message], first: u64) -> usize {
-        let (room, mut bytes, mut count) = (self.queue_room(), 0, 0);
-        for size in messages.iter().map(|message| u64::from(message.size_bytes)) {
-            if count > 0 && bytes + size > room {
-                break;
-            }
-            (bytes, count) = (bytes + size, count + 1);
-        }
+        let (count, bytes) = self.account.claim_at_queue(messages, self.held_bytes);
         if self.account.claim_exactly(bytes, self.may_borrow(bytes)) {
             return count;
         }

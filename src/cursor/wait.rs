@@ -46,7 +46,7 @@ impl Turns {
 
     fn into_claim(self) -> Claim {
         let [free, loan] = [self.parent, self.budget].map(|turn| turn.map_or(0, |turn| turn.leave()));
-        Claim { free, loan }
+        Claim { free, loan, queue: 0 }
     }
 }
 

@@ -187,6 +187,13 @@ impl Shared<Usage> {
         }
     }
 
+    /// Counts bytes at this level alone if they fit below its limit, even those that are held back for a request.
+    pub(crate) fn reserve_here(&self, bytes: i64) -> bool {
+        let fits = self.grants(bytes, None, |count, _| count.reserve_in_total(bytes, true).is_some());
+        self.attend();
+        fits
+    }
+
     /// Does what the counts have left to their caller, because it runs code of the host.
     #[cold]
     pub(crate) fn attend(&self) {
