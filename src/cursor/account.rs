@@ -80,7 +80,7 @@ impl Account {
     }
 
     /// Whether all parents let a new message stay in memory.
-    #[inline]
+    #[inline(always)]
     pub fn may_cache(&self, demand: &Demand) -> bool {
         self.parents().all(|(usage, parent)| usage.is_below(parent.cache_mark(demand)))
     }
