@@ -149,6 +149,11 @@ impl Dense {
         }
     }
 
+    /// The keys that cleanup reaches before those of `look_ahead`.
+    pub(super) fn first_keys(&self) -> impl Iterator<Item = &Key> {
+        self.records.iter().skip(self.first_remembered as usize).take(AHEAD).map(|record| &record.key)
+    }
+
     /// The time of a record; `NEVER` for `NONE`.
     #[inline(always)]
     pub(super) fn time(&self, place: u32) -> i64 {

@@ -9,7 +9,7 @@
 use super::{LATEST, Log, NEVER, NONE, Wanted, join};
 use crate::history::Key;
 use crate::history::hash::KeyHash;
-use crate::history::index::Moves;
+use crate::history::index::{Moves, prefetch};
 
 pub(super) struct Head {
     /// The time of the head's first remembered record.
@@ -54,10 +54,14 @@ impl Log {
         let popped = (hash.of(dense.key(place)), join(number, place));
         dense.look_ahead(1, |key| prefetch(hash.of(key)));
         dense.remove_remembered(place);
-        let (is_thin, is_empty) = (dense.is_thin(), dense.len == 0);
+        let (is_thin, left) = (dense.is_thin(), dense.len);
         self.head.oldest = dense.time(dense.first_remembered);
-        if is_thin && number != self.tail && (is_empty || number != self.thin) {
-            self.settle(number, moves);
+        if is_thin && number != self.tail {
+            if left == 0 || number != self.thin {
+                self.settle(number, moves);
+            } else if left <= 3 {
+                self.prefetch_next_head(left, &|key| prefetch(hash.of(key)));
+            }
         }
         Some(popped)
     }
@@ -67,6 +71,19 @@ impl Log {
     pub(in super::super) fn look_ahead(&mut self, count: u32, prefetch: impl Fn(&Key)) {
         if let Some(dense) = self.dense_mut(self.head.number) {
             dense.look_ahead(count, prefetch);
+        }
+    }
+
+    /// The next head is in no cache. The calls for the last records of this one each load a part of it, so that
+    /// none has to wait for all: the chunk, its first keys, and their buckets.
+    #[cold]
+    fn prefetch_next_head(&self, left: u32, prefetch_bucket: &dyn Fn(&Key)) {
+        let next = self.tree.first(0, |summary| summary.oldest != NEVER);
+        let Some(dense) = next.and_then(|next| self.dense(next)) else { return };
+        match left {
+            3 => prefetch(dense),
+            2 => dense.first_keys().for_each(|key| prefetch(key)),
+            _ => dense.first_keys().for_each(prefetch_bucket),
         }
     }
 

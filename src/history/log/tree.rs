@@ -7,6 +7,7 @@
 use super::chunk::Chunk;
 use super::{NEVER, NONE, PLACE_BITS};
 use crate::error::Result;
+use crate::history::index::prefetch;
 use crate::history::pool::{Element, Pool};
 use crate::memory::Heap;
 
@@ -79,6 +80,8 @@ impl Tree {
 
     fn first_below(&self, top: u32, after: u64, is_wanted: &impl Fn(Summary) -> bool) -> Option<u32> {
         let node = self.nodes.get(top).filter(|node| is_wanted(node.subtree))?;
+        // A change to the chunk that is found reads both children of its ancestors.
+        self.nodes.get(node.children[NEWER]).inspect(|newer| prefetch(&newer.subtree));
         if node.generation > after {
             let older = self.first_below(node.children[OLDER], after, is_wanted);
             if older.is_some() || is_wanted(node.own) {
