@@ -73,10 +73,11 @@ impl Test {
     }
 
     /// One pattern of use, long enough to leave a backlog that is old, or sparse, or gone.
-    fn phase(&mut self) {
+    fn phase(&mut self, is_sparse: bool) {
         let mut per_mille = || [0, 2, 70, 500, 930, 998, 1000][self.random.below(7) as usize];
-        let [inserts, ends, forgets, readmits] = [(); 4].map(|()| per_mille());
-        let (order, tick) = (self.random.below(3), self.random.below(3) as i64);
+        let [inserts, ends, forgets, readmits] =
+            if is_sparse { [1000, 995, 995, per_mille()] } else { [(); 4].map(|()| per_mille()) };
+        let (order, tick) = (if is_sparse { 2 } else { self.random.below(3) }, self.random.below(3) as i64);
         for _ in 0..self.random.below(20_000) {
             self.calls += 1;
             self.now += tick;
@@ -146,8 +147,9 @@ fn work_and_memory_are_bounded_in_every_mix() {
         let history = new(window, &options, &Heap::default()).unwrap();
         let (random, live, known) = (Random::new(seed), BTreeMap::new(), HashMap::new());
         let mut test = Test { history, random, now: 0, calls: 0, live, known, stale: None };
-        for _ in 0..25 {
-            test.phase();
+        for phase in 0..25 {
+            // The sparse backlog comes first: beside many other keys, its memory would not show.
+            test.phase(phase < 5);
             match test.random.below(20) {
                 0 => test.purge(),
                 1 => {
