@@ -110,6 +110,15 @@ class BlazingmqMap {
         return visited;
     }
 
+    // Keeps the table and the pool.
+    void clear() {
+        std::fill(buckets_.begin(), buckets_.end(), nullptr);
+        while (oldest_ != nullptr) recycle(std::exchange(oldest_, oldest_->newer));
+        newest_ = next_to_collect_ = nullptr;
+        size_ = history_size_ = 0;
+        needs_gc_ = false;
+    }
+
     std::size_t size() const { return size_; }
     std::size_t history_size() const { return history_size_; }
     std::size_t bytes() const { return buckets_.size() * sizeof(Entry*) + blocks_.size() * block_size * sizeof(Entry); }
@@ -139,6 +148,10 @@ class BlazingmqMap {
         (entry->older != nullptr ? entry->older->newer : oldest_) = entry->newer;
         (entry->newer != nullptr ? entry->newer->older : newest_) = entry->older;
         *find_link(entry->key) = entry->next_in_bucket;
+        recycle(entry);
+    }
+
+    void recycle(Entry* entry) {
         entry->value = Value();
         entry->newer = free_;
         free_ = entry;

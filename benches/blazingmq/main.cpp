@@ -7,87 +7,19 @@
 //   between   with other work between two messages, as in a broker: 256 random cache lines in 64 MB. Only the
 //             calls of the map are timed
 //
-// The maps take turns, and the results are medians.
-#include "../blazingmq_map.hpp"
-
-#include <bmqc_orderedhashmapwithhistory.h>
-
-#include <malloc.h>
+// patterns.hpp has the other ways in which the broker uses the map. The maps take turns, and the results
+// are medians.
+#include "patterns.hpp"
 
 #include <array>
-#include <chrono>
 #include <cstdio>
 #include <fstream>
 #include <string>
 
 namespace {
 
-using Key = std::array<std::uint64_t, 2>;
-using Value = std::array<std::uint64_t, 2>;  // the size of a shared_ptr
-
 constexpr std::uint64_t live_messages = 1000;
 constexpr std::uint64_t gc_every = 128;
-constexpr int gc_batch = 1000;               // as in the broker
-constexpr std::int64_t gap = 10'000;         // 100,000 messages a second
-
-void check(bool is_true) {
-    if (!is_true) std::abort();
-}
-
-struct DropIn {
-    static constexpr const char* name = "drop-in";
-
-    struct Allocator : BloombergLP::bslma::Allocator {
-        std::size_t bytes = 0;
-        void* allocate(std::size_t size) override {
-            void* block = std::malloc(size);
-            check(block != nullptr);
-            bytes += malloc_usable_size(block);
-            return block;
-        }
-        void deallocate(void* block) override {
-            bytes -= malloc_usable_size(block);
-            std::free(block);
-        }
-    };
-
-    explicit DropIn(std::int64_t window) : map(window, &allocator) {}
-    void insert(const Key& key, std::int64_t now) {
-        check(!map.isInHistory(key));
-        map.insert(std::pair<const Key, Value>(key, Value()), now);
-    }
-    void acknowledge(const Key& key, std::int64_t) { map.erase(map.find(key)); }
-    void gc(std::int64_t now) { map.gc(now, gc_batch); }
-    std::size_t bytes() const { return allocator.bytes; }
-    std::size_t entries() const { return map.size() + map.historySize(); }
-
-    Allocator allocator;
-    BloombergLP::bmqc::OrderedHashMapWithHistory<Key, Value> map;
-};
-
-struct Reimplementation {
-    static constexpr const char* name = "reimplementation";
-
-    explicit Reimplementation(std::int64_t window) : map(window) {}
-    void insert(const Key& key, std::int64_t now) {
-        check(!map.is_in_history(key));
-        map.insert(key, Value(), now);
-    }
-    void acknowledge(const Key& key, std::int64_t now) { map.erase(map.find(key), now); }
-    void gc(std::int64_t now) { map.gc(now, gc_batch); }
-    std::size_t bytes() const { return map.bytes(); }
-    std::size_t entries() const { return map.size() + map.history_size(); }
-
-    BlazingmqMap<Key, Value> map;
-};
-
-std::uint64_t mix(std::uint64_t x) {
-    x = (x ^ (x >> 30U)) * 0xbf58476d1ce4e5b9U;
-    x = (x ^ (x >> 27U)) * 0x94d049bb133111ebU;
-    return x ^ (x >> 31U);
-}
-
-Key make_key(std::uint64_t number) { return {mix(number + 1), mix(~number)}; }
 
 void other_work() {
     static std::vector<std::array<std::uint64_t, 8>> lines(std::size_t{1} << 20U);
@@ -96,11 +28,6 @@ void other_work() {
         state = state * 6364136223846793005U + 1442695040888963407U;
         ++lines[state >> 44U][0];
     }
-}
-
-double clock_ns() {
-    const auto now = std::chrono::steady_clock::now().time_since_epoch();
-    return std::chrono::duration<double, std::nano>(now).count();
 }
 
 double median(std::vector<double> values) {
@@ -167,6 +94,30 @@ struct Stream {
     double bytes() const { return static_cast<double>(map.bytes()) / static_cast<double>(map.entries()); }
 };
 
+template <typename Pattern, typename Add>
+void compare(const Pattern& pattern, const Add& add) {
+    std::vector<double> ours, theirs, ratios;
+    DropIn drop_in(pattern.window);
+    Reimplementation reimplementation(pattern.window);
+    // The first turn fills the pools.
+    pattern.run(drop_in);
+    pattern.run(reimplementation);
+    drop_in.allocator.allocations = 0;
+    for (int round = 0; round < 7; ++round) {
+        ours.push_back(pattern.run(drop_in));
+        theirs.push_back(pattern.run(reimplementation));
+        ratios.push_back(ours.back() / theirs.back());
+    }
+    const double allocations = 1000.0 * drop_in.allocator.allocations / (ours.size() * pattern.messages());
+    const auto [least, most] = std::minmax_element(ratios.begin(), ratios.end());
+    const std::string name = pattern.name + ("_" + std::to_string(pattern.size));
+    std::printf("%-16s %12.0f %17.0f %6.2f (%.2f to %.2f) %18.2f %9zu\n", name.c_str(), median(ours),
+                median(theirs), median(ratios), *least, *most, allocations, drop_in.bytes() / 1024);
+    add(name, median(ratios), "ratio");
+    add("allocations_" + name, allocations, "per 1,000 messages");
+    add("bytes_left_" + name, drop_in.bytes(), "B");
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -182,7 +133,13 @@ int main(int argc, char** argv) {
         file << ", \"unit\": \"" << unit << "\"}";
         separator = ",\n";
     };
-    std::printf("%22s %12s %12s %14s\n", "", "tight, ns", "between, ns", "bytes/entry");
+    std::printf("%16s %12s %17s %21s %18s %9s\n", "", "drop-in, ns", "reimplementation", "ratio",
+                "allocations/1,000", "KiB left");
+    for (const std::uint64_t size : {1, 10}) compare(Broadcast{size}, add);
+    for (const std::uint64_t size : {1000, 10'000}) compare(Proxy{size}, add);
+    for (const std::uint64_t size : {300'000, 3'000'000}) compare(Backlog{size}, add);
+
+    std::printf("\n%22s %12s %12s %14s\n", "", "tight, ns", "between, ns", "bytes/entry");
     for (const auto& [size, entries] : {std::pair("1m", 1'000'000), std::pair("20m", 20'000'000)}) {
         Stream<DropIn> ours(entries);
         Stream<Reimplementation> theirs(entries);

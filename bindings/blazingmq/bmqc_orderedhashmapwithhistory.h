@@ -7,6 +7,8 @@
 #ifndef INCLUDED_BMQC_ORDEREDHASHMAPWITHHISTORY
 #define INCLUDED_BMQC_ORDEREDHASHMAPWITHHISTORY
 
+#include "queuecore_nodepool.h"
+
 #include <queuecore.h>
 
 #include <bsl_type_traits.h>
@@ -38,6 +40,13 @@ struct OrderedHashMapWithHistory_ImpDetails {
 template <class VALUE>
 void clean(VALUE&) {}
 
+// Live messages are in a list. queuecore's history knows their keys, and those of erased messages. A small
+// hash table in front of it saves most cache misses, since BlazingMQ looks up each live message several times.
+//
+// Two kinds of queue never need a key remembered: a proxy has no timeout, and a broadcast queue calls clear()
+// instead of erase(). So while `remembers_` is false, up to MAX_CACHE messages are "cache-only": the history
+// does not know them. With a timeout, that lasts from a clear() to the next erase(), or until they are too many.
+//
 // HASH is ignored: queuecore hashes the bytes of the key.
 template <typename KEY,
           typename VALUE,
@@ -52,7 +61,8 @@ class OrderedHashMapWithHistory {
     struct Node {
         Node* next = nullptr;
         Node* previous;
-        qc_entry entry;
+        Node* nextInBucket = nullptr;
+        qc_entry entry;  // 0: cache-only
         bsls::Types::Int64 insertedAt;
         union {
             VALUE_TYPE value;
@@ -101,15 +111,16 @@ class OrderedHashMapWithHistory {
         options.allocator = {allocate, deallocate, this};
         const qc_status status = qc_history_create(timeout_, &options, &history_);
         if (status != QC_OK) {
-            allocator_->deallocate(end_);
+            nodes_.release(end_);
             check(status);
         }
     }
     ~OrderedHashMapWithHistory() {
         destroyAll();
         qc_history_destroy(history_);
-        allocator_->deallocate(end_->next);
-        allocator_->deallocate(end_);
+        allocator_->deallocate(cache_);
+        if (end_->next) nodes_.release(end_->next);
+        nodes_.release(end_);
     }
     OrderedHashMapWithHistory(const OrderedHashMapWithHistory&) = delete;
     OrderedHashMapWithHistory& operator=(const OrderedHashMapWithHistory&) = delete;
@@ -123,7 +134,7 @@ class OrderedHashMapWithHistory {
     const_iterator find(const KEY& key) const { return const_iterator(findNode(key)); }
     std::size_t count(const KEY& key) const { return findNode(key) != end_; }
     // Whether the key is live, or was erased and is still remembered.
-    bool isInHistory(const KEY& key) const { return lookUp(key).before != QC_ABSENT; }
+    bool isInHistory(const KEY& key) const { return remembers_ ? lookUp(key).before != QC_ABSENT : count(key); }
 
     // Inserts a message, also if its key is remembered. If the key is live, returns that message and false.
     template <typename SOURCE_TYPE>
@@ -150,19 +161,21 @@ class OrderedHashMapWithHistory {
     int gc(TimeType now, unsigned batchSize = 0) {
         std::size_t removed = 0;
         int more = 0;
-        check(qc_history_gc(history_, latest(now), batchSize ? batchSize : SIZE_MAX, &removed, &more));
+        check(qc_history_gc(history_, now, batchSize ? batchSize : SIZE_MAX, &removed, &more));
         const int result = static_cast<int>(std::min<std::size_t>(removed, INT_MAX));
         return more ? -result : result;
     }
 
     void clear() {
-        check(qc_history_clear(history_));
+        if (remembers_ || size_ > cacheOnly_) check(qc_history_clear(history_));
         destroyAll();
+        remembers_ = false;
     }
 
     bool empty() const { return begin_ == end_; }
     std::size_t size() const { return size_; }
     std::size_t historySize() const {
+        if (!remembers_) return 0;
         qc_history_stats stats = {};
         stats.struct_size = sizeof stats;
         check(qc_history_get_stats(history_, &stats));
@@ -171,7 +184,6 @@ class OrderedHashMapWithHistory {
 
   private:
     static constexpr std::size_t MAX_CACHE = 4096;
-    static constexpr std::size_t MAX_UNUSED = 64;
 
     typedef decltype(qc_history_insert) Insert;
     typedef decltype(qc_history_erase) Erase;
@@ -180,21 +192,32 @@ class OrderedHashMapWithHistory {
     bsl::pair<iterator, bool> insertWith(Insert* insertKey, const SOURCE_TYPE& value, TimeType timePoint) {
         // Everything that can throw comes before the insert. So there is nothing to undo.
         Node* const node = end_;
-        if (!node->next) node->next = newNode();
+        if (!node->next) node->next = nodes_.acquire();
         if (size_ * 2 >= cacheSize_ && cacheSize_ < MAX_CACHE) growCache();
+        if (cacheOnly_ == MAX_CACHE) startRemembering();
         bslalg::ScalarPrimitives::construct(&node->value, value, allocator_);
-        const qc_key key = keyOf(node->value.first);
-        qc_lookup found = {};
-        const qc_status status = insertKey(history_, &key, reinterpret_cast<std::uintptr_t>(node), timePoint,
-                                           latest(timePoint), &found);
-        if (status != QC_OK || found.entry == 0 || found.before == QC_LIVE) {
-            node->value.~VALUE_TYPE();
-            check(status);
-            return bsl::pair<iterator, bool>(iterator(nodeOf(found)), false);
-        }
-        node->entry = found.entry;
         node->insertedAt = timePoint;
-        cached(key) = node;
+        const KEY& key = node->value.first;
+        const auto reject = [&](Node* live) {
+            node->value.~VALUE_TYPE();
+            return bsl::pair<iterator, bool>(iterator(live), false);
+        };
+        Node*& inCache = cached(key);
+        if (cacheOnly_ && inCache && !inCache->entry) return reject(inCache);
+        if (!remembers_ && cacheOnly_ < MAX_CACHE) {
+            if (Node* const live = findInHistory(key); live != end_) return reject(live);
+            node->entry = 0;
+            ++cacheOnly_;
+        } else {
+            qc_lookup found = {};
+            const qc_status status = addToHistory(insertKey, node, &found);
+            if (status != QC_OK || found.entry == 0 || found.before == QC_LIVE) {
+                const auto result = reject(nodeOf(found));
+                check(status);
+                return result;
+            }
+        }
+        inCache = node;
         ++size_;
         end_ = node->next;
         end_->previous = node;
@@ -202,15 +225,40 @@ class OrderedHashMapWithHistory {
     }
 
     void eraseWith(Erase* eraseKey, Node* node) {
-        check(eraseKey(history_, node->entry));
-        Node*& inCache = cached(keyOf(node->value.first));
-        if (inCache == node) inCache = nullptr;
-        --size_;
+        startRemembering();
+        if (node->entry) check(eraseKey(history_, node->entry));
         node->next->previous = node->previous;
         (node == begin_ ? begin_ : node->previous->next) = node->next;
         destroy(node);
     }
 
+    qc_status addToHistory(Insert* insertKey, Node* node, qc_lookup* found) {
+        const qc_key key = keyOf(node->value.first);
+        const qc_status status = insertKey(history_, &key, reinterpret_cast<std::uintptr_t>(node),
+                                           node->insertedAt, node->insertedAt, found);
+        node->entry = found->entry;
+        return status;
+    }
+    void startRemembering() {
+        if (!remembers_ && timeout_ > 0) addAllToHistory();
+    }
+    // All messages are cache-only, and stay so if this throws.
+    void addAllToHistory() {
+        for (Node* node = begin_; node != end_; node = node->next) {
+            qc_lookup found = {};
+            const qc_status status = addToHistory(qc_history_readmit, node, &found);
+            if (status == QC_OK) continue;
+            for (Node* added = begin_; added != node; added = added->next) {
+                qc_history_forget(history_, std::exchange(added->entry, 0));
+            }
+            check(status);
+        }
+        remembers_ = true;
+        cacheOnly_ = 0;
+        refillCache();
+    }
+
+    Node* findInHistory(const KEY& key) const { return size_ > cacheOnly_ ? nodeOf(lookUp(key)) : end_; }
     qc_lookup lookUp(const KEY& key) const {
         const qc_key bytes = keyOf(key);
         qc_lookup found = {};
@@ -226,54 +274,53 @@ class OrderedHashMapWithHistory {
         return bytes;
     }
 
-    // BlazingMQ looks up each live message several times. A small table of live messages, by a hash of their
-    // keys, saves most of the cache misses that a lookup in the history costs. It need not have all of them:
-    // a new message replaces another one, and a larger table starts empty.
-    Node*& cached(const qc_key& key) const {
-        std::uint64_t half[2];
-        std::memcpy(half, &key, sizeof half);
+    static bool hasKey(const Node* node, const KEY& key) {
+        return std::memcmp(&node->value.first, &key, sizeof key) == 0;
+    }
+
+    // A bucket is a chain of cache-only messages, and at its end at most one other, which the next insert
+    // replaces. Returns the link to the cache-only message with this key, or else that end.
+    Node*& cached(const KEY& key) const {
+        std::uint64_t half[2] = {};
+        std::memcpy(half, &key, sizeof key);
         const std::uint64_t hash = half[0] * 0x9e3779b97f4a7c15 + half[1] * 0xd1b54a32d192ed03;
-        return cache_[(hash >> 48) & (cacheSize_ - 1)];
+        Node** link = &cache_[(hash >> 32) * cacheSize_ >> 32];
+        while (cacheOnly_ && *link && !(*link)->entry && !hasKey(*link, key)) link = &(*link)->nextInBucket;
+        return *link;
     }
     void growCache() {
         const std::size_t size = cacheSize_ ? cacheSize_ * 4 : 16;
         Node** const cache = static_cast<Node**>(allocator_->allocate(size * sizeof(Node*)));
-        allocator_->deallocate(cache_);
-        cache_ = std::fill_n(cache, size, nullptr) - size;
+        allocator_->deallocate(std::exchange(cache_, cache));
         cacheSize_ = size;
+        refillCache();
+    }
+    // Only for up to MAX_CACHE messages.
+    void refillCache() {
+        std::fill_n(cache_, cacheSize_, nullptr);
+        for (Node* node = begin_; node != end_; node = node->next) {
+            node->nextInBucket = nullptr;
+            cached(node->value.first) = node;
+        }
     }
     Node* findNode(const KEY& key) const {
         if (empty()) return end_;
-        const auto hasKey = [&](Node* node) {
-            return std::memcmp(&node->value.first, &key, sizeof key) == 0;
-        };
         // Messages are mostly acknowledged in order.
-        if (hasKey(begin_)) return begin_;
-        Node* const node = cached(keyOf(key));
-        return node && hasKey(node) ? node : nodeOf(lookUp(key));
+        if (hasKey(begin_, key)) return begin_;
+        Node* const node = cached(key);
+        return node && hasKey(node, key) ? node : findInHistory(key);
     }
 
-    // Threads that take the time may pass it a little out of order. So the later one of the last two counts.
-    TimeType latest(TimeType now) { return std::max(now, std::exchange(lastTime_, now)); }
-
-    // Keeps a few unused nodes: a queue in balance allocates nothing.
-    Node* newNode() {
-        if (!unused_) return new (allocator_->allocate(sizeof(Node))) Node;
-        --unusedCount_;
-        return new (std::exchange(unused_, unused_->next)) Node;
-    }
     void destroy(Node* node) {
+        Node*& inCache = cached(node->value.first);
+        if (inCache == node) inCache = node->nextInBucket;
+        if (!node->entry) --cacheOnly_;
+        --size_;
         node->value.~VALUE_TYPE();
-        if (unusedCount_ == MAX_UNUSED) return allocator_->deallocate(node);
-        node->next = std::exchange(unused_, node);
-        ++unusedCount_;
+        nodes_.release(node);
     }
     void destroyAll() {
         while (begin_ != end_) destroy(std::exchange(begin_, begin_->next));
-        while (unused_) allocator_->deallocate(std::exchange(unused_, unused_->next));
-        unusedCount_ = 0;
-        allocator_->deallocate(std::exchange(cache_, nullptr));
-        cacheSize_ = size_ = 0;
     }
 
     void check(qc_status status) const {
@@ -306,14 +353,14 @@ class OrderedHashMapWithHistory {
 
     const TimeType timeout_;
     bslma::Allocator* const allocator_;
-    Node* unused_ = nullptr;
-    std::size_t unusedCount_ = 0;
-    Node* end_ = newNode();
+    queuecore::detail::NodePool<Node> nodes_{allocator_};
+    Node* end_ = nodes_.acquire();
     Node* begin_ = end_;
     std::size_t size_ = 0;
     Node** cache_ = nullptr;
     std::size_t cacheSize_ = 0;
-    TimeType lastTime_ = 0;
+    std::size_t cacheOnly_ = 0;
+    bool remembers_ = timeout_ > 0;
     qc_history* history_ = nullptr;
     std::exception_ptr error_;  // what the allocator has thrown
 };
