@@ -476,7 +476,8 @@ typedef struct qc_cursor_options {
     uint32_t lazy_dispatch;
     // 1: keep no new message in memory.
     uint32_t bypass_cache;
-    // qc_cursor_configure() ignores it.
+    // qc_cursor_configure() ignores it. A thread that is waking the cursor while it is destroyed frees the last blocks
+    // before its own call returns.
     qc_allocator allocator;
     // 0: a queue of which consumers hold nothing may always load one message. 1: it waits for its turn rather than take a
     // parent beyond 110 % of its limit. A turn reserves memory, so answer each on_ready with a pull, if only of 0 messages.

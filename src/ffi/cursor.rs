@@ -134,7 +134,8 @@ pub struct qc_cursor_options {
     pub lazy_dispatch: u32,
     /// 1: keep no new message in memory.
     pub bypass_cache: u32,
-    /// qc_cursor_configure() ignores it.
+    /// qc_cursor_configure() ignores it. A thread that is waking the cursor while it is destroyed frees the last blocks
+    /// before its own call returns.
     pub allocator: qc_allocator,
     /// 0: a queue of which consumers hold nothing may always load one message. 1: it waits for its turn rather than take a
     /// parent beyond 110 % of its limit. A turn reserves memory, so answer each on_ready with a pull, if only of 0 messages.

@@ -91,7 +91,7 @@ impl Usage {
     }
 
     /// Counts a change on all levels.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn add(&self, change: i64) -> bool {
         if tsan::is_active() {
             self.counts().for_each(tsan::release);
@@ -173,11 +173,32 @@ impl Shared<Usage> {
     }
 
     /// Counts a change on all levels.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn count(&self, change: i64) {
         if self.add(change) {
             self.attend();
         }
+    }
+
+    /// Same as `try_reserve` at half the cost, for a caller that has just seen room at the parents. It counts first and
+    /// checks then, so if another thread has taken that room meanwhile, a level exceeds its limit for a moment.
+    #[inline(always)]
+    pub(crate) fn reserve_optimistically(&self, bytes: i64) -> bool {
+        let fits = |count: &Count, bytes| count.total.load(Acquire) + bytes <= count.reservable.load(Relaxed);
+        if fits(&self.count, bytes) {
+            let must_attend = self.add(bytes);
+            let has_fitted = self.counts().all(|count| fits(count, 0));
+            if !has_fitted {
+                self.give_back(bytes, usize::MAX);
+            }
+            if must_attend || !has_fitted {
+                self.attend();
+            }
+            if has_fitted {
+                return true;
+            }
+        }
+        self.try_reserve(bytes as u64).is_ok()
     }
 
     /// Counts a change at this level alone.

@@ -183,3 +183,15 @@ fn a_reserved_message_counts_once() {
     }
     assert_eq!(bytes(&queue.usage), 30 * MIB);
 }
+
+#[test]
+fn a_cache_does_not_take_what_is_held_back_for_a_producer() {
+    let broker = broker(GIB);
+    let mut queue = Queue::new(&broker, 0, 50 * MIB);
+    let ticket = broker.reserve_async(150 * MIB, |_| ()).unwrap().unwrap();
+    broker.decrease(100 * MIB).unwrap();
+    queue.pull_all();
+    queue.push(1);
+    assert_eq!((bytes(&queue.usage), bytes(&broker)), (0, GIB - 100 * MIB));
+    broker.cancel(ticket).unwrap();
+}
