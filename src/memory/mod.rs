@@ -124,7 +124,8 @@ impl Clone for Heap {
 impl Drop for Heap {
     fn drop(&mut self) {
         let Some(block) = self.0 else { return };
-        if self.source().is_some_and(|source| crate::sync::drop_reference(&source.heaps)) {
+        // SAFETY: as in `source`. Only the count is borrowed: once it has dropped, another thread may free the rest.
+        if crate::sync::drop_reference(unsafe { &(*block.as_ptr()).heaps }) {
             // SAFETY: this was the last heap. The source moves out of its block, and then frees it.
             let source = unsafe { block.read() };
             // SAFETY: `over` allocated the block from this source with this layout.

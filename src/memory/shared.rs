@@ -41,7 +41,8 @@ impl<T> Shared<T> {
 
     /// Returns the value's address. The value lives until `from_raw` has made a pointer of it again.
     pub fn into_raw(self) -> *const T {
-        let value = std::ptr::from_ref(&*self);
+        // SAFETY: as in `deref`. A pointer made from a `&T` would not permit `from_raw` to reach the count.
+        let value = unsafe { &raw const (*self.0.as_ptr()).value };
         std::mem::forget(self);
         value
     }
