@@ -139,7 +139,7 @@ typedef struct qc_record {
     // Your value; 0 if the message is remembered, unless remember_values is set.
     uint64_t value;
     // When its window started. Up to a millionth of the window later than what you have passed; more if
-    // that was more than two windows ago.
+    // the window had already ended then.
     int64_t inserted_at;
     // 0: the message was erased and is remembered.
     qc_entry entry;

@@ -72,7 +72,7 @@ pub struct qc_record {
     /// Your value; 0 if the message is remembered, unless remember_values is set.
     pub value: u64,
     /// When its window started. Up to a millionth of the window later than what you have passed; more if
-    /// that was more than two windows ago.
+    /// the window had already ended then.
     pub inserted_at: i64,
     /// 0: the message was erased and is remembered.
     pub entry: qc_entry,

@@ -11,7 +11,7 @@ pub struct Record {
     /// The caller's value; 0 if the message is remembered, except after [`History::with_remembered_values`].
     pub value: u64,
     /// When the window started. Up to a millionth of the window later than what the caller has passed;
-    /// more if that was more than two windows ago.
+    /// more if the window had already ended then.
     pub inserted_at: i64,
     /// `None` if the message is remembered.
     pub entry: Option<Entry>,
