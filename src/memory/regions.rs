@@ -3,8 +3,10 @@
 //! takes whole pages, which can have 64 KiB.
 //!
 //! A region is one mapping with blocks of one size, side by side. A page is released when no block in use
-//! touches it, and a region is unmapped with its last block.
+//! touches it, and a region is unmapped with its last block. Under `mlockall`, each page is locked from its first
+//! use until it is released.
 
+use std::ffi::c_void;
 use std::ops::Range;
 use std::ptr::NonNull;
 
@@ -42,7 +44,9 @@ impl Regions {
             bytes += region.capacity * block_size;
         }
         self.0.try_reserve(1).ok()?;
-        let region = Region::map(block_size, bytes.clamp(MIN_REGION, MAX_REGION).div_ceil(block_size))?;
+        let capacity = bytes.clamp(MIN_REGION, MAX_REGION).div_ceil(block_size);
+        // Near a limit of the process, a smaller region may still fit.
+        let region = (0..=capacity.ilog2()).find_map(|shift| Region::map(block_size, capacity >> shift))?;
         let at = self.0.partition_point(|other| other.start < region.start);
         self.0.insert(at, region);
         self.0[at].allocate()
@@ -69,7 +73,7 @@ impl Regions {
             if region.block_size == HUGE_PAGE {
                 libc::madvise(first, pages.len(), libc::MADV_NOHUGEPAGE);
             }
-            libc::madvise(first, pages.len(), libc::MADV_DONTNEED);
+            release(first, pages.len());
         }
         if region.len == 0 {
             self.0.remove(at);
@@ -85,8 +89,8 @@ impl Region {
         in_use.resize(capacity.div_ceil(64), 0);
         let align = if block_size == HUGE_PAGE { HUGE_PAGE } else { BLOCK_ALIGN };
         let size = capacity * block_size + align - BLOCK_ALIGN;
-        let (protection, flags) =
-            (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
+        // Under `mlockall`, the system would fill all of an accessible mapping now.
+        let (protection, flags) = (libc::PROT_NONE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
         // SAFETY: an anonymous mapping at an address that the kernel chooses affects no other memory.
         let address = unsafe { libc::mmap(std::ptr::null_mut(), size, protection, flags, -1, 0) };
         let first = NonNull::new(address.cast::<u8>()).filter(|_| address != libc::MAP_FAILED)?;
@@ -94,6 +98,11 @@ impl Region {
         let start = unsafe {
             // A system that uses huge pages unasked would fill the free blocks with memory.
             libc::madvise(address, size, libc::MADV_NOHUGEPAGE);
+            release(address, size);
+            if libc::mprotect(address, size, libc::PROT_READ | libc::PROT_WRITE) != 0 {
+                libc::munmap(address, size);
+                return None;
+            }
             first.add(first.align_offset(align))
         };
         Some(Region {
@@ -145,6 +154,26 @@ impl Drop for Region {
     fn drop(&mut self) {
         // SAFETY: the region owns the mapping. It ends with its last block, or with its heap.
         unsafe { libc::munmap(self.mapping.as_ptr().cast(), self.mapping.len()) };
+    }
+}
+
+/// Gives the memory of pages back to the system. Locked ones are locked again at their next use.
+///
+/// # Safety
+/// The pages are in a region, and nothing needs their contents.
+unsafe fn release(first: *mut c_void, size: usize) {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let is_locked = libc::madvise(first, size, libc::MADV_DONTNEED) != 0
+            && std::io::Error::last_os_error().raw_os_error() == Some(libc::EINVAL);
+        // `MADV_DONTNEED_LOCKED` would need Linux 5.18, and the function `mlock2` glibc 2.27.
+        let lock_at_use = || libc::syscall(libc::SYS_mlock2, first, size, libc::MLOCK_ONFAULT) == 0;
+        // Pages stay locked in a process that has lost the right to lock them again.
+        if is_locked && lock_at_use() {
+            libc::munlock(first, size);
+            libc::madvise(first, size, libc::MADV_DONTNEED);
+            lock_at_use();
+        }
     }
 }
 
