@@ -109,8 +109,10 @@ mod loom_models {
     use crate::memory::Heap;
     use crate::usage::Options;
 
+    type Join = Box<dyn FnOnce()>;
+
     /// Runs `cursor` while another thread frees the bytes that its turn waits for.
-    fn model(cursor: fn(Turn, &Shared<Notifier>, Box<dyn FnOnce()>)) {
+    fn model(cursor: fn(Turn, &Shared<Notifier>, Join)) {
         let mut builder = loom::model::Builder::new();
         builder.preemption_bound.get_or_insert(2);
         builder.max_branches = 100_000;
