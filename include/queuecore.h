@@ -18,7 +18,7 @@
  * Callbacks A callback must not throw, must not end its thread, and must not wait for space at the tracker that calls
  *           it. Destroying an object, cancelling a request or replacing a callback waits until a running call of that
  *           callback has returned, except from inside it. After that its ctx may be freed. Callbacks run inside your own
- *           calls, and neither they nor your allocator run under a lock of the library.
+ *           calls, and neither they nor a qc_allocator run under a lock of the library.
  * Fork      The library starts no thread. A child process may use it, and its copies of all objects, only if no other
  *           thread was inside a call of the library at the time of the fork.
  *
@@ -67,7 +67,9 @@ typedef enum qc_status {
 } qc_status;
 
 // Your allocator, for all memory that grows with use. Both functions or none. Any thread may call them. alloc may
-// return NULL: the call that needed the memory then fails with QC_ERR_NO_MEMORY.
+// return NULL: the call that needed the memory then fails with QC_ERR_NO_MEMORY. Other blocks must be aligned to align.
+// The functions and ctx stay valid until the object, and all that keep it alive, are destroyed. They must not throw, and must
+// not use the history or cursor that calls them.
 typedef struct qc_allocator {
     void *(*alloc)(void *ctx, size_t size, size_t align);
     void (*free)(void *ctx, void *block, size_t size, size_t align);
@@ -343,9 +345,10 @@ qc_status qc_usage_reserve(qc_usage *usage, uint64_t bytes, int64_t timeout_ns);
 // Waits until no level is full, without reserving anything: up to timeout_ns, forever if negative.
 qc_status qc_usage_wait_for_space(qc_usage *usage, int64_t timeout_ns);
 
-// Same as qc_usage_reserve(), for threads that must not block. notify is called once, by any thread, possibly before this
-// returns. *ticket is for qc_usage_cancel(), or 0 if the request need not wait. It is written before notify is called,
-// which may free it. ticket may be NULL. See also qc_usage_tick().
+// Same as qc_usage_reserve(), for threads that must not block. Unless this fails, notify is called once, by any thread. If
+// the bytes fit, that is inside this call: so a notify that goes on with more messages should loop over
+// qc_usage_try_reserve(), not recurse. *ticket is for qc_usage_cancel(), or 0 if the request need not wait. It is written
+// before notify is called, which may free it. ticket may be NULL. See also qc_usage_tick().
 qc_status qc_usage_reserve_async(qc_usage *usage,
                                  uint64_t bytes,
                                  qc_notify_fn notify,

@@ -5,7 +5,7 @@ use std::fmt;
 /// The result of a call that can fail.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why a call failed. A call that fails changes nothing.
+/// Why a call failed. Unless it says otherwise, it has left the host's messages and bytes as they were.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Error {
     /// Wrong use of a pointer in C: the argument, and what is wrong with it.

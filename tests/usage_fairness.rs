@@ -6,6 +6,7 @@ use queuecore::{Heap, Shared};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::thread;
+use std::time::Duration;
 
 const KIB: u64 = 1024;
 const MIB: u64 = 1024 * KIB;
@@ -102,9 +103,9 @@ fn the_oldest_request_is_served_within_two_turnovers() {
     for (producer, piece) in
         [(Producer::Polls(1), KIB), (Producer::Polls(300), 100 * KIB), (Producer::CallsBack, 4 * KIB)]
     {
-        for bytes in [200 * KIB, 2 * MIB, 16 * MIB, 30 * MIB, LIMIT - 4 * piece] {
+        for bytes in [200 * KIB, 2 * MIB, 4 * MIB, 30 * MIB, LIMIT - 4 * piece] {
             let usage = tracker(LIMIT, None);
-            if matches!(producer, Producer::CallsBack) && bytes > LIMIT / 4 {
+            if matches!(producer, Producer::CallsBack) && bytes > LIMIT / 16 {
                 usage.tick();
             }
             let mut traffic = Traffic::new(&usage, producer, piece);
@@ -150,15 +151,19 @@ fn two_full_levels_do_not_refuse_a_request_in_turn() {
 #[test]
 fn memory_that_is_never_freed_does_not_stop_small_traffic() {
     let polls = Producer::Polls(1);
-    for (producer, stuck, bytes) in
-        [(polls, 40, 30), (polls, 60, 8), (polls, 1, 64), (Producer::CallsBack, 40, 30)]
-    {
+    for (producer, stuck, bytes) in [
+        (polls, 40, 30),
+        (polls, 60, 8),
+        (polls, 1, 64),
+        (Producer::CallsBack, 40, 30),
+        (Producer::CallsBack, 58, 8),
+    ] {
         let usage = tracker(LIMIT, None);
         usage.increase(stuck * MIB).unwrap();
         let mut traffic = Traffic::new(&usage, producer, KIB);
         let is_served = request(&usage, bytes * MIB);
         let freed = (0..4 * LIMIT / KIB).fold(0, |_, _| traffic.step());
-        assert!(freed > 4 * LIMIT / 100 * 99 && !is_served(), "{producer:?} {stuck} {freed}");
+        assert!(freed > 3 * LIMIT && !is_served(), "{producer:?} {stuck} {freed}");
     }
 }
 
@@ -198,4 +203,100 @@ fn one_decrease_serves_many_requests_in_order() {
     }
     usage.decrease(100_000).unwrap();
     assert_eq!((next.load(SeqCst), usage.stats().waiting), (100_000, 0));
+}
+
+/// The pauses are longer than the least patience, and the allowance runs out within a batch.
+#[test]
+fn a_consumer_that_frees_in_batches_is_waited_for() {
+    let usage = tracker(LIMIT, None);
+    usage.tick();
+    let mut traffic = Traffic::new(&usage, Producer::CallsBack, KIB);
+    let is_served = request(&usage, 30 * MIB);
+    while !is_served() {
+        thread::sleep(Duration::from_millis(15));
+        usage.tick();
+        traffic.step();
+        usage.decrease(1500 * KIB).unwrap();
+        traffic.freed += 1500;
+        assert!(traffic.step() < 2 * LIMIT);
+    }
+}
+
+#[test]
+fn without_ticks_only_a_starving_request_holds_callbacks_up() {
+    let usage = tracker(LIMIT, None);
+    usage.increase(LIMIT).unwrap();
+    let (_large, small) = (request(&usage, 4 * MIB), request(&usage, 2 * MIB));
+    usage.decrease(3 * MIB).unwrap();
+    assert!(small());
+}
+
+#[test]
+fn a_stop_serves_nobody() {
+    for stop in [Shared::<Usage>::stop, Shared::<Usage>::close] {
+        let usage = tracker(6400, None);
+        usage.increase(6340).unwrap();
+        let (_large, small) = (request(&usage, 100), request(&usage, 50));
+        let was_served = small();
+        stop(&usage);
+        assert_eq!((small(), usage.stats().waiting), (was_served, 0));
+    }
+}
+
+#[test]
+fn no_parent_holds_memory_back_for_a_request_that_waits_at_a_child() {
+    let root = tracker(1000, None);
+    let middle = tracker(100, Some(&root));
+    let leaf = tracker(50, Some(&middle));
+    middle.increase(100).unwrap();
+    root.increase(1000).unwrap();
+    let is_served = request(&leaf, 40);
+    middle.decrease(100).unwrap();
+    leaf.increase(50).unwrap();
+    root.decrease(1000).unwrap();
+    assert!(!is_served() && middle.try_reserve(50).is_ok());
+}
+
+#[test]
+fn a_trickle_does_not_keep_a_request_from_free_memory() {
+    let usage = tracker(LIMIT, None);
+    usage.tick();
+    usage.increase(40 * MIB).unwrap();
+    let (_hopeless, medium) = (request(&usage, 30 * MIB), request(&usage, 10 * MIB));
+    for _ in 0..100 {
+        drop(usage.try_acquire(100));
+        thread::sleep(Duration::from_millis(1));
+        usage.tick();
+    }
+    assert!(medium());
+}
+
+#[test]
+fn nothing_is_held_back_from_a_wait_for_space() {
+    let usage = tracker(LIMIT, None);
+    usage.increase(LIMIT).unwrap();
+    let is_served = request(&usage, MIB);
+    thread::scope(|scope| {
+        let waiter = scope.spawn(|| usage.wait_for_space(None));
+        while usage.stats().waiting < 2 {
+            thread::yield_now();
+        }
+        // Steadily, so that the turn does not stall.
+        while !waiter.is_finished() {
+            usage.decrease(32).unwrap();
+            thread::sleep(Duration::from_micros(100));
+        }
+    });
+    assert!(!is_served());
+}
+
+#[test]
+fn a_busy_listener_does_not_starve_requests() {
+    let usage = tracker(100, None);
+    usage.increase(100).unwrap();
+    let (is_served, listened) = (request(&usage, 1), usage.clone());
+    usage.listen(move |_, percent| _ = (percent > 0 && !is_served()).then(|| listened.decrease(1))).unwrap();
+    usage.decrease(1).unwrap();
+    assert!(usage.bytes() > 90);
+    usage.close();
 }

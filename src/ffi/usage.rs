@@ -6,7 +6,7 @@ use super::object::{Opaque, call, create, destroy, shared};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{Ordering::Relaxed, known_processor, tsan};
-use crate::usage::tracker::Unfinished;
+use crate::usage::tracker::{Reserved, Unfinished};
 use crate::usage::{Goal, Options, Usage, amount, below};
 use std::ffi::c_void;
 use std::time::Duration;
@@ -236,7 +236,7 @@ unsafe fn reserve(
 ) -> qc_status {
     // SAFETY: as the caller promises.
     match unsafe { arguments(usage, bytes) }.map(|(found, amount)| found.reserve_quickly(amount)) {
-        Ok(Some(false)) => qc_status::QC_OK,
+        Ok(Reserved::Done) => qc_status::QC_OK,
         // SAFETY: as above.
         Ok(result) => unsafe {
             call_usage(usage, move |usage| {
@@ -281,9 +281,10 @@ fn timeout(nanoseconds: i64) -> Option<Duration> {
     u64::try_from(nanoseconds).ok().map(Duration::from_nanos)
 }
 
-/// Same as qc_usage_reserve(), for threads that must not block. notify is called once, by any thread, possibly before this
-/// returns. *ticket is for qc_usage_cancel(), or 0 if the request need not wait. It is written before notify is called,
-/// which may free it. ticket may be NULL. See also qc_usage_tick().
+/// Same as qc_usage_reserve(), for threads that must not block. Unless this fails, notify is called once, by any thread. If
+/// the bytes fit, that is inside this call: so a notify that goes on with more messages should loop over
+/// qc_usage_try_reserve(), not recurse. *ticket is for qc_usage_cancel(), or 0 if the request need not wait. It is written
+/// before notify is called, which may free it. ticket may be NULL. See also qc_usage_tick().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_reserve_async(
     usage: *mut qc_usage,

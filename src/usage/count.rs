@@ -213,8 +213,12 @@ impl Count {
     /// The exact usage, for a question that the bounds do not answer. The next ones will.
     #[inline]
     fn ask(&self, mark: u32) -> i64 {
-        self.marks.insert(mark);
-        self.exact().unwrap_or_else(|| self.reclaim_now())
+        let exact = self.exact();
+        // A host that only shows the percentage now and then should not get a mark at every step.
+        if mark != EVERY_STEP || exact.is_some() {
+            self.marks.insert(mark);
+        }
+        exact.unwrap_or_else(|| self.reclaim_now())
     }
 
     /// Counts a change. The result is that of invariant 4; it is also `true` if `is_contended` has been set.
@@ -282,7 +286,7 @@ impl Count {
         let add = |total| self.has_room(total, bytes, is_entitled).then(|| total + bytes);
         let total = self.total.fetch_update(AcqRel, Relaxed, add).ok()? + bytes;
         tsan::acquire(self);
-        if !is_entitled && total > self.reservable.load(Relaxed) {
+        if total > self.reservable.load(Relaxed) {
             self.allowance.fetch_sub(bytes, Relaxed);
         }
         Some(self.after_change(total, bytes))

@@ -352,6 +352,8 @@ impl Shared<Usage> {
     /// and so do reservations that need not wait.
     pub fn stop(&self) {
         self.lock().waiters.is_stopped = true;
+        // All are marked first, since the end of one can make room for the next.
+        self.requests().for_each(|request| request.is_stopped.store(true, Relaxed));
         for request in self.requests() {
             end(&request, Err(Error::Stopped));
         }
@@ -365,8 +367,10 @@ impl Shared<Usage> {
     /// Ends everything that would call back: the listener, and the requests that were made at this tracker. Waits for
     /// running calls, except from inside them.
     pub fn close(&self) {
+        let own_requests = || self.requests().filter(|request| request.origin.is_same(self));
+        own_requests().for_each(|request| request.is_stopped.store(true, Relaxed));
         self.stop_listening();
-        for request in self.requests().filter(|request| request.origin.is_same(self)) {
+        for request in own_requests() {
             if !end(&request, Err(Error::Stopped)) {
                 request.join();
             }

@@ -9,7 +9,7 @@ use super::callback::call_host;
 use super::turn::PATIENCE;
 use crate::error::{Error, Result};
 use crate::memory::Heap;
-use crate::sync::{self, Condvar, Instant, Mutex};
+use crate::sync::{self, AtomicBool, Condvar, Instant, Mutex};
 use allocator_api2::boxed::Box;
 
 pub(super) type Callback = Box<dyn Fn(Result<()>) + Send + Sync, Heap>;
@@ -31,6 +31,8 @@ pub(super) struct Request<Tracker> {
     pub(super) ticket: u64,
     pub(super) since: Instant,
     pub(super) goal: Goal,
+    /// It is about to be ended with `Error::Stopped`, and must not be served meanwhile.
+    pub(super) is_stopped: AtomicBool,
     /// `None`: a thread sleeps until the request has ended.
     callback: Option<Callback>,
     state: Mutex<State>,
@@ -66,7 +68,16 @@ impl<Tracker> Request<Tracker> {
         } else {
             State::Sleeping { alarm: Some(since + PATIENCE) }
         };
-        Request { origin, ticket, since, goal, callback, state: Mutex::new(state), changed: Condvar::new() }
+        Request {
+            origin,
+            ticket,
+            since,
+            goal,
+            is_stopped: AtomicBool::new(false),
+            callback,
+            state: Mutex::new(state),
+            changed: Condvar::new(),
+        }
     }
 
     pub(super) fn bytes(&self) -> i64 {

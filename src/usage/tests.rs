@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used)]
 
 use super::tree::{NO_KEY, NO_KEYS, Node, Tree};
-use super::turn::{Moment, Turn};
 use super::*;
 use crate::sync::{AtomicI64, Mutex, PLAYED};
 use std::collections::BTreeMap;
@@ -289,43 +288,5 @@ fn the_tree_stays_shallow() {
         (0..100_000)
             .for_each(|number| tree.insert(Node::new(number * stride, (), &Heap::default()).unwrap()));
         assert!(tree.depth() < 60, "{}", tree.depth());
-    }
-}
-
-/// Plays a full tracker of 6,400 messages on a clock of its own. A producer takes what it may every 10 ms, and a consumer
-/// frees a batch of messages after each pause. Returns how many it has freed, and whether the request has fitted.
-fn play_turn(need: i64, stuck: i64, batch: i64, pause_ms: u64, is_queued: bool) -> (i64, bool) {
-    let (limit, start) = (6400, sync::now());
-    let (mut free, mut freed, mut allowance) = (0, 0, Turn::first_allowance(need, limit, false));
-    let mut turn = Turn::new(1, need, allowance, free);
-    for ms in (10..=pause_ms * (20 * limit / batch) as u64).step_by(10) {
-        if ms % pause_ms == 0 {
-            let count = batch.min(limit - stuck - free);
-            (free, freed) = (free + count, freed + count);
-        }
-        if free >= need {
-            return (freed, true);
-        }
-        let taken = turn.room(free, allowance);
-        (free, allowance) = (free - taken, allowance - taken);
-        let (now, queued, refused) =
-            (start + Duration::from_millis(ms), is_queued.then_some(1), (!is_queued).then_some(1));
-        allowance =
-            turn.observe(&Moment { now, limit, free, allowance, queued, refused }).unwrap_or(allowance);
-    }
-    (freed, false)
-}
-
-#[test]
-fn a_turn_tells_slow_consumers_from_memory_that_is_never_freed() {
-    for is_queued in [false, true] {
-        for (batch, pause_ms) in [(1, 10), (1, 50), (10, 300), (100, 2000), (1000, 100), (1000, 5000)] {
-            for need in [4, 200, 3000, 6400] {
-                let (freed, has_fitted) = play_turn(need, 0, batch, pause_ms, is_queued);
-                assert!(has_fitted && freed <= 2 * 6400, "{need} {batch} {pause_ms} {is_queued}: {freed}");
-            }
-            let (freed, _) = play_turn(3000, 4000, batch, pause_ms, is_queued);
-            assert!(freed >= 10 * 6400, "half of the traffic: {batch} {pause_ms} {is_queued}: {freed}");
-        }
     }
 }

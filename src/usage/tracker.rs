@@ -4,7 +4,7 @@
 //! # Invariants
 //! 1. A thread holds the lock of at most one tracker, and takes that of its count only inside it, or alone.
 //! 2. No code of the host runs under a lock: no callback, no allocator, no destructor.
-//! 3. Whoever settles a count or changes the waiters calls `deliver` before it releases the lock.
+//! 3. Whoever settles a count, queues a request or ends a turn calls `deliver` afterwards, or is inside it.
 //! 4. One thread at a time does the work of a tracker, and looks for more afterwards. Others leave theirs to it. So a
 //!    callback may use the tracker without recursion.
 
@@ -59,6 +59,15 @@ pub(super) struct Locked {
 #[derive(Clone, Copy)]
 pub(crate) struct Unfinished<'a>(&'a Usage, Rest);
 
+/// How far `reserve_quickly` has come.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Reserved {
+    Done,
+    MustAttend,
+    /// Maybe only because credit hides the room.
+    Refused,
+}
+
 /// These functions run no code of the host, so a caller need not keep the tracker alive by a pointer of its own, whose
 /// reference count all threads would share. If they return `true`, `attend` must follow.
 impl Usage {
@@ -99,34 +108,33 @@ impl Usage {
         self.add_quickly(change, sync::processor()).is_some_and(|unfinished| unfinished.finish(change))
     }
 
-    /// Reserves bytes on all levels. `None`: one has refused, maybe because of credit. Unless the result is
-    /// `Some(false)`, `finish_reservation` must follow.
+    /// Reserves bytes on all levels. Unless that is `Done`, `finish_reservation` must follow.
     #[inline(always)]
-    pub(crate) fn reserve_quickly(&self, bytes: i64) -> Option<bool> {
+    pub(crate) fn reserve_quickly(&self, bytes: i64) -> Reserved {
         let processor = sync::processor();
         let first = self.counts().position(|count| !count.reserve_in_shard(bytes, processor));
-        first.map_or(Some(false), |first| self.reserve_from(first, bytes, processor))
+        first.map_or(Reserved::Done, |first| self.reserve_from(first, bytes, processor))
     }
 
     #[inline(never)]
-    fn reserve_from(&self, first: usize, bytes: i64, processor: usize) -> Option<bool> {
+    fn reserve_from(&self, first: usize, bytes: i64, processor: usize) -> Reserved {
         // Looks at the parents first. So it is rare that a level gets its bytes back, which others can see for a moment.
         let refuses = |count: &Count| count.exact().is_some_and(|usage| !count.has_room(usage, bytes, false));
         if self.counts().skip(first + 1).any(refuses) {
             self.give_back(bytes, first);
-            return None;
+            return Reserved::Refused;
         }
         let mut must_attend = false;
         for (level, count) in self.counts().enumerate().skip(first) {
             if !count.reserve_in_shard(bytes, processor) {
                 let Some(is_out_of_bounds) = count.reserve_in_total(bytes, false) else {
                     self.give_back(bytes, level);
-                    return None;
+                    return Reserved::Refused;
                 };
                 must_attend |= is_out_of_bounds;
             }
         }
-        Some(must_attend)
+        if must_attend { Reserved::MustAttend } else { Reserved::Done }
     }
 
     /// Undoes a reservation on the first levels. `attend` must follow.
@@ -246,31 +254,27 @@ impl Shared<Usage> {
             }
             let count = &self.count;
             let percent = || count.step_at(usage).start as i32;
-            if let Some(report) = locked.listener.as_mut().and_then(|listener| listener.report(percent())) {
-                locked = self.work(locked, || call_host(report));
-            } else if let Some(work) =
-                locked.waiters.next(usage, count.limit(), count.allowance.load(Relaxed))
-            {
-                locked = self.work(locked, || match work {
-                    Work::Retry(request) => self.retry(&request),
-                    Work::Notify(request) => _ = end(&request, Ok(())),
-                    Work::SetAlarm(request) => request.set_alarm(),
-                });
-            } else {
+            let report = locked.listener.as_mut().and_then(|listener| listener.report(percent()));
+            let work = locked.waiters.next(usage, count.limit(), count.allowance.load(Relaxed));
+            if report.is_none() && work.is_none() {
                 return;
             }
+            locked.worker = sync::thread_number();
+            drop(locked);
+            if let Some(report) = report {
+                call_host(report);
+            }
+            match work {
+                Some(Work::Retry(request)) => self.retry(&request),
+                Some(Work::Notify(request)) => conclude(&request, None),
+                Some(Work::SetAlarm(request)) => request.set_alarm(),
+                None => {}
+            }
+            locked = self.lock();
+            locked.worker = 0;
+            locked.finished += 1;
+            self.work_done.notify_all();
         }
-    }
-
-    fn work<'a>(&'a self, mut locked: MutexGuard<'a, Locked>, work: impl FnOnce()) -> MutexGuard<'a, Locked> {
-        locked.worker = sync::thread_number();
-        drop(locked);
-        work();
-        locked = self.lock();
-        locked.worker = 0;
-        locked.finished += 1;
-        self.work_done.notify_all();
-        locked
     }
 
     /// Replaces the listener, and waits for a call of the old one on another thread.
@@ -291,11 +295,12 @@ impl Shared<Usage> {
 
     /// Goes on with the result of `reserve_quickly`.
     #[inline]
-    pub(crate) fn finish_reservation(&self, bytes: i64, result: Option<bool>) -> Result<()> {
-        if result == Some(false) {
+    pub(crate) fn finish_reservation(&self, bytes: i64, result: Reserved) -> Result<()> {
+        if result == Reserved::Done {
             return Ok(());
         }
-        let refusing = if result.is_some() || bytes == 0 { None } else { self.charge(bytes, None) };
+        let refusing =
+            if result == Reserved::MustAttend || bytes == 0 { None } else { self.charge(bytes, None) };
         self.attend();
         refusing.map_or(Ok(()), |level| Err(level.full()))
     }
@@ -324,7 +329,9 @@ impl Shared<Usage> {
         }
         let mut locked = self.lock();
         let is_entitled = |locked: &Locked| {
-            request.is_some_and(|it| locked.waiters.is_entitled(it.ticket, it.has_callback(), count.limit()))
+            bytes == 0
+                || request
+                    .is_some_and(|it| locked.waiters.is_entitled(it.ticket, it.has_callback(), count.limit()))
         };
         if is_entitled(&locked) && attempt(count, true) {
             return true;
@@ -374,14 +381,15 @@ impl Shared<Usage> {
             locked.waiters.queue_for_percent(request.ticket, percent);
         } else {
             // Under the lock: if it is new now, its alarm finds it queued.
-            let age = || if sync::now() < request.since + PATIENCE { Sleeper::New } else { Sleeper::Old };
+            let age = || {
+                if sync::now() < request.since + PATIENCE {
+                    Sleeper::New
+                } else {
+                    Sleeper::old(request.bytes())
+                }
+            };
             let sleeper = (!request.has_callback()).then(age);
-            locked.waiters.queue_for_space(
-                request.ticket,
-                request.bytes().max(1),
-                sleeper,
-                self.count.limit(),
-            );
+            locked.waiters.queue_for_space(request.ticket, request.bytes(), sleeper, self.count.limit());
         }
         self.deliver(locked);
     }
@@ -400,12 +408,18 @@ impl Shared<Usage> {
         locked.waiters.dequeue(ticket);
         // A request keeps its room here while it waits for a parent, or the two could refuse it in turn forever. It keeps
         // none at a parent while it waits for a child, which may be full for good.
-        if !refusing.is_some_and(|refusing| self.path().any(|level| level.is_same(refusing))) {
+        if refusing.is_some_and(|refusing| self.path().any(|level| level.is_same(refusing))) {
+            locked.waiters.keep_room(ticket, self.count.limit() - self.count.usage(), &self.count.allowance);
+        } else {
             locked.waiters.end_turn(ticket);
-        } else if locked.waiters.turn() == Some(ticket) {
-            self.count.allowance.store(0, Relaxed);
         }
         drop(locked);
+        for parent in refusing.into_iter().flat_map(|level| level.path().skip(1)) {
+            let mut locked = parent.lock();
+            if locked.waiters.end_turn(ticket) {
+                parent.deliver(locked);
+            }
+        }
         conclude(request, refusing);
     }
 
@@ -420,7 +434,7 @@ impl Shared<Usage> {
             }
             for level in self.path() {
                 let mut locked = level.lock();
-                if locked.waiters.after_alarm(request.ticket, request.bytes().max(1), level.count.limit()) {
+                if locked.waiters.after_alarm(request.ticket, request.bytes(), level.count.limit()) {
                     level.deliver(locked);
                 }
             }
@@ -446,6 +460,10 @@ fn conclude(request: &Request, refusing: Option<&Shared<Usage>>) {
     request.origin.attend();
     match refusing {
         Some(level) => level.enqueue(request),
+        None if request.is_stopped.load(Relaxed) => {
+            request.origin.count(-request.bytes());
+            end(request, Err(Error::Stopped));
+        }
         // It was cancelled, or its time is over.
         None if !end(request, Ok(())) => request.origin.count(-request.bytes()),
         None => {}

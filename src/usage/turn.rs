@@ -1,28 +1,33 @@
 //! How the oldest request at a tracker gets its memory without stopping all others. The rules know no lock and no clock.
 //!
 //! The oldest request has the *turn*. Others may overtake it with an *allowance* of bytes. When that is used up, all memory
-//! that is freed is held back until the request fits. So it is served before the limit has turned over twice.
+//! that is freed is held back until the request fits. So it is served before twice the limit has been freed.
 //!
-//! But the rest may never be freed, and only waiting can tell that from a slow consumer. If others are refused beside free
-//! memory, and none has been freed for four times as long as before, the turn has *stalled*, and they get a new allowance:
+//! That costs little while consumers stay busy with what they have. But the rest may never be freed, and only waiting can
+//! tell that from a slow consumer. So the turn watches for the time of its *patience*: four times the longest *lull* between
+//! two decreases. If memory is freed at less than an eighth of the rate before, the turn has *stalled*, and the others get a
+//! new allowance. A *round* lasts from one stall to the next:
 //!
-//! | since the last stall | so probably | therefore |
+//! | in the last round | so probably | therefore |
 //! |---|---|---|
-//! | nothing was freed | consumers are slow | four times the patience |
+//! | nothing was freed | consumers are slow, or need more | four times the patience, and soon of the allowance |
 //! | the usage has fallen further | consumers had paused | go on |
 //! | only the allowance has come back | the rest is never freed | twice the allowance, half the patience |
 //!
-//! A request with a callback has no thread that could notice a stall. See `binds_callbacks` for when it waits all the same.
+//! A fast consumer hides the lulls of a slow one. So each time the turn's age has doubled, it watches once for longer.
 
 use crate::sync::Instant;
 use std::time::Duration;
 
-/// A sleeping thread is woken when this part of the limit is free, and a tracker with less than that counts as full.
+/// A thread that has just gone to sleep is woken when this part of the limit is free.
 pub(super) const SLICE: i64 = 64;
-/// The least time for which a turn waits for memory to be freed, and a sleeping thread for a whole slice.
+/// The least patience, and the time for which a sleeping thread waits for a whole slice.
 pub(super) const PATIENCE: Duration = Duration::from_millis(10);
-/// A request that can never be served pauses the others once in so many turnovers of the limit, in the end.
+/// The largest allowance, in limits.
 const MOST_TURNOVERS: i64 = 8;
+/// From this age on, a turn has long watches of a sixteenth of its age, up to the longest.
+const FIRST_LONG_WATCH: Duration = Duration::from_secs(2);
+const LONGEST_WATCH: Duration = Duration::from_secs(3);
 
 /// A time in which nothing is freed. Refusals measure it too: a host that polls should not be refused for 10 ms.
 #[derive(Clone, Copy, Default)]
@@ -53,47 +58,56 @@ impl Lull {
 #[derive(Clone, Copy)]
 pub(super) struct Moment {
     pub now: Instant,
-    pub limit: i64,
     pub free: i64,
+    /// Falls with each reservation that overtakes, also below 0.
     pub allowance: i64,
-    /// The smallest other request that is queued, and the reservation that was refused just now.
-    pub queued: Option<i64>,
-    pub refused: Option<i64>,
+}
+
+impl Moment {
+    fn freed_since(self, earlier: Moment) -> i64 {
+        (self.free - earlier.free).saturating_add(earlier.allowance.saturating_sub(self.allowance))
+    }
 }
 
 pub(super) struct Turn {
     pub(super) ticket: u64,
     /// So many bytes must be free for the request.
     pub(super) need: i64,
+    since: Instant,
     patience: Lull,
-    /// The present lull, and since when others have wanted memory in it.
+    /// The present lull. It begins when others want memory.
     lull: Lull,
-    lull_since: Option<Instant>,
-    /// The allowance at the last moment, and the most free memory since it has changed.
-    allowance: i64,
-    most_free: i64,
-    /// The allowance that the last stall gave, and the most free memory at any stall.
+    lull_start: Moment,
+    is_wanted: bool,
+    round_start: Moment,
+    /// Bytes freed per second: the highest average of a round, halved at each stall.
+    usual_rate: f64,
+    /// Since when others have been held up, and what was free then.
+    watch: Option<(Instant, i64)>,
+    /// A watch that begins at this age or later is a long one.
+    long_watch_at: Duration,
+    /// The allowance that the last stall gave, or 0, and the most free memory at any stall.
     grant: i64,
-    free_at_stall: Option<i64>,
-    has_freed_since_stall: bool,
-    was_full: bool,
+    free_at_stall: i64,
     is_stuck: bool,
 }
 
 impl Turn {
-    pub(super) fn new(ticket: u64, need: i64, allowance: i64, free: i64) -> Turn {
+    pub(super) fn new(ticket: u64, need: i64, moment: Moment) -> Turn {
         Turn {
             ticket,
             need,
+            since: moment.now,
             patience: Lull::SHORTEST,
             lull: Lull::default(),
-            lull_since: None,
-            allowance,
-            most_free: free,
+            lull_start: moment,
+            is_wanted: false,
+            round_start: moment,
+            usual_rate: 0.0,
+            watch: None,
+            long_watch_at: FIRST_LONG_WATCH,
             grant: 0,
-            free_at_stall: None,
-            has_freed_since_stall: false,
-            was_full: false,
+            free_at_stall: 0,
             is_stuck: false,
         }
     }
@@ -108,64 +122,173 @@ impl Turn {
         (free - self.need).max(free.min(allowance))
     }
 
-    /// Whether memory is held back from requests with a callback, while nobody watches the clock for them. They could
-    /// then wait until the next reservation is refused, so the request must be likely to get its memory.
+    /// Whether memory is held back from requests with a callback, while no thread could notice a stall for them. The
+    /// request must be all but sure to get its memory: it is tiny, or small and overtaken by half of the limit.
     pub(super) fn binds_callbacks(&self, limit: i64) -> bool {
-        self.was_full && self.need <= limit / 4 && !self.is_stuck
+        let is_starving = self.lull_start.allowance < -limit / 2;
+        !self.is_stuck && self.need <= limit / if is_starving { 16 } else { SLICE }
     }
 
-    /// Learns how fast memory is freed. Returns a new allowance if the turn has stalled.
-    pub(super) fn observe(&mut self, moment: &Moment) -> Option<i64> {
-        let Moment { now, limit, free, allowance, queued, refused } = *moment;
-        self.was_full |=
-            free <= limit / SLICE || refused.is_some_and(|bytes| bytes > free && bytes <= self.need / 2);
-
-        let overtaken = self.allowance - allowance;
-        let has_freed = free + overtaken > self.most_free;
-        let waited = |since: Option<Instant>| since.map_or(Duration::ZERO, |since| now - since);
+    /// Measures the lulls in which another request is queued, or reservations are refused.
+    pub(super) fn observe(&mut self, moment: Moment, is_queued: bool, is_refused: bool) {
+        let has_freed = moment.freed_since(self.lull_start) > 0;
+        let was_overtaken = moment.allowance != self.lull_start.allowance;
         // A queued request makes the decrease itself a moment. Without one, it may have been long ago.
-        if overtaken == 0 && if has_freed { queued.is_some() } else { refused.is_some() } {
-            self.lull.time = waited(self.lull_since);
+        let lasted_until_now = if has_freed { is_queued } else { is_refused };
+        if self.is_wanted && !was_overtaken && lasted_until_now {
+            self.lull.time = moment.now - self.lull_start.now;
         }
         if has_freed {
             self.patience = self.patience.max(self.lull.times_four());
-            self.has_freed_since_stall = true;
         }
-        if has_freed || overtaken != 0 {
-            self.end_lull(free, allowance);
+        if has_freed || was_overtaken || !self.is_wanted {
+            (self.lull, self.lull_start, self.is_wanted) = (Lull::default(), moment, is_queued || is_refused);
         }
-
-        if queued.or(refused).is_some() {
-            self.lull_since.get_or_insert(now);
-        }
-        self.lull.refusals = self.lull.refusals.saturating_add(refused.is_some().into());
-        let held_up = self.room(free, allowance) + 1..=free;
-        let wanted = [queued, refused].into_iter().flatten().filter(|bytes| held_up.contains(bytes)).max()?;
-        let has_stalled =
-            waited(self.lull_since) >= self.patience.time || self.lull.refusals > self.patience.refusals;
-        has_stalled.then(|| self.stall(wanted, free, limit))
+        self.lull.refusals = self.lull.refusals.saturating_add(is_refused.into());
     }
 
-    fn stall(&mut self, wanted: i64, free: i64, limit: i64) -> i64 {
-        match self.free_at_stall {
-            None => self.grant = self.need.min(limit / 256),
-            Some(_) if !self.has_freed_since_stall => self.patience = self.patience.times_four(),
-            Some(before) if free - before >= self.grant => {}
-            Some(_) => {
-                self.grant = (self.grant * 2).min(limit.saturating_mul(MOST_TURNOVERS));
-                self.patience = self.patience.half();
-                self.is_stuck = true;
+    /// Another request for `wanted` bytes would fit, were it not for the turn. Returns a new allowance if that has stalled.
+    pub(super) fn hold_up(&mut self, moment: Moment, wanted: i64, limit: i64) -> Option<i64> {
+        let (start, free_at_start) = *self.watch.get_or_insert((moment.now, moment.free));
+        let (age, watched) = (start - self.since, moment.now - start);
+        if age >= self.long_watch_at {
+            if watched < (age / 16).min(LONGEST_WATCH) {
+                return None;
+            }
+            self.long_watch_at = 2 * age;
+        }
+        if self.lull.refusals <= self.patience.refusals
+            && moment.now - self.lull_start.now < self.patience.time
+        {
+            if watched < self.patience.time {
+                return None;
+            }
+            let rate = |bytes: i64, time: Duration| bytes.max(0) as f64 / time.as_secs_f64();
+            let in_round = rate(moment.freed_since(self.round_start), moment.now - self.round_start.now);
+            self.usual_rate = self.usual_rate.max(in_round);
+            if rate(moment.free - free_at_start, watched) > self.usual_rate / 8.0 {
+                self.watch = Some((moment.now, moment.free));
+                return None;
             }
         }
-        self.grant = self.grant.max(wanted);
-        self.free_at_stall = self.free_at_stall.max(Some(free));
-        self.has_freed_since_stall = false;
-        self.end_lull(free, self.grant);
-        self.grant
+        self.learn_from_stall(moment, watched, limit);
+        self.grant = self.grant.min(limit.saturating_mul(MOST_TURNOVERS)).max(wanted);
+        self.begin_round(Moment { allowance: self.grant, ..moment });
+        Some(self.grant)
     }
 
-    fn end_lull(&mut self, free: i64, allowance: i64) {
-        (self.lull, self.lull_since) = (Lull::default(), None);
-        (self.most_free, self.allowance) = (free, allowance);
+    fn learn_from_stall(&mut self, moment: Moment, watched: Duration, limit: i64) {
+        if self.grant == 0 {
+            self.grant = self.need.min(limit / 256);
+        } else if moment.freed_since(self.round_start) <= 0 {
+            self.patience = self.patience.times_four();
+            self.grant = self.grant.saturating_mul(if watched > 10 * PATIENCE { 4 } else { 1 });
+        } else if moment.free - self.free_at_stall < self.grant {
+            (self.grant, self.patience, self.is_stuck) =
+                (self.grant.saturating_mul(2), self.patience.half(), true);
+        }
+        self.usual_rate /= 2.0;
+        self.free_at_stall = self.free_at_stall.max(moment.free);
+    }
+
+    /// Must follow each new allowance.
+    pub(super) fn begin_round(&mut self, moment: Moment) {
+        (self.round_start, self.watch) = (moment, None);
+        (self.lull, self.lull_start, self.is_wanted) = (Lull::default(), moment, false);
+    }
+}
+
+#[cfg(all(test, not(loom)))]
+mod tests {
+    use super::*;
+
+    const LIMIT: i64 = 6400;
+
+    /// A broker on a clock of its own. Every 10 ms, its producers take what they may.
+    #[derive(Clone, Copy, Debug, Default)]
+    struct Broker {
+        never_freed: i64,
+        /// A queue that is kept at this size. Its consumer frees a batch after each pause.
+        slow: i64,
+        batch: i64,
+        pause_ms: u64,
+        /// Another queue gets so many messages each time, and frees them at once.
+        fast: i64,
+        polls: bool,
+    }
+
+    impl Broker {
+        /// Returns what has been freed, and whether the request has fitted.
+        fn play(self, need: i64, seconds: u64) -> (i64, bool) {
+            let (start, full) = (Instant::now(), LIMIT - self.never_freed - self.slow);
+            let mut at =
+                Moment { now: start, free: full, allowance: Turn::first_allowance(need, LIMIT, false) };
+            let (mut turn, mut freed) = (Turn::new(1, need, at), 0);
+            for ms in (10..=1000 * seconds).step_by(10) {
+                let batch =
+                    if ms % self.pause_ms == 0 { self.batch.min(self.slow + full - at.free) } else { 0 };
+                (at.now, at.free) = (start + Duration::from_millis(ms), at.free + batch);
+                if at.free >= need {
+                    return (freed, true);
+                }
+                turn.observe(at, !self.polls && turn.room(at.free - batch, at.allowance) == 0, false);
+                let slow = turn.room(at.free, at.allowance).min(at.free - full);
+                (at.free, at.allowance) = (at.free - slow, at.allowance - slow);
+                let fast = turn.room(at.free, at.allowance).min(self.fast);
+                (freed, at.allowance) = (freed + batch + fast, at.allowance - fast);
+                if turn.room(at.free, at.allowance) == 0 {
+                    turn.observe(at, !self.polls, self.polls);
+                    if at.free > 0 {
+                        at.allowance = turn.hold_up(at, 1, LIMIT).unwrap_or(0);
+                    }
+                }
+            }
+            (freed, false)
+        }
+    }
+
+    #[test]
+    fn slow_consumers_are_told_from_memory_that_is_never_freed() {
+        for polls in [false, true] {
+            for (batch, pause_ms) in [(1, 10), (1, 50), (10, 300), (100, 2000), (1000, 100), (1000, 5000)] {
+                let broker = Broker { slow: LIMIT, batch, pause_ms, polls, ..Broker::default() };
+                let twenty_turnovers = (20 * LIMIT / batch) as u64 * pause_ms / 1000;
+                for need in [4, 200, 3000, LIMIT] {
+                    let (freed, has_fitted) = broker.play(need, twenty_turnovers);
+                    assert!(has_fitted && freed <= 2 * LIMIT, "{broker:?} {need}: {freed}");
+                }
+                let (freed, _) =
+                    Broker { never_freed: 4000, slow: 2400, ..broker }.play(3000, twenty_turnovers);
+                assert!(freed >= 10 * LIMIT, "{broker:?}: {freed}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_drip_does_not_stop_fast_traffic() {
+        for polls in [false, true] {
+            let broker = Broker { never_freed: 4000, slow: 2000, batch: 1, pause_ms: 10, fast: 200, polls };
+            let (freed, _) = broker.play(3000, 15);
+            assert!(freed > 200 * 1500 * 3 / 4, "{freed}");
+        }
+    }
+
+    #[test]
+    fn fast_traffic_does_not_hide_a_slow_consumer_for_good() {
+        for (polls, pause_ms) in [(false, 200), (true, 200), (false, 1000), (true, 1000)] {
+            let broker = Broker { never_freed: 0, slow: 4000, batch: 500, pause_ms, fast: 1000, polls };
+            assert!(broker.play(3000, 90).1, "{broker:?}");
+        }
+    }
+
+    #[test]
+    fn a_transaction_that_frees_nothing_before_its_end_gets_the_free_memory() {
+        let (start, mut at) = (Instant::now(), Moment { now: Instant::now(), free: 2400, allowance: 0 });
+        let mut turn = Turn::new(1, 3000, at);
+        while at.free > 800 {
+            at.now += PATIENCE;
+            at.free -= turn.hold_up(at, 1, LIMIT).unwrap_or(0);
+        }
+        assert!(at.now - start < Duration::from_secs(5));
     }
 }

@@ -26,8 +26,16 @@ const ANY: i64 = NO_KEY - 1;
 /// A context switch costs more than a message. So at first a thread is woken only when a slice of the limit is free.
 #[derive(Clone, Copy)]
 pub(super) enum Sleeper {
-    New,
+    /// Old, and reserves nothing. So nothing is held back from it.
+    ForSpace,
     Old,
+    New,
+}
+
+impl Sleeper {
+    pub(super) fn old(bytes: i64) -> Sleeper {
+        if bytes == 0 { Sleeper::ForSpace } else { Sleeper::Old }
+    }
 }
 
 /// What to do for a request, without the lock.
@@ -87,7 +95,8 @@ impl<R: Clone> Waiters<R> {
 
     pub(super) fn queue_for_space(&mut self, ticket: u64, bytes: i64, sleeper: Option<Sleeper>, limit: i64) {
         let slice = if matches!(sleeper, Some(Sleeper::New)) { limit / SLICE } else { 0 };
-        self.requests.set_keys(ticket, [bytes.max(slice), NO_KEY, sleeper.map_or(NO_KEY, |age| age as i64)]);
+        self.requests
+            .set_keys(ticket, [bytes.max(slice).max(1), NO_KEY, sleeper.map_or(NO_KEY, |age| age as i64)]);
     }
 
     pub(super) fn queue_for_percent(&mut self, ticket: u64, percent: i32) {
@@ -104,6 +113,14 @@ impl<R: Clone> Waiters<R> {
         self.turn.take_if(|turn| turn.ticket == ticket).is_some()
     }
 
+    /// Lets nobody overtake a request that has its turn and its room here.
+    pub(super) fn keep_room(&mut self, ticket: u64, free: i64, allowance: &AtomicI64) {
+        if let Some(turn) = self.turn.as_mut().filter(|turn| turn.ticket == ticket) {
+            allowance.store(0, Relaxed);
+            turn.begin_round(Moment { now: sync::now(), free, allowance: 0 });
+        }
+    }
+
     /// The thread runs, or `Work::Retry` has not woken it.
     pub(super) fn end_waking(&mut self, ticket: u64) -> bool {
         take_ticket(&mut self.waking, ticket)
@@ -115,7 +132,7 @@ impl<R: Clone> Waiters<R> {
         let age = self.requests.get(ticket).map_or(NO_KEY, |node| node.keys[SLEEPER]);
         if age == Sleeper::New as i64 {
             self.end_turn(ticket);
-            self.queue_for_space(ticket, bytes, Some(Sleeper::Old), limit);
+            self.queue_for_space(ticket, bytes, Some(Sleeper::old(bytes)), limit);
         }
         age != NO_KEY
     }
@@ -154,17 +171,24 @@ impl<R: Clone> Waiters<R> {
             let first =
                 Turn::first_allowance(oldest.keys[NEED], limit, oldest.keys[SLEEPER] == Sleeper::New as i64);
             allowance.store(first, Relaxed);
-            self.turn = Some(Turn::new(oldest.ticket, oldest.keys[NEED], first, free));
+            self.turn = Some(Turn::new(
+                oldest.ticket,
+                oldest.keys[NEED],
+                Moment { now: sync::now(), free, allowance: first },
+            ));
         }
         let mut floor = if percent == NO_KEY { -NEVER } else { first_of(-percent as u32, limit) };
         let has_next = self.next_to_retry(free, limit, allowance.load(Relaxed)).is_some();
         let Some(turn) = &mut self.turn else { return (floor.min(usage), 0) };
+        let moment = Moment { now: sync::now(), free, allowance: allowance.load(Relaxed) };
+        turn.observe(moment, least_need < turn.need || least_need <= free, refused.is_some());
         if !has_next {
             floor = floor.max(limit - least_need + 1);
-            let queued = (least_need < turn.need || least_need <= free).then_some(least_need);
-            let moment =
-                Moment { now: sync::now(), limit, free, allowance: allowance.load(Relaxed), queued, refused };
-            if let Some(new) = turn.observe(&moment) {
+            let held_up = turn.room(free, moment.allowance) + 1..=free;
+            let others = [Some(least_need), refused].into_iter().flatten();
+            if let Some(wanted) = others.filter(|bytes| held_up.contains(bytes)).max()
+                && let Some(new) = turn.hold_up(moment, wanted, limit)
+            {
                 allowance.store(new, Relaxed);
             }
         } else if self.waking == 0 {
@@ -178,7 +202,8 @@ impl<R: Clone> Waiters<R> {
         let oldest = self.requests.oldest(NEED, free)?;
         match self.binding_turn(limit) {
             Some(turn) if oldest.ticket > turn.ticket => {
-                self.requests.oldest(NEED, turn.room(free, allowance))
+                let for_space = || self.requests.oldest(SLEEPER, Sleeper::ForSpace as i64);
+                self.requests.oldest(NEED, turn.room(free, allowance)).or_else(for_space)
             }
             _ => Some(oldest),
         }
