@@ -69,13 +69,11 @@ valgrind_tests := $(foreach part,history usage cursor,$(part)_test_c $(part)_tes
 test-sanitizers: test-cpp ## C and C++ programs with AddressSanitizer, Valgrind and ThreadSanitizer, on the ordinary library
 	@scripts/install-deps.sh valgrind
 	@$(call cmake,tests,asan-hosts,-DCMAKE_C_FLAGS_RELEASE=$(asan_flags) -DCMAKE_CXX_FLAGS_RELEASE=$(asan_flags))
-	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure $(jobs) -E first_use
-	@# Its races need the processors for themselves, and may not show in one run.
-	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure -R first_use --repeat until-fail:3
+	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure $(jobs)
 	@for test in $(valgrind_tests); do echo "Valgrind: $$test"; \
 		valgrind --quiet --error-exitcode=1 --fair-sched=yes $(target)/test-build/$$test; done
 	@$(call cmake,tests/tsan,tsan-hosts)
-	@$(fixed_addresses) ctest --test-dir $(target)/tsan-hosts --output-on-failure $(jobs)
+	@$(fixed_addresses) ctest --test-dir $(target)/tsan-hosts --output-on-failure --no-tests=error $(jobs)
 
 test-docs: build ## Build and run the programs in docs/, and compare them with the pages
 	@scripts/install-deps.sh cpp java

@@ -18,7 +18,8 @@ if ! command -v conan >/dev/null; then
     "$target/tools/bin/pip" install --quiet conan
 fi
 
-on_aarch64() { qemu-aarch64-static -L /usr/aarch64-linux-gnu "$@"; }
+# tests/played_cpus.h would restart the program to set this, which an emulated program cannot do.
+on_aarch64() { qemu-aarch64-static -L /usr/aarch64-linux-gnu -E GLIBC_TUNABLES=glibc.pthread.rseq=0 "$@"; }
 
 # check_platform LIBRARY MACHINE
 check_platform() {
