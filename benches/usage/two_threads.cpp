@@ -64,7 +64,7 @@ double rate(std::uint64_t limit, std::uint64_t bytes) {
     std::thread producer([&, bytes] {
         if (shape == Shape::pinned) pin(0);
         for (int done = 0; done < batches; produced.store(++done, std::memory_order_release)) {
-            while (done - consumed >= batches_in_flight) {}
+            while (done - consumed >= batches_in_flight) std::this_thread::yield();
             for (int i = 0; i < batch; ++i) {
                 if (!produce<shape>(queue, broker, bytes)) std::abort();
             }
@@ -73,7 +73,7 @@ double rate(std::uint64_t limit, std::uint64_t bytes) {
     std::thread consumer([&, bytes] {
         if (shape == Shape::pinned) pin(1);
         for (int done = 0; done < batches; consumed.store(++done, std::memory_order_release)) {
-            while (done == produced) {}
+            while (done == produced) std::this_thread::yield();
             for (int i = 0; i < batch; ++i) queue.decrease(bytes);
         }
     });

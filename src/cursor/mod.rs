@@ -238,7 +238,7 @@ impl<S: Store> Cursor<S> {
             && self.account.may_cache(&demand);
         if stays {
             self.memory.reserve(self.stored.last().map_or(0, |stored| stored.last))?;
-            stays = is_counted || usage.reserve_optimistically(size as i64);
+            stays = is_counted || usage.try_reserve(size).is_ok();
         }
         if stays {
             self.memory.push(message);

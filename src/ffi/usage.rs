@@ -5,8 +5,8 @@ use super::common::{fail, qc_allocator, qc_status};
 use super::object::{Opaque, call, create, destroy, shared};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{Ordering::Relaxed, known_processor, tsan};
-use crate::usage::tracker::{Reserved, Unfinished};
+use crate::sync::{Ordering::Relaxed, tsan};
+use crate::usage::tracker::Reserved;
 use crate::usage::{Goal, Options, Usage, amount, below};
 use std::ffi::c_void;
 use std::time::Duration;
@@ -177,43 +177,17 @@ pub unsafe extern "C" fn qc_usage_decrease(usage: *mut qc_usage, bytes: u64) -> 
     unsafe { count(usage, bytes, -1) }
 }
 
-/// Most calls end in this function. All else is left to others, so that it has few registers to save,
-/// which the processor would have to write before the atomic operation.
-///
 /// # Safety
 /// As for `call_usage`.
 #[inline(always)]
 unsafe fn count(usage: *mut qc_usage, bytes: u64, sign: i64) -> qc_status {
     // SAFETY: as the caller promises.
-    if let Ok((found, amount)) = unsafe { arguments(usage, bytes) }
-        && let Some(processor) = known_processor()
-    {
-        let finish = |unfinished: Unfinished<'_>| unfinished.finish(amount * sign);
-        // SAFETY: as above.
-        return unsafe { attend_if(found.add_quickly(amount * sign, processor).is_some_and(finish), usage) };
-    }
-    // SAFETY: as above.
-    unsafe { count_slowly(usage, bytes, sign) }
-}
-
-/// # Safety
-/// As for `call_usage`.
-#[inline(never)]
-unsafe fn count_slowly(usage: *mut qc_usage, bytes: u64, sign: i64) -> qc_status {
-    // SAFETY: as the caller promises.
     match unsafe { arguments(usage, bytes) }.map(|(found, amount)| found.add(amount * sign)) {
+        Ok(false) => qc_status::QC_OK,
         // SAFETY: as above.
-        Ok(must_attend) => unsafe { attend_if(must_attend, usage) },
+        Ok(true) => unsafe { call_usage(usage, |usage| Ok(usage.attend())) },
         Err(error) => fail(error),
     }
-}
-
-/// # Safety
-/// As for `call_usage`.
-#[inline(always)]
-unsafe fn attend_if(must_attend: bool, usage: *mut qc_usage) -> qc_status {
-    // SAFETY: as the caller promises.
-    if must_attend { unsafe { call_usage(usage, |usage| Ok(usage.attend())) } } else { qc_status::QC_OK }
 }
 
 /// # Safety

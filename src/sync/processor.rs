@@ -25,12 +25,6 @@ pub(crate) fn processor() -> usize {
     number_of(system).unwrap_or_else(|| give_number(system))
 }
 
-/// The same, if that needs no call of a function, which costs as much as an atomic operation.
-#[inline(always)]
-pub(crate) fn known_processor() -> Option<usize> {
-    number_of(rseq::processor()?)
-}
-
 #[inline(always)]
 fn number_of(system: usize) -> Option<usize> {
     (NUMBERS[system % NUMBERS.len()].load(Relaxed) as usize).checked_sub(1)
@@ -65,10 +59,11 @@ pub(crate) fn processors_of_machine() -> usize {
 
 pub(crate) use rseq::prepare as prepare_processor;
 
-/// Since glibc 2.35, the kernel keeps the number of the processor in thread-local memory (`struct rseq`).
+/// Since glibc 2.35, the kernel keeps the number of the processor in thread-local memory (`struct rseq`). A call of the
+/// C library costs as much as an atomic operation.
 #[cfg(all(target_os = "linux", target_arch = "x86_64", not(miri)))]
 mod rseq {
-    use crate::sync::{AtomicBool, AtomicI64, Ordering::Relaxed, tsan};
+    use crate::sync::{AtomicBool, AtomicI64, Ordering::Relaxed};
     use std::ffi::CStr;
 
     /// Where `struct rseq` is, relative to the thread pointer; 0 if it is not known, or does not exist.
@@ -90,10 +85,10 @@ mod rseq {
         Some(number as usize)
     }
 
-    /// Makes `known_processor` work, where it can. Not under ThreadSanitizer: the path that needs it has no annotations.
+    /// Finds `struct rseq`, in the first call.
     pub(crate) fn prepare() {
         static IS_DONE: AtomicBool = AtomicBool::new(false);
-        if IS_DONE.load(Relaxed) || IS_DONE.swap(true, Relaxed) || tsan::is_active() {
+        if IS_DONE.load(Relaxed) || IS_DONE.swap(true, Relaxed) {
             return;
         }
         // SAFETY: it looks up names. The C library documents the types of both variables.

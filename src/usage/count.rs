@@ -112,8 +112,8 @@ pub(super) struct Interest {
 /// What is left to do after `add_quickly`.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Rest {
-    /// The shard is empty or full: the change is not counted yet.
-    Refill,
+    /// The shard is empty or full, or another thread came first.
+    NotCounted,
     /// The change is in a shard that had been emptied.
     Reclaim,
     /// The change is in `total`, which is out of the bounds or due for a review.
@@ -236,7 +236,7 @@ impl Count {
             return (!self.contains(total) || self.is_review_due()).then_some(Rest::Check);
         }
         match self.add_to_shard(change, unit, processor) {
-            None => Some(Rest::Refill),
+            None => Some(Rest::NotCounted),
             Some(credit) => {
                 (change < 0 && credit > self.unit.load(Acquire) * CAPACITY).then_some(Rest::Reclaim)
             }
@@ -258,7 +258,7 @@ impl Count {
     #[cold]
     pub(super) fn finish(&self, change: i64, rest: Rest) -> bool {
         match rest {
-            Rest::Refill => _ = self.total.fetch_add(change, AcqRel),
+            Rest::NotCounted => _ = self.total.fetch_add(change, AcqRel),
             Rest::Reclaim => _ = self.reclaim_now(),
             Rest::Check => {}
         }
@@ -274,11 +274,24 @@ impl Count {
             || end <= self.limit() && (is_entitled || bytes <= self.allowance.load(Relaxed))
     }
 
-    /// Takes bytes from this processor's credit, if there is enough.
+    /// Whether a reservation is sure to fail.
+    pub(super) fn refuses(&self, bytes: i64) -> bool {
+        self.exact().is_some_and(|usage| !self.has_room(usage, bytes, false))
+    }
+
+    /// Like `add_quickly`, for bytes that must fit below `reservable`.
     #[inline(always)]
-    pub(super) fn reserve_in_shard(&self, bytes: i64, processor: usize) -> bool {
+    pub(super) fn reserve_quickly(&self, bytes: i64, processor: usize) -> Option<Rest> {
         let unit = self.unit.load(Relaxed);
-        bytes < unit * LARGEST_CHANGE && self.add_to_shard(bytes, unit, processor).is_some()
+        if bytes < unit * LARGEST_CHANGE {
+            return self.add_to_shard(bytes, unit, processor).is_none().then_some(Rest::NotCounted);
+        }
+        let total = self.total.load(Relaxed);
+        let fits = total.max(0) <= self.reservable.load(Relaxed) - bytes;
+        if !fits || self.total.compare_exchange(total, total + bytes, AcqRel, Relaxed).is_err() {
+            return Some(Rest::NotCounted);
+        }
+        (!self.contains(total + bytes) || self.is_review_due()).then_some(Rest::Check)
     }
 
     /// Adds bytes to `total` if they fit, and returns what `add` does. `None`: they do not, or credit hides that they do.

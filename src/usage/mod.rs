@@ -17,12 +17,12 @@
 //! This file is the interface. Each file below uses only those to the right of it:
 //!
 //! ```text
-//! reservation.rs --+               +-- count.rs ---+-- shards.rs       one number per processor
-//! budget.rs -------+-- tracker.rs -+               +-- contention.rs   when a tracker gets shards
-//! layout.rs -------+               |               +-- percent.rs      percentages and marks
-//!                                  +-- waiters.rs -+-- turn.rs         fairness
-//!                                  +-- request.rs  +-- tree.rs         the oldest request that fits
-//!                                  +-- listener.rs
+//! reservation.rs -+                        +- count.rs ---+- shards.rs       one number per processor
+//! budget.rs ------+- serve.rs - tracker.rs +              +- contention.rs   when a tracker gets shards
+//! layout.rs ------+                        |              +- percent.rs      percentages and marks
+//!                                          +- waiters.rs -+- turn.rs         fairness
+//!                                          +- request.rs  +- tree.rs         the oldest request that fits
+//!                                          +- listener.rs
 //! ```
 
 mod budget;
@@ -36,6 +36,7 @@ mod loom_models;
 mod percent;
 mod request;
 mod reservation;
+mod serve;
 mod shards;
 #[cfg(all(test, not(loom)))]
 mod tests;
@@ -57,8 +58,8 @@ use allocator_api2::unsize_box;
 use count::{Count, MAX_BYTES};
 use listener::Listener;
 use percent::NEVER;
+use serve::{end, leave};
 use std::time::Duration;
-use tracker::{end, leave};
 
 /// The settings of a new tracker. The default has no limit and no parent.
 #[derive(Clone, Default)]
@@ -195,7 +196,7 @@ impl Shared<Usage> {
 
     /// Counts bytes if they fit below the limits of all levels, and are not held back for a request that waits; otherwise
     /// returns `Error::Full`.
-    #[inline]
+    #[inline(always)]
     pub fn try_reserve(&self, bytes: u64) -> Result<()> {
         let bytes = amount(bytes)?;
         self.finish_reservation(bytes, self.reserve_quickly(bytes))

@@ -1,24 +1,12 @@
-//! A tracker owns a count, waiters and a listener. This file joins them, and carries changes and requests through the
-//! *levels*: the tracker and its parents.
-//!
-//! # Invariants
-//! 1. A thread holds the lock of at most one tracker, and takes that of its count only inside it, or alone.
-//! 2. No code of the host runs under a lock: no callback, no allocator, no destructor.
-//! 3. Whoever settles a count, queues a request or ends a turn calls `deliver` afterwards, or is inside it.
-//! 4. One thread at a time does the work of a tracker, and looks for more afterwards. Others leave theirs to it. So a
-//!    callback may use the tracker without recursion.
+//! What a tracker owns, and how a change goes through the *levels*: the tracker and its parents.
 
-use super::callback::call_host;
 use super::count::{Count, Interest, Rest};
 use super::listener::Listener;
-use super::request::{self, Callback, Ending, Goal};
-use super::tree::Node;
-use super::turn::PATIENCE;
-use super::waiters::{Sleeper, Waiters, Work};
-use crate::error::{Error, Result};
+use super::request;
+use super::waiters::Waiters;
+use crate::error::Error;
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, AtomicU32, Condvar, Mutex, MutexGuard, Ordering::*, tsan};
-use std::time::Duration;
+use crate::sync::{self, AtomicBool, AtomicU32, Condvar, Mutex, MutexGuard, tsan};
 
 pub(super) type Request = Shared<request::Request<Shared<Usage>>>;
 
@@ -32,7 +20,7 @@ pub struct Usage {
     /// A call from C has panicked.
     pub(crate) is_broken: AtomicBool,
     pub(crate) cursors: Cursors,
-    work_done: Condvar,
+    pub(super) work_done: Condvar,
     locked: Mutex<Locked>,
 }
 
@@ -49,15 +37,11 @@ pub(crate) struct Cursors {
 
 pub(super) struct Locked {
     pub(super) waiters: Waiters<Request>,
-    listener: Option<Listener>,
+    pub(super) listener: Option<Listener>,
     /// The thread that does work for this tracker, or 0, and how often one has finished.
-    worker: usize,
-    finished: u64,
+    pub(super) worker: usize,
+    pub(super) finished: u64,
 }
-
-/// The level at which `add_quickly` has stopped. Those above it have not counted the change.
-#[derive(Clone, Copy)]
-pub(crate) struct Unfinished<'a>(&'a Usage, Rest);
 
 /// How far `reserve_quickly` has come.
 #[derive(Clone, Copy, PartialEq)]
@@ -87,59 +71,71 @@ impl Usage {
         std::iter::successors(Some(self), |level| level.parent.as_deref()).map(|level| &level.count)
     }
 
-    /// Counts a change on each level, until one needs more than an atomic operation.
-    #[inline(always)]
-    pub(crate) fn add_quickly(&self, change: i64, processor: usize) -> Option<Unfinished<'_>> {
-        let mut level = self;
-        loop {
-            match level.count.add_quickly(change, processor) {
-                None => level = level.parent.as_ref()?,
-                Some(rest) => return Some(Unfinished(level, rest)),
-            }
-        }
-    }
-
     /// Counts a change on all levels.
     #[inline(always)]
     pub(crate) fn add(&self, change: i64) -> bool {
         if tsan::is_active() {
             self.counts().for_each(tsan::release);
         }
-        self.add_quickly(change, sync::processor()).is_some_and(|unfinished| unfinished.finish(change))
+        let (mut level, processor) = (self, sync::processor());
+        loop {
+            match (level.count.add_quickly(change, processor), &level.parent) {
+                (Some(rest), _) => return level.finish_adding(change, rest),
+                (None, Some(parent)) => level = parent,
+                (None, None) => return false,
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn finish_adding(&self, change: i64, rest: Rest) -> bool {
+        self.count.finish(change, rest) | self.parent.as_ref().is_some_and(|parent| parent.add(change))
     }
 
     /// Reserves bytes on all levels. Unless that is `Done`, `finish_reservation` must follow.
     #[inline(always)]
     pub(crate) fn reserve_quickly(&self, bytes: i64) -> Reserved {
+        if tsan::is_active() {
+            return self.reserve_from(0, None, bytes);
+        }
         let processor = sync::processor();
-        let first = self.counts().position(|count| !count.reserve_in_shard(bytes, processor));
-        first.map_or(Reserved::Done, |first| self.reserve_from(first, bytes, processor))
+        for (level, count) in self.counts().enumerate() {
+            if let Some(rest) = count.reserve_quickly(bytes, processor) {
+                return self.reserve_from(level, Some(rest), bytes);
+            }
+        }
+        Reserved::Done
     }
 
+    /// Goes on at a level, with the rest that it has left, if it was tried.
     #[inline(never)]
-    fn reserve_from(&self, first: usize, bytes: i64, processor: usize) -> Reserved {
-        // Looks at the parents first. So it is rare that a level gets its bytes back, which others can see for a moment.
-        let refuses = |count: &Count| count.exact().is_some_and(|usage| !count.has_room(usage, bytes, false));
-        if self.counts().skip(first + 1).any(refuses) {
-            self.give_back(bytes, first);
-            return Reserved::Refused;
-        }
-        let mut must_attend = false;
+    fn reserve_from(&self, first: usize, mut rest: Option<Rest>, bytes: i64) -> Reserved {
+        let (processor, mut must_attend) = (sync::processor(), false);
         for (level, count) in self.counts().enumerate().skip(first) {
-            if !count.reserve_in_shard(bytes, processor) {
-                let Some(is_out_of_bounds) = count.reserve_in_total(bytes, false) else {
-                    self.give_back(bytes, level);
-                    return Reserved::Refused;
-                };
-                must_attend |= is_out_of_bounds;
-            }
+            let result = match rest.take().or_else(|| count.reserve_quickly(bytes, processor)) {
+                None => Some(false),
+                // An allowance is not given back, so the parents are asked before a level may use its own.
+                Some(Rest::NotCounted)
+                    if self.counts().skip(level + 1).any(|parent| parent.refuses(bytes)) =>
+                {
+                    None
+                }
+                Some(Rest::NotCounted) => count.reserve_in_total(bytes, false),
+                Some(rest) => Some(count.finish(bytes, rest)),
+            };
+            let Some(is_out_of_bounds) = result else {
+                self.give_back(bytes, level);
+                return Reserved::Refused;
+            };
+            tsan::acquire(count);
+            must_attend |= is_out_of_bounds;
         }
         if must_attend { Reserved::MustAttend } else { Reserved::Done }
     }
 
     /// Undoes a reservation on the first levels. `attend` must follow.
     #[cold]
-    fn give_back(&self, bytes: i64, levels: usize) {
+    pub(super) fn give_back(&self, bytes: i64, levels: usize) {
         self.counts().take(levels).for_each(|count| _ = count.add(-bytes, sync::processor()));
     }
 
@@ -159,367 +155,5 @@ impl Usage {
     /// The error of a reservation that this level has refused.
     pub(super) fn full(&self) -> Error {
         Error::Full { limit: "limit_bytes", value: self.count.limit() as u64 }
-    }
-}
-
-impl Unfinished<'_> {
-    #[inline(never)]
-    pub(crate) fn finish(self, change: i64) -> bool {
-        let Unfinished(level, rest) = self;
-        let must_attend = level.count.finish(change, rest);
-        level
-            .counts()
-            .skip(1)
-            .fold(must_attend, |before, count| before | count.add(change, sync::processor()))
-    }
-}
-
-impl Shared<Usage> {
-    /// This tracker and its parents.
-    pub(crate) fn path(&self) -> impl Iterator<Item = &Shared<Usage>> + Clone {
-        std::iter::successors(Some(self), |level| level.parent.as_ref())
-    }
-
-    /// Counts a change on all levels.
-    #[inline(always)]
-    pub(crate) fn count(&self, change: i64) {
-        if self.add(change) {
-            self.attend();
-        }
-    }
-
-    /// Same as `try_reserve` at half the cost, for a caller that has just seen room at the parents. It counts first and
-    /// checks then, so if another thread has taken that room meanwhile, a level exceeds its limit for a moment.
-    #[inline(always)]
-    pub(crate) fn reserve_optimistically(&self, bytes: i64) -> bool {
-        let fits = |count: &Count, bytes| count.total.load(Acquire) + bytes <= count.reservable.load(Relaxed);
-        if fits(&self.count, bytes) {
-            let must_attend = self.add(bytes);
-            let has_fitted = self.counts().all(|count| fits(count, 0));
-            if !has_fitted {
-                self.give_back(bytes, usize::MAX);
-            }
-            if must_attend || !has_fitted {
-                self.attend();
-            }
-            if has_fitted {
-                return true;
-            }
-        }
-        self.try_reserve(bytes as u64).is_ok()
-    }
-
-    /// Counts a change at this level alone.
-    pub(crate) fn count_here(&self, change: i64) {
-        if self.count.add(change, sync::processor()) {
-            self.attend();
-        }
-    }
-
-    /// Counts bytes at this level alone if they fit below its limit, even those that are held back for a request.
-    pub(crate) fn reserve_here(&self, bytes: i64) -> bool {
-        let fits = self.grants(bytes, None, |count, _| count.reserve_in_total(bytes, true).is_some());
-        self.attend();
-        fits
-    }
-
-    /// Does what the counts have left to their caller, because it runs code of the host.
-    #[cold]
-    pub(crate) fn attend(&self) {
-        for level in self.path() {
-            let count = &level.count;
-            // The order of calls that stay in different shards would be hidden from ThreadSanitizer.
-            if count.is_contended.load(Relaxed)
-                && count.is_contended.swap(false, Relaxed)
-                && !tsan::is_active()
-            {
-                count.shards.allocate();
-            }
-            if count.is_out_of_bounds() {
-                let locked = level.lock();
-                // Another thread may have settled meanwhile.
-                if count.is_out_of_bounds() {
-                    level.deliver(locked);
-                }
-            }
-        }
-    }
-
-    /// Settles this level, and does what has become possible, one thing after the other, without the lock.
-    pub(super) fn deliver<'a>(&'a self, mut locked: MutexGuard<'a, Locked>) {
-        loop {
-            let usage = self.settle(&mut locked, None);
-            if locked.worker != 0 {
-                return;
-            }
-            let count = &self.count;
-            let percent = || count.step_at(usage).start as i32;
-            let report = locked.listener.as_mut().and_then(|listener| listener.report(percent()));
-            let work = locked.waiters.next(usage, count.limit(), count.allowance.load(Relaxed));
-            if report.is_none() && work.is_none() {
-                return;
-            }
-            locked.worker = sync::thread_number();
-            drop(locked);
-            if let Some(report) = report {
-                call_host(report);
-            }
-            match work {
-                Some(Work::Retry(request)) => self.retry(&request),
-                Some(Work::Notify(request)) => conclude(&request, None),
-                Some(Work::SetAlarm(request)) => request.set_alarm(),
-                None => {}
-            }
-            locked = self.lock();
-            locked.worker = 0;
-            locked.finished += 1;
-            self.work_done.notify_all();
-        }
-    }
-
-    /// Replaces the listener, and waits for a call of the old one on another thread.
-    pub(super) fn set_listener(&self, listener: Option<Listener>) {
-        let mut locked = self.lock();
-        let old = std::mem::replace(&mut locked.listener, listener);
-        let usage = self.settle(&mut locked, None);
-        if let Some(new) = &mut locked.listener {
-            new.reported = self.count.step_at(usage).start as i32;
-        }
-        let finished = locked.finished;
-        while locked.finished == finished && ![0, sync::thread_number()].contains(&locked.worker) {
-            locked = sync::wait(&self.work_done, locked, None);
-        }
-        self.deliver(locked);
-        drop(old);
-    }
-
-    /// Goes on with the result of `reserve_quickly`.
-    #[inline]
-    pub(crate) fn finish_reservation(&self, bytes: i64, result: Reserved) -> Result<()> {
-        if result == Reserved::Done {
-            return Ok(());
-        }
-        let refusing =
-            if result == Reserved::MustAttend || bytes == 0 { None } else { self.charge(bytes, None) };
-        self.attend();
-        refusing.map_or(Ok(()), |level| Err(level.full()))
-    }
-
-    /// Adds bytes on all levels, or changes nothing and returns the one that refuses. For 0 bytes, one must be free.
-    /// `attend` must follow.
-    fn charge(&self, bytes: i64, request: Option<&Request>) -> Option<&Shared<Usage>> {
-        let has_room =
-            |count: &Count, is_entitled| count.has_room(count.total.load(Acquire), bytes.max(1), is_entitled);
-        let refusing = self.path().find(|level| !level.grants(bytes, request, has_room));
-        if refusing.is_some() || bytes == 0 {
-            return refusing;
-        }
-        let reserve = |count: &Count, is_entitled| count.reserve_in_total(bytes, is_entitled).is_some();
-        let (charged, refusing) =
-            self.path().enumerate().find(|(_, level)| !level.grants(bytes, request, reserve))?;
-        self.give_back(bytes, charged);
-        Some(refusing)
-    }
-
-    /// Makes an attempt at this level. If credit or a turn may be why it fails, repeats it with what the waiters know.
-    fn grants(&self, bytes: i64, request: Option<&Request>, attempt: impl Fn(&Count, bool) -> bool) -> bool {
-        let count = &self.count;
-        if attempt(count, false) {
-            return true;
-        }
-        let mut locked = self.lock();
-        let is_entitled = |locked: &Locked| {
-            bytes == 0
-                || request
-                    .is_some_and(|it| locked.waiters.is_entitled(it.ticket, it.has_callback(), count.limit()))
-        };
-        if is_entitled(&locked) && attempt(count, true) {
-            return true;
-        }
-        self.settle(&mut locked, request.is_none().then_some(bytes));
-        let is_granted = count.while_exact(|| attempt(count, is_entitled(&locked)));
-        self.deliver(locked);
-        is_granted
-    }
-
-    /// Makes a request, lists it on all levels, and makes the first attempt.
-    pub(super) fn submit(&self, goal: Goal, callback: Option<Callback>) -> Result<Request> {
-        let request = Shared::new(request::Request::new(self.clone(), goal, callback), self.heap())?;
-        if let Some(error) = self.path().find_map(|level| level.list(&request).err()) {
-            unlist(&request, None);
-            return Err(error);
-        }
-        match goal {
-            Goal::Below(_) => self.enqueue(&request),
-            _ => conclude(&request, self.charge(request.bytes(), Some(&request))),
-        }
-        Ok(request)
-    }
-
-    fn list(&self, request: &Request) -> Result<()> {
-        // Declared before the lock, and so dropped after it.
-        let node = Node::new(request.ticket, request.clone(), request.heap())?;
-        let mut locked = self.lock();
-        if locked.waiters.is_stopped {
-            return Err(Error::Stopped);
-        }
-        if request.bytes() > self.count.limit() {
-            return Err(self.full());
-        }
-        if !request.has_callback() && locked.worker == sync::thread_number() {
-            return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
-        }
-        locked.waiters.waiting += u64::from(!matches!(request.goal, Goal::Below(_)));
-        locked.waiters.list(node);
-        Ok(())
-    }
-
-    /// Queues a request here, unless it has been unlisted.
-    fn enqueue(&self, request: &Request) {
-        let mut locked = self.lock();
-        if let Goal::Below(percent) = request.goal {
-            locked.waiters.queue_for_percent(request.ticket, percent);
-        } else {
-            // Under the lock: if it is new now, its alarm finds it queued.
-            let age = || {
-                if sync::now() < request.since + PATIENCE {
-                    Sleeper::New
-                } else {
-                    Sleeper::old(request.bytes())
-                }
-            };
-            let sleeper = (!request.has_callback()).then(age);
-            locked.waiters.queue_for_space(request.ticket, request.bytes(), sleeper, self.count.limit());
-        }
-        self.deliver(locked);
-    }
-
-    /// Tries again for a request that is queued here.
-    fn retry(&self, request: &Request) {
-        let (refusing, ticket) = (request.origin.charge(request.bytes(), Some(request)), request.ticket);
-        let mut locked = self.lock();
-        if refusing.is_some() {
-            locked.waiters.end_waking(ticket);
-        }
-        if refusing.is_some_and(|level| level.is_same(self)) {
-            drop(locked);
-            return request.origin.attend();
-        }
-        locked.waiters.dequeue(ticket);
-        // A request keeps its room here while it waits for a parent, or the two could refuse it in turn forever. It keeps
-        // none at a parent while it waits for a child, which may be full for good.
-        if refusing.is_some_and(|refusing| self.path().any(|level| level.is_same(refusing))) {
-            locked.waiters.keep_room(ticket, self.count.limit() - self.count.usage(), &self.count.allowance);
-        } else {
-            locked.waiters.end_turn(ticket);
-        }
-        drop(locked);
-        for parent in refusing.into_iter().flat_map(|level| level.path().skip(1)) {
-            let mut locked = parent.lock();
-            if locked.waiters.end_turn(ticket) {
-                parent.deliver(locked);
-            }
-        }
-        conclude(request, refusing);
-    }
-
-    /// Makes a request, and lets the thread sleep until it has ended or the time is over.
-    pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
-        let request = self.submit(goal, None)?;
-        let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
-        loop {
-            if let Some(result) = request.sleep(deadline) {
-                leave(&request);
-                return result;
-            }
-            for level in self.path() {
-                let mut locked = level.lock();
-                if locked.waiters.after_alarm(request.ticket, request.bytes(), level.count.limit()) {
-                    level.deliver(locked);
-                }
-            }
-        }
-    }
-
-    /// The requests that were made here or below, the oldest first, without the lock.
-    pub(super) fn requests(&self) -> impl Iterator<Item = Request> {
-        let mut next = 0;
-        std::iter::from_fn(move || {
-            self.lock().waiters.first_from(next).inspect(|request| next = request.ticket + 1)
-        })
-    }
-
-    pub(super) fn find_request(&self, ticket: u64) -> Option<Request> {
-        let request = self.lock().waiters.first_from(ticket);
-        request.filter(|request| request.ticket == ticket)
-    }
-}
-
-/// Queues a request at the level that has refused its charge, or else ends it.
-fn conclude(request: &Request, refusing: Option<&Shared<Usage>>) {
-    request.origin.attend();
-    match refusing {
-        Some(level) => level.enqueue(request),
-        None if request.is_stopped.load(Relaxed) => {
-            request.origin.count(-request.bytes());
-            end(request, Err(Error::Stopped));
-        }
-        // It was cancelled, or its time is over.
-        None if !end(request, Ok(())) => request.origin.count(-request.bytes()),
-        None => {}
-    }
-}
-
-/// Calls the callback of a request, or wakes its thread. Returns false if it has ended already.
-pub(super) fn end(request: &Request, result: Result<()>) -> bool {
-    let ending = request.end(result);
-    if ending == Ending::Called {
-        leave(request);
-    }
-    ending != Ending::TooLate
-}
-
-/// Removes a request that has ended from all levels, which then look after the next ones.
-pub(super) fn leave(request: &Request) {
-    unlist(request, Some(sync::now() - request.since));
-}
-
-fn unlist(request: &Request, waited: Option<Duration>) {
-    for level in request.origin.path() {
-        let mut locked = level.lock();
-        let (node, was_in_the_way) = locked.waiters.unlist(request.ticket);
-        if node.is_some() && !matches!(request.goal, Goal::Below(_)) {
-            locked.waiters.waiting -= 1;
-            locked.waiters.waits += u64::from(waited.is_some());
-            locked.waiters.waited += waited.unwrap_or_default();
-        }
-        if was_in_the_way {
-            level.deliver(locked)
-        } else {
-            drop(locked)
-        }
-        drop(node);
-    }
-}
-
-impl Drop for Usage {
-    fn drop(&mut self) {
-        if let Some(parent) = self.parent.take() {
-            parent.count(-self.count.usage());
-        }
-    }
-}
-
-#[cfg(test)]
-impl Shared<Usage> {
-    /// Checks what must hold while no call runs and no request waits.
-    pub(super) fn check(&self, bytes: i64) {
-        self.count.check(bytes);
-        assert_eq!(self.count.usage(), bytes);
-        assert_eq!(self.count.is_full(), bytes >= self.count.limit());
-        assert_eq!(self.count.reservable.load(Relaxed), self.count.limit());
-        let locked = self.lock();
-        assert!(locked.waiters.first_from(0).is_none() && locked.waiters.waiting == 0, "a request is left");
-        assert_eq!(locked.worker, 0);
     }
 }
