@@ -57,7 +57,7 @@ public final class NativeLibrary {
             Path copy = Files.createTempFile(folder, "queuecore", ".so");
             try {
                 Files.copy(library, copy, StandardCopyOption.REPLACE_EXISTING);
-                System.load(copy.toString());
+                System.load(copy.toAbsolutePath().toString());
             } finally {
                 Files.delete(copy);
             }
