@@ -1,27 +1,66 @@
 #!/usr/bin/env bash
-# check-activemq.sh [PATTERN...]: runs tests that ActiveMQ has published, with the agent on their command line. They come from
-# Maven Central. Without patterns it runs all in java/check-activemq/tests.txt, which takes 20 minutes.
+# check-activemq.sh [PATTERN...]: the long checks of the agent, with paging on. PARTS selects among them:
+#   published   ActiveMQ's own tests from Maven Central: java/check-activemq/tests.txt, or only the patterns. 20 minutes.
+#               Some of them listen on all interfaces.
+#   versions    our tests of paging, with brokers of other versions
+#   random      long random runs, each with an unchanged broker as a control
+# For example:
 #   scripts/check-activemq.sh '**/MemoryUsage*Test.class'
-#   AGENT=0 scripts/check-activemq.sh       without the agent, to compare
+#   PARTS=published PAGING=false scripts/check-activemq.sh    the counter alone; AGENT=0: no agent, to compare
 set -euo pipefail
 cd "$(dirname "$0")/.."
-scripts/build-java.sh
-module=java/check-activemq
-options=()
-[[ ${AGENT:-1} == 1 ]] || options+=(-Dagent=)
-if (($#)); then
-    mkdir -p $module/target
-    printf '%s\n' "$@" >$module/target/tests.txt
-    options+=("-Dtests=$PWD/$module/target/tests.txt")
-fi
-rm -rf $module/target/surefire-reports
-status=0
-mvn --batch-mode --quiet -Dstyle.color=never -f $module/pom.xml test "${options[@]}" || status=$?
+module=$PWD/java/check-activemq
+maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
-reports=$module/target/surefire-reports
-active=$(grep -rl --include='*-output.txt' 'counts the memory of this broker' $reports | wc -l)
-grep -rhoP --include='*.txt' '^Tests run: .*' $reports | awk -F'[:,]' '
-    { run += $2; failed += $4 + $6; skipped += $8 }
-    END { print run - failed - skipped " passed, " failed " failed, " skipped " skipped" }'
-echo "The tracker was active in $active classes"
-[[ ${AGENT:-1} == 0 || $active -gt 0 ]] && exit "$status"
+published() {
+    local options=("-Dpaging=${PAGING:-true}") reports=$module/target/surefire-reports status=0 active paging
+    scripts/build-java.sh
+    [[ ${AGENT:-1} == 1 ]] || options+=(-Dagent=)
+    if (($#)); then
+        mkdir -p "$module/target"
+        printf '%s\n' "$@" >"$module/target/tests.txt"
+        options+=("-Dtests=$module/target/tests.txt")
+    elif [[ ${AGENT:-1} == 1 && ${PAGING:-true} == true ]]; then
+        options+=("-Dsurefire.excludesFile=$module/cured.txt")
+    fi
+    rm -rf "$reports"
+    "${maven[@]}" -f "$module/pom.xml" test "${options[@]}" || status=$?
+
+    active=$(grep -rl --include='*-output.txt' 'counts the memory of this broker' "$reports" | wc -l || true)
+    paging=$(grep -rl --include='*-output.txt' 'Paging is active' "$reports" | wc -l || true)
+    grep -rhoP --include='*.txt' '^Tests run: .*' "$reports" | awk -F'[:,]' '
+        { run += $2; failed += $4 + $6; skipped += $8 }
+        END { print run - failed - skipped " passed, " failed " failed, " skipped " skipped" }'
+    echo "The tracker was active in $active classes, paging in $paging"
+    [[ ${PAGING:-true} != true ]] || active=$paging
+    [[ $status == 0 && (${AGENT:-1} == 0 || $active -gt 0) ]]
+}
+
+# own_tests CLASSES OPTION...
+own_tests() {
+    scripts/build-java.sh verify -Dtest=none -Dsurefire.failIfNoSpecifiedTests=false "-Dit.test=$1" "${@:2}"
+}
+
+# Together they have each version of the classes in known-classes.properties.
+versions() {
+    local version jars
+    for version in ${VERSIONS:-5.18.3 5.19.2 6.1.6 6.3.3}; do
+        echo "ActiveMQ $version"
+        jars=$module/target/$version
+        "${maven[@]}" -f "$module/broker-jars.xml" dependency:copy-dependencies "-Dactivemq.version=$version" "-DoutputDirectory=$jars"
+        own_tests 'Paging*IT,DeliveryIT' "-Dbroker.jars=$jars" -DexcludedGroups=jdbc -Dfigures=true
+    done
+}
+
+(($# == 0)) || PARTS=published
+for part in ${PARTS:-published versions random}; do
+    case $part in
+    published) published "$@" ;;
+    versions) versions ;;
+    random) own_tests DeliveryIT "-Dseeds=${SEEDS:-4}" ;;
+    *)
+        echo "PARTS has \"$part\"; there are published, versions and random" >&2
+        exit 2
+        ;;
+    esac
+done

@@ -15,6 +15,7 @@
   <properties>
     <!-- Empty for a run without the agent. -->
     <agent>-javaagent:${project.basedir}/../queuecore-activemq/target/queuecore-activemq-${project.version}.jar</agent>
+    <paging>true</paging>
     <tests>${project.basedir}/tests.txt</tests>
     <!-- The versions of ActiveMQ's own build. -->
     <spring.version>7.0.8</spring.version>
@@ -155,7 +156,7 @@
                 <dependency>org.apache.activemq:activemq-unit-tests:test-jar:tests</dependency>
               </dependenciesToScan>
               <includesFile>${tests}</includesFile>
-              <argLine>-Xmx1g ${agent}</argLine>
+              <argLine>-Xmx1g ${agent} -Dqueuecore.paging=${paging}</argLine>
               <!-- As in ActiveMQ's build. -->
               <forkCount>1</forkCount>
               <reuseForks>false</reuseForks>

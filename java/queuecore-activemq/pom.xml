@@ -9,12 +9,13 @@
   </parent>
   <artifactId>queuecore-activemq</artifactId>
   <name>queuecore for ActiveMQ</name>
-  <description>A Java agent that lets ActiveMQ Classic count its memory without lock contention</description>
+  <description>A Java agent that lets ActiveMQ Classic count its memory without lock contention, and cures its stuck queues</description>
   <url>https://example.invalid/queuecore</url>
 
   <properties>
     <agent>${project.build.directory}/${project.build.finalName}.jar</agent>
     <skipTests>false</skipTests>
+    <excludePackageNames>org.queuecore.activemq.internal</excludePackageNames>
   </properties>
 
   <dependencies>
@@ -39,12 +40,30 @@
       <groupId>org.apache.activemq</groupId>
       <artifactId>activemq-broker</artifactId>
       <version>${activemq.version}</version>
-      <scope>test</scope>
+      <scope>provided</scope>
     </dependency>
     <dependency>
       <groupId>org.apache.activemq</groupId>
       <artifactId>activemq-kahadb-store</artifactId>
       <version>${activemq.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.activemq</groupId>
+      <artifactId>activemq-jdbc-store</artifactId>
+      <version>${activemq.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.derby</groupId>
+      <artifactId>derby</artifactId>
+      <version>10.16.1.1</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.derby</groupId>
+      <artifactId>derbytools</artifactId>
+      <version>10.16.1.1</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -62,6 +81,15 @@
 
   <build>
     <plugins>
+      <plugin>
+        <!-- The internal package is no API, so its comments need no tags. -->
+        <artifactId>maven-compiler-plugin</artifactId>
+        <configuration>
+          <compilerArgs combine.children="append">
+            <arg>-Xdoclint/package:-org.queuecore.activemq.internal</arg>
+          </compilerArgs>
+        </configuration>
+      </plugin>
       <plugin>
         <!-- One jar with everything. ASM gets a name of its own, since the broker may use another version. -->
         <artifactId>maven-shade-plugin</artifactId>

@@ -27,6 +27,8 @@ macro_rules! natives {
     )*};
 }
 
+mod paging;
+
 /// The tracker at an address. Java owns the pointer.
 fn tracker(address: jlong) -> ManuallyDrop<Shared<Usage>> {
     let usage = std::ptr::with_exposed_provenance(address as usize);

@@ -4,25 +4,19 @@ import java.lang.instrument.ClassFileTransformer;
 import java.lang.instrument.Instrumentation;
 import java.security.ProtectionDomain;
 import org.queuecore.UsageTracker;
+import org.queuecore.activemq.internal.Rules;
 
 /**
  * The Java agent: with {@code -javaagent:queuecore-activemq.jar}, an unchanged ActiveMQ Classic counts its memory with
  * {@link UsageTracker}.
  *
- * <p>It changes three classes when the broker loads them:
+ * <p>With {@code -Dqueuecore.paging=true} it also keeps queues from starving each other.
  *
- * <ul>
- * <li>{@code MemoryUsage} gets the methods of {@link MemoryUsageMethods}
- * <li>{@code Usage} gets the method of {@link UsageMethods}
- * <li>{@code BrokerService} calls {@link Status#report} at each start
- * </ul>
- *
- * <p>If something is missing, or if it is turned off, the first two stay as they are. The broker always starts.
+ * <p>It changes classes when the broker loads them. If something is missing, unknown or turned off, they stay as they are,
+ * and {@link Status} says why. The broker always starts.
  */
 public final class Agent implements ClassFileTransformer {
     private static final String BROKER = "org/apache/activemq/broker/BrokerService";
-    private static final String USAGE = "org/apache/activemq/usage/Usage";
-    private static final String MEMORY_USAGE = "org/apache/activemq/usage/MemoryUsage";
     private static boolean isInstalled;
     private static volatile boolean hasSeenBroker;
 
@@ -40,14 +34,14 @@ public final class Agent implements ClassFileTransformer {
             return; // The option is there twice.
         }
         isInstalled = true;
-        try {
-            if (Boolean.parseBoolean(System.getProperty("queuecore.enabled", "true"))) {
-                new UsageTracker(1).increase(1);
-            } else {
-                Status.setProblem("it is turned off by -Dqueuecore.enabled=false");
+        Feature.COUNTER.prepare("queuecore.enabled", "true", () -> new UsageTracker(1).increase(1));
+        Feature.PAGING.prepare("queuecore.paging", "false", Rules::load);
+        for (Class<?> loaded : instrumentation.getAllLoadedClasses()) {
+            Feature feature = Feature.thatChanges(loaded.getName().replace('.', '/'));
+            if (feature != null) {
+                feature.turnOff("another agent has loaded " + loaded.getSimpleName()
+                        + " already. Put the -javaagent option of queuecore first");
             }
-        } catch (Throwable e) {
-            Status.setProblem(e);
         }
         instrumentation.addTransformer(new Agent());
         try {
@@ -74,36 +68,38 @@ public final class Agent implements ClassFileTransformer {
 
     @Override
     public byte[] transform(ClassLoader loader, String name, Class<?> loaded, ProtectionDomain domain, byte[] file) {
-        if (!BROKER.equals(name) && !USAGE.equals(name) && !MEMORY_USAGE.equals(name)) {
+        if (name == null || !name.startsWith(ClassFiles.ACTIVEMQ)) {
+            return null;
+        }
+        Feature feature = name.equals(BROKER) ? Feature.COUNTER : Feature.thatChanges(name);
+        if (feature == null) {
             return null;
         }
         try {
-            if (!isVisible(loader)) {
-                if (name.equals(BROKER)) {
-                    System.err.println("queuecore is not active in this broker: its class loader, " + loader
-                            + ", does not see the agent");
-                }
-                return null;
-            }
-            ClassPatch patch = new ClassPatch(file, loader);
             if (name.equals(BROKER)) {
-                hasSeenBroker = true;
-                patch.callFirst("start", Status.class, "report");
-            } else if (loaded != null || Status.hasProblem()) {
-                return null;
-            } else if (name.equals(USAGE)) {
-                patch.addMembers("UsageMethods");
-            } else {
-                patch.addMembers("MemoryUsageMethods");
-                patch.requireUnused("usage");
-                patch.callLast("<init>", "createTracker");
-                patch.callFirst("waitForSpace", "beforeWait");
+                return addReports(file, loader);
             }
-            return patch.toBytes();
+            if (loaded != null || !isVisible(loader) || feature.problem(loader).isPresent()) {
+                return null;
+            }
+            return Feature.change(name, file, new ClassFiles(loader));
         } catch (Throwable e) {
-            Status.setProblem(e);
+            feature.turnOff(e.toString());
             return null;
         }
+    }
+
+    private static byte[] addReports(byte[] broker, ClassLoader loader) throws ClassNotFoundException {
+        if (!isVisible(loader)) {
+            System.err.println("queuecore is not active in this broker: its class loader, " + loader
+                    + ", does not see the agent");
+            return null;
+        }
+        hasSeenBroker = true;
+        ClassPatch patch = new ClassPatch(broker, new ClassFiles(loader));
+        patch.callFirst("start", Status.class, "report");
+        patch.callFirst("stop", Status.class, "reportStop");
+        return patch.toBytes();
     }
 
     private static boolean isVisible(ClassLoader loader) throws ClassNotFoundException {

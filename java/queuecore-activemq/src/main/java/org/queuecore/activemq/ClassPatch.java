@@ -1,7 +1,6 @@
 package org.queuecore.activemq;
 
 import java.io.IOException;
-import java.io.InputStream;
 import java.util.function.Predicate;
 import org.objectweb.asm.ClassReader;
 import org.objectweb.asm.ClassWriter;
@@ -11,33 +10,19 @@ import org.objectweb.asm.commons.SimpleRemapper;
 import org.objectweb.asm.tree.AbstractInsnNode;
 import org.objectweb.asm.tree.ClassNode;
 import org.objectweb.asm.tree.FieldInsnNode;
+import org.objectweb.asm.tree.FieldNode;
 import org.objectweb.asm.tree.MethodInsnNode;
 import org.objectweb.asm.tree.MethodNode;
 import org.objectweb.asm.tree.VarInsnNode;
 
 /** Changes one class file of ActiveMQ. */
 final class ClassPatch {
-    private final ClassLoader loader;
-    private final ClassNode target;
+    private final ClassFiles classFiles;
+    private final ClassNode target = new ClassNode();
 
-    ClassPatch(byte[] classFile, ClassLoader loader) {
-        this.loader = loader;
-        target = parse(new ClassReader(classFile), 0);
-    }
-
-    private static ClassNode parse(ClassReader reader, int options) {
-        ClassNode node = new ClassNode();
-        reader.accept(node, options);
-        return node;
-    }
-
-    private static ClassNode parse(ClassLoader loader, String name, int options) throws IOException {
-        try (InputStream file = loader.getResourceAsStream(name + ".class")) {
-            if (file == null) {
-                throw new IOException("there is no class file of " + name);
-            }
-            return parse(new ClassReader(file), options);
-        }
+    ClassPatch(byte[] classFile, ClassFiles classFiles) {
+        this.classFiles = classFiles;
+        new ClassReader(classFile).accept(target, 0);
     }
 
     byte[] toBytes() {
@@ -47,22 +32,30 @@ final class ClassPatch {
     }
 
     /**
-     * Adds the fields and methods of a class of this package. They replace those with the same name and type.
+     * Adds the interfaces, fields and methods of a template: a class of this package.
      *
-     * @param source the simple name, since the class cannot be loaded here: it extends one of the broker's
-     * @throws IncompatibleClassChangeError if they use something that this version of ActiveMQ does not have
+     * <ul>
+     * <li>A method {@code foo} replaces the target's, which remains as {@code originalFoo}.
+     * <li>Abstract methods, and fields that the target has already, only declare the target's members for the compiler.
+     * <li>Constructors are left out, so fields cannot have initializers.
+     * </ul>
+     *
+     * @param template the simple name, since the class cannot be loaded here: it extends one of the broker's
+     * @throws IncompatibleClassChangeError if it uses something that this version of ActiveMQ does not have
      */
-    void addMembers(String source) throws IOException {
-        String name = ClassPatch.class.getPackageName().replace('.', '/') + "/" + source;
+    void addMembers(String template) throws IOException {
+        String name = ClassPatch.class.getPackageName().replace('.', '/') + "/" + template;
         ClassNode members = new ClassNode();
-        parse(ClassPatch.class.getClassLoader(), name, 0)
-                .accept(new ClassRemapper(members, new SimpleRemapper(Opcodes.ASM9, name, target.name)));
-        members.methods.removeIf(method -> method.name.equals("<init>"));
-        for (MethodNode method : members.methods) {
-            target.methods.removeIf(old -> old.name.equals(method.name) && old.desc.equals(method.desc));
+        new ClassReader(new ClassFiles(ClassPatch.class.getClassLoader()).read(name))
+                .accept(new ClassRemapper(members, new SimpleRemapper(Opcodes.ASM9, name, target.name)), 0);
+        target.interfaces.addAll(members.interfaces);
+        for (FieldNode field : members.fields) {
+            if (!classFiles.hasMember(target, field.name, field.desc)) {
+                target.fields.add(field);
+            }
         }
-        target.fields.addAll(members.fields);
-        target.methods.addAll(members.methods);
+        members.methods.removeIf(method -> method.name.equals("<init>") || (method.access & Opcodes.ACC_ABSTRACT) != 0);
+        members.methods.forEach(this::addMethod);
         for (MethodNode method : members.methods) {
             for (AbstractInsnNode instruction : method.instructions) {
                 if (instruction instanceof MethodInsnNode) {
@@ -76,33 +69,21 @@ final class ClassPatch {
         }
     }
 
-    private void requireMember(String owner, String name, String type) throws IOException {
-        for (String at = owner; at.startsWith("org/apache/activemq/"); ) {
-            ClassNode node = at.equals(target.name) ? target : parse(loader, at, ClassReader.SKIP_CODE);
-            if (node.methods.stream().anyMatch(method -> method.name.equals(name) && method.desc.equals(type))
-                    || node.fields.stream().anyMatch(field -> field.name.equals(name) && field.desc.equals(type))) {
-                return;
+    private void addMethod(MethodNode method) {
+        for (MethodNode old : target.methods) {
+            if (old.name.equals(method.name) && old.desc.equals(method.desc)) {
+                old.name = "original" + Character.toUpperCase(old.name.charAt(0)) + old.name.substring(1);
+                old.access = old.access & ~(Opcodes.ACC_PUBLIC | Opcodes.ACC_PROTECTED) | Opcodes.ACC_PRIVATE;
             }
-            at = node.superName;
         }
-        if (owner.startsWith("org/apache/activemq/")) {
-            throw new IncompatibleClassChangeError("this version has no " + owner.replace('/', '.') + "." + name);
-        }
+        target.methods.add(method);
     }
 
-    /**
-     * Requires that no method uses a field any more.
-     *
-     * @throws IncompatibleClassChangeError if one does
-     */
-    void requireUnused(String field) {
-        for (MethodNode method : target.methods) {
-            for (AbstractInsnNode instruction : method.instructions) {
-                if (instruction instanceof FieldInsnNode && ((FieldInsnNode) instruction).name.equals(field)
-                        && !method.name.equals("<init>")) {
-                    throw new IncompatibleClassChangeError("this version has an unknown method " + method.name);
-                }
-            }
+    private void requireMember(String owner, String name, String type) throws IOException {
+        boolean exists = owner.equals(target.name) ? classFiles.hasMember(target, name, type)
+                : !owner.startsWith(ClassFiles.ACTIVEMQ) || classFiles.hasMember(owner, name, type);
+        if (!exists) {
+            throw new IncompatibleClassChangeError("this version has no " + owner.replace('/', '.') + "." + name);
         }
     }
 

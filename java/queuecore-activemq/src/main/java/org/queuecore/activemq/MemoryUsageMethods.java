@@ -2,9 +2,10 @@ package org.queuecore.activemq;
 
 import org.apache.activemq.usage.MemoryUsage;
 import org.apache.activemq.usage.Usage;
-import org.apache.activemq.usage.UsageCapacity;
 import org.apache.activemq.usage.UsageListener;
 import org.queuecore.UsageTracker;
+import org.queuecore.activemq.internal.Gauge;
+import org.queuecore.activemq.internal.Stall;
 
 /**
  * The methods that the agent puts into ActiveMQ's {@code MemoryUsage}, in place of those that lock to count.
@@ -12,77 +13,146 @@ import org.queuecore.UsageTracker;
  * <p>Waiting, callbacks and listeners remain ActiveMQ's own. They depend on the field {@code percentUsage}, which is
  * kept up to date only while they need it: when memory is nearly full, or there is a listener, the tracker reports each
  * change of the percentage, and the thread that made it updates the field. All others read the percentage from the tracker.
+ *
+ * <p>A subclass may override any step of the original, or read the field. So it gets no tracker, and runs the original.
  */
-abstract class MemoryUsageMethods extends Usage<MemoryUsage> {
+abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     /** Reporting stays on until the percentage is below this. Otherwise a broker at its limit would turn it on and off all the time. */
     private static final int NEARLY_FULL = 90;
 
+    /** Null in a subclass. */
     private UsageTracker tracker;
     /** Whether the tracker reports changes. The lock guards it. */
     private boolean isWatched;
-    /** The percentage has a step such as 3. Then it is 99 at the limit, and memory is full at 102, for waits and callbacks too. */
-    private boolean hasOddStep;
+    /** What the limiter said last. It can change without notice, so each count compares the two. */
+    private volatile long trackedLimit;
+    /** Percentages are multiples of this. With 3, the percentage is 99 at the limit, and memory is full at 102. */
+    private volatile int step;
+    private volatile Stall stall;
 
     private MemoryUsageMethods() {
         super(null, null, 1);
     }
 
-    /** The agent calls this at the end of the constructor. */
+    abstract void originalIncreaseUsage(long value);
+
+    abstract void originalDecreaseUsage(long value);
+
+    abstract void originalSetUsage(long value);
+
+    abstract long originalGetUsage();
+
+    abstract boolean originalIsFull();
+
+    /** The agent calls this at the end of each constructor. They call each other. */
     final void createTracker() {
-        if (tracker == null) { // Constructors call each other.
-            tracker = new UsageTracker(getLimiter().getLimit());
+        if (tracker == null && MemoryUsage.class.equals(getClass())) {
+            step = 1;
+            trackedLimit = getLimiter().getLimit();
+            tracker = new UsageTracker(trackedLimit);
         }
     }
 
     public void increaseUsage(long value) {
-        if (tracker.increase(value)) {
-            updatePercentUsage();
-        }
-        if (parent != null) {
-            parent.increaseUsage(value);
+        if (tracker == null) {
+            originalIncreaseUsage(value);
+        } else if (value != 0) {
+            count(value);
+            if (parent != null) {
+                parent.increaseUsage(value);
+            }
         }
     }
 
     public void decreaseUsage(long value) {
-        if (tracker.decrease(value)) {
-            updatePercentUsage();
+        if (tracker == null) {
+            originalDecreaseUsage(value);
+        } else if (value != 0) {
+            count(-value);
+            if (parent != null) {
+                parent.decreaseUsage(value);
+            }
         }
-        if (parent != null) {
-            parent.decreaseUsage(value);
+        Stall waiting = stall;
+        if (waiting != null) {
+            waiting.onDecrease(value);
         }
+    }
+
+    private void count(long change) {
+        if (tracker.increase(change) || hasNewLimit()) {
+            recalculate();
+        }
+    }
+
+    private boolean hasNewLimit() {
+        return getLimiter().getLimit() != trackedLimit;
+    }
+
+    @Override
+    public void reportDecreasesTo(Stall stall) {
+        this.stall = stall;
+    }
+
+    @Override
+    public boolean hasReached(int percent) {
+        if (tracker == null || percent <= 0) {
+            return getPercentUsage() >= percent;
+        }
+        long multiple = step == 1 ? percent : percent + (long) Math.floorMod(-percent, step);
+        if (multiple == 100) {
+            return tracker.isFull();
+        }
+        return multiple <= Integer.MAX_VALUE && !tracker.isBelow((int) multiple);
     }
 
     @Override
     public boolean isFull() {
-        return parent != null && parent.isFull() || tracker.isFull() && (!hasOddStep || tracker.percent() >= 100);
+        return tracker == null ? originalIsFull() : parent != null && parent.isFull() || hasReached(100);
     }
 
     @Override
     public boolean isFull(int highWaterMark) {
-        return parent != null && parent.isFull(highWaterMark) || tracker.percent() >= highWaterMark;
+        if (tracker == null) {
+            return super.isFull(highWaterMark);
+        }
+        if (parent != null && parent.isFull(highWaterMark)) {
+            return true;
+        }
+        if (hasNewLimit()) {
+            recalculate();
+        }
+        return hasReached(highWaterMark);
     }
 
     @Override
     public int getPercentUsage() {
-        return tracker.percent();
+        if (tracker == null) {
+            return super.getPercentUsage();
+        }
+        int percent = tracker.percent();
+        return step == 1 ? percent : percent - percent % step;
     }
 
     @Override
     public long getUsage() {
-        return tracker.usage();
+        return tracker == null ? originalGetUsage() : tracker.usage();
     }
 
     @Override
     protected long retrieveUsage() {
-        return tracker.usage();
+        return tracker == null ? originalGetUsage() : tracker.usage();
     }
 
     public void setUsage(long usage) {
-        tracker.increase(usage - tracker.usage());
-        updatePercentUsage();
+        if (tracker == null) {
+            originalSetUsage(usage);
+        } else {
+            count(usage - tracker.usage());
+        }
     }
 
-    final void updatePercentUsage() {
+    private void recalculate() {
         usageLock.writeLock().lock();
         try {
             caclPercentUsage();
@@ -97,22 +167,32 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> {
      */
     @Override
     protected int caclPercentUsage() {
-        tracker.setLimit(getLimiter().getLimit());
-        int step = Math.min(getPercentUsageMinDelta(), 100);
-        tracker.setPercentStep(step);
-        hasOddStep = 100 % step != 0;
-        // First, so that no change is missed.
-        watch(true);
-        setPercentUsage(tracker.percent());
-        // The field may have changed again by now: the executor may run callbacks in this thread.
-        watch(percentUsage >= NEARLY_FULL || getNumUsageListeners() > 0);
+        if (tracker == null) {
+            return super.caclPercentUsage();
+        }
+        long limit = getLimiter().getLimit();
+        tracker.setLimit(limit);
+        trackedLimit = limit;
+        step = getPercentUsageMinDelta();
+        publishPercent();
         return percentUsage;
     }
 
-    @Override
-    public void setLimiter(UsageCapacity limiter) {
-        super.setLimiter(limiter);
-        updatePercentUsage();
+    /** Brings the field {@code percentUsage} up to date, and keeps it so if it is needed. */
+    private void publishPercent() {
+        if (tracker == null) {
+            return;
+        }
+        usageLock.writeLock().lock();
+        try {
+            // First, so that no change is missed.
+            watch(true);
+            setPercentUsage(getPercentUsage());
+            // The field may have changed again by now: the executor may run callbacks in this thread.
+            watch(percentUsage >= NEARLY_FULL || getNumUsageListeners() > 0);
+        } finally {
+            usageLock.writeLock().unlock();
+        }
     }
 
     private void watch(boolean isOn) {
@@ -124,36 +204,43 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> {
 
     /** The agent calls this at the start of both {@code waitForSpace} methods. */
     final void beforeWait() {
-        if (tracker.isFull()) {
-            updatePercentUsage();
+        if (tracker != null && tracker.isFull()) {
+            publishPercent();
         }
     }
 
     @Override
     public boolean notifyCallbackWhenNotFull(Runnable callback) {
         beforeWait();
+        // When the parent has space again, ActiveMQ looks at the field of this level, which may have filled meanwhile.
+        if (parent != null && parent.isFull()) {
+            parent.notifyCallbackWhenNotFull(this::beforeWait);
+        }
         return super.notifyCallbackWhenNotFull(callback);
     }
 
     @Override
     public void addUsageListener(UsageListener listener) {
         // Before: a listener learns of later changes only.
-        updatePercentUsage();
+        publishPercent();
         super.addUsageListener(listener);
-        updatePercentUsage();
+        publishPercent();
     }
 
     @Override
     public void removeUsageListener(UsageListener listener) {
         super.removeUsageListener(listener);
-        updatePercentUsage();
+        publishPercent();
     }
 
-    /** As in ActiveMQ, but with the present percentage. */
     @Override
     public String toString() {
-        return "Usage(" + getName() + ") percentUsage=" + tracker.percent() + "%, usage=" + tracker.usage() + ", limit="
-                + getLimiter().getLimit() + ", percentUsageMinDelta=" + getPercentUsageMinDelta() + "%"
+        if (tracker == null) {
+            return super.toString();
+        }
+        // As in ActiveMQ, but with the present percentage.
+        return "Usage(" + getName() + ") percentUsage=" + getPercentUsage() + "%, usage=" + tracker.usage() + ", limit="
+                + getLimiter().getLimit() + ", percentUsageMinDelta=" + step + "%"
                 + (parent != null ? ";Parent:" + parent : "");
     }
 }

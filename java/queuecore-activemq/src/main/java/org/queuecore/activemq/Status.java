@@ -1,49 +1,38 @@
 package org.queuecore.activemq;
 
 import java.lang.management.ManagementFactory;
-import java.util.Arrays;
-import java.util.Collections;
-import java.util.Set;
+import java.util.Map;
+import java.util.Optional;
 import java.util.WeakHashMap;
-import java.util.concurrent.atomic.AtomicReference;
 import javax.management.MBeanServer;
 import javax.management.ObjectName;
 import org.queuecore.NativeLibrary;
 import org.queuecore.UsageTracker;
+import org.queuecore.activemq.internal.Gauge;
+import org.queuecore.activemq.internal.PagingEvent;
 
-/** Reports whether a broker counts with the tracker: in its log, and by JMX. */
-public final class Status implements UsageTrackerMXBean {
-    /** Why the broker's classes were not changed, or null. */
-    private static final AtomicReference<String> PROBLEM = new AtomicReference<>();
-    private static final Set<Object> REPORTED = Collections.newSetFromMap(new WeakHashMap<>());
+/** Reports what the agent does in a broker: in its log, and by JMX. */
+public final class Status implements PagingMXBean {
+    /** By the {@code BrokerService}. */
+    private static final Map<Object, Status> RUNNING = new WeakHashMap<>();
 
     private final boolean isActive;
+    private final boolean isPagingActive;
     private final String text;
 
-    private Status(Class<?> memoryUsage) {
-        isActive = Arrays.stream(memoryUsage.getDeclaredFields()).anyMatch(field -> field.getType() == UsageTracker.class);
+    private Status(ClassLoader loader) throws ClassNotFoundException {
+        isActive = Gauge.class.isAssignableFrom(Class.forName("org.apache.activemq.usage.MemoryUsage", true, loader));
+        Optional<String> pagingProblem = Feature.PAGING.problem(loader);
+        isPagingActive = isActive && pagingProblem.isEmpty();
         if (isActive) {
+            String paging = !Feature.PAGING.isWanted() ? "off"
+                    : pagingProblem.map(problem -> "not active: " + problem).orElse("active");
             text = "queuecore " + NativeLibrary.version() + " counts the memory of this broker. Native library: "
-                    + NativeLibrary.source();
+                    + NativeLibrary.source() + ". Paging is " + paging;
         } else {
-            String reason = PROBLEM.get() != null ? PROBLEM.get()
-                    : "another agent has loaded MemoryUsage already. Put the -javaagent option of queuecore first";
-            text = "queuecore is not active, and this broker counts its memory as usual: " + reason;
+            text = "queuecore is not active, and this broker counts its memory as usual: "
+                    + Feature.COUNTER.problem(loader).orElse("the class loader of MemoryUsage does not see the agent");
         }
-    }
-
-    static boolean hasProblem() {
-        return PROBLEM.get() != null;
-    }
-
-    /** Only the first one counts, since others follow from it. */
-    static void setProblem(Throwable e) {
-        Throwable cause = e instanceof ExceptionInInitializerError && e.getCause() != null ? e.getCause() : e;
-        setProblem(cause.toString());
-    }
-
-    static void setProblem(String text) {
-        PROBLEM.compareAndSet(null, text);
     }
 
     /**
@@ -53,26 +42,47 @@ public final class Status implements UsageTrackerMXBean {
      */
     public static synchronized void report(Object broker) {
         // ActiveMQ may call `start` several times.
-        if (!REPORTED.add(broker)) {
+        if (RUNNING.containsKey(broker)) {
             return;
         }
         ClassLoader loader = broker.getClass().getClassLoader();
         try {
-            Status status = new Status(Class.forName("org.apache.activemq.usage.MemoryUsage", true, loader));
-            status.log(loader);
+            Status status = new Status(loader);
+            RUNNING.put(broker, status);
+            boolean isAsWanted = status.isActive && status.isPagingActive == Feature.PAGING.isWanted();
+            log(loader, isAsWanted ? "info" : "warn", status.text);
             status.register();
         } catch (Exception | LinkageError e) {
             System.err.println("queuecore: cannot report its status: " + e);
         }
     }
 
+    /**
+     * Called when a broker stops.
+     *
+     * @param broker the {@code BrokerService}
+     */
+    public static synchronized void reportStop(Object broker) {
+        Status status = RUNNING.remove(broker);
+        if (status == null || !status.isPagingActive) {
+            return;
+        }
+        try {
+            log(broker.getClass().getClassLoader(), "info", "queuecore paging has helped: " + status.getReadsHelped()
+                    + " reads, " + status.getQueuesWoken() + " queues woken, " + status.getCachesStopped()
+                    + " caches stopped, " + status.getExpiryScansLimited() + " expiry scans limited");
+        } catch (ReflectiveOperationException | LinkageError e) {
+            System.err.println("queuecore: cannot report its status: " + e);
+        }
+    }
+
     /** By the broker's classes, which the agent's jar does not have. */
-    private void log(ClassLoader loader) throws ReflectiveOperationException {
+    private static void log(ClassLoader loader, String level, String text) throws ReflectiveOperationException {
         Object logger = Class.forName("org.slf4j.LoggerFactory", true, loader)
                 .getMethod("getLogger", String.class)
                 .invoke(null, "org.queuecore");
         Class.forName("org.slf4j.Logger", true, loader)
-                .getMethod(isActive ? "info" : "warn", String.class)
+                .getMethod(level, String.class)
                 .invoke(logger, text);
     }
 
@@ -98,5 +108,30 @@ public final class Status implements UsageTrackerMXBean {
     @Override
     public long getTrackers() {
         return isActive ? UsageTracker.count() : 0;
+    }
+
+    @Override
+    public boolean isPagingActive() {
+        return isPagingActive;
+    }
+
+    @Override
+    public long getReadsHelped() {
+        return PagingEvent.READ_HELPED.count();
+    }
+
+    @Override
+    public long getQueuesWoken() {
+        return PagingEvent.QUEUE_WOKEN.count();
+    }
+
+    @Override
+    public long getCachesStopped() {
+        return PagingEvent.CACHE_STOPPED.count();
+    }
+
+    @Override
+    public long getExpiryScansLimited() {
+        return PagingEvent.EXPIRY_LIMITED.count();
     }
 }

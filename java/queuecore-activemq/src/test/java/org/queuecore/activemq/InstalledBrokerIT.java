@@ -14,37 +14,53 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.EnabledOnOs;
+import org.junit.jupiter.api.io.CleanupMode;
+import org.junit.jupiter.api.io.TempDir;
 
-/** ActiveMQ 5.18 as its users run it: an unpacked archive, {@code bin/activemq} and the steps in docs/activemq.md. */
+/** ActiveMQ as its users run it: an unpacked archive of 5.18, its own scripts, and the commands in docs/activemq.md. */
 @Timeout(300)
 class InstalledBrokerIT {
-    private static final Path HOME = Path.of(System.getProperty("activemq.home"));
-    private static final Path LOG = HOME.resolve("data/activemq.log");
+    /** Maven Central has no archive of 6.x. These are the differences that concern the commands. */
+    private static final String AS_VERSION_6 = "mv bin/env bin/setenv; sed -i s,bin/env,bin/setenv, bin/activemq;"
+            + "for n in $(seq 20 33); do echo wrapper.java.additional.$n=-Dunused; done >>bin/linux-x86-64/wrapper.conf";
 
+    @TempDir(cleanup = CleanupMode.ON_SUCCESS)
+    private Path home;
+    private Path log;
     private Process broker;
     private String url;
 
     @BeforeEach
-    void install() throws Exception {
-        Path agent = Path.of(System.getProperty("agent"));
-        Files.copy(agent, HOME.resolve(agent.getFileName()), StandardCopyOption.REPLACE_EXISTING);
-        Files.copy(Path.of(getClass().getResource("/activemq.xml").toURI()), HOME.resolve("conf/activemq.xml"),
+    void unpack() throws Exception {
+        log = home.resolve("data/activemq.log");
+        shell("cp -r '" + System.getProperty("activemq.home") + "'/* '" + System.getProperty("agent") + "' .");
+        // JMX would listen on all interfaces.
+        shell("sed -i s/-Dcom.sun.management.jmxremote/-Dunused/ bin/env bin/linux-x86-64/wrapper.conf");
+        Files.copy(Path.of(getClass().getResource("/activemq.xml").toURI()), home.resolve("conf/activemq.xml"),
                 StandardCopyOption.REPLACE_EXISTING);
-        String page = Files.readString(Path.of(System.getProperty("docs"), "activemq.md"));
-        Matcher command = Pattern.compile("```sh\n(.*?)```", Pattern.DOTALL).matcher(page);
-        assertTrue(command.find());
-        assertEquals(0, new ProcessBuilder("sh", "-c", command.group(1)).directory(HOME.toFile()).start().waitFor());
     }
 
-    private void start() throws Exception {
-        Files.deleteIfExists(LOG);
-        broker = new ProcessBuilder("bin/activemq", "console")
-                .directory(HOME.toFile())
+    private void shell(String commands) throws Exception {
+        assertEquals(0, new ProcessBuilder("sh", "-ec", commands).directory(home.toFile()).start().waitFor(), commands);
+    }
+
+    private void runBlockOfPage(int index) throws Exception {
+        String page = Files.readString(Path.of(System.getProperty("docs"), "activemq.md"));
+        shell(page.split("```sh\n")[index + 1].split("```")[0]);
+    }
+
+    private void start(String script) throws Exception {
+        Files.deleteIfExists(log);
+        ProcessBuilder builder = new ProcessBuilder(script, "console")
+                .directory(home.toFile())
                 .redirectErrorStream(true)
-                .redirectOutput(HOME.resolve("console.log").toFile())
-                .start();
-        url = awaitLog("Listening for connections at: (tcp\\S+)").group(1);
-        awaitLog("INFO .* queuecore 0.2.1 counts the memory of this broker");
+                .redirectOutput(home.resolve("console.log").toFile());
+        builder.environment().put("ACTIVEMQ_OPTS_MEMORY", "-Xmx1G -XX:TieredStopAtLevel=1");
+        broker = builder.start();
+        url = "tcp://127.0.0.1:" + awaitLog("Listening for connections at: tcp://\\S+:(\\d+)").group(1);
+        String text = Files.readString(log);
+        assertTrue(Pattern.compile("INFO .* queuecore 0.2.1 counts the memory .* Paging is active").matcher(text).find(), text);
     }
 
     @AfterEach
@@ -55,18 +71,34 @@ class InstalledBrokerIT {
 
     private Matcher awaitLog(String line) throws Exception {
         while (true) {
-            Matcher matcher = Pattern.compile(line).matcher(Files.exists(LOG) ? Files.readString(LOG) : "");
+            Matcher matcher = Pattern.compile(line).matcher(Files.exists(log) ? Files.readString(log) : "");
             if (matcher.find()) {
                 return matcher;
             }
-            assertTrue(broker.isAlive(), () -> "the broker has ended: see " + HOME + "/console.log");
+            assertTrue(broker.isAlive(), () -> "the broker has ended: see " + home + "/console.log");
             Thread.sleep(20);
         }
     }
 
     @Test
+    void version6ReadsAnotherFile() throws Exception {
+        shell(AS_VERSION_6);
+        runBlockOfPage(0);
+        start("bin/activemq");
+    }
+
+    @Test
+    @EnabledOnOs(architectures = "amd64")
+    void theServiceWrapperHasAGapInItsNumbers() throws Exception {
+        shell(AS_VERSION_6);
+        runBlockOfPage(1);
+        start("bin/linux-x86-64/activemq");
+    }
+
+    @Test
     void flowControlAndARestart() throws Exception {
-        start();
+        runBlockOfPage(0);
+        start("bin/activemq");
         CompletableFuture<Void> producer = Client.sendInBackground(url, "ORDERS", DeliveryMode.PERSISTENT, 100);
         awaitLog("Usage Manager Memory Limit .* reached on queue://ORDERS");
         try (Client client = new Client(url)) {
@@ -74,7 +106,7 @@ class InstalledBrokerIT {
             producer.get();
         }
         stop();
-        start();
+        start("bin/activemq");
         try (Client client = new Client(url)) {
             client.receive("ORDERS", 10);
         }

@@ -3,6 +3,7 @@ package org.queuecore.activemq;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.InputStream;
 import java.io.OutputStream;
 import java.lang.instrument.Instrumentation;
 import java.nio.charset.StandardCharsets;
@@ -47,11 +48,11 @@ class StartIT {
         }
     }
 
-    private static String start(String... options) throws Exception {
-        List<String> command = new ArrayList<>(List.of(System.getProperty("java.home") + "/bin/java"));
+    private String start(String... options) throws Exception {
+        List<String> command = new ArrayList<>(List.of(System.getProperty("java.home") + "/bin/java", "-XX:TieredStopAtLevel=1"));
         command.addAll(List.of(options));
-        command.addAll(List.of("-cp", System.getProperty("java.class.path"), Program.class.getName()));
-        Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
+        command.addAll(List.of("-cp", folder + ":" + System.getProperty("java.class.path"), Program.class.getName()));
+        Process process = new ProcessBuilder(command).directory(folder.toFile()).redirectErrorStream(true).start();
         String output = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
         assertEquals(0, process.waitFor(), output);
         return output;
@@ -71,6 +72,50 @@ class StartIT {
         String output = start(AGENT, "-Dqueuecore.enabled=false");
         assertContains(NOT_ACTIVE, output);
         assertContains("-Dqueuecore.enabled=false", output);
+    }
+
+    @Test
+    void switchesTakeTheUsualWords() throws Exception {
+        String output = start(AGENT, "-Dqueuecore.enabled=1", "-Dqueuecore.paging=On");
+        assertContains(ACTIVE, output);
+        assertContains("Paging is active", output);
+        assertContains("queuecore paging has helped: 0 reads", output);
+        output = start(AGENT, "-Dqueuecore.enabled", "-Dqueuecore.paging=ture");
+        assertContains("WARN org.queuecore", output);
+        assertContains("Paging is not active: -Dqueuecore.paging=ture is neither true nor false", output);
+    }
+
+    @Test
+    void theFolderForTemporaryFilesIsRelative() throws Exception {
+        String output = start(AGENT, "-Djava.io.tmpdir=new/tmp");
+        assertContains(ACTIVE, output);
+        assertContains("Paging is off", output);
+    }
+
+    /** Puts a version of a class on the class path that has the same members, but compares with another percentage. */
+    private void changePercentage(String name, int percent) throws Exception {
+        String file = "org/apache/activemq/" + name + ".class";
+        try (InputStream original = ClassLoader.getSystemResourceAsStream(file)) {
+            String pushByte = "\u0010";
+            String code = new String(original.readAllBytes(), StandardCharsets.ISO_8859_1);
+            int at = code.lastIndexOf(pushByte + (char) percent) + 1;
+            byte[] changed = code.getBytes(StandardCharsets.ISO_8859_1);
+            changed[at]--;
+            Files.createDirectories(folder.resolve(file).getParent());
+            Files.write(folder.resolve(file), changed);
+        }
+    }
+
+    @Test
+    void unknownClassesStayAsTheyAre() throws Exception {
+        changePercentage("broker/region/cursors/AbstractStoreCursor", 90);
+        String output = start(AGENT, "-Dqueuecore.paging=true");
+        assertContains("Paging is not active", output);
+        assertContains("does not know this version of ActiveMQ's AbstractStoreCursor", output);
+        changePercentage("usage/Usage", 100);
+        output = start(AGENT);
+        assertContains(NOT_ACTIVE, output);
+        assertContains("does not know this version of ActiveMQ's Usage", output);
     }
 
     @Test

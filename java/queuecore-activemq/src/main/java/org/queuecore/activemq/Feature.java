@@ -1,0 +1,123 @@
+package org.queuecore.activemq;
+
+import java.io.IOException;
+import java.util.Collections;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Optional;
+import java.util.WeakHashMap;
+import java.util.concurrent.atomic.AtomicReference;
+
+/**
+ * Classes of ActiveMQ that the agent changes together or not at all. A class {@code Foo} gets the members of the template
+ * {@code FooMethods}.
+ */
+enum Feature {
+    /** Counts memory without a lock. All other features need it. */
+    COUNTER(List.of("usage/MemoryUsage"), List.of("usage/Usage", "usage/MemoryUsage")),
+    /** Checks the limits of stores without a lock. */
+    STORE_LIMITS(List.of("usage/Usage"), List.of()),
+    /** Lets cursors compare the usage with their marks without an exact percentage. */
+    CURSOR_MARKS(List.of("broker/region/cursors/AbstractPendingMessageCursor"),
+            List.of("broker/region/cursors/AbstractPendingMessageCursor")),
+    /** Decides what cursors cache and read. */
+    PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"),
+            List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
+                    "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"));
+
+    private final List<String> changedClasses;
+    /** The templates depend on what these classes do, not only on the names of their members. */
+    private final List<String> checkedClasses;
+    private final AtomicReference<String> processProblem = new AtomicReference<>();
+    private final Map<ClassLoader, Optional<String>> loaderProblems = Collections.synchronizedMap(new WeakHashMap<>());
+    private volatile boolean isWanted = true;
+
+    Feature(List<String> changedClasses, List<String> checkedClasses) {
+        this.changedClasses = changedClasses;
+        this.checkedClasses = checkedClasses;
+    }
+
+    /** Returns null if no feature changes the class. */
+    static Feature thatChanges(String name) {
+        if (name.startsWith(ClassFiles.ACTIVEMQ)) {
+            for (Feature feature : values()) {
+                if (feature.changedClasses.contains(name.substring(ClassFiles.ACTIVEMQ.length()))) {
+                    return feature;
+                }
+            }
+        }
+        return null;
+    }
+
+    static byte[] change(String name, byte[] file, ClassFiles classFiles) throws IOException {
+        ClassPatch patch = new ClassPatch(file, classFiles);
+        if (name.endsWith("StorePrefetch")) {
+            patch.addMembers("StorePrefetchMethods");
+        }
+        patch.addMembers(name.substring(name.lastIndexOf('/') + 1) + "Methods");
+        if (name.endsWith("/MemoryUsage")) {
+            patch.callLast("<init>", "createTracker");
+            patch.callFirst("waitForSpace", "beforeWait");
+        } else if (name.endsWith("/Queue")) {
+            patch.callLast("<init>", "createPageInLock");
+        }
+        return patch.toBytes();
+    }
+
+    /** Reads the feature's switch and, if that is on, tries the native methods that it needs. */
+    void prepare(String property, String defaultValue, Runnable tryNativeMethods) {
+        String value = System.getProperty(property, defaultValue);
+        String word = value.strip().toLowerCase(Locale.ROOT);
+        if (List.of("false", "no", "off", "0").contains(word)) {
+            isWanted = false;
+            turnOff("it is turned off by -D" + property + "=" + value);
+        } else if (!List.of("true", "yes", "on", "1", "").contains(word)) {
+            turnOff("-D" + property + "=" + value + " is neither true nor false");
+        } else {
+            try {
+                tryNativeMethods.run();
+            } catch (Throwable e) {
+                turnOff((e instanceof ExceptionInInitializerError && e.getCause() != null ? e.getCause() : e).toString());
+            }
+        }
+    }
+
+    boolean isWanted() {
+        return isWanted;
+    }
+
+    /** Only the first reason counts, since others follow from it. */
+    void turnOff(String reason) {
+        processProblem.compareAndSet(null, reason);
+    }
+
+    /** Returns why the classes of a loader must stay as they are. */
+    Optional<String> problem(ClassLoader loader) {
+        if (processProblem.get() != null) {
+            return Optional.of(processProblem.get());
+        }
+        // Not computeIfAbsent: a lock that is held while classes load can deadlock.
+        Optional<String> problem = loaderProblems.get(loader);
+        if (problem == null) {
+            problem = this == COUNTER ? dryRun(loader) : COUNTER.problem(loader).or(() -> dryRun(loader));
+            loaderProblems.put(loader, problem);
+        }
+        return problem;
+    }
+
+    private Optional<String> dryRun(ClassLoader loader) {
+        ClassFiles classFiles = new ClassFiles(loader);
+        try {
+            for (String name : checkedClasses) {
+                classFiles.requireKnown(ClassFiles.ACTIVEMQ + name);
+            }
+            for (String name : changedClasses) {
+                change(name, classFiles.read(ClassFiles.ACTIVEMQ + name), classFiles);
+            }
+            return Optional.empty();
+        } catch (IOException | RuntimeException | LinkageError e) {
+            return Optional.of(e.toString());
+        }
+    }
+}

@@ -1,0 +1,39 @@
+package org.queuecore.activemq;
+
+/** What {@code org.queuecore:type=UsageTracker} shows about paging. Counts are for all brokers of the process. */
+public interface PagingMXBean extends UsageTrackerMXBean {
+    /**
+     * Returns whether the broker pages by the rules of queuecore.
+     *
+     * @return false if that is off or not possible; {@link #getStatus} says which
+     */
+    boolean isPagingActive();
+
+    /**
+     * Returns how often a store read went ahead that ActiveMQ would have refused or cut short.
+     *
+     * @return the count
+     */
+    long getReadsHelped();
+
+    /**
+     * Returns how often a waiting queue was woken because the broker had free memory again.
+     *
+     * @return the count
+     */
+    long getQueuesWoken();
+
+    /**
+     * Returns how often a queue stopped caching to leave memory to others.
+     *
+     * @return the count
+     */
+    long getCachesStopped();
+
+    /**
+     * Returns how often an expiry scan stopped early to leave memory to others.
+     *
+     * @return the count
+     */
+    long getExpiryScansLimited();
+}

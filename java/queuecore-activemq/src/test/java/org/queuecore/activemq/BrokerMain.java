@@ -1,0 +1,190 @@
+package org.queuecore.activemq;
+
+import java.io.BufferedReader;
+import java.io.File;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.lang.management.ManagementFactory;
+import java.lang.reflect.Method;
+import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicLong;
+import javax.management.ObjectName;
+import org.apache.activemq.broker.BrokerService;
+import org.apache.activemq.broker.TransportConnector;
+import org.apache.activemq.broker.region.Destination;
+import org.apache.activemq.broker.region.Queue;
+import org.apache.activemq.broker.region.RegionBroker;
+import org.apache.activemq.broker.region.policy.PolicyEntry;
+import org.apache.activemq.broker.region.policy.PolicyMap;
+import org.apache.activemq.broker.region.policy.StorePendingDurableSubscriberMessageStoragePolicy;
+import org.apache.activemq.command.ActiveMQQueue;
+import org.apache.activemq.command.ActiveMQTopic;
+import org.apache.activemq.store.MessageRecoveryListener;
+import org.apache.activemq.store.MessageStore;
+import org.apache.activemq.store.PersistenceAdapter;
+import org.apache.activemq.store.ProxyMessageStore;
+import org.apache.activemq.store.ProxyTopicMessageStore;
+import org.apache.activemq.store.TopicMessageStore;
+import org.apache.activemq.store.jdbc.JDBCPersistenceAdapter;
+import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
+import org.apache.activemq.usage.MemoryUsage;
+import org.apache.activemq.util.IntrospectionSupport;
+import org.apache.derby.jdbc.EmbeddedDataSource;
+
+/** The program of a {@link BrokerProcess}: answers one command per line. It uses no JMS class, so it runs with each version. */
+final class BrokerMain {
+    private final AtomicLong reads = new AtomicLong();
+    private final AtomicLong peakBytes = new AtomicLong();
+    private BrokerService broker;
+    private MemoryUsage memory;
+    private long occupiedBytes;
+
+    public static void main(String[] args) {
+        BrokerMain main = new BrokerMain();
+        try (BufferedReader commands = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8))) {
+            for (String line = commands.readLine(); line != null; line = commands.readLine()) {
+                System.out.println(main.run(line.split("\t")));
+            }
+        } catch (Exception | LinkageError e) {
+            e.printStackTrace();
+        }
+        Runtime.getRuntime().halt(0);
+    }
+
+    private Object run(String[] command) throws Exception {
+        switch (command[0]) {
+            case "start":
+                return start(new File(command[1]), List.of(command).subList(2, command.length));
+            case "stop":
+                broker.stop();
+                return 0;
+            case "percent":
+                return memory.getPercentUsage();
+            case "peak":
+                return peakBytes.get() * 100 / memory.getLimit();
+            case "reads":
+                return reads.getAndSet(0);
+            case "size":
+                return broker.getDestination(new ActiveMQQueue(command[1])).getMessageStore().getMessageCount();
+            case "occupy":
+                memory.decreaseUsage(occupiedBytes);
+                occupiedBytes = (memory.getLimit() * Integer.parseInt(command[1]) + 99) / 100;
+                memory.increaseUsage(occupiedBytes);
+                return 0;
+            case "expire":
+                runExpiryTasks(command[1]);
+                return 0;
+            default:
+                ObjectName name = new ObjectName("org.queuecore:type=UsageTracker");
+                return ManagementFactory.getPlatformMBeanServer().getAttribute(name, command[0]);
+        }
+    }
+
+    /** Returns the port. */
+    private int start(File folder, List<String> settings) throws Exception {
+        Map<String, String> values = new HashMap<>(Map.of("mebibytes", "64", "expireMessagesPeriod", "0"));
+        settings.forEach(setting -> values.put(setting.split("=")[0], setting.split("=")[1]));
+        broker = new BrokerService();
+        broker.setUseJmx(false);
+        broker.setDataDirectoryFile(folder);
+        String store = values.remove("store");
+        broker.setPersistenceAdapter("jdbc".equals(store) ? Derby.open(folder) : new CountingKahaDB(folder, store != null));
+        memory = broker.getSystemUsage().getMemoryUsage();
+        memory.setLimit(Long.parseLong(values.remove("mebibytes")) << 20);
+        PolicyEntry policy = new PolicyEntry();
+        policy.getDeadLetterStrategy().setProcessExpired(false);
+        IntrospectionSupport.setProperties(policy, values);
+        if (!values.isEmpty()) {
+            throw new IllegalArgumentException("unknown settings: " + values);
+        }
+        broker.setDestinationPolicy(new PolicyMap());
+        broker.getDestinationPolicy().setDefaultEntry(policy);
+        var cursors = new StorePendingDurableSubscriberMessageStoragePolicy();
+        cursors.setUseCache(false);
+        PolicyEntry uncached = new PolicyEntry();
+        uncached.setPendingDurableSubscriberPolicy(cursors);
+        broker.getDestinationPolicy().put(new ActiveMQTopic("UNCACHED"), uncached);
+        TransportConnector connector = broker.addConnector("tcp://127.0.0.1:0");
+        occupiedBytes = 0;
+        reads.set(0);
+        peakBytes.set(0);
+        broker.start();
+        return connector.getConnectUri().getPort();
+    }
+
+    /** All at the same time, as the broker's timer starts them. */
+    private void runExpiryTasks(String namePattern) throws Exception {
+        Method expire = Queue.class.getDeclaredMethod("expireMessages");
+        expire.setAccessible(true);
+        List<Callable<Object>> tasks = new ArrayList<>();
+        for (Destination queue : ((RegionBroker) broker.getRegionBroker()).getQueueRegion().getDestinationMap().values()) {
+            if (queue.getName().matches(namePattern)) {
+                tasks.add(() -> expire.invoke(queue));
+            }
+        }
+        ExecutorService threads = Executors.newCachedThreadPool();
+        for (Future<Object> task : threads.invokeAll(tasks)) {
+            task.get();
+        }
+        threads.shutdown();
+    }
+
+    private void afterRead() {
+        reads.incrementAndGet();
+        peakBytes.accumulateAndGet(memory.getUsage(), Math::max);
+    }
+
+    /** A class of its own, so that KahaDB runs without the JDBC jars. */
+    private static final class Derby {
+        static PersistenceAdapter open(File folder) {
+            System.setProperty("derby.stream.error.field", "java.lang.System.err");
+            System.setProperty("derby.system.durability", "test"); // Writes, but does not wait for the disk.
+            EmbeddedDataSource database = new EmbeddedDataSource();
+            database.setDatabaseName(new File(folder, "derby").toString());
+            database.setCreateDatabase("create");
+            JDBCPersistenceAdapter adapter = new JDBCPersistenceAdapter();
+            adapter.setDataSource(database);
+            adapter.setUseLock(false);
+            return adapter;
+        }
+    }
+
+    private final class CountingKahaDB extends KahaDBPersistenceAdapter {
+        CountingKahaDB(File folder, boolean survivesKill) {
+            setDirectory(new File(folder, "kahadb"));
+            setJournalDiskSyncStrategy(survivesKill ? "always" : "never");
+            setEnableIndexDiskSyncs(false);
+        }
+
+        @Override
+        public MessageStore createQueueMessageStore(ActiveMQQueue queue) throws IOException {
+            return new ProxyMessageStore(super.createQueueMessageStore(queue)) {
+                @Override
+                public void recoverNextMessages(int count, MessageRecoveryListener listener) throws Exception {
+                    super.recoverNextMessages(count, listener);
+                    afterRead();
+                }
+            };
+        }
+
+        @Override
+        public TopicMessageStore createTopicMessageStore(ActiveMQTopic topic) throws IOException {
+            return new ProxyTopicMessageStore(super.createTopicMessageStore(topic)) {
+                @Override
+                public void recoverNextMessages(String client, String name, int count, MessageRecoveryListener listener)
+                        throws Exception {
+                    super.recoverNextMessages(client, name, count, listener);
+                    afterRead();
+                }
+            };
+        }
+    }
+}

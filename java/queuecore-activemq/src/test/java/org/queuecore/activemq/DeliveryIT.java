@@ -1,0 +1,160 @@
+package org.queuecore.activemq;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import jakarta.jms.JMSException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Random;
+import java.util.TreeMap;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.Lock;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/**
+ * Each message once and in order, under random {@link Traffic}, while the broker's memory jumps across all marks, and after
+ * {@code kill -9}. {@code -Dseeds=N} makes N longer runs, each with an unchanged broker as a control.
+ */
+@Timeout(value = 1, unit = TimeUnit.HOURS)
+class DeliveryIT {
+    private static final boolean IS_LONG = Integer.getInteger("seeds") != null;
+    private static final List<Integer> OCCUPIED_PERCENTS = List.of(0, 0, 40, 68, 75, 88, 94, 100);
+    private static final String SAFE_TOPIC = "topic://UNCACHED";
+    /**
+     * An unchanged broker fails too if a durable subscriber reads beside transactions, or reconnects before its cache goes off.
+     * So the faults of this topic are only printed.
+     */
+    private static final String RACY_TOPIC = "topic://RACY";
+
+    @TempDir
+    private Path folder;
+
+    private interface Step {
+        void run(Random random) throws JMSException;
+    }
+
+    @Test
+    void kahaDb() throws Exception {
+        check("kahadb");
+    }
+
+    @Test
+    @Tag("jdbc")
+    void jdbc() throws Exception {
+        check("jdbc");
+    }
+
+    private void check(String store) throws Exception {
+        for (int seed = 0; seed < Integer.getInteger("seeds", 1); seed++) {
+            Map<String, Integer> faults = run(store, seed, BrokerProcess.AGENT, BrokerProcess.PAGING);
+            if (IS_LONG) {
+                System.out.println(store + ", seed " + seed + ": paging " + faults + ", unchanged " + run(store, seed));
+            }
+            faults.keySet().removeIf(fault -> fault.startsWith(RACY_TOPIC));
+            assertEquals(Map.of(), faults, "seed " + seed);
+        }
+    }
+
+    /** Returns how often each kind of fault has happened. */
+    private Map<String, Integer> run(String store, int seed, String... options) throws Exception {
+        Random random = new Random(seed);
+        Path data = Files.createTempDirectory(folder, store);
+        List<Traffic> all = new ArrayList<>(List.of(new Traffic("A", 3), new Traffic("B", 1), new Traffic(SAFE_TOPIC, 1)));
+        if (IS_LONG) {
+            all.add(new Traffic(RACY_TOPIC, 2));
+        }
+        for (boolean isKilled : new boolean[] {true, false}) {
+            try (BrokerProcess broker = new BrokerProcess(options)) {
+                // Without strictOrderDispatch, ActiveMQ reorders the messages that a consumer leaves behind.
+                broker.start(data, "store=" + store, "mebibytes=4", "expireMessagesPeriod=300", "strictOrderDispatch=true");
+                Endpoint.drain(broker, SAFE_TOPIC, 0);
+                Endpoint.drain(broker, RACY_TOPIC, 0);
+                assertTrue(options.length == 0 || broker.ask("PagingActive").equals("true"));
+                runClients(broker, all, random, isKilled);
+            }
+        }
+        Map<String, Integer> counts = new TreeMap<>();
+        all.forEach(traffic -> traffic.faults().forEach(fault -> counts.merge(fault.split(": ")[0], 1, Integer::sum)));
+        return counts;
+    }
+
+    private static void runClients(BrokerProcess broker, List<Traffic> all, Random random, boolean isKilled) throws Exception {
+        AtomicBoolean isSending = new AtomicBoolean(true);
+        AtomicBoolean isReceiving = new AtomicBoolean(true);
+        List<FutureTask<Void>> producers = new ArrayList<>();
+        List<FutureTask<Void>> consumers = new ArrayList<>();
+        int goal = all.stream().mapToInt(Traffic::confirmedSends).sum() + (IS_LONG ? 3000 : 1000);
+        for (Traffic traffic : all) {
+            for (int i = 0; i < traffic.producers(); i++) {
+                int producer = i;
+                producers.add(repeat(isSending, traffic.clientLock(), random.nextLong(), own -> traffic.produce(broker, producer, own)));
+            }
+            consumers.add(repeat(isReceiving, traffic.clientLock(), random.nextLong(), own -> traffic.consume(broker, own)));
+        }
+        while (all.stream().mapToInt(Traffic::confirmedSends).sum() < goal && producers.stream().noneMatch(FutureTask::isDone)) {
+            broker.occupy(OCCUPIED_PERCENTS.get(random.nextInt(OCCUPIED_PERCENTS.size())));
+            Thread.sleep(random.nextInt(80));
+        }
+        isSending.set(false);
+        if (isKilled) {
+            isReceiving.set(false);
+            broker.kill();
+            join(producers);
+        } else {
+            broker.occupy(0);
+            join(producers);
+            awaitDelivery(all);
+            isReceiving.set(false);
+        }
+        join(consumers);
+    }
+
+    /** Gives up after 15 seconds without progress. */
+    private static void awaitDelivery(List<Traffic> all) throws InterruptedException {
+        int missing = Integer.MAX_VALUE;
+        for (int idleRounds = 0; missing > 0 && idleRounds < 150; ) {
+            Thread.sleep(100);
+            int before = missing;
+            missing = all.stream().mapToInt(Traffic::missing).sum();
+            idleRounds = missing < before ? 0 : idleRounds + 1;
+        }
+    }
+
+    private static FutureTask<Void> repeat(AtomicBoolean isOn, Lock lock, long seed, Step step) {
+        FutureTask<Void> task = new FutureTask<>(() -> {
+            Random random = new Random(seed);
+            try {
+                while (isOn.get()) {
+                    lock.lock();
+                    try {
+                        step.run(random);
+                    } finally {
+                        lock.unlock();
+                    }
+                }
+            } catch (JMSException e) {
+                if (isOn.get()) { // Otherwise the broker was killed.
+                    throw e;
+                }
+            }
+            return null;
+        });
+        new Thread(task).start();
+        return task;
+    }
+
+    private static void join(List<FutureTask<Void>> tasks) throws Exception {
+        for (FutureTask<Void> task : tasks) {
+            task.get(2, TimeUnit.MINUTES);
+        }
+    }
+}

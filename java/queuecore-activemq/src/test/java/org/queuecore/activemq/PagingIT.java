@@ -1,0 +1,198 @@
+package org.queuecore.activemq;
+
+import static jakarta.jms.Session.AUTO_ACKNOWLEDGE;
+import static jakarta.jms.Session.SESSION_TRANSACTED;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.queuecore.activemq.Endpoint.drain;
+import static org.queuecore.activemq.Endpoint.fill;
+
+import jakarta.jms.JMSException;
+import jakarta.jms.Message;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.Map;
+import java.util.stream.Collectors;
+import java.util.stream.IntStream;
+import org.apache.activemq.ActiveMQMessageProducer;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestInfo;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.AfterParameterizedClassInvocation;
+import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
+import org.junit.jupiter.params.Parameter;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** Each stall of docs/activemq.md: it happens without the switch, and not with it. {@code -Dfigures=true} prints the counts. */
+@Timeout(300)
+@ParameterizedClass(name = "paging={0}")
+@ValueSource(booleans = {false, true})
+class PagingIT {
+    private static final int STALL_MILLIS = 500;
+    private static BrokerProcess broker;
+
+    @Parameter
+    private boolean isPaging;
+    @TempDir
+    private Path folder;
+    private String testName;
+
+    @BeforeParameterizedClassInvocation
+    static void launch(boolean isPaging) throws IOException {
+        broker = isPaging ? new BrokerProcess(BrokerProcess.AGENT, BrokerProcess.PAGING) : new BrokerProcess(BrokerProcess.AGENT);
+    }
+
+    @AfterParameterizedClassInvocation
+    static void end() {
+        broker.close();
+    }
+
+    @BeforeEach
+    void rememberName(TestInfo test) {
+        testName = test.getDisplayName();
+    }
+
+    @AfterEach
+    void stop() throws IOException {
+        broker.stop();
+    }
+
+    private void assertFigure(String figure, int leastWithout, int mostWith) throws IOException {
+        int value = broker.number(figure);
+        String text = testName + ", paging=" + isPaging + ": " + figure + " " + value;
+        if (Boolean.getBoolean("figures")) {
+            System.out.println(text);
+        }
+        assertTrue(isPaging ? value <= mostWith : value >= leastWithout, text);
+    }
+
+    /** Starts a broker whose messages are all in the store. */
+    private void startWithBacklogs(Map<String, Integer> backlogs) throws Exception {
+        broker.start(folder, "mebibytes=512");
+        for (Map.Entry<String, Integer> backlog : backlogs.entrySet()) {
+            drain(broker, backlog.getKey(), 0); // Subscribes to a topic.
+            try (Endpoint sender = Endpoint.sender(broker, backlog.getKey(), SESSION_TRANSACTED)) {
+                sender.sendRange(0, backlog.getValue());
+                sender.session.commit();
+            }
+        }
+        broker.start(folder);
+    }
+
+    /**
+     * With plain sends, a race with the store decides whether a cache ends just below the limit, or at it and blocks the
+     * producer. So the 100 messages around that point have a transaction each.
+     */
+    private static void fillUpToTheLimit(String name, int count, int firstNearLimit) throws JMSException {
+        try (Endpoint plain = Endpoint.sender(broker, name, AUTO_ACKNOWLEDGE);
+                Endpoint transacted = Endpoint.sender(broker, name, SESSION_TRANSACTED)) {
+            plain.sendRange(0, firstNearLimit);
+            for (int number = firstNearLimit; number < firstNearLimit + 100; number++) {
+                transacted.sendRange(number, number + 1);
+                transacted.session.commit();
+            }
+            plain.sendRange(firstNearLimit + 100, count);
+        }
+    }
+
+    private void fillIdleQueues() throws Exception {
+        fill(broker, "IDLE1", 5000);
+        fillUpToTheLimit("IDLE2", 2500, 1750);
+        fillUpToTheLimit("IDLE3", 100, 0);
+        fillUpToTheLimit("WORK", 2000, 0);
+        // Whichever queue is first takes the last free memory.
+        broker.ask("expire", "IDLE.*");
+        broker.ask("expire", "WORK");
+        broker.ask("reads");
+    }
+
+    @Test
+    void idleQueues() throws Exception {
+        broker.start(folder);
+        fillIdleQueues();
+        assertFigure("percent", 100, 80);
+        if (isPaging) {
+            fill(broker, "EMPTY", 1);
+            drain(broker, "WORK", 2000);
+            assertFigure("reads", 0, 23);
+            assertTrue(broker.number("CachesStopped") > 0);
+            return;
+        }
+        try (Endpoint sender = Endpoint.sender(broker, "EMPTY", AUTO_ACKNOWLEDGE)) {
+            ((ActiveMQMessageProducer) sender.producer).setSendTimeout(STALL_MILLIS);
+            assertThrows(JMSException.class, () -> sender.sendRange(0, 1));
+        }
+        try (Endpoint receiver = Endpoint.receiver(broker, "WORK", AUTO_ACKNOWLEDGE)) {
+            assertNull(receiver.consumer.receive(STALL_MILLIS));
+        }
+        // The cure without the agent.
+        broker.start(folder.resolve("limited"), "memoryLimit=" + (10 << 20));
+        fillIdleQueues();
+        fill(broker, "EMPTY", 1);
+        drain(broker, "WORK", 2000);
+    }
+
+    @Test
+    void expiryAfterARestart() throws Exception {
+        startWithBacklogs(IntStream.range(0, 20).boxed().collect(Collectors.toMap(queue -> "IDLE" + queue, queue -> 500)));
+        broker.ask("expire", ".*");
+        broker.ask("expire", ".*");
+        assertFigure("percent", 100, 74);
+        assertTrue(broker.number("ExpiryScansLimited") > 0 == isPaging);
+    }
+
+    @Test
+    void aBacklogBesideIdleCaches() throws Exception {
+        startWithBacklogs(Map.of("WORK", 5000));
+        fill(broker, "IDLE1", 4000);
+        fill(broker, "IDLE2", 1600);
+        assertFigure("percent", 94, 70);
+        drain(broker, "WORK", 5000);
+        assertFigure("reads", 5000, 25);
+    }
+
+    @Test
+    void unacknowledgedMessagesFillTheLimit() throws Exception {
+        // The last message of SLOW2 reaches the limit.
+        startWithBacklogs(Map.of("WORK", 5000, "SLOW1", 3000, "SLOW2", 2949, "BATCH", 1000));
+        try (Endpoint first = Endpoint.holder(broker, "SLOW1");
+                Endpoint second = Endpoint.holder(broker, "SLOW2")) {
+            Message held = first.expectRange(0, 3000);
+            second.expectRange(0, 2949);
+            assertTrue(broker.number("percent") >= 100);
+            if (isPaging) {
+                drain(broker, "WORK", 5000);
+            }
+            assertFigure("peak", 100, 102);
+            // This one needs more than its share before it acknowledges. Then only another queue drains.
+            try (Endpoint batch = Endpoint.holder(broker, "BATCH")) {
+                int received = 0;
+                while (batch.consumer.receive(STALL_MILLIS) != null) {
+                    received++;
+                }
+                assertTrue(isPaging ? received < 1000 : received == 0, received + " messages");
+                held.acknowledge();
+                if (!isPaging) {
+                    assertNull(batch.consumer.receive(STALL_MILLIS));
+                    broker.ask("expire", ".*");
+                }
+                batch.expectRange(received, 1000);
+            }
+        }
+        assertTrue(broker.number("ReadsHelped") > 0 == isPaging);
+    }
+
+    @Test
+    void aDurableSubscriberBesideAnIdleQueue() throws Exception {
+        startWithBacklogs(Map.of("topic://NEWS", 5000));
+        fill(broker, "IDLE", 4158);
+        assertFigure("percent", 69, 69);
+        drain(broker, "topic://NEWS", 5000);
+        assertFigure("reads", 800, 25);
+    }
+}

@@ -1,0 +1,184 @@
+package org.queuecore.activemq;
+
+import static jakarta.jms.Session.AUTO_ACKNOWLEDGE;
+import static jakarta.jms.Session.SESSION_TRANSACTED;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.queuecore.activemq.Endpoint.drain;
+import static org.queuecore.activemq.Endpoint.fill;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** The edges of paging: what it must not break, and its bounds. */
+@Timeout(300)
+class PagingRulesIT {
+    private static BrokerProcess broker;
+
+    @TempDir
+    private Path folder;
+
+    @BeforeAll
+    static void launch() throws IOException {
+        broker = new BrokerProcess(BrokerProcess.AGENT, BrokerProcess.PAGING);
+    }
+
+    @AfterAll
+    static void end() {
+        broker.close();
+    }
+
+    @AfterEach
+    void stop() throws IOException {
+        broker.stop();
+    }
+
+    private static void assertAtMost(int most, String figure) throws IOException {
+        int value = broker.number(figure);
+        assertTrue(value <= most, figure + " is " + value);
+    }
+
+    private void startWithBacklog(int messages, String... settings) throws Exception {
+        broker.start(folder, settings);
+        fill(broker, "WORK", messages);
+        broker.restart();
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aCacheThatGoesOffAfterPlainAndTransactedSendsLosesNothing(boolean hasAudit) throws Exception {
+        broker.start(folder, "enableAudit=" + hasAudit);
+        fill(broker, "WORK", 1);
+        try (Endpoint sender = Endpoint.sender(broker, "WORK", SESSION_TRANSACTED)) {
+            sender.sendRange(1, 300);
+            sender.session.commit();
+            broker.occupy(70);
+            sender.sendRange(300, 310);
+            sender.session.commit();
+        }
+        try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
+            receiver.expectRange(0, 310);
+        }
+        broker.restart();
+        assertEquals(310, broker.number("size", "WORK"));
+    }
+
+    @Test
+    void anUrgentMessageOvertakesTheCache() throws Exception {
+        broker.start(folder, "prioritizedMessages=true");
+        try (Endpoint sender = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
+            sender.sendRange(1, 300);
+            broker.occupy(70);
+            sender.producer.setPriority(9);
+            sender.sendRange(0, 1);
+        }
+        drain(broker, "WORK", 300);
+    }
+
+    @Test
+    void aConsumerThatKeepsUpIsServedFromMemory() throws Exception {
+        broker.start(folder);
+        broker.occupy(80);
+        try (Endpoint receiver = Endpoint.receiver(broker, "WORK", AUTO_ACKNOWLEDGE)) {
+            fill(broker, "WORK", 100);
+            receiver.expectRange(0, 100);
+        }
+        assertAtMost(0, "reads");
+    }
+
+    @Test
+    void aBatchGetsTheFreeMemoryWhateverTheShareIs() throws Exception {
+        startWithBacklog(500);
+        for (int queue = 0; queue < 30; queue++) {
+            fill(broker, "IDLE" + queue, 0);
+        }
+        broker.occupy(98);
+        try (Endpoint receiver = Endpoint.receiver(broker, "WORK", SESSION_TRANSACTED)) {
+            for (int first = 0; first < 500; first += 100) {
+                receiver.expectRange(first, first + 100);
+                receiver.session.commit();
+            }
+        }
+    }
+
+    @Test
+    void aPrefetchThatFillsTheLimitStillReadsPages() throws Exception {
+        startWithBacklog(2000);
+        broker.occupy(94);
+        drain(broker, "WORK", 2000);
+        assertAtMost(25, "reads");
+        assertAtMost(102, "peak");
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void beyondAllSharesAQueueGetsOneMessageUntilOthersDrain(boolean isDispatchInline) throws Exception {
+        startWithBacklog(300, "mebibytes=8", "optimizedDispatch=" + isDispatchInline);
+        broker.occupy(110);
+        try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
+            for (int number = 0; number < 100; number++) {
+                receiver.expectRange(number, number + 1).acknowledge();
+            }
+            receiver.expectRange(100, 101);
+            assertAtMost(110, "peak");
+            broker.occupy(0);
+            receiver.expectRange(101, 300);
+        }
+        assertTrue(broker.number("QueuesWoken") > 0);
+    }
+
+    @Test
+    void aQueueStaysWithinItsOwnLimit() throws Exception {
+        startWithBacklog(300, "memoryLimit=" + (512 << 10));
+        broker.occupy(100);
+        drain(broker, "WORK", 300);
+        assertAtMost(100, "peak");
+    }
+
+    @ParameterizedTest
+    @ValueSource(ints = {75, 92})
+    void moreThanAShareOfMessagesExpiresInOneScan(int percent) throws Exception {
+        broker.start(folder, "mebibytes=4");
+        broker.occupy(percent);
+        try (Endpoint sender = Endpoint.sender(broker, "IDLE", AUTO_ACKNOWLEDGE)) {
+            sender.producer.setTimeToLive(1000);
+            sender.sendRange(0, 200);
+        }
+        Thread.sleep(1001);
+        assertTrue(broker.number("size", "IDLE") > 50);
+        broker.ask("expire", "IDLE");
+        assertEquals(0, broker.number("size", "IDLE"));
+    }
+
+    @Test
+    void expiryLeavesMemoryWhenMessagesAreLargerThanShares() throws Exception {
+        broker.start(folder, "mebibytes=1");
+        for (int queue = 0; queue < 100; queue++) {
+            fill(broker, "IDLE" + queue, 2);
+        }
+        broker.ask("expire", ".*");
+        assertAtMost(96, "percent");
+        fill(broker, "EMPTY", 1);
+    }
+
+    @Test
+    @Tag("jdbc")
+    void jdbcGoesOnAtEachLevel() throws Exception {
+        broker.start(folder, "store=jdbc", "mebibytes=4", "useCache=false");
+        for (int percent : new int[] {94, 100}) {
+            broker.occupy(0);
+            fill(broker, "WORK", 50);
+            broker.occupy(percent);
+            drain(broker, "WORK", 50);
+        }
+    }
+}

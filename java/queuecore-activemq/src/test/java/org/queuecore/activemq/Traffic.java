@@ -1,0 +1,147 @@
+package org.queuecore.activemq;
+
+import static jakarta.jms.Session.AUTO_ACKNOWLEDGE;
+import static jakarta.jms.Session.CLIENT_ACKNOWLEDGE;
+import static jakarta.jms.Session.SESSION_TRANSACTED;
+
+import jakarta.jms.JMSException;
+import jakarta.jms.Message;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Random;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
+
+/** Random producers and one random consumer of a destination, with a record of what the broker has promised them. */
+final class Traffic {
+    private final String name;
+    private final Lock turn = new ReentrantLock(true);
+    private final int producers;
+    /** For a topic with one producer: it takes turns with the subscriber, and no message expires. */
+    private final boolean isStrictlySequential;
+    /** A message's number modulo {@link #producers} is its producer. */
+    private final int[] sendCounts;
+    /** Sent and not rolled back. */
+    private final Set<Integer> mayArrive = ConcurrentHashMap.newKeySet();
+    /** The broker has confirmed them, and they do not expire. */
+    private final Set<Integer> mustArrive = ConcurrentHashMap.newKeySet();
+    /** The acknowledgement was sent, but the broker may have died before it. */
+    private final Set<Integer> arrived = ConcurrentHashMap.newKeySet();
+    /** The broker has confirmed the acknowledgement. */
+    private final List<Integer> acknowledged = new ArrayList<>();
+
+    Traffic(String name, int producers) {
+        this.name = name;
+        this.producers = producers;
+        isStrictlySequential = name.startsWith("topic:") && producers == 1;
+        sendCounts = new int[producers];
+    }
+
+    /** What a client holds while it is connected. */
+    Lock clientLock() {
+        return isStrictlySequential ? turn : new ReentrantLock();
+    }
+
+    int producers() {
+        return producers;
+    }
+
+    int missing() {
+        return (int) mustArrive.stream().filter(number -> !arrived.contains(number)).count();
+    }
+
+    int confirmedSends() {
+        return mustArrive.size();
+    }
+
+    /** Connects and sends a few batches. */
+    void produce(BrokerProcess broker, int producer, Random random) throws JMSException {
+        boolean isTransacted = random.nextBoolean();
+        try (Endpoint sender = Endpoint.sender(broker, name, isTransacted ? SESSION_TRANSACTED : AUTO_ACKNOWLEDGE)) {
+            for (int batches = 1 + random.nextInt(8); batches > 0; batches--) {
+                boolean expires = !isStrictlySequential && random.nextInt(8) == 0;
+                sender.producer.setTimeToLive(expires ? 1 + random.nextInt(200) : 0);
+                List<Integer> batch = new ArrayList<>();
+                for (int left = 1 + random.nextInt(20); left > 0; left--) {
+                    int number = sendCounts[producer]++ * producers + producer;
+                    batch.add(number);
+                    mayArrive.add(number);
+                    sender.send(number, random.nextInt(8 << 10));
+                }
+                if (isTransacted && random.nextInt(5) == 0) {
+                    batch.forEach(mayArrive::remove);
+                    sender.session.rollback();
+                    continue;
+                }
+                if (isTransacted) {
+                    sender.session.commit();
+                }
+                if (!expires) {
+                    mustArrive.addAll(batch);
+                }
+            }
+        }
+    }
+
+    /** Connects, receives a few batches, and may leave without acknowledging the last one. */
+    void consume(BrokerProcess broker, Random random) throws JMSException {
+        // KahaDB confirms other acknowledgements of a subscriber before they are on the disk.
+        boolean isTransacted = name.startsWith("topic:") || random.nextBoolean();
+        // ActiveMQ reorders the messages of several producers if a consumer takes only a part of what the last one left.
+        String options = "?consumer.prefetchSize=" + (producers > 1 ? 10_000 : List.of(1, 10, 100, 1000).get(random.nextInt(4)));
+        try (Endpoint receiver = Endpoint.receiver(broker, name + options, isTransacted ? SESSION_TRANSACTED : CLIENT_ACKNOWLEDGE)) {
+            receiver.connection.setSendAcksAsync(false);
+            for (int batches = 1 + random.nextInt(20); batches > 0; batches--) {
+                List<Integer> batch = new ArrayList<>();
+                Message last = null;
+                for (int left = 1 + random.nextInt(60); left > 0; left--) {
+                    Message message = receiver.consumer.receive(20);
+                    if (message == null) {
+                        break;
+                    }
+                    batch.add(message.getIntProperty("number"));
+                    last = message;
+                }
+                if (last == null) {
+                    continue;
+                }
+                if (random.nextInt(20) == 0) {
+                    return;
+                }
+                if (isTransacted && random.nextInt(8) == 0) {
+                    receiver.session.rollback();
+                    continue;
+                }
+                arrived.addAll(batch);
+                if (isTransacted) {
+                    receiver.session.commit();
+                } else {
+                    last.acknowledge();
+                }
+                acknowledged.addAll(batch);
+            }
+        }
+    }
+
+    /** What has gone wrong, once all clients have ended. */
+    List<String> faults() {
+        List<String> faults = new ArrayList<>();
+        Set<Integer> seen = new TreeSet<>();
+        int[] highest = new int[producers];
+        for (int number : acknowledged) {
+            if (!mayArrive.contains(number)) {
+                faults.add(name + " delivered after a rollback: " + number);
+            } else if (!seen.add(number)) {
+                faults.add(name + " duplicated: " + number);
+            } else if (number < highest[number % producers]) {
+                faults.add(name + " reordered: " + number);
+            }
+            highest[number % producers] = Math.max(highest[number % producers], number);
+        }
+        mustArrive.stream().filter(number -> !arrived.contains(number)).forEach(number -> faults.add(name + " lost: " + number));
+        return faults;
+    }
+}
