@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes 17 minutes.
+# Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes 22 minutes.
+# ROWS is a regular expression that selects rows by name: ROWS='counters|shared' make bench-java
 set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-$PWD/target}
@@ -7,5 +8,5 @@ scripts/build-java.sh
 mvn --batch-mode --quiet -Dstyle.color=never -f benches/java/pom.xml package
 bench=benches/java/target
 javac -d $bench/atomic -cp "$bench/lib/*" benches/java/atomic/org/apache/activemq/usage/MemoryUsage.java
-java -Drounds="${ROUNDS:-5}" -cp "$bench/classes:$(echo $bench/lib/*.jar | tr ' ' ':')" org.queuecore.bench.Main \
+java -Drounds="${ROUNDS:-5}" -Drows="${ROWS:-}" -cp "$bench/classes:$(echo $bench/lib/*.jar | tr ' ' ':')" org.queuecore.bench.Main \
     java/queuecore-activemq/target/queuecore-activemq-*[0-9].jar $bench/atomic "$target/bench/java.json"

@@ -17,18 +17,23 @@ import java.util.regex.Pattern;
  */
 public final class Main {
     private static final int ROUNDS = Integer.getInteger("rounds", 5);
+    private static final Pattern ROWS = Pattern.compile(System.getProperty("rows", ""));
     private static final Pattern RESULT = Pattern.compile("^result (.*)$", Pattern.MULTILINE);
 
     private final String[] unchanged;
     private final String[] atomic;
     private final String[] agent;
+    private final String[] countingAgent;
     private final List<String> rows = new ArrayList<>();
 
-    private Main(String agentJar, String atomicClasses) {
+    private Main(String agentJar, String atomicClasses) throws IOException {
         String classPath = System.getProperty("java.class.path");
         unchanged = new String[] {"-cp", classPath};
         atomic = new String[] {"-cp", atomicClasses + ":" + classPath};
         agent = new String[] {"-javaagent:" + agentJar, "-cp", classPath};
+        Path countingClasses = Path.of(atomicClasses).resolveSibling("counting");
+        SharedWrites.writeCountingTracker(agentJar, countingClasses);
+        countingAgent = new String[] {"-javaagent:" + agentJar, "-cp", countingClasses + ":" + classPath};
     }
 
     /** Arguments: the agent's jar, the folder with the atomic {@code MemoryUsage}, the file for the results. */
@@ -42,32 +47,59 @@ public final class Main {
             main.compareBrokers("broker_topic_" + threads + "t", "topic", threads);
         }
         main.compareBrokers("broker_limit_16t", "limit", 16);
-        double[] same = main.measure(BrokerBench.class, "topic", 8, main.unchanged, main.unchanged);
-        main.report("broker_same_engine", same[0] / same[1], same);
+        main.compare("broker_same_engine", BrokerBench.class, "topic", 8, main.unchanged, main.unchanged);
+        for (int queues : new int[] {16, 160}) {
+            main.compare("counters_" + queues + "_queues", QueueCounterBench.class, "queue", queues, main.agent, main.atomic);
+        }
+        main.countSharedWrites("shared_writes_counters", QueueCounterBench.class, 16);
+        main.compareBrokers("broker_queue_8t", "queue", 8);
+        main.countSharedWrites("shared_writes_broker", BrokerBench.class, 8);
         Path file = Path.of(args[2]);
         Files.createDirectories(file.toAbsolutePath().getParent());
         Files.writeString(file, "{\"rows\": [\n" + String.join(",\n", main.rows) + "\n]}\n");
     }
 
     private void compareCounters(String name, String usage, int threads) throws Exception {
-        double[] rates = measure(CounterBench.class, usage, threads, agent, atomic);
-        report(name, rates[0] / rates[1], rates);
+        compare(name, CounterBench.class, usage, threads, agent, atomic);
     }
 
     private void compareBrokers(String name, String workload, int producers) throws Exception {
-        double[] rates = measure(BrokerBench.class, workload, producers, agent, atomic, unchanged);
-        report(name, rates[0] / Math.max(rates[1], rates[2]), rates);
+        compare(name, BrokerBench.class, workload, producers, agent, atomic, unchanged);
     }
 
-    private void report(String name, double ratio, double[] rates) {
-        rows.add(String.format(Locale.ROOT, "  {\"name\": \"%s\", \"value\": %.3f, \"unit\": \"times\"}", name, ratio));
-        System.out.printf(Locale.ROOT, "%-19s %5.2f times; thousand messages/s:", name, ratio);
-        Arrays.stream(rates).forEach(rate -> System.out.printf(Locale.ROOT, " %.0f", rate / 1000));
-        System.out.println();
+    /** Reports the first engine against the best of the others. */
+    private void compare(String name, Class<?> bench, String workload, int threads, String[]... engines) throws Exception {
+        if (ROWS.matcher(name).find()) {
+            double[][] rates = measure(bench, workload, threads, engines);
+            double best = Arrays.stream(rates).skip(1).mapToDouble(Main::median).max().orElseThrow();
+            report(name, median(rates[0]) / best, "times");
+            System.out.print("; thousand messages/s:");
+            for (double[] rate : rates) {
+                System.out.printf(Locale.ROOT, " %.1f (%.1f to %.1f)", median(rate) / 1000, rate[0] / 1000, rate[ROUNDS - 1] / 1000);
+            }
+            System.out.println();
+        }
     }
 
-    /** Returns the median rate of each engine. */
-    private static double[] measure(Class<?> bench, String workload, int threads, String[]... engines) throws Exception {
+    private void countSharedWrites(String name, Class<?> bench, int threads) throws Exception {
+        if (ROWS.matcher(name).find()) {
+            double[] percents = measure(bench, "queue", threads, countingAgent)[0];
+            report(name, median(percents), "percent");
+            System.out.printf(Locale.ROOT, " (%.2f to %.2f)%n", percents[0], percents[ROUNDS - 1]);
+        }
+    }
+
+    private void report(String name, double value, String unit) {
+        rows.add(String.format(Locale.ROOT, "  {\"name\": \"%s\", \"value\": %.3f, \"unit\": \"%s\"}", name, value, unit));
+        System.out.printf(Locale.ROOT, "%-27s %5.2f %s", name, value, unit);
+    }
+
+    private static double median(double[] sorted) {
+        return sorted[sorted.length / 2];
+    }
+
+    /** Returns the sorted results of each engine. */
+    private static double[][] measure(Class<?> bench, String workload, int threads, String[]... engines) throws Exception {
         double[][] rates = new double[engines.length][ROUNDS];
         for (int round = 0; round < ROUNDS; round++) {
             for (int i = 0; i < engines.length; i++) {
@@ -75,7 +107,8 @@ public final class Main {
                 rates[engine][round] = run(bench, workload, threads, engines[engine]);
             }
         }
-        return Arrays.stream(rates).mapToDouble(all -> Arrays.stream(all).sorted().toArray()[ROUNDS / 2]).toArray();
+        Arrays.stream(rates).forEach(Arrays::sort);
+        return rates;
     }
 
     private static double run(Class<?> bench, String workload, int threads, String[] engine)

@@ -1,0 +1,93 @@
+package org.queuecore.bench;
+
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.LongAdder;
+import org.apache.activemq.broker.region.cursors.VMPendingMessageCursor;
+import org.apache.activemq.usage.MemoryUsage;
+import org.apache.activemq.usage.SystemUsage;
+
+/**
+ * What persistent queues do with their counters, without the rest of the broker. A producer's thread asks for space and counts
+ * a message, and a consumer's thread frees it. There is one such pair for two processors. As in a broker, all counters have
+ * listeners.
+ */
+public final class QueueCounterBench {
+    /** ActiveMQ's default with a heap of 1 GiB. */
+    static final long LIMIT = 717L << 20;
+    static final int MESSAGE_BYTES = 10 << 10;
+    /** The default prefetch. */
+    private static final int WINDOW = 1000;
+    /** The threads tell each other of so many messages at a time. */
+    private static final int BATCH = 100;
+    private static final LongAdder MESSAGES = new LongAdder();
+
+    private final MemoryUsage[] queues;
+    private final VMPendingMessageCursor[] cursors;
+    private final AtomicLong inFlight = new AtomicLong();
+
+    private QueueCounterBench(SystemUsage broker, int count) {
+        queues = new MemoryUsage[count];
+        cursors = new VMPendingMessageCursor[count];
+        for (int i = 0; i < count; i++) {
+            SystemUsage queue = new SystemUsage(broker, "queue" + i);
+            queues[i] = start(queue);
+            cursors[i] = new VMPendingMessageCursor(false);
+            cursors[i].setSystemUsage(queue);
+        }
+    }
+
+    private static MemoryUsage start(SystemUsage system) {
+        system.getMemoryUsage().addUsageListener((usage, from, to) -> { });
+        system.start();
+        return system.getMemoryUsage();
+    }
+
+    private void produce() {
+        for (int queue = 0; ; inFlight.addAndGet(BATCH)) {
+            while (inFlight.get() >= WINDOW) {
+                Thread.yield();
+            }
+            for (int i = 0; i < BATCH; i++, queue = next(queue)) {
+                if (queues[queue].isFull() || !cursors[queue].hasSpace()) {
+                    throw new IllegalStateException("the broker is full");
+                }
+                queues[queue].increaseUsage(MESSAGE_BYTES);
+            }
+        }
+    }
+
+    private void consume() {
+        for (int queue = 0; ; inFlight.addAndGet(-BATCH)) {
+            while (inFlight.get() == 0) {
+                Thread.yield();
+            }
+            for (int i = 0; i < BATCH; i++, queue = next(queue)) {
+                queues[queue].decreaseUsage(MESSAGE_BYTES);
+            }
+            MESSAGES.add(BATCH);
+        }
+    }
+
+    private int next(int queue) {
+        return queue + 1 == queues.length ? 0 : queue + 1;
+    }
+
+    /** Prints the messages per second. Arguments: "queue"; the number of queues of each pair of threads. */
+    public static void main(String[] args) throws Exception {
+        SystemUsage broker = new SystemUsage();
+        broker.setExecutor(new ThreadPoolExecutor(1, 1, 0, TimeUnit.SECONDS, new LinkedBlockingQueue<>()));
+        broker.getMemoryUsage().setLimit(LIMIT);
+        start(broker);
+        for (int pair = 0; pair < Math.max(Runtime.getRuntime().availableProcessors() / 2, 1); pair++) {
+            QueueCounterBench bench = new QueueCounterBench(broker, Integer.parseInt(args[1]));
+            new Thread(bench::produce).start();
+            new Thread(bench::consume).start();
+        }
+        Thread.sleep(2000);
+        SharedWrites.printResult(broker.getMemoryUsage(), MESSAGES, 1000);
+        System.exit(0);
+    }
+}
