@@ -159,6 +159,7 @@ class OrderedHashMapWithHistory {
     // Removes expired keys; looks at up to `batchSize` messages, or at all if it is 0. Returns how many it
     // removed, as a negative number if it stopped at the batch size.
     int gc(TimeType now, unsigned batchSize = 0) {
+        check(clearStaleHistory());
         std::size_t removed = 0;
         int more = 0;
         check(qc_history_gc(history_, now, batchSize ? batchSize : SIZE_MAX, &removed, &more));
@@ -166,8 +167,10 @@ class OrderedHashMapWithHistory {
         return more ? -result : result;
     }
 
+    // Later calls of gc() free the history's memory. A purge has just freed millions of small blocks, and
+    // freeing a large one now would make glibc merge them all within the same pause.
     void clear() {
-        if (remembers_ || size_ > cacheOnly_) check(qc_history_clear(history_));
+        if (remembers_ || size_ > cacheOnly_) isHistoryStale_ = true;
         destroyAll();
         remembers_ = false;
     }
@@ -232,7 +235,11 @@ class OrderedHashMapWithHistory {
         destroy(node);
     }
 
+    qc_status clearStaleHistory() {
+        return std::exchange(isHistoryStale_, false) ? qc_history_clear(history_) : QC_OK;
+    }
     qc_status addToHistory(Insert* insertKey, Node* node, qc_lookup* found) {
+        if (const qc_status status = clearStaleHistory(); status != QC_OK) return status;
         const qc_key key = keyOf(node->value.first);
         const qc_status status = insertKey(history_, &key, reinterpret_cast<std::uintptr_t>(node),
                                            node->insertedAt, node->insertedAt, found);
@@ -316,11 +323,20 @@ class OrderedHashMapWithHistory {
         if (inCache == node) inCache = node->nextInBucket;
         if (!node->entry) --cacheOnly_;
         --size_;
+        release(node);
+    }
+    void release(Node* node) {
         node->value.~VALUE_TYPE();
         nodes_.release(node);
     }
     void destroyAll() {
-        while (begin_ != end_) destroy(std::exchange(begin_, begin_->next));
+        if (size_ < MAX_CACHE) {
+            while (begin_ != end_) destroy(std::exchange(begin_, begin_->next));
+            return;
+        }
+        while (begin_ != end_) release(std::exchange(begin_, begin_->next));
+        size_ = cacheOnly_ = 0;
+        refillCache();
     }
 
     void check(qc_status status) const {
@@ -361,6 +377,7 @@ class OrderedHashMapWithHistory {
     std::size_t cacheSize_ = 0;
     std::size_t cacheOnly_ = 0;
     bool remembers_ = timeout_ > 0;
+    bool isHistoryStale_ = false;  // it has keys from before clear(), and all messages are cache-only
     qc_history* history_ = nullptr;
     std::exception_ptr error_;  // what the allocator has thrown
 };

@@ -123,6 +123,8 @@ void keys_are_remembered_after_a_purge() {
   for (const Key count : {1, 1000, 4096, 4097, 10'000}) {
     Allocator allocator;
     Map map(window, &allocator);
+    add(map, 0, 0);
+    map.erase(add(map, count, 0));
     map.clear();
     for (Key key = 0; key < count; ++key) add(map, key, static_cast<Map::TimeType>(key));
     for (std::size_t blocks = 0; map.size() == count; blocks += 1 + blocks / 4) {
