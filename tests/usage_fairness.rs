@@ -300,3 +300,19 @@ fn a_busy_listener_does_not_starve_requests() {
     assert!(usage.bytes() > 90);
     usage.close();
 }
+
+#[test]
+fn without_ticks_a_small_request_is_served_in_slow_traffic_too() {
+    let usage = tracker(LIMIT, None);
+    usage.increase(LIMIT - MIB).unwrap();
+    let is_served = request(&usage, 3 * MIB);
+    for _ in 0..2 * LIMIT / (256 * KIB) {
+        thread::sleep(Duration::from_millis(1));
+        usage.decrease(256 * KIB).unwrap();
+        if is_served() {
+            return usage.close();
+        }
+        request_into(&usage, 256 * KIB, &Arc::default());
+    }
+    assert!(is_served());
+}

@@ -349,6 +349,31 @@ fn a_listener_sees_a_chain_of_values() {
     });
 }
 
+/// The host holds a lock that only the request's callback takes.
+#[test]
+fn removing_a_listener_waits_for_its_call_alone() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.count(10);
+        let host = Arc::new((Mutex::new(()), AtomicU64::new(0)));
+        let (locking, listening) = (host.clone(), host.clone());
+        usage.reserve_async(1, move |_| drop(sync::lock(&locking.0))).unwrap();
+        usage
+            .listen(move |_, _| {
+                assert_eq!(listening.1.fetch_add(1, SeqCst) & 8, 0, "a call after the end");
+            })
+            .unwrap();
+        let other = spawn(1, &usage, |usage| usage.count(-5));
+        // Otherwise this thread may have to run the request's callback itself.
+        let held = (host.1.load(SeqCst) > 0).then(|| sync::lock(&host.0));
+        usage.stop_listening();
+        host.1.fetch_add(8, SeqCst);
+        drop(held);
+        other.join().unwrap();
+        usage.check(6);
+    });
+}
+
 /// Either the callback runs and has returned, or `cancel` has prevented it.
 #[test]
 fn a_request_is_cancelled_while_it_succeeds() {

@@ -86,9 +86,12 @@ impl Shared<Usage> {
                 return;
             }
             locked.worker = sync::thread_number();
+            locked.reports += u64::from(report.is_some());
             drop(locked);
             if let Some(report) = report {
                 call_host(report);
+                self.lock().reports += 1;
+                self.reported.notify_all();
             }
             match work {
                 Some(Work::Retry(request)) => self.retry(&request),
@@ -98,8 +101,6 @@ impl Shared<Usage> {
             }
             locked = self.lock();
             locked.worker = 0;
-            locked.finished += 1;
-            self.work_done.notify_all();
         }
     }
 
@@ -111,9 +112,9 @@ impl Shared<Usage> {
         if let Some(new) = &mut locked.listener {
             new.reported = self.count.step_at(usage).start as i32;
         }
-        let finished = locked.finished;
-        while locked.finished == finished && ![0, sync::thread_number()].contains(&locked.worker) {
-            locked = sync::wait(&self.work_done, locked, None);
+        let reports = locked.reports;
+        while reports % 2 == 1 && locked.reports == reports && locked.worker != sync::thread_number() {
+            locked = sync::wait(&self.reported, locked, None);
         }
         self.deliver(locked);
         drop(old);

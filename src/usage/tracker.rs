@@ -20,13 +20,13 @@ pub struct Usage {
     /// A call from C has panicked.
     pub(crate) is_broken: AtomicBool,
     pub(crate) cursors: Cursors,
-    pub(super) work_done: Condvar,
+    pub(super) reported: Condvar,
     locked: Mutex<Locked>,
 }
 
 // The lock is not in a cache line that each count reads.
 #[cfg(not(loom))]
-const _: () = assert!(std::mem::offset_of!(Usage, work_done) >= 192);
+const _: () = assert!(std::mem::offset_of!(Usage, reported) >= 192);
 
 /// The cursors that use trackers below one.
 pub(crate) struct Cursors {
@@ -38,9 +38,10 @@ pub(crate) struct Cursors {
 pub(super) struct Locked {
     pub(super) waiters: Waiters<Request>,
     pub(super) listener: Option<Listener>,
-    /// The thread that does work for this tracker, or 0, and how often one has finished.
+    /// The thread that does work for this tracker, or 0.
     pub(super) worker: usize,
-    pub(super) finished: u64,
+    /// Rises before and after each call of the listener.
+    pub(super) reports: u64,
 }
 
 /// How far `reserve_quickly` has come.
@@ -61,8 +62,8 @@ impl Usage {
             parent,
             is_broken: AtomicBool::new(false),
             cursors: Cursors { count: AtomicU32::new(0), budget: Mutex::new(None) },
-            work_done: Condvar::new(),
-            locked: Mutex::new(Locked { waiters: Waiters::new(), listener: None, worker: 0, finished: 0 }),
+            reported: Condvar::new(),
+            locked: Mutex::new(Locked { waiters: Waiters::new(), listener: None, worker: 0, reports: 0 }),
         }
     }
 

@@ -10,11 +10,12 @@
 //!
 //! | in the last round | so probably | therefore |
 //! |---|---|---|
-//! | nothing was freed | consumers are slow, or need more | four times the patience, and soon of the allowance |
+//! | nothing was freed | consumers are slow, or need more | four times the patience; after a watch of 100 ms, the allowance too |
 //! | the usage has fallen further | consumers had paused | go on |
 //! | only the allowance has come back | the rest is never freed | twice the allowance, half the patience |
 //!
-//! A fast consumer hides the lulls of a slow one. So each time the turn's age has doubled, it watches once for longer.
+//! A fast consumer hides the lulls of a slow one. The bound does not hold then, but each time the turn's age has doubled, it
+//! watches once for longer.
 
 use crate::sync::Instant;
 use std::time::Duration;
@@ -89,7 +90,9 @@ pub(super) struct Turn {
     /// The allowance that the last stall gave, or 0, and the most free memory at any stall.
     grant: i64,
     free_at_stall: i64,
-    is_stuck: bool,
+    /// The bytes that have overtaken the request, and how many must have before it binds callbacks again.
+    overtaken: i64,
+    binds_from: i64,
 }
 
 impl Turn {
@@ -108,7 +111,8 @@ impl Turn {
             long_watch_at: FIRST_LONG_WATCH,
             grant: 0,
             free_at_stall: 0,
-            is_stuck: false,
+            overtaken: 0,
+            binds_from: 0,
         }
     }
 
@@ -125,14 +129,15 @@ impl Turn {
     /// Whether memory is held back from requests with a callback, while no thread could notice a stall for them. The
     /// request must be all but sure to get its memory: it is tiny, or small and overtaken by half of the limit.
     pub(super) fn binds_callbacks(&self, limit: i64) -> bool {
-        let is_starving = self.lull_start.allowance < -limit / 2;
-        !self.is_stuck && self.need <= limit / if is_starving { 16 } else { SLICE }
+        let is_starving = self.overtaken > limit / 2;
+        self.overtaken >= self.binds_from && self.need <= limit / if is_starving { 16 } else { SLICE }
     }
 
     /// Measures the lulls in which another request is queued, or reservations are refused.
     pub(super) fn observe(&mut self, moment: Moment, is_queued: bool, is_refused: bool) {
         let has_freed = moment.freed_since(self.lull_start) > 0;
         let was_overtaken = moment.allowance != self.lull_start.allowance;
+        self.overtaken = self.overtaken.saturating_add(self.lull_start.allowance - moment.allowance);
         // A queued request makes the decrease itself a moment. Without one, it may have been long ago.
         let lasted_until_now = if has_freed { is_queued } else { is_refused };
         if self.is_wanted && !was_overtaken && lasted_until_now {
@@ -157,24 +162,27 @@ impl Turn {
             }
             self.long_watch_at = 2 * age;
         }
-        if self.lull.refusals <= self.patience.refusals
-            && moment.now - self.lull_start.now < self.patience.time
-        {
-            if watched < self.patience.time {
-                return None;
-            }
-            let rate = |bytes: i64, time: Duration| bytes.max(0) as f64 / time.as_secs_f64();
-            let in_round = rate(moment.freed_since(self.round_start), moment.now - self.round_start.now);
-            self.usual_rate = self.usual_rate.max(in_round);
-            if rate(moment.free - free_at_start, watched) > self.usual_rate / 8.0 {
-                self.watch = Some((moment.now, moment.free));
-                return None;
-            }
+        let has_dried_up = self.lull.refusals > self.patience.refusals
+            || moment.now - self.lull_start.now >= self.patience.time;
+        if !has_dried_up && watched < self.patience.time {
+            return None;
+        }
+        if !has_dried_up && self.keeps_pace(moment, moment.free - free_at_start, watched) {
+            self.watch = Some((moment.now, moment.free));
+            return None;
         }
         self.learn_from_stall(moment, watched, limit);
         self.grant = self.grant.min(limit.saturating_mul(MOST_TURNOVERS)).max(wanted);
         self.begin_round(Moment { allowance: self.grant, ..moment });
         Some(self.grant)
+    }
+
+    /// Whether a watch has freed memory at a fair part of the usual rate. That is unknown until somebody has overtaken.
+    fn keeps_pace(&mut self, moment: Moment, freed: i64, watched: Duration) -> bool {
+        let rate = |bytes: i64, time: Duration| bytes.max(0) as f64 / time.as_secs_f64();
+        let in_round = rate(moment.freed_since(self.round_start), moment.now - self.round_start.now);
+        self.usual_rate = self.usual_rate.max(in_round);
+        self.overtaken > 0 && rate(freed, watched) > self.usual_rate / 8.0
     }
 
     fn learn_from_stall(&mut self, moment: Moment, watched: Duration, limit: i64) {
@@ -184,8 +192,11 @@ impl Turn {
             self.patience = self.patience.times_four();
             self.grant = self.grant.saturating_mul(if watched > 10 * PATIENCE { 4 } else { 1 });
         } else if moment.free - self.free_at_stall < self.grant {
-            (self.grant, self.patience, self.is_stuck) =
-                (self.grant.saturating_mul(2), self.patience.half(), true);
+            (self.grant, self.patience) = (self.grant.saturating_mul(2), self.patience.half());
+            // With a negative allowance, callbacks were overtaking, and the watch has shown nothing about them.
+            if moment.allowance >= 0 && self.binds_callbacks(limit) {
+                self.binds_from = self.overtaken.saturating_add(limit.saturating_mul(MOST_TURNOVERS));
+            }
         }
         self.usual_rate /= 2.0;
         self.free_at_stall = self.free_at_stall.max(moment.free);
@@ -270,6 +281,9 @@ mod tests {
             let broker = Broker { never_freed: 4000, slow: 2000, batch: 1, pause_ms: 10, fast: 200, polls };
             let (freed, _) = broker.play(3000, 15);
             assert!(freed > 200 * 1500 * 3 / 4, "{freed}");
+            // A tiny request has no first allowance.
+            let broker = Broker { never_freed: 6000, slow: 370, fast: 30, pause_ms: 10, ..broker };
+            assert!(broker.play(LIMIT / SLICE, 15).0 > 70, "{broker:?}");
         }
     }
 

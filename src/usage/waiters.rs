@@ -24,6 +24,7 @@ const SLEEPER: usize = 2;
 const ANY: i64 = NO_KEY - 1;
 
 /// A context switch costs more than a message. So at first a thread is woken only when a slice of the limit is free.
+/// The order of the variants is that of their keys.
 #[derive(Clone, Copy)]
 pub(super) enum Sleeper {
     /// Old, and reserves nothing. So nothing is held back from it.
