@@ -4,6 +4,7 @@
 #   LIBDIR   relative to PREFIX; default: lib
 #   BUILT    the folder with the libraries; default: target/release
 set -euo pipefail
+umask 022
 cd "$(dirname "$0")/.."
 libdir=${LIBDIR:-lib}
 root=${DESTDIR:-}${PREFIX-/usr/local}
