@@ -424,7 +424,7 @@ typedef enum qc_wait {
     QC_WAIT_MESSAGES = 1,
     // The store: the next message is not committed yet, or an asynchronous read has not finished.
     QC_WAIT_COMMIT = 2,
-    // The queue was full, and its usage is not yet below 7/8 of high_percent.
+    // The queue was full, and its usage is not yet below 7/8 of high_percent; or the next message does not fit.
     QC_WAIT_MEMORY = 3,
     // A parent of the queue's tracker has no free memory, and the queue cannot borrow from its budget.
     QC_WAIT_PARENT = 4,
@@ -479,8 +479,8 @@ typedef struct qc_cursor_options {
     uint32_t lazy_dispatch;
     // 1: keep no new message in memory.
     uint32_t bypass_cache;
-    // qc_cursor_configure() ignores it. A thread that is waking the cursor while it is destroyed frees the last blocks
-    // before its own call returns.
+    // qc_cursor_configure() ignores it. The cursor does not use it after qc_cursor_destroy() has returned, except
+    // that an on_ready which destroys its cursor must return first.
     qc_allocator allocator;
     // 0: a queue of which consumers hold nothing may always load one message. 1: it waits for its turn rather than take a
     // parent beyond 110 % of its limit. A turn reserves memory, so answer each on_ready with a pull, if only of 0 messages.
@@ -513,7 +513,8 @@ qc_status qc_cursor_create(qc_usage *usage,
                            qc_cursor **out);
 
 // Destroys a cursor. Discards the messages in memory; those that consumers hold are yours, and so is the result of a
-// read in progress. Its own on_ready may destroy it. No other callback may while a call of this cursor is running.
+// read in progress. Its own on_ready may destroy it, if no other thread can be using it. No other callback may while
+// a call of this cursor is running.
 void qc_cursor_destroy(qc_cursor *cursor);
 
 // After a restart, tells a new cursor that the store holds messages from first to last. last = 0: it is empty.
@@ -547,7 +548,8 @@ qc_status qc_cursor_aborted(qc_cursor *cursor, uint64_t sequence);
 // QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
 // hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
 // wait, and a failed read is counted and makes the next page smaller.
-// max = 0 says that the consumers have left: it ends the wait, and passes the queue's turn on. wait may be NULL.
+// max = 0 says that the consumers have left: it ends the wait, and passes the queue's turn on. If they hold nothing, it
+// also evicts what keeps a parent above 98 %. wait may be NULL.
 qc_status qc_cursor_pull(qc_cursor *cursor,
                          size_t max,
                          qc_message *out,

@@ -3,6 +3,7 @@
 #include <sqlite3.h>
 
 #include <array>
+#include <atomic>
 #include <condition_variable>
 #include <deque>
 #include <iostream>
@@ -63,12 +64,15 @@ class Loop {
         sqlite3_stmt* query = nullptr;
         check(sqlite3_prepare_v2(database_, text, -1, &query, nullptr));
         int place = 0;
-        for (const std::string& value : values) check(sqlite3_bind_text(query, ++place, value.c_str(), -1, nullptr));
+        for (const std::string& value : values) {
+            check(sqlite3_bind_text64(query, ++place, value.data(), value.size(), nullptr, SQLITE_UTF8));
+        }
         Rows rows;
         while (sqlite3_step(query) == SQLITE_ROW) {
             Row& row = rows.emplace_back();
             for (int i = 0; i < sqlite3_column_count(query); ++i) {
-                row.emplace_back(reinterpret_cast<const char*>(sqlite3_column_text(query, i)));
+                const auto* value = reinterpret_cast<const char*>(sqlite3_column_text(query, i));
+                row.emplace_back(value, sqlite3_column_bytes(query, i));
             }
         }
         check(sqlite3_finalize(query));
@@ -79,7 +83,7 @@ class Loop {
     }
 
     sqlite3* database_ = nullptr;
-    int pending_ = 0;
+    std::atomic<int> pending_ = 0; // on_ready may post from any thread
     Mailbox tasks_, statements_;
     std::thread worker_{[this] { while (const Task task = statements_.take()) task(); }};
 };
@@ -90,7 +94,7 @@ enum Answer : std::uint8_t { accepted, duplicate, busy };
 class Queue : queuecore::Store {
   public:
     // Let the loop become idle before the first message, and before the queue is destroyed.
-    Queue(Loop& loop, const queuecore::Usage& broker) : loop_(loop), memory_(100'000, &broker) {
+    Queue(Loop& loop, const queuecore::Usage& broker) : loop_(loop), memory_(limit, &broker) {
         std::random_device random;
         for (auto& byte : secret_.bytes) byte = static_cast<std::uint8_t>(random());
         cursor_.on_ready([this] { loop_.post([this] { dispatch(); }); });
@@ -105,7 +109,9 @@ class Queue : queuecore::Store {
         });
     }
 
+    // Confirm a duplicate to its producer only when the open writes have finished: that of the original may still fail.
     Answer publish(const std::string& id, const std::string& text) {
+        if (text.size() > limit) throw std::length_error("the message is larger than its queue's limit");
         if (history_.find(key(id), now()).is_duplicate()) return duplicate; // needs no memory
         auto room = memory_.try_acquire(text.size());
         if (!room && credit_ == 0 && cursor_.evict(text.size()) > 0) room = memory_.try_acquire(text.size());
@@ -137,6 +143,7 @@ class Queue : queuecore::Store {
 
   private:
     static constexpr std::int64_t second = 1'000'000'000, window = 300 * second;
+    static constexpr std::size_t limit = 100'000;
     struct Body {
         std::string id, text;
     };
@@ -206,6 +213,7 @@ int main() {
         Row ids;
         queue->consume(credit, [&](const std::string& id, const std::string&) { ids.push_back(id); });
         loop.run_until_idle();
+        queue->consume(0, nullptr); // the consumer leaves
         std::cout << answers[accepted] << " accepted, " << answers[duplicate] << " duplicates, " << answers[busy]
                   << " pauses; received " << ids.front() << " to " << ids.back() << "; " << queue->live() << " left\n";
     };

@@ -35,7 +35,7 @@ class DeferReady {
 // Decides which messages of a stored queue are in memory. One thread at a time.
 //
 // A cursor that was moved from can be assigned to or destroyed; other calls throw. Its own on_ready function may destroy a
-// cursor. No other callback may while a call of that cursor is running.
+// cursor, if no other thread can be using it. No other callback may while a call of that cursor is running.
 class Cursor {
   public:
     // `usage` counts the memory of this queue. It may be destroyed first.

@@ -9,7 +9,7 @@
 //!
 //! The exceptions are the host's `increase`, and the one message that a cursor without a hard limit may load unpaid.
 
-use super::policy::{Demand, Parent, queue_room};
+use super::policy::{Demand, Parent, mark_for, queue_room};
 use super::store::Message;
 use crate::error::Result;
 use crate::memory::Shared;
@@ -26,6 +26,8 @@ pub(super) struct Account {
     charged: u64,
     /// The part of them that `budget` counts too.
     borrowed: u64,
+    /// The part for which nothing was reserved. It leaves first, and repays no loan.
+    unpaid: u64,
     /// Room for the page that is being read.
     pub claim: Claim,
 }
@@ -48,7 +50,7 @@ impl Account {
     pub fn new(usage: Shared<Usage>) -> Result<Account> {
         let budget = usage.parent().map(Shared::budget).transpose()?;
         usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_add(1, Relaxed));
-        Ok(Account { usage, budget, charged: 0, borrowed: 0, claim: Claim::default() })
+        Ok(Account { usage, budget, charged: 0, borrowed: 0, unpaid: 0, claim: Claim::default() })
     }
 
     #[inline]
@@ -65,18 +67,6 @@ impl Account {
     /// The lowest answer of all parents; `u64::MAX` without any.
     pub fn strictest(&self, rule: impl Fn(Parent) -> u64) -> u64 {
         self.parents().map(|(_, parent)| rule(parent)).fold(u64::MAX, u64::min)
-    }
-
-    /// Lets the budgets follow the limits, which the host may change at any time.
-    pub fn update_budgets(&self) {
-        let budgets = self.budget.iter().flat_map(|budget| budget.path());
-        for (parent, budget) in self.usage.path().skip(1).zip(budgets) {
-            let limit = if parent.limit() == 0 { 0 } else { rules(parent).budget().max(1) };
-            if budget.limit() != limit {
-                // A part of a valid limit is valid.
-                _ = budget.set_limit(limit);
-            }
-        }
     }
 
     /// Whether all parents let a new message stay in memory.
@@ -96,25 +86,31 @@ impl Account {
     pub fn release(&mut self, bytes: u64) {
         self.charged -= bytes;
         self.usage.count(-(bytes as i64));
-        if self.borrowed > 0 {
-            let repaid = bytes.min(self.borrowed);
+        if self.borrowed + self.unpaid > 0 {
+            let repaid = bytes.saturating_sub(self.unpaid).min(self.borrowed);
+            self.unpaid = self.unpaid.saturating_sub(bytes);
             self.borrowed -= repaid;
             give_back(self.budget.as_ref(), repaid);
         }
     }
 
-    /// Raises the claim as far as the rules allow. Returns the bytes that may be read. With `is_urgent`, free memory that a
-    /// tracker holds back for a waiting request is borrowed instead.
-    pub fn claim_page(&mut self, demand: &Demand, is_urgent: bool) -> u64 {
+    /// Raises the claim as far as the rules allow. Returns the bytes that may be read. A queue that fills a batch borrows what
+    /// it asks for, or a share, if that is free but held back for a waiting request.
+    pub fn claim_page(&mut self, demand: &Demand, is_filling_batch: bool) -> u64 {
         let own = self.claim.free;
         let free = |(usage, parent): (&Shared<Usage>, Parent)| {
             parent.read_from_free(used(usage).saturating_sub(own), demand)
         };
         let Some(free) = self.parents().map(free).min() else { return demand.page_bytes };
-        self.claim.free += reserve_up_to(self.usage.parent(), free.saturating_sub(self.claim.bytes()));
-        let loan =
-            self.strictest(|parent| parent.read_from_budget(demand)).max(if is_urgent { free } else { 0 });
-        self.claim.loan += reserve_up_to(self.budget.as_ref(), loan.saturating_sub(self.claim.bytes()));
+        let missing = free.saturating_sub(self.claim.bytes());
+        self.claim.free += self.usage.parent().map_or(0, |parent| parent.reserve_up_to(missing));
+        let mut loan = self.strictest(|parent| parent.read_from_budget(demand));
+        if is_filling_batch {
+            let wanted = demand.wanted_bytes.unwrap_or(0).max(self.strictest(Parent::share));
+            loan = loan.max(wanted.min(free));
+        }
+        let missing = loan.saturating_sub(self.claim.bytes());
+        self.claim.loan += self.budget.as_ref().map_or(0, |budget| budget.reserve_up_to(missing));
         self.claim.bytes().min(demand.page_bytes)
     }
 
@@ -132,14 +128,16 @@ impl Account {
         true
     }
 
-    /// Claims the queue's own room for the first messages of a page that has arrived, one at least. Producers may have
-    /// used some of it during the read. Returns the number of messages and their size.
-    pub fn claim_at_queue(&mut self, page: &[Message], held_bytes: u64) -> (usize, u64) {
+    /// Claims the queue's own room for the first messages of a page that has arrived; for one at least, unless it can
+    /// wait for room. Producers may have used some during the read. Returns the number of messages and their size.
+    pub fn claim_at_queue(&mut self, page: &[Message], can_make_room: bool) -> (usize, u64) {
         loop {
             let (used, limit) = (used(&self.usage), self.usage.limit());
-            let (room, mut count, mut bytes) = (queue_room(used, limit, held_bytes), 0, 0);
-            for size in page.iter().map(|message| u64::from(message.size_bytes)) {
-                if count > 0 && bytes + size > room {
+            let (room, mut count, mut bytes) = (queue_room(used, limit, can_make_room), 0, 0);
+            for message in page {
+                let size = u64::from(message.size_bytes);
+                let can_wait = count > 0 || (can_make_room && mark_for(message.size_bytes, limit).is_some());
+                if can_wait && bytes + size > room {
                     break;
                 }
                 (count, bytes) = (count + 1, bytes + size);
@@ -161,6 +159,7 @@ impl Account {
         let borrowed = bytes.saturating_sub(free).min(loan);
         self.charged += bytes;
         self.borrowed += borrowed;
+        self.unpaid += bytes.saturating_sub(free + loan);
         self.usage.count_here(bytes as i64 - queue as i64);
         self.usage.parent().inspect(|parent| parent.count(bytes as i64 - free as i64));
         give_back(self.budget.as_ref(), loan - borrowed);
@@ -183,15 +182,6 @@ pub(super) fn used(usage: &Usage) -> u64 {
 #[inline]
 fn rules(parent: &Usage) -> Parent {
     Parent::new(parent.limit(), parent.cursors.count.load(Relaxed).into())
-}
-
-/// Reserves the bytes, or at least half of what is there. Returns their number.
-fn reserve_up_to(usage: Option<&Shared<Usage>>, mut bytes: u64) -> u64 {
-    let Some(usage) = usage else { return 0 };
-    while bytes > 0 && usage.try_reserve(bytes).is_err() {
-        bytes = if usage.is_full() { 0 } else { bytes / 2 };
-    }
-    bytes
 }
 
 fn give_back(usage: Option<&Shared<Usage>>, bytes: u64) {

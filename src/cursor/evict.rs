@@ -3,6 +3,7 @@
 //! An evicted message keeps its entry, without a body, as long as that says something which the store does not: its
 //! redelivery count, or that it is not acknowledged like its neighbours. The others become a stored range.
 
+use super::account::used;
 use super::queue::State::{Evicted, Ready};
 use super::queue::reserve;
 use super::read::Sizes;
@@ -24,6 +25,21 @@ impl<S: Store> Cursor<S> {
         self.has_consumers &= freed == 0;
         self.notify_if_ready();
         freed
+    }
+
+    /// The consumers have left.
+    #[cold]
+    pub(super) fn evict_excess(&mut self) {
+        if let Some(bytes @ 1..) =
+            self.account.parents().map(|(usage, parent)| parent.excess(used(usage))).max()
+        {
+            self.evict_newest(bytes);
+        }
+    }
+
+    /// Whether an acknowledgement or an eviction can free memory of this queue.
+    pub(super) fn can_make_room(&self) -> bool {
+        self.held_bytes > 0 || self.can_evict()
     }
 
     /// Whether some message in memory is surely committed and not held.

@@ -133,7 +133,8 @@ impl<S: Store> Cursor<S> {
             refused: None,
             account: Account::new(usage)?,
             turns: Turns::default(),
-            notifier: Shared::new(Notifier::new(), heap)?,
+            // Other threads may have it when the cursor and its allocator are gone.
+            notifier: Shared::new(Notifier::new(), &Heap::default())?,
             stats: Stats::default(),
             heap: heap.clone(),
         })

@@ -86,7 +86,7 @@ pub enum Wait {
     Messages,
     /// The store: the next message is not committed yet, or an asynchronous read has not finished.
     Commit,
-    /// The queue's usage reached the high mark, and is not yet below 7/8 of it.
+    /// The queue's usage reached the high mark, and is not yet below 7/8 of it; or the next message does not fit.
     Memory,
     /// A parent has no free memory, and the queue cannot borrow from its budget.
     Parent,
@@ -193,6 +193,12 @@ impl Parent {
         (queue.held_bytes / 8).min(queue.page_bytes).max(queue.message_bytes).min(self.limit / 100).max(1)
     }
 
+    /// How many bytes a queue gives up when its consumers have left. What they have returned, or what was read ahead
+    /// for them, must not keep the parent full.
+    pub(super) fn excess(self, usage: u64) -> u64 {
+        usage.saturating_sub(room(0, self.limit, LAST_MARK))
+    }
+
     /// Whether a page may have more messages than consumers ask for. Where memory is short, the first one may not: after
     /// a restart, thousands of queues would fill the rest with messages that nobody takes.
     pub(super) fn may_read_ahead(self, usage: u64, queue: &Demand) -> bool {
@@ -206,12 +212,18 @@ fn room(usage: u64, limit: u64, percent: u32) -> u64 {
     u64::try_from(mark).unwrap_or(u64::MAX).saturating_sub(usage)
 }
 
-/// How many bytes a queue's own limit (0: none) leaves for a page. If producers keep the queue full and consumers hold
-/// nothing, no acknowledgement will make room, so the queue may use a tenth more.
-pub(super) fn queue_room(usage: u64, limit: u64, held_bytes: u64) -> u64 {
+/// The percentage of its own limit (0: none) below which a queue has room for a message. `None`: no wait would help.
+pub(super) fn mark_for(message_bytes: u32, limit: u64) -> Option<u32> {
+    let needed = (limit > 0).then(|| (u64::from(message_bytes) * 100).div_ceil(limit))?;
+    (needed < 100).then(|| 100 - needed as u32)
+}
+
+/// How many bytes a queue's own limit (0: none) leaves for a page. If producers keep the queue full, and neither an
+/// acknowledgement nor an eviction can make room, the queue may use a tenth more.
+pub(super) fn queue_room(usage: u64, limit: u64, can_make_room: bool) -> u64 {
     match limit {
         0 => u64::MAX,
-        _ if held_bytes > 0 || room(usage, limit, LAST_MARK) > 0 => room(usage, limit, 100),
+        _ if can_make_room || room(usage, limit, LAST_MARK) > 0 => room(usage, limit, 100),
         _ => room(usage.max(limit), limit, 110),
     }
 }
@@ -325,7 +337,7 @@ mod tests {
     fn how_much_its_own_limit_lets_a_queue_read() {
         for (usage, held, room) in [(0, 0, 1_000), (950, 0, 50), (990, 1, 10), (990, 0, 100), (1_070, 0, 30)]
         {
-            assert_eq!(queue_room(usage, 1_000, held), room, "{usage} {held}");
+            assert_eq!(queue_room(usage, 1_000, held > 0), room, "{usage} {held}");
         }
     }
 }

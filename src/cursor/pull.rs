@@ -17,7 +17,8 @@ pub enum Pull {
 
 impl<S: Store> Cursor<S> {
     /// Passes the next messages to `deliver`, at most `max`. Loads a page only if memory has none. After an error, the
-    /// host must call again by itself. A pull of 0 messages ends a wait, and passes the queue's turn on.
+    /// host must call again by itself. A pull of 0 messages ends a wait, and passes the queue's turn on. If consumers
+    /// hold nothing, it also evicts what keeps a parent above 98 %.
     pub fn pull(&mut self, max: usize, mut deliver: impl FnMut(Message)) -> Result<Pull> {
         self.has_consumers = max > 0;
         loop {
@@ -27,6 +28,9 @@ impl<S: Store> Cursor<S> {
             let pulled = self.take(max, &mut deliver);
             if pulled > 0 || max == 0 {
                 self.turns.cancel();
+                if max == 0 && self.held_bytes == 0 {
+                    self.evict_excess();
+                }
                 return Ok(Pull::Messages(pulled));
             }
             if let Some(wait) = self.load(max).inspect_err(|_| self.turns.cancel())? {
@@ -66,10 +70,6 @@ impl<S: Store> Cursor<S> {
         };
         if let Some(error) = self.failure.take() {
             return Err(error);
-        }
-        // A host that polls keeps its place.
-        if let Some(wait) = self.turns.reason().filter(|_| !self.turns.has_answer()) {
-            return Ok(Some(wait));
         }
         match self.claim_or_wait()? {
             None => self.start_read(range, wanted)?,

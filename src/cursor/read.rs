@@ -119,7 +119,7 @@ impl<S: Store> Cursor<S> {
         let messages = (last - first + 1).min(if reads_ahead { most } else { most.min(wanted) } as u64);
         // Twice the estimate, so that messages that grow do not make pages short.
         let likely = self.sizes.map_or(u64::MAX, |sizes| sizes.of(2 * messages.min(count)));
-        let room = queue_room(used(&self.account.usage), self.account.usage.limit(), self.held_bytes);
+        let room = queue_room(used(&self.account.usage), self.account.usage.limit(), self.can_make_room());
         demand.page_bytes = demand.page_bytes.min(likely).min(room);
         Read {
             // Some stores take 0 for "no limit".
@@ -178,7 +178,8 @@ impl<S: Store> Cursor<S> {
         let fitting = self.claim_fitting(&kept, read.fetch.first);
         let end_of_page = page.last().map_or(read.fetch.last, |message| message.sequence) + 1;
         let end = kept.get(fitting).map_or(end_of_page, |message| message.sequence);
-        self.refused = kept.first().copied().filter(|_| fitting == 0);
+        let is_next_read = self.memory.first_from(0, Evicted) >= read.fetch.first;
+        self.refused = kept.first().copied().filter(|_| fitting == 0 && is_next_read);
         self.sizes = page.iter().fold(None, Sizes::with).or(self.sizes);
         kept.truncate(fitting);
         if read.is_for_evicted {
@@ -192,8 +193,8 @@ impl<S: Store> Cursor<S> {
 
     /// How many messages fit. The first one can be larger than the claim.
     fn claim_fitting(&mut self, messages: &[Message], first: u64) -> usize {
-        let (count, bytes) = self.account.claim_at_queue(messages, self.held_bytes);
-        if self.account.claim_exactly(bytes, self.may_borrow(bytes)) {
+        let (count, bytes) = self.account.claim_at_queue(messages, self.can_make_room());
+        if bytes <= self.account.claim.bytes() || self.account.claim_exactly(bytes, self.may_borrow(bytes)) {
             return count;
         }
         // Consumers may have returned messages during the read. Then they have something to go on with.

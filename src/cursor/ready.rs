@@ -143,6 +143,10 @@ impl Notifier {
     pub fn set_callback(&self, callback: Option<Callback>) {
         let mut calls = lock(&self.calls);
         let old = replace(&mut calls.callback, callback);
+        if calls.callback.is_none() && take(&mut calls.must_call) {
+            // The next callback gets the call.
+            self.set_waiting(true);
+        }
         while calls.running.is_some_and(|thread| thread != thread_number()) {
             calls = wait(&self.returned, calls, None);
         }

@@ -9,7 +9,7 @@ use super::ready::Notifier;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::{AtomicU8, Ordering::*};
-use crate::usage::Usage;
+use crate::usage::{Goal, Usage};
 
 const WAITING: u8 = 0;
 const GRANTED: u8 = 1;
@@ -29,29 +29,29 @@ struct Request {
     notifier: Shared<Notifier>,
 }
 
-/// What a turn waits for.
-#[derive(Clone, Copy)]
-pub(super) enum Goal {
-    Reserve(u64),
-    BelowPercent(u32),
-}
-
 impl Turn {
-    pub fn ask(usage: &Shared<Usage>, goal: Goal, notifier: &Shared<Notifier>) -> Result<Turn> {
-        let bytes = if let Goal::Reserve(bytes) = goal { bytes } else { 0 };
+    /// `is_urgent`: a new limit ends the turn, and without a clock no memory is held back from it.
+    pub fn ask(
+        usage: &Shared<Usage>,
+        goal: Goal,
+        is_urgent: bool,
+        notifier: &Shared<Notifier>,
+    ) -> Result<Turn> {
+        let bytes = if let Goal::Reserve(bytes) = goal { bytes as u64 } else { 0 };
         let state = AtomicU8::new(WAITING);
         let request = Request { usage: usage.clone(), bytes, state, notifier: notifier.clone() };
         let request = Shared::new(request, notifier.heap())?;
         let asked = request.clone();
         let answer = move |result: Result<()>| asked.answer(result.is_ok());
-        let ticket = match goal {
-            Goal::Reserve(bytes) => usage.reserve_async(bytes, answer)?,
-            Goal::BelowPercent(percent) => usage.notify_below(percent as i32, answer)?,
-        };
+        let ticket = usage.call_back(goal, is_urgent, answer, drop)?;
         if ticket.is_none() {
             request.state.store(GRANTED, Relaxed);
         }
         Ok(Turn { request, ticket: ticket.unwrap_or(0) })
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.request.bytes
     }
 
     pub fn is_waiting(&self) -> bool {
@@ -122,7 +122,7 @@ mod loom_models {
             let notifier = Shared::new(Notifier::new(), &heap).expect("memory");
             notifier.set_callback(Some(callback(|| (), &heap).expect("memory")));
             usage.count(10);
-            let turn = Turn::ask(&usage, Goal::Reserve(4), &notifier).expect("memory");
+            let turn = Turn::ask(&usage, Goal::Reserve(4), false, &notifier).expect("memory");
             let other = usage.clone();
             let thread = loom::thread::spawn(move || other.count(-10));
             cursor(turn, &notifier, Box::new(|| thread.join().expect("no panic")));

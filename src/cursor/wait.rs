@@ -4,10 +4,11 @@
 
 use super::Cursor;
 use super::account::{Claim, used};
-use super::policy::{Parent, Wait};
+use super::policy::{Parent, Wait, mark_for};
 use super::store::Store;
-use super::turn::{Goal, Turn};
+use super::turn::Turn;
 use crate::error::{Error, Result};
+use crate::usage::Goal;
 
 /// The turns of a cursor: either the first, or one or both of the others.
 #[derive(Default)]
@@ -56,7 +57,6 @@ impl<S: Store> Cursor<S> {
         if self.waits_for_queue()? {
             return Ok(Some(Wait::Memory));
         }
-        self.account.update_budgets();
         if self.turns.is_granted() || self.may_overdraw() || self.account.parents().next().is_none() {
             self.account.claim = std::mem::take(&mut self.turns).into_claim();
             return Ok(None);
@@ -66,32 +66,41 @@ impl<S: Store> Cursor<S> {
         if self.turns.reason().is_none() && self.account.claim_exactly(bytes, may_borrow) {
             return Ok(None);
         }
-        let ask = |turn: &mut Option<Turn>, usage| {
-            turn.take_if(|turn| turn.is_refused());
+        // A turn for too much is asked anew. Each acknowledgement lowers the need a little, which must not cost the place.
+        let most = if self.is_filling_batch && self.held_bytes > 0 { bytes } else { 2 * bytes };
+        let is_urgent = self.held_bytes > 0;
+        let ask = |turn: &mut Option<Turn>, usage, may_exceed: bool| -> Result<()> {
+            turn.take_if(|turn| turn.is_refused() || !(1..=most).contains(&turn.bytes()));
             if let (None, Some(usage)) = (&turn, usage) {
-                *turn = Some(Turn::ask(usage, Goal::Reserve(bytes), &self.notifier)?);
+                *turn =
+                    Some(match Turn::ask(usage, Goal::Reserve(bytes as i64), is_urgent, &self.notifier) {
+                        // No usage is below 0 %, so this waits for a new limit.
+                        Err(Error::Full { .. }) if may_exceed => {
+                            Turn::ask(usage, Goal::Below(0), true, &self.notifier)?
+                        }
+                        result => result?,
+                    });
             }
             Ok(())
         };
-        match ask(&mut self.turns.parent, self.account.usage.parent()) {
-            // The message exceeds a limit. What becomes of it is decided when consumers hold nothing.
-            Err(Error::Full { .. }) if self.held_bytes > 0 => {}
-            result => result?,
-        }
-        match ask(&mut self.turns.budget, self.account.budget.as_ref().filter(|_| may_borrow)) {
-            Ok(()) | Err(Error::Full { .. }) => Ok(Some(Wait::Parent)),
-            Err(error) => Err(error),
-        }
+        // What becomes of a message that exceeds a parent's limit is decided when consumers hold nothing.
+        ask(&mut self.turns.parent, self.account.usage.parent(), self.held_bytes > 0)?;
+        ask(&mut self.turns.budget, self.account.budget.as_ref().filter(|_| may_borrow), true)?;
+        Ok(Some(Wait::Parent))
     }
 
-    /// A full queue waits for its consumers, if they hold anything.
+    /// A full queue waits for its consumers, if they hold anything. So does one that has no room for its next message.
     fn waits_for_queue(&mut self) -> Result<bool> {
         let usage = &self.account.usage;
-        let must_wait =
-            self.policy.is_full(&self.options, |mark| usage.is_below(mark)) && self.held_bytes > 0;
+        let fits_below =
+            self.refused.and_then(|message| mark_for(message.size_bytes, usage.limit())).unwrap_or(100);
+        let lacks_room = fits_below < 100 && !usage.is_below(fits_below) && self.can_make_room();
+        let is_full = self.policy.is_full(&self.options, |mark| !lacks_room && usage.is_below(mark));
+        let must_wait = lacks_room || (is_full && self.held_bytes > 0);
         self.turns.queue.take_if(|turn| !must_wait || !turn.is_waiting());
         if must_wait && self.turns.queue.is_none() {
-            let turn = Turn::ask(usage, Goal::BelowPercent(self.options.resume_percent()), &self.notifier)?;
+            let mark = self.options.resume_percent().min(fits_below);
+            let turn = Turn::ask(usage, Goal::Below(mark as i32), true, &self.notifier)?;
             if !turn.is_granted() {
                 self.turns = Turns { queue: Some(turn), ..Turns::default() };
             }

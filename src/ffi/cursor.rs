@@ -134,8 +134,8 @@ pub struct qc_cursor_options {
     pub lazy_dispatch: u32,
     /// 1: keep no new message in memory.
     pub bypass_cache: u32,
-    /// qc_cursor_configure() ignores it. A thread that is waking the cursor while it is destroyed frees the last blocks
-    /// before its own call returns.
+    /// qc_cursor_configure() ignores it. The cursor does not use it after qc_cursor_destroy() has returned, except
+    /// that an on_ready which destroys its cursor must return first.
     pub allocator: qc_allocator,
     /// 0: a queue of which consumers hold nothing may always load one message. 1: it waits for its turn rather than take a
     /// parent beyond 110 % of its limit. A turn reserves memory, so answer each on_ready with a pull, if only of 0 messages.
@@ -185,7 +185,8 @@ pub unsafe extern "C" fn qc_cursor_create(
 }
 
 /// Destroys a cursor. Discards the messages in memory; those that consumers hold are yours, and so is the result of a
-/// read in progress. Its own on_ready may destroy it. No other callback may while a call of this cursor is running.
+/// read in progress. Its own on_ready may destroy it, if no other thread can be using it. No other callback may while
+/// a call of this cursor is running.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_destroy(cursor: *mut qc_cursor) {
     // SAFETY: as the caller promises.
@@ -287,7 +288,7 @@ pub enum qc_wait {
     QC_WAIT_MESSAGES = 1,
     /// The store: the next message is not committed yet, or an asynchronous read has not finished.
     QC_WAIT_COMMIT = 2,
-    /// The queue was full, and its usage is not yet below 7/8 of high_percent.
+    /// The queue was full, and its usage is not yet below 7/8 of high_percent; or the next message does not fit.
     QC_WAIT_MEMORY = 3,
     /// A parent of the queue's tracker has no free memory, and the queue cannot borrow from its budget.
     QC_WAIT_PARENT = 4,
@@ -298,7 +299,8 @@ pub enum qc_wait {
 /// QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
 /// hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
 /// wait, and a failed read is counted and makes the next page smaller.
-/// max = 0 says that the consumers have left: it ends the wait, and passes the queue's turn on. wait may be NULL.
+/// max = 0 says that the consumers have left: it ends the wait, and passes the queue's turn on. If they hold nothing, it
+/// also evicts what keeps a parent above 98 %. wait may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_pull(
     cursor: *mut qc_cursor,

@@ -309,7 +309,8 @@ unsafe fn request(
         }
     };
     let status = body(&mut |usage, goal| {
-        is_waiting = usage.call_back(goal, move |result| callback.call(result), store_ticket)?.is_some();
+        is_waiting =
+            usage.call_back(goal, false, move |result| callback.call(result), store_ticket)?.is_some();
         Ok(())
     });
     if status == qc_status::QC_OK && !is_waiting {

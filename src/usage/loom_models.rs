@@ -145,7 +145,7 @@ fn the_ticket_is_stored_before_the_callback_runs() {
         let seen = ticket.clone();
         let other = spawn(1, &usage, |usage| usage.count(-8));
         let callback = move |_| assert_ne!(seen.load(SeqCst), 0);
-        usage.call_back(Goal::Reserve(5), callback, |number| ticket.store(number, SeqCst)).unwrap();
+        usage.call_back(Goal::Reserve(5), false, callback, |number| ticket.store(number, SeqCst)).unwrap();
         other.join().unwrap();
         usage.check(5);
     });

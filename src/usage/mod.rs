@@ -241,7 +241,7 @@ impl Shared<Usage> {
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Option<u64>> {
         match self.try_reserve(bytes) {
-            Err(Error::Full { .. }) => self.call_back(Goal::Reserve(bytes as i64), callback, drop),
+            Err(Error::Full { .. }) => self.call_back(Goal::Reserve(bytes as i64), false, callback, drop),
             result => result.map(|()| None),
         }
     }
@@ -253,18 +253,19 @@ impl Shared<Usage> {
         percent: i32,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Option<u64>> {
-        self.call_back(below(percent)?, callback, drop)
+        self.call_back(below(percent)?, false, callback, drop)
     }
 
     /// Makes a request with a callback. `store_ticket` gets the ticket before the callback can run.
     pub(crate) fn call_back(
         &self,
         goal: Goal,
+        is_urgent: bool,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
         store_ticket: impl FnOnce(u64),
     ) -> Result<Option<u64>> {
         let callback = Box::try_new_in(callback, self.heap().clone()).map_err(|_| Error::NoMemory)?;
-        let request = self.submit(goal, Some(unsize_box!(callback)))?;
+        let request = self.submit(goal, is_urgent, Some(unsize_box!(callback)))?;
         let Some(result) = request.publish(store_ticket) else { return Ok(Some(request.ticket)) };
         leave(&request);
         result.map(|()| None)
@@ -275,7 +276,8 @@ impl Shared<Usage> {
     /// Call it every 10 to 100 ms, and go on once you have begun. Then memory is held back for a request of any size, and
     /// given to the others if no more is freed.
     pub fn tick(&self) {
-        for level in self.path() {
+        let budget = self.path().find_map(Self::existing_budget);
+        for level in self.path().chain(budget.iter().flat_map(Self::path)) {
             let mut locked = level.lock();
             locked.waiters.has_ticks = true;
             if locked.waiters.turn().is_some() {
@@ -325,9 +327,14 @@ impl Shared<Usage> {
     pub fn set_limit(&self, bytes: u64) -> Result<()> {
         let limit = limit(bytes)?;
         let locked = self.lock();
+        let is_new = self.count.limit() != limit;
         self.count.configure(|count| count.limit.store(limit, Relaxed));
+        let next_ticket = crate::sync::next_number();
         self.deliver(locked);
-        for request in self.requests().filter(|request| request.bytes() > limit) {
+        self.existing_budget().inspect(|budget| self.update_budget(budget));
+        let is_outdated =
+            |request: &tracker::Request| is_new && request.is_urgent && request.ticket < next_ticket;
+        for request in self.requests().filter(|request| request.bytes() > limit || is_outdated(request)) {
             end(&request, Err(self.full()));
         }
         Ok(())

@@ -31,6 +31,9 @@ pub(super) struct Request<Tracker> {
     pub(super) ticket: u64,
     pub(super) since: Instant,
     pub(super) goal: Goal,
+    /// It is for consumers that hold memory, and may free none before they get more. So nothing is held back from it while
+    /// nobody watches for a stall. A new limit ends it, since its goal was computed from the old one.
+    pub(super) is_urgent: bool,
     /// It is about to be ended with `Error::Stopped`, and must not be served meanwhile.
     pub(super) is_stopped: AtomicBool,
     /// `None`: a thread sleeps until the request has ended.
@@ -61,7 +64,7 @@ pub(super) enum Ending {
 }
 
 impl<Tracker> Request<Tracker> {
-    pub(super) fn new(origin: Tracker, goal: Goal, callback: Option<Callback>) -> Self {
+    pub(super) fn new(origin: Tracker, goal: Goal, is_urgent: bool, callback: Option<Callback>) -> Self {
         let (ticket, since) = (sync::next_number(), sync::now());
         let state = if callback.is_some() {
             State::Starting
@@ -73,6 +76,7 @@ impl<Tracker> Request<Tracker> {
             ticket,
             since,
             goal,
+            is_urgent,
             is_stopped: AtomicBool::new(false),
             callback,
             state: Mutex::new(state),

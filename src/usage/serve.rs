@@ -157,8 +157,9 @@ impl Shared<Usage> {
         let mut locked = self.lock();
         let is_entitled = |locked: &Locked| {
             bytes == 0
-                || request
-                    .is_some_and(|it| locked.waiters.is_entitled(it.ticket, it.has_callback(), count.limit()))
+                || request.is_some_and(|it| {
+                    locked.waiters.is_entitled(it.ticket, it.has_callback(), it.is_urgent, count.limit())
+                })
         };
         if is_entitled(&locked) && attempt(count, true) {
             return true;
@@ -170,8 +171,9 @@ impl Shared<Usage> {
     }
 
     /// Makes a request, lists it on all levels, and makes the first attempt.
-    pub(super) fn submit(&self, goal: Goal, callback: Option<Callback>) -> Result<Request> {
-        let request = Shared::new(request::Request::new(self.clone(), goal, callback), self.heap())?;
+    pub(super) fn submit(&self, goal: Goal, is_urgent: bool, callback: Option<Callback>) -> Result<Request> {
+        let request =
+            Shared::new(request::Request::new(self.clone(), goal, is_urgent, callback), self.heap())?;
         if let Some(error) = self.path().find_map(|level| level.list(&request).err()) {
             unlist(&request, None);
             return Err(error);
@@ -216,7 +218,13 @@ impl Shared<Usage> {
                 }
             };
             let sleeper = (!request.has_callback()).then(age);
-            locked.waiters.queue_for_space(request.ticket, request.bytes(), sleeper, self.count.limit());
+            locked.waiters.queue_for_space(
+                request.ticket,
+                request.bytes(),
+                sleeper,
+                request.is_urgent,
+                self.count.limit(),
+            );
         }
         self.deliver(locked);
     }
@@ -252,7 +260,7 @@ impl Shared<Usage> {
 
     /// Makes a request, and lets the thread sleep until it has ended or the time is over.
     pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
-        let request = self.submit(goal, None)?;
+        let request = self.submit(goal, false, None)?;
         let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
         loop {
             if let Some(result) = request.sleep(deadline) {

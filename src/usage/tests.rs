@@ -259,7 +259,7 @@ fn the_tree_finds_what_a_scan_finds() {
         let (mut random, mut tree, mut model) = (Random(seed), Tree::EMPTY, BTreeMap::new());
         for _ in 0..5000 {
             let ticket = random.below(300) as u64;
-            let keys = [(); 3].map(|()| if random.below(2) == 0 { NO_KEY } else { random.below(1000) });
+            let keys = NO_KEYS.map(|_| if random.below(2) == 0 { NO_KEY } else { random.below(1000) });
             if random.below(3) == 0 {
                 tree.set_keys(ticket, NO_KEYS);
                 assert_eq!(tree.remove(ticket).is_some(), model.remove(&ticket).is_some());
@@ -269,7 +269,7 @@ fn the_tree_finds_what_a_scan_finds() {
                 }
                 assert_eq!(tree.set_keys(ticket, keys), model.insert(ticket, keys).or(Some(NO_KEYS)));
             }
-            let (key, at_most) = (random.below(3) as usize, random.below(100));
+            let (key, at_most) = (random.below(4) as usize, random.below(100));
             let oldest = model.iter().find(|(_, keys)| keys[key] <= at_most).map(|(ticket, _)| *ticket);
             assert_eq!(tree.oldest(key, at_most).map(|node| node.ticket), oldest);
             assert_eq!(tree.smallest()[key], model.values().map(|keys| keys[key]).min().unwrap_or(NO_KEY));

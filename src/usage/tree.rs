@@ -9,10 +9,10 @@ use allocator_api2::boxed::Box;
 use std::hash::BuildHasher;
 
 /// A value has one key for each way to search for it.
-pub(super) type Keys = [i64; 3];
+pub(super) type Keys = [i64; 4];
 /// A key that no search finds.
 pub(super) const NO_KEY: i64 = i64::MAX;
-pub(super) const NO_KEYS: Keys = [NO_KEY; 3];
+pub(super) const NO_KEYS: Keys = [NO_KEY; 4];
 
 pub(super) struct Tree<T>(Option<Box<Node<T>, Heap>>);
 

@@ -17,10 +17,12 @@ use crate::sync::{self, AtomicI64, Ordering::Relaxed};
 use allocator_api2::boxed::Box;
 use std::time::Duration;
 
-/// The keys of a queued request: the bytes that must be free, the negated percentage that it waits for, and `Sleeper`.
+/// The keys of a queued request: the bytes that must be free, the negated percentage that it waits for, `Sleeper`, and
+/// the bytes again if it is urgent.
 const NEED: usize = 0;
 const PERCENT: usize = 1;
 const SLEEPER: usize = 2;
+const URGENT: usize = 3;
 const ANY: i64 = NO_KEY - 1;
 
 /// A context switch costs more than a message. So at first a thread is woken only when a slice of the limit is free.
@@ -94,14 +96,21 @@ impl<R: Clone> Waiters<R> {
         (self.requests.remove(ticket), was_in_the_way)
     }
 
-    pub(super) fn queue_for_space(&mut self, ticket: u64, bytes: i64, sleeper: Option<Sleeper>, limit: i64) {
+    pub(super) fn queue_for_space(
+        &mut self,
+        ticket: u64,
+        bytes: i64,
+        sleeper: Option<Sleeper>,
+        is_urgent: bool,
+        limit: i64,
+    ) {
         let slice = if matches!(sleeper, Some(Sleeper::New)) { limit / SLICE } else { 0 };
-        self.requests
-            .set_keys(ticket, [bytes.max(slice).max(1), NO_KEY, sleeper.map_or(NO_KEY, |age| age as i64)]);
+        let (need, sleeper) = (bytes.max(slice).max(1), sleeper.map_or(NO_KEY, |age| age as i64));
+        self.requests.set_keys(ticket, [need, NO_KEY, sleeper, if is_urgent { need } else { NO_KEY }]);
     }
 
     pub(super) fn queue_for_percent(&mut self, ticket: u64, percent: i32) {
-        self.requests.set_keys(ticket, [NO_KEY, -i64::from(percent), NO_KEY]);
+        self.requests.set_keys(ticket, [NO_KEY, -i64::from(percent), NO_KEY, NO_KEY]);
     }
 
     /// Returns whether the request was queued for space. It keeps its turn.
@@ -133,7 +142,7 @@ impl<R: Clone> Waiters<R> {
         let age = self.requests.get(ticket).map_or(NO_KEY, |node| node.keys[SLEEPER]);
         if age == Sleeper::New as i64 {
             self.end_turn(ticket);
-            self.queue_for_space(ticket, bytes, Some(Sleeper::old(bytes)), limit);
+            self.queue_for_space(ticket, bytes, Some(Sleeper::old(bytes)), false, limit);
         }
         age != NO_KEY
     }
@@ -143,16 +152,20 @@ impl<R: Clone> Waiters<R> {
         self.turn.as_ref().map(|turn| turn.ticket)
     }
 
+    /// Whether some thread would notice a stall.
+    fn has_clock(&self) -> bool {
+        self.has_ticks || self.requests.smallest()[SLEEPER] != NO_KEY
+    }
+
     /// The turn, if memory is held back for it from all other queued requests.
     fn binding_turn(&self, limit: i64) -> Option<&Turn> {
-        let has_clock = self.has_ticks || self.requests.smallest()[SLEEPER] != NO_KEY;
-        self.turn.as_ref().filter(|turn| has_clock || turn.binds_callbacks(limit))
+        self.turn.as_ref().filter(|turn| self.has_clock() || turn.binds_callbacks(limit))
     }
 
     /// Whether a request may take what is held back.
-    pub(super) fn is_entitled(&self, ticket: u64, has_callback: bool, limit: i64) -> bool {
+    pub(super) fn is_entitled(&self, ticket: u64, has_callback: bool, is_urgent: bool, limit: i64) -> bool {
         let turn = if has_callback { self.binding_turn(limit) } else { self.turn.as_ref() };
-        turn.is_none_or(|turn| ticket <= turn.ticket)
+        turn.is_none_or(|turn| ticket <= turn.ticket) || (is_urgent && !self.has_clock())
     }
 
     /// Gives the oldest request its turn, and looks for a stall. `refused`: the bytes of a reservation that has just failed.
@@ -164,7 +177,7 @@ impl<R: Clone> Waiters<R> {
         allowance: &AtomicI64,
         refused: Option<i64>,
     ) -> (i64, i64) {
-        let [least_need, percent, _] = self.requests.smallest();
+        let [least_need, percent, ..] = self.requests.smallest();
         let free = limit - usage.max(0);
         if let Some(oldest) = self.requests.oldest(NEED, ANY)
             && self.turn().is_none_or(|ticket| oldest.ticket < ticket)
@@ -204,7 +217,8 @@ impl<R: Clone> Waiters<R> {
         match self.binding_turn(limit) {
             Some(turn) if oldest.ticket > turn.ticket => {
                 let for_space = || self.requests.oldest(SLEEPER, Sleeper::ForSpace as i64);
-                self.requests.oldest(NEED, turn.room(free, allowance)).or_else(for_space)
+                let urgent = || self.requests.oldest(URGENT, free).filter(|_| !self.has_clock());
+                self.requests.oldest(NEED, turn.room(free, allowance)).or_else(for_space).or_else(urgent)
             }
             _ => Some(oldest),
         }

@@ -71,6 +71,43 @@ void a_destroyed_cursor_gets_no_deferred_call() {
     CHECK(ready == 0 && broker.memory.bytes() == 800);
 }
 
+void a_deferred_call_keeps_no_memory_of_a_destroyed_cursor() {
+    int blocks = 0;
+    qc_cursor_options options{};
+    options.allocator.ctx = &blocks;
+    options.allocator.alloc = [](void* count, std::size_t size, std::size_t align) {
+        ++*static_cast<int*>(count);
+        return operator new(size, std::align_val_t{align});
+    };
+    options.allocator.free = [](void* count, void* block, std::size_t, std::size_t align) {
+        --*static_cast<int*>(count);
+        operator delete(block, std::align_val_t{align});
+    };
+    const queuecore::DeferReady later;
+    {
+        Backlog store;
+        queuecore::Cursor cursor(queuecore::Usage(1000), store, options);
+        qc_message out;
+        cursor.on_ready([] {});
+        cursor.pull(&out, 1);
+        cursor.push({1, 0, 1, 0});
+    }
+    CHECK(blocks == 0);
+}
+
+void a_deferred_call_waits_for_the_next_function() {
+    int count = 0;
+    const Broker broker;
+    broker.idle->on_ready([] {});
+    {
+        const queuecore::DeferReady later;
+        broker.idle->requeue(1);
+        broker.idle->on_ready(nullptr);
+    }
+    broker.idle->on_ready([&] { ++count; });
+    CHECK(count == 1);
+}
+
 void on_ready_may_destroy_its_cursor() {
     for (const bool is_set_late : {false, true}) {
         for (std::size_t i = 0; i < 3; ++i) {
@@ -102,6 +139,8 @@ void a_cursor_that_was_moved_from_throws() {
 int main() {
     deferred_calls_run_when_the_lock_is_free();
     a_destroyed_cursor_gets_no_deferred_call();
+    a_deferred_call_keeps_no_memory_of_a_destroyed_cursor();
+    a_deferred_call_waits_for_the_next_function();
     on_ready_may_destroy_its_cursor();
     a_cursor_that_was_moved_from_throws();
 }

@@ -195,3 +195,67 @@ fn a_cache_does_not_take_what_is_held_back_for_a_producer() {
     assert_eq!((bytes(&queue.usage), bytes(&broker)), (0, GIB - 100 * MIB));
     broker.cancel(ticket).unwrap();
 }
+
+#[test]
+fn a_large_message_waits_for_room_in_its_queue() {
+    let ways: [fn(&mut Queue); 2] = [Queue::ack_all, |queue| queue.usage.set_limit(130 * KIB).unwrap()];
+    for make_room in ways {
+        let mut queue = Queue::new(&broker(0), 9, 60 * KIB);
+        queue.usage.set_limit(100 * KIB).unwrap();
+        assert_eq!(
+            [queue.pull(9), queue.pull(9), queue.pull(9)],
+            [Ok(1), Err(Wait::Memory), Err(Wait::Memory)]
+        );
+        assert_eq!((bytes(&queue.usage), queue.fetches()), (60 * KIB, 2));
+        make_room(&mut queue);
+        assert!(queue.is_ready());
+        assert_eq!(queue.pull(9), Ok(1));
+    }
+}
+
+#[test]
+fn a_mark_at_the_limit_causes_neither_an_excess_nor_short_pages() {
+    let mut queue = Queue::new(&broker(0), 10_000, 1_000);
+    queue.usage.set_limit(MIB).unwrap();
+    queue.cursor.configure(Options { high_percent: 100, ..Options::default() }).unwrap();
+    for _ in 0..10_000 {
+        queue.pull_all();
+        assert!(bytes(&queue.usage) <= MIB);
+        queue.ack(1);
+    }
+    assert!(queue.fetches() < 200, "{}", queue.fetches());
+}
+
+#[test]
+fn messages_that_leaving_consumers_return_do_not_keep_the_broker_full() {
+    let broker = broker(0);
+    let mut queues: Vec<_> = (0..30).map(|_| Queue::new(&broker, 1_000, 64 * KIB)).collect();
+    queues.iter_mut().for_each(Queue::pull_all);
+    for queue in &mut queues {
+        queue.held.drain(..).for_each(|message| queue.cursor.requeue(message.sequence).unwrap());
+        queue.pull(0).unwrap();
+    }
+    assert_eq!(broker.percent(), 97);
+    queues[0].pull(1).unwrap();
+    assert_eq!((queues[0].held[0].sequence, queues[0].held[0].redeliveries), (1, 1));
+}
+
+#[test]
+fn a_message_beyond_the_budget_repays_no_loan() {
+    let broker = tracker(1_000 * KIB, None);
+    broker.increase(1_000 * KIB).unwrap();
+    let mut queue = Queue::new(&broker, 100, KIB);
+    queue.pull_all();
+    queue.held.clear();
+    (1..=50).for_each(|sequence| queue.cursor.requeue(sequence).unwrap());
+    queue.cursor.evict(u64::MAX);
+    (51..=100).for_each(|sequence| queue.cursor.requeue(sequence).unwrap());
+    let mut others: Vec<_> = (0..100).map(|_| Queue::new(&broker, 0, KIB).with_hard_limit()).collect();
+    others.iter_mut().for_each(|other| other.push(1));
+    for _ in 0..50 {
+        others.iter_mut().for_each(Queue::pull_all);
+        assert_eq!(queue.pull(1), Ok(1));
+        assert!(bytes(&broker) <= 1_101 * KIB);
+        queue.ack(1);
+    }
+}

@@ -12,6 +12,7 @@ mod limits;
 mod random;
 mod store;
 mod threads;
+mod waits;
 
 use queuecore::usage::{Options, Usage};
 use queuecore::{Heap, Shared};

@@ -1,0 +1,112 @@
+//! A wait ends when it can, and queues that wait or borrow are fair to others.
+
+use crate::broker::{GIB, KIB, MIB, Queue, broker, empty_queues};
+use crate::{bytes, tracker};
+use queuecore::cursor::Wait;
+
+/// A queue whose consumers hold all that it has loaded, and whose other messages are in the store.
+fn holding(mut queue: Queue, messages: usize) -> Queue {
+    (0..messages).for_each(|_| assert_eq!(queue.pull(1), Ok(1)));
+    queue.cursor.evict(u64::MAX);
+    queue
+}
+
+#[test]
+fn without_ticks_no_memory_is_held_back_from_a_batch() {
+    for is_behind_producer in [false, true] {
+        let broker = broker(0);
+        let _others = empty_queues(&broker, 998, KIB);
+        let [mut large, mut batch] =
+            [2_048, 99].map(|held| holding(Queue::new(&broker, 9_000, 4 * KIB), held));
+        broker.increase(GIB - bytes(&broker)).unwrap();
+        if is_behind_producer {
+            broker.reserve_async(MIB, |_| ()).unwrap();
+        }
+        assert_eq!([large.pull(1), batch.pull(1)], [Err(Wait::Parent); 2]);
+        broker.decrease(500 * KIB).unwrap();
+        assert!(batch.is_ready());
+        assert_eq!(batch.pull(1), Ok(1));
+        broker.stop();
+    }
+}
+
+#[test]
+fn a_queue_waits_for_less_when_its_consumers_hold_less() {
+    let broker = broker(0);
+    let _others = empty_queues(&broker, 999, KIB);
+    let mut queue = holding(Queue::new(&broker, 9_000, 4 * KIB), 2_048);
+    broker.increase(GIB).unwrap();
+    assert_eq!(queue.pull(1), Err(Wait::Parent));
+    queue.ack(2_000);
+    broker.decrease(500 * KIB).unwrap();
+    assert!(queue.is_ready());
+}
+
+#[test]
+fn a_higher_limit_wakes_queues_that_can_borrow_now() {
+    let broker = tracker(100 * KIB, None);
+    broker.increase(MIB).unwrap();
+    let mut first = holding(Queue::new(&broker, 99, KIB), 10);
+    let mut second = Queue::new(&broker, 99, KIB).with_hard_limit();
+    assert_eq!([first.pull(1), second.pull(1)], [Err(Wait::Parent); 2]);
+    broker.set_limit(MIB).unwrap();
+    assert_eq!([first.is_ready(), second.is_ready()], [true; 2]);
+    assert_eq!([first.pull(1), second.pull(1)], [Ok(1); 2]);
+}
+
+#[test]
+fn with_ticks_a_large_message_gets_its_turn_at_the_budget() {
+    let broker = broker(GIB);
+    let mut small: Vec<_> = (0..300).map(|_| Queue::new(&broker, 999, MIB).with_hard_limit()).collect();
+    small.iter_mut().for_each(Queue::pull_all);
+    let mut large = Queue::new(&broker, 0, 8 * MIB).with_hard_limit();
+    large.push(1);
+    assert_eq!(large.pull(1), Err(Wait::Parent));
+    broker.tick();
+    for step in 0..3_000 {
+        let queue = &mut small[step % 300];
+        queue.ack_all();
+        queue.pull_all();
+    }
+    assert!(large.is_ready());
+    assert_eq!(large.pull(1), Ok(1));
+}
+
+#[test]
+fn reads_take_only_their_shares_from_a_waiting_producer() {
+    let broker = broker(600 * MIB);
+    let mut queues: Vec<_> = (0..1_000).map(|_| Queue::new(&broker, 999, 8 * KIB)).collect();
+    broker.reserve_async(816 * MIB, |_| ()).unwrap();
+    broker.try_reserve(200 * MIB).expect("so much may overtake it");
+    queues[..100].iter_mut().for_each(|queue| assert_eq!(queue.pull(1), Ok(1)));
+    assert!(bytes(&broker) - 800 * MIB <= GIB / 100);
+    assert!(broker.try_reserve(KIB).is_err(), "the reads were taken for a stall");
+    broker.stop();
+}
+
+#[test]
+fn an_evicted_message_does_not_wait_for_the_size_of_a_later_one() {
+    let mut queue = holding(Queue::new(&tracker(MIB, None), 2, KIB), 1).with_hard_limit().with_async_store();
+    queue.disk.message_bytes.set(2 * MIB);
+    assert_eq!(queue.pull(1), Err(Wait::Commit));
+    queue.cursor.requeue(1).unwrap();
+    queue.cursor.evict(1);
+    queue.finish_read();
+    queue.disk.message_bytes.set(KIB);
+    queue.disk.is_async.set(false);
+    assert_eq!(queue.pull(1), Ok(1));
+}
+
+#[test]
+fn a_higher_limit_wakes_a_queue_whose_message_exceeded_the_limit_or_the_budget() {
+    for (held, size, others) in [(1, 2 * MIB, 0), (0, MIB / 2, 10 * MIB)] {
+        let broker = tracker(MIB, None);
+        let mut queue = holding(Queue::new(&broker, 2, KIB), held).with_hard_limit();
+        broker.increase(others).unwrap();
+        queue.disk.message_bytes.set(size);
+        assert_eq!(queue.pull(1), Err(Wait::Parent));
+        broker.set_limit(10 * MIB).unwrap();
+        assert!(queue.is_ready());
+        assert_eq!(queue.pull(1), Ok(1));
+    }
+}
