@@ -24,12 +24,11 @@
 //! ```
 
 use crate::error::{Error, Result};
+use crate::usage::BUDGETS;
 
 const IDLE_MARK: u32 = 70;
 const ACTIVE_MARK: u32 = 90;
 const LAST_MARK: u32 = 98;
-/// A limit is so many times its budget.
-const BUDGETS: u64 = 10;
 
 /// How a cursor uses memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

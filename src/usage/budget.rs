@@ -2,10 +2,12 @@
 
 use super::percent::NEVER;
 use super::tracker::Usage;
-use crate::cursor::policy::Parent;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::lock;
+
+/// So many budgets make a limit.
+pub(crate) const BUDGETS: u64 = 10;
 
 impl Shared<Usage> {
     /// The tracker that counts what cursors have borrowed beyond this one's limit. Its parent is the parent's budget.
@@ -14,7 +16,7 @@ impl Shared<Usage> {
             return Ok(budget);
         }
         // The allocator is the host's, so the new tracker is created, and perhaps dropped, without the lock.
-        let parent = self.parent().map(Self::budget).transpose()?;
+        let parent = self.parent.as_ref().map(Self::budget).transpose()?;
         let new = Shared::new(Usage::with(NEVER, 1, parent, self.heap()), self.heap())?;
         self.update_budget(&new);
         let budget = lock(&self.cursors.budget).get_or_insert_with(|| new.clone()).clone();
@@ -30,23 +32,11 @@ impl Shared<Usage> {
     /// Lets the budget follow the limit, also if other threads change that meanwhile.
     pub(super) fn update_budget(&self, budget: &Shared<Usage>) {
         loop {
-            let limit = self.limit();
-            // A part of a valid limit is valid.
-            _ = budget.set_limit(if limit == 0 { 0 } else { Parent::new(limit, 1).budget().max(1) });
-            if self.limit() == limit {
+            let limit = self.count.limit();
+            budget.change_limit(if limit == NEVER { NEVER } else { (limit / BUDGETS as i64).max(1) });
+            if self.count.limit() == limit {
                 return;
             }
         }
-    }
-
-    /// Reserves the bytes, or at least half of what is there. Returns their number. It makes no attempt that is sure to
-    /// fail: the oldest request would take many refusals for a stall.
-    pub(crate) fn reserve_up_to(&self, mut bytes: u64) -> u64 {
-        while bytes > 0
-            && (self.counts().any(|count| count.refuses(bytes as i64)) || self.try_reserve(bytes).is_err())
-        {
-            bytes /= 2;
-        }
-        bytes
     }
 }

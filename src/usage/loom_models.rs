@@ -151,6 +151,21 @@ fn the_ticket_is_stored_before_the_callback_runs() {
     });
 }
 
+#[test]
+fn an_urgent_request_takes_what_is_held_back() {
+    model(1, || {
+        let usage = tracker(640, None);
+        usage.count(640);
+        let ticket = usage.reserve_async(10, |_| {}).unwrap().unwrap();
+        let other = spawn(1, &usage, |usage| usage.count(-5));
+        usage.call_back(Goal::Reserve(3), true, |_| {}, drop).unwrap();
+        other.join().unwrap();
+        assert_eq!(usage.bytes(), 638);
+        usage.cancel(ticket).unwrap();
+        usage.check(638);
+    });
+}
+
 /// The older request never fits. Only the alarm of the sleeping thread can notice the stall.
 #[test]
 fn a_sleeper_goes_on_after_a_stall() {

@@ -45,6 +45,7 @@ mod tree;
 mod turn;
 mod waiters;
 
+pub(crate) use budget::BUDGETS;
 pub(crate) use callback::call_host;
 pub(crate) use request::Goal;
 pub use reservation::Reservation;
@@ -202,6 +203,17 @@ impl Shared<Usage> {
         self.finish_reservation(bytes, self.reserve_quickly(bytes))
     }
 
+    /// Reserves the bytes, or at least half of what is there. Returns their number. It makes no attempt that is sure to
+    /// fail: the oldest request would take many refusals for a stall.
+    pub(crate) fn reserve_up_to(&self, mut bytes: u64) -> u64 {
+        while bytes > 0
+            && (self.counts().any(|count| count.refuses(bytes as i64)) || self.try_reserve(bytes).is_err())
+        {
+            bytes /= 2;
+        }
+        bytes
+    }
+
     /// Like `try_reserve`, but waits for space; `None`: forever. Fails at once if the bytes exceed the limit of a level.
     #[inline]
     pub fn reserve(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
@@ -325,18 +337,8 @@ impl Shared<Usage> {
     /// Changes the limit; 0: unlimited. Requests that exceed it fail. A reservation that runs at the same time may still
     /// count against the old limit.
     pub fn set_limit(&self, bytes: u64) -> Result<()> {
-        let limit = limit(bytes)?;
-        let locked = self.lock();
-        let is_new = self.count.limit() != limit;
-        self.count.configure(|count| count.limit.store(limit, Relaxed));
-        let next_ticket = crate::sync::next_number();
-        self.deliver(locked);
+        self.change_limit(limit(bytes)?);
         self.existing_budget().inspect(|budget| self.update_budget(budget));
-        let is_outdated =
-            |request: &tracker::Request| is_new && request.is_urgent && request.ticket < next_ticket;
-        for request in self.requests().filter(|request| request.bytes() > limit || is_outdated(request)) {
-            end(&request, Err(self.full()));
-        }
         Ok(())
     }
 

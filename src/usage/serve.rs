@@ -120,6 +120,19 @@ impl Shared<Usage> {
         drop(old);
     }
 
+    /// Changes the limit, and ends the requests that it makes impossible or outdated.
+    pub(super) fn change_limit(&self, limit: i64) {
+        let locked = self.lock();
+        let is_new = self.count.limit() != limit;
+        self.count.configure(|count| count.limit.store(limit, Relaxed));
+        let next_ticket = sync::next_number();
+        self.deliver(locked);
+        let is_outdated = |request: &Request| is_new && request.is_urgent && request.ticket < next_ticket;
+        for request in self.requests().filter(|request| request.bytes() > limit || is_outdated(request)) {
+            end(&request, Err(self.full()));
+        }
+    }
+
     /// Goes on with the result of `reserve_quickly`.
     #[inline(always)]
     pub(crate) fn finish_reservation(&self, bytes: i64, result: Reserved) -> Result<()> {
