@@ -87,7 +87,7 @@ public final class BrokerBench {
         for (int i = 1; i < Integer.parseInt(args[1]); i++) {
             bench.startProducer("topic" + i);
         }
-        Thread.sleep(3000);
+        Thread.sleep(isQueue ? 6000 : 3000);
         SharedWrites.printResult(broker.getSystemUsage().getMemoryUsage(), bench.received, 2000);
         System.out.println("percent " + broker.getSystemUsage().getMemoryUsage().getPercentUsage());
         System.exit(0);

@@ -5,14 +5,16 @@ import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.LongAdder;
+import org.apache.activemq.broker.EmptyBroker;
+import org.apache.activemq.broker.region.cursors.FilePendingMessageCursor;
 import org.apache.activemq.broker.region.cursors.VMPendingMessageCursor;
 import org.apache.activemq.usage.MemoryUsage;
 import org.apache.activemq.usage.SystemUsage;
 
 /**
  * What persistent queues do with their counters, without the rest of the broker. A producer's thread asks for space and counts
- * a message, and a consumer's thread frees it. There is one such pair for two processors. As in a broker, all counters have
- * listeners.
+ * a message, and a consumer's thread frees it. There is one such pair for two processors. As in a broker, each queue listens
+ * to its own counter, and a connection's subscription for advisories to the broker's.
  */
 public final class QueueCounterBench {
     /** ActiveMQ's default with a heap of 1 GiB. */
@@ -33,22 +35,18 @@ public final class QueueCounterBench {
         cursors = new VMPendingMessageCursor[count];
         for (int i = 0; i < count; i++) {
             SystemUsage queue = new SystemUsage(broker, "queue" + i);
-            queues[i] = start(queue);
+            queue.start();
+            queues[i] = queue.getMemoryUsage();
+            queues[i].addUsageListener((usage, from, to) -> { });
             cursors[i] = new VMPendingMessageCursor(false);
             cursors[i].setSystemUsage(queue);
         }
     }
 
-    private static MemoryUsage start(SystemUsage system) {
-        system.getMemoryUsage().addUsageListener((usage, from, to) -> { });
-        system.start();
-        return system.getMemoryUsage();
-    }
-
     private void produce() {
         for (int queue = 0; ; inFlight.addAndGet(BATCH)) {
             while (inFlight.get() >= WINDOW) {
-                Thread.yield();
+                Thread.onSpinWait();
             }
             for (int i = 0; i < BATCH; i++, queue = next(queue)) {
                 if (queues[queue].isFull() || !cursors[queue].hasSpace()) {
@@ -62,7 +60,7 @@ public final class QueueCounterBench {
     private void consume() {
         for (int queue = 0; ; inFlight.addAndGet(-BATCH)) {
             while (inFlight.get() == 0) {
-                Thread.yield();
+                Thread.onSpinWait();
             }
             for (int i = 0; i < BATCH; i++, queue = next(queue)) {
                 queues[queue].decreaseUsage(MESSAGE_BYTES);
@@ -80,7 +78,8 @@ public final class QueueCounterBench {
         SystemUsage broker = new SystemUsage();
         broker.setExecutor(new ThreadPoolExecutor(1, 1, 0, TimeUnit.SECONDS, new LinkedBlockingQueue<>()));
         broker.getMemoryUsage().setLimit(LIMIT);
-        start(broker);
+        broker.start();
+        broker.getMemoryUsage().addUsageListener(new FilePendingMessageCursor(new EmptyBroker(), "advisories", false));
         for (int pair = 0; pair < Math.max(Runtime.getRuntime().availableProcessors() / 2, 1); pair++) {
             QueueCounterBench bench = new QueueCounterBench(broker, Integer.parseInt(args[1]));
             new Thread(bench::produce).start();

@@ -68,7 +68,7 @@ final class ClassFiles {
     }
 
     /**
-     * Requires that a class has the code of a version in {@code known-classes.properties}.
+     * Requires that a class, or a {@code Class.method}, has the code of a version in {@code known-classes.properties}.
      *
      * @throws IncompatibleClassChangeError if it has not
      */
@@ -78,7 +78,8 @@ final class ClassFiles {
             known.load(file);
         }
         String simpleName = name.substring(name.lastIndexOf('/') + 1);
-        String checksum = checksum(parse(name));
+        String[] parts = name.split("\\.");
+        String checksum = checksum(parse(parts[0]), parts.length > 1 ? parts[1] : null);
         if (!known.containsKey(simpleName + "." + checksum)) {
             throw new IncompatibleClassChangeError(
                     "the agent does not know this version of ActiveMQ's " + simpleName + " (checksum " + checksum + ")");
@@ -86,12 +87,14 @@ final class ClassFiles {
     }
 
     /** Covers fields and code, but not the order of members, line numbers or the text of messages. */
-    private static String checksum(ClassNode node) {
+    private static String checksum(ClassNode node, String onlyMethod) {
         List<String> members = new ArrayList<>();
-        node.fields.forEach(field -> members.add(field.access + field.name + field.desc));
+        if (onlyMethod == null) {
+            node.fields.forEach(field -> members.add(field.access + field.name + field.desc));
+        }
         for (MethodNode method : node.methods) {
             // Compilers translate the concatenation of objects in different ways.
-            if (!method.name.equals("toString")) {
+            if (onlyMethod == null ? !method.name.equals("toString") : method.name.equals(onlyMethod)) {
                 StringBuilder code = new StringBuilder(method.access + method.name + method.desc);
                 method.instructions.forEach(instruction -> code.append(describe(instruction)));
                 members.add(code.toString());

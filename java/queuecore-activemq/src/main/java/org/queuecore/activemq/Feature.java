@@ -21,21 +21,25 @@ enum Feature {
     /** Lets cursors compare the usage with their marks without an exact percentage. */
     CURSOR_MARKS(List.of("broker/region/cursors/AbstractPendingMessageCursor"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor")),
+    /** Spares the tracker the events that ActiveMQ's own listeners ignore. */
+    LISTENER_MARKS(List.of("broker/region/cursors/FilePendingMessageCursor", "broker/region/DurableTopicSubscription"),
+            List.of("broker/region/cursors/FilePendingMessageCursor.onUsageChanged",
+                    "broker/region/DurableTopicSubscription.onUsageChanged")),
     /** Decides what cursors cache and read. */
     PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
                     "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"));
 
     private final List<String> changedClasses;
-    /** The templates depend on what these classes do, not only on the names of their members. */
-    private final List<String> checkedClasses;
+    /** The templates depend on what these classes or single methods do, not only on the names of their members. */
+    private final List<String> checkedCode;
     private final AtomicReference<String> processProblem = new AtomicReference<>();
     private final Map<ClassLoader, Optional<String>> loaderProblems = Collections.synchronizedMap(new WeakHashMap<>());
     private volatile boolean isWanted = true;
 
-    Feature(List<String> changedClasses, List<String> checkedClasses) {
+    Feature(List<String> changedClasses, List<String> checkedCode) {
         this.changedClasses = changedClasses;
-        this.checkedClasses = checkedClasses;
+        this.checkedCode = checkedCode;
     }
 
     /** Returns null if no feature changes the class. */
@@ -109,7 +113,7 @@ enum Feature {
     private Optional<String> dryRun(ClassLoader loader) {
         ClassFiles classFiles = new ClassFiles(loader);
         try {
-            for (String name : checkedClasses) {
+            for (String name : checkedCode) {
                 classFiles.requireKnown(ClassFiles.ACTIVEMQ + name);
             }
             for (String name : changedClasses) {

@@ -5,25 +5,29 @@ import org.apache.activemq.usage.Usage;
 import org.apache.activemq.usage.UsageListener;
 import org.queuecore.UsageTracker;
 import org.queuecore.activemq.internal.Gauge;
+import org.queuecore.activemq.internal.HighUsageListener;
 import org.queuecore.activemq.internal.Stall;
 
 /**
  * The methods that the agent puts into ActiveMQ's {@code MemoryUsage}, in place of those that lock to count.
  *
  * <p>Waiting, callbacks and listeners remain ActiveMQ's own. They depend on the field {@code percentUsage}, which is
- * kept up to date only while they need it: when memory is nearly full, or there is a listener, the tracker reports each
+ * kept up to date only while they need it: when memory is nearly full, or a listener cares, the tracker reports each
  * change of the percentage, and the thread that made it updates the field. All others read the percentage from the tracker.
  *
  * <p>A subclass may override any step of the original, or read the field. So it gets no tracker, and runs the original.
  */
 abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
-    /** Reporting stays on until the percentage is below this. Otherwise a broker at its limit would turn it on and off all the time. */
-    private static final int NEARLY_FULL = 90;
+    /** Reporting stays on so many percent below where it is needed. Otherwise it would go on and off all the time. */
+    private static final int HYSTERESIS = 10;
+    private static final int NO_LISTENER = Integer.MAX_VALUE;
 
     /** Null in a subclass. */
     private UsageTracker tracker;
-    /** Whether the tracker reports changes. The lock guards it. */
-    private boolean isWatched;
+    /** Whether the tracker reports changes. Written under the lock. */
+    private volatile boolean isWatched;
+    /** No listener cares about lower percentages. Written under the lock; rises only when the last listener leaves. */
+    private volatile int listenerMark;
     /** What the limiter said last. It can change without notice, so each count compares the two. */
     private volatile long trackedLimit;
     /** Percentages are multiples of this. With 3, the percentage is 99 at the limit, and memory is full at 102. */
@@ -48,6 +52,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     final void createTracker() {
         if (tracker == null && MemoryUsage.class.equals(getClass())) {
             step = 1;
+            listenerMark = NO_LISTENER;
             trackedLimit = getLimiter().getLimit();
             tracker = new UsageTracker(trackedLimit);
         }
@@ -80,8 +85,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     }
 
     private void count(long change) {
-        if (tracker.increase(change) || hasNewLimit()) {
-            recalculate();
+        if (tracker.increase(change) || hasNewLimit() || !isWatched && listenerMark != NO_LISTENER && hasReached(listenerMark)) {
+            withLock(this::caclPercentUsage);
         }
     }
 
@@ -120,7 +125,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
             return true;
         }
         if (hasNewLimit()) {
-            recalculate();
+            withLock(this::caclPercentUsage);
         }
         return hasReached(highWaterMark);
     }
@@ -152,10 +157,10 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         }
     }
 
-    private void recalculate() {
+    private void withLock(Runnable action) {
         usageLock.writeLock().lock();
         try {
-            caclPercentUsage();
+            action.run();
         } finally {
             usageLock.writeLock().unlock();
         }
@@ -178,34 +183,29 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         return percentUsage;
     }
 
-    /** Brings the field {@code percentUsage} up to date, and keeps it so if it is needed. */
+    /** Brings the field {@code percentUsage} up to date, and keeps it so if it is needed. Under the lock. */
     private void publishPercent() {
         if (tracker == null) {
             return;
         }
-        usageLock.writeLock().lock();
-        try {
-            // First, so that no change is missed.
-            watch(true);
-            setPercentUsage(getPercentUsage());
-            // The field may have changed again by now: the executor may run callbacks in this thread.
-            watch(percentUsage >= NEARLY_FULL || getNumUsageListeners() > 0);
-        } finally {
-            usageLock.writeLock().unlock();
-        }
+        // First, so that no change is missed.
+        watch(true);
+        setPercentUsage(getPercentUsage());
+        // The field may have changed again by now: the executor may run callbacks in this thread.
+        watch(percentUsage + HYSTERESIS >= Math.min(listenerMark, 100));
     }
 
     private void watch(boolean isOn) {
         if (isOn != isWatched) {
+            isWatched = isOn; // First: a count that the tracker no longer reports must compare with the mark itself.
             tracker.watchPercent(isOn);
-            isWatched = isOn;
         }
     }
 
     /** The agent calls this at the start of both {@code waitForSpace} methods. */
     final void beforeWait() {
         if (tracker != null && tracker.isFull()) {
-            publishPercent();
+            withLock(this::publishPercent);
         }
     }
 
@@ -220,17 +220,31 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     }
 
     @Override
+    public void notifyListenersFrom(int percent) {
+        withLock(() -> {
+            listenerMark = Math.min(listenerMark, percent);
+            publishPercent();
+        });
+    }
+
+    @Override
     public void addUsageListener(UsageListener listener) {
-        // Before: a listener learns of later changes only.
-        publishPercent();
-        super.addUsageListener(listener);
-        publishPercent();
+        withLock(() -> {
+            // Before: a listener learns of later changes only.
+            notifyListenersFrom(listener instanceof HighUsageListener ? ((HighUsageListener) listener).lowestPercent() : 0);
+            super.addUsageListener(listener);
+        });
     }
 
     @Override
     public void removeUsageListener(UsageListener listener) {
-        super.removeUsageListener(listener);
-        publishPercent();
+        withLock(() -> {
+            super.removeUsageListener(listener);
+            if (getNumUsageListeners() == 0) {
+                listenerMark = NO_LISTENER;
+                publishPercent();
+            }
+        });
     }
 
     @Override

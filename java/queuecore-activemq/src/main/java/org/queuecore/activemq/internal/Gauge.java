@@ -12,6 +12,9 @@ public interface Gauge {
 
     boolean notifyCallbackWhenNotFull(Runnable callback);
 
+    /** From now on, listeners get at least the changes at and above this percentage. */
+    void notifyListenersFrom(int percent);
+
     /** Reports each decrease to a stall, after it is counted. */
     void reportDecreasesTo(Stall stall);
 }
