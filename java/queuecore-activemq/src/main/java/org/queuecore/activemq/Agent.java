@@ -35,7 +35,9 @@ public final class Agent implements ClassFileTransformer {
         }
         isInstalled = true;
         Feature.COUNTER.prepare("queuecore.enabled", "true", () -> new UsageTracker(1).increase(1));
-        Feature.PAGING.prepare("queuecore.paging", "false", Rules::load);
+        if (Feature.COUNTER.isWanted()) {
+            Feature.PAGING.prepare("queuecore.paging", "false", Rules::load);
+        }
         for (Class<?> loaded : instrumentation.getAllLoadedClasses()) {
             Feature feature = Feature.thatChanges(loaded.getName().replace('.', '/'));
             if (feature != null) {

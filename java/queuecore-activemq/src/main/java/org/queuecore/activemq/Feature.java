@@ -31,7 +31,10 @@ enum Feature {
                     "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"));
 
     private final List<String> changedClasses;
-    /** The templates depend on what these classes or single methods do, not only on the names of their members. */
+    /**
+     * The templates depend on what these classes or single methods do. Of others, such as {@code Queue}, only the names of
+     * members are checked. Both checks read the class files, without the changes of other agents.
+     */
     private final List<String> checkedCode;
     private final AtomicReference<String> processProblem = new AtomicReference<>();
     private final Map<ClassLoader, Optional<String>> loaderProblems = Collections.synchronizedMap(new WeakHashMap<>());
@@ -64,7 +67,7 @@ enum Feature {
             patch.callLast("<init>", "createTracker");
             patch.callFirst("waitForSpace", "beforeWait");
         } else if (name.endsWith("/Queue")) {
-            patch.callLast("<init>", "createPageInLock");
+            patch.callLast("<init>", "createPagingFields");
         }
         return patch.toBytes();
     }

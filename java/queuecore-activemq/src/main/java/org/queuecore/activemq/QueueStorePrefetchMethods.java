@@ -39,6 +39,8 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
     /** Null between reads. */
     private Page page;
     private boolean isPageForExpiry;
+    /** The earliest of the messages that were added since the cursor was empty; 0: none expires. */
+    private long firstExpiration;
     /** Null until the first refused read. */
     private Stall stall;
     /** The store will return these sequence numbers, although the synchronous messages among them were cached. */
@@ -83,16 +85,25 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
         if (shared == null || !shared.hasReached(Rules.IDLE_MARK)) {
             return true;
         }
-        if (prioritizedMessages && !batchList.isEmpty()) {
-            return true; // Otherwise an urgent message would wait in the store behind those in the cache.
+        if (prioritizedMessages || hasGapInCache()) {
+            return true; // Only the cache sorts all ten priorities, and reads would begin behind the gap.
         }
         // Not getConsumers(): the queue takes that lock before the cursor's.
         boolean consumersKeepUp = queue.getDestinationStatistics().getConsumers().getCount() > 0 && size < queue.getMaxPageSize();
         return consumersKeepUp && !shared.hasReached(Rules.ACTIVE_MARK);
     }
 
+    /** A recovered XA transaction commits to the store alone, although the cache is on. */
+    private boolean hasGapInCache() {
+        return cacheEnabled && size > batchList.size();
+    }
+
     @Override
     public synchronized boolean tryAddMessageLast(MessageReference node, long wait) throws Exception {
+        long expiration = node.getMessage().getExpiration();
+        if (size == 0 || firstExpiration == 0 || expiration > 0 && expiration < firstExpiration) {
+            firstExpiration = expiration;
+        }
         boolean activeMqAllows = super.hasSpace();
         mayCacheMessage = activeMqAllows && rulesAllowCache();
         try {
@@ -136,7 +147,7 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
     protected void setBatch(MessageId position) throws Exception {
         originalSetBatch(position);
         replayAfter = sequence(position);
-        replayUpTo = sequence(lastCachedIds[0]);
+        replayUpTo = hasGapInCache() ? replayAfter : sequence(lastCachedIds[0]);
     }
 
     @Override
@@ -167,16 +178,15 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
         ExpiryScan scan = ExpiryScan.current(queue);
         isPageForExpiry = scan != null;
         if (isPageForExpiry) {
-            if (stall != null) {
-                stall.end(); // The share may have grown. The scan ends with a wake-up.
-            }
-            synchronized (ExpiryScan.READ_LOCK) {
-                read(scan.nextPage(own, shared, countQueues(broker), size));
-            }
+            long averageBytes = messageSize() / Math.max(size, queue.getPendingMessageCount());
+            boolean hasExpired = firstExpiration > 0 && firstExpiration < System.currentTimeMillis();
+            long bytes = scan.beginRead(own, shared, countQueues(broker), averageBytes, hasExpired);
+            read(bytes > 0 ? new Page(bytes, size) : null);
+            scan.endRead();
         } else {
             read(nextPage(own, shared));
         }
-        dealWithDuplicates(); // It takes the locks of the dead letter queue.
+        dealWithDuplicates();
     }
 
     /** Returns null if the queue must wait. It will be woken. */
@@ -185,7 +195,7 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
             return new Page(1, size);
         }
         boolean isFull = shared.hasReached(100);
-        if (isFull && stall != null && stall.isActive()) {
+        if (isFull && stall != null && stall.isRecent()) {
             return null;
         }
         long limit = shared.getLimit();
@@ -203,7 +213,7 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
             // Not wakeup(), which dispatches in the calling thread with optimizedDispatch.
             stall = new Stall(() -> queue.onUsageChanged(queue.getMemoryUsage(), 1, 0));
         }
-        // A queue that is refused with less than that has met the bound on all shares.
+        // A queue that is refused with less than half a share has met the bound on all shares.
         long halfShare = Rules.share(limit, queues) / 2;
         stall.begin(own, held > halfShare ? halfShare : 0, shared);
         return null;

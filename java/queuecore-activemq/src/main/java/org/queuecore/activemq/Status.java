@@ -25,7 +25,7 @@ public final class Status implements PagingMXBean {
         Optional<String> pagingProblem = Feature.PAGING.problem(loader);
         isPagingActive = isActive && pagingProblem.isEmpty();
         if (isActive) {
-            String paging = !Feature.PAGING.isWanted() ? "off"
+            String paging = !Feature.PAGING.isWanted() ? "off; -Dqueuecore.paging=true turns it on"
                     : pagingProblem.map(problem -> "not active: " + problem).orElse("active");
             text = "queuecore " + NativeLibrary.version() + " counts the memory of this broker. Native library: "
                     + NativeLibrary.source() + ". Paging is " + paging;

@@ -3,6 +3,7 @@ package org.queuecore.activemq;
 import org.apache.activemq.broker.Broker;
 import org.apache.activemq.broker.ConnectionContext;
 import org.apache.activemq.broker.region.cursors.AbstractStoreCursor;
+import org.apache.activemq.command.ActiveMQDestination;
 import org.apache.activemq.command.Message;
 import org.queuecore.activemq.internal.Gauge;
 import org.queuecore.activemq.internal.Page;
@@ -37,7 +38,9 @@ abstract class TopicStorePrefetchMethods extends AbstractStoreCursor {
     protected void doFillBatch() throws Exception {
         ConnectionContext context = getSubscription().getContext();
         Broker broker = context == null ? null : context.getBroker();
-        Gauge shared = sharedMemory(broker);
+        // A subscription of many topics has a cursor for each, and fills them all at once. It has only one share.
+        ActiveMQDestination topics = getSubscription().getActiveMQDestination();
+        Gauge shared = topics.isPattern() || topics.isComposite() ? null : sharedMemory(broker);
         page = shared == null ? null : new Page(pageBytes(shared, countQueues(broker)), size);
         try {
             originalDoFillBatch();

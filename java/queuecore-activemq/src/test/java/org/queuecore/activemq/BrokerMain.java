@@ -5,6 +5,7 @@ import java.io.File;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.lang.management.ManagementFactory;
+import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
@@ -36,6 +37,7 @@ import org.apache.activemq.store.TopicMessageStore;
 import org.apache.activemq.store.jdbc.JDBCPersistenceAdapter;
 import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
 import org.apache.activemq.usage.MemoryUsage;
+import org.apache.activemq.usage.Usage;
 import org.apache.activemq.util.IntrospectionSupport;
 import org.apache.derby.jdbc.EmbeddedDataSource;
 
@@ -74,10 +76,14 @@ final class BrokerMain {
                 return reads.getAndSet(0);
             case "size":
                 return broker.getDestination(new ActiveMQQueue(command[1])).getMessageStore().getMessageCount();
+            case "callbacks":
+                Field callbacks = Usage.class.getDeclaredField("callbacks");
+                callbacks.setAccessible(true);
+                return ((List<?>) callbacks.get(memory)).size();
             case "occupy":
-                memory.decreaseUsage(occupiedBytes);
-                occupiedBytes = (memory.getLimit() * Integer.parseInt(command[1]) + 99) / 100;
-                memory.increaseUsage(occupiedBytes);
+                long bytes = (memory.getLimit() * Integer.parseInt(command[1]) + 99) / 100;
+                memory.increaseUsage(bytes - occupiedBytes);
+                occupiedBytes = bytes;
                 return 0;
             case "expire":
                 runExpiryTasks(command[1]);

@@ -3,12 +3,21 @@ package org.queuecore.activemq;
 import static jakarta.jms.Session.AUTO_ACKNOWLEDGE;
 import static jakarta.jms.Session.SESSION_TRANSACTED;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.queuecore.activemq.Endpoint.drain;
 import static org.queuecore.activemq.Endpoint.fill;
 
+import jakarta.jms.JMSException;
+import jakarta.jms.XAConnection;
+import jakarta.jms.XASession;
 import java.io.IOException;
 import java.nio.file.Path;
+import javax.transaction.xa.XAResource;
+import org.apache.activemq.ActiveMQMessageProducer;
+import org.apache.activemq.ActiveMQXAConnectionFactory;
+import org.apache.activemq.command.XATransactionId;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
@@ -76,8 +85,9 @@ class PagingRulesIT {
     void anUrgentMessageOvertakesTheCache() throws Exception {
         broker.start(folder, "prioritizedMessages=true");
         try (Endpoint sender = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
-            sender.sendRange(1, 300);
             broker.occupy(70);
+            sender.producer.setPriority(5);
+            sender.sendRange(1, 300);
             sender.producer.setPriority(9);
             sender.sendRange(0, 1);
         }
@@ -145,7 +155,7 @@ class PagingRulesIT {
     }
 
     @ParameterizedTest
-    @ValueSource(ints = {75, 92})
+    @ValueSource(ints = {75, 98})
     void moreThanAShareOfMessagesExpiresInOneScan(int percent) throws Exception {
         broker.start(folder, "mebibytes=4");
         broker.occupy(percent);
@@ -166,8 +176,84 @@ class PagingRulesIT {
             fill(broker, "IDLE" + queue, 2);
         }
         broker.ask("expire", ".*");
-        assertAtMost(96, "percent");
-        fill(broker, "EMPTY", 1);
+        assertAtMost(80, "percent");
+        try (Endpoint sender = Endpoint.sender(broker, "SHORT_LIVED", AUTO_ACKNOWLEDGE)) {
+            sender.producer.setTimeToLive(500);
+            sender.sendRange(0, 20);
+        }
+        Thread.sleep(501);
+        broker.ask("expire", "SHORT_LIVED");
+        assertEquals(0, broker.number("size", "SHORT_LIVED"));
+    }
+
+    @Test
+    void aWildcardSubscriberDoesNotTakeAShareForEachTopic() throws Exception {
+        broker.start(folder, "mebibytes=2");
+        drain(broker, "topic://T.>", 0);
+        broker.occupy(70);
+        for (int topic = 0; topic < 5; topic++) {
+            fill(broker, "topic://T." + topic, 20);
+        }
+        drain(broker, "topic://T.>?consumer.prefetchSize=1", 1);
+        assertAtMost(80, "peak");
+    }
+
+    @Test
+    void aStalledQueueGetsItsShareOnceThatIsFree() throws Exception {
+        startWithBacklog(10);
+        broker.occupy(110);
+        try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
+            receiver.expectRange(0, 1);
+            broker.occupy(101);
+            Thread.sleep(1001);
+            broker.ask("expire", "WORK");
+            receiver.expectRange(1, 10);
+        }
+    }
+
+    @Test
+    void aBlockedProducerHasOneCallbackHoweverLongConsumersGoOn() throws Exception {
+        startWithBacklog(100);
+        broker.occupy(100);
+        try (Endpoint sender = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
+            ((ActiveMQMessageProducer) sender.producer).setSendTimeout(100);
+            assertThrows(JMSException.class, () -> sender.sendRange(0, 1));
+            drain(broker, "WORK", 100);
+            assertAtMost(3, "callbacks");
+            broker.occupy(0);
+            drain(broker, "WORK", 1);
+        }
+    }
+
+    @Test
+    void aRecoveredXaMessageAmongCachedOnesIsDelivered() throws Exception {
+        broker.start(folder);
+        XATransactionId id = new XATransactionId();
+        id.setGlobalTransactionId(new byte[] {1});
+        id.setBranchQualifier(new byte[] {1});
+        try (XAConnection connection = new ActiveMQXAConnectionFactory(broker.url()).createXAConnection()) {
+            XASession session = connection.createXASession();
+            session.getXAResource().start(id, XAResource.TMNOFLAGS);
+            session.createProducer(session.createQueue("WORK")).send(session.createMessage());
+            session.getXAResource().end(id, XAResource.TMSUCCESS);
+            session.getXAResource().prepare(id);
+        }
+        broker.restart();
+        fill(broker, "WORK", 1);
+        try (XAConnection connection = new ActiveMQXAConnectionFactory(broker.url()).createXAConnection();
+                Endpoint sender = Endpoint.sender(broker, "WORK", SESSION_TRANSACTED)) {
+            connection.createXASession().getXAResource().commit(id, false);
+            for (int percent : new int[] {0, 70}) {
+                broker.occupy(percent);
+                sender.sendRange(0, 1);
+                sender.session.commit();
+            }
+        }
+        try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
+            for (int i = 0; i < 4; i++) {
+                assertNotNull(receiver.consumer.receive(30_000));
+            }
+        }
     }
 
     @Test

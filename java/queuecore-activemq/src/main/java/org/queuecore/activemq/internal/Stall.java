@@ -1,5 +1,8 @@
 package org.queuecore.activemq.internal;
 
+import java.lang.ref.WeakReference;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 
@@ -17,25 +20,38 @@ public final class Stall {
     private final Runnable wake;
     private final AtomicLong bytesToFree = new AtomicLong();
     private final AtomicBoolean hasCallback = new AtomicBoolean();
+    /** The cursor's monitor guards it. */
+    private long beginNanos;
 
     /** {@code wake} runs in any thread and with any lock held, so it may only schedule work. */
     public Stall(Runnable wake) {
         this.wake = wake;
     }
 
-    /** While this is true, asking the rules again is a waste of time. */
-    public boolean isActive() {
+    /** While this is true, asking the rules again is a waste of time. Later, shares may have grown or become free. */
+    public boolean isRecent() {
+        return isActive() && System.nanoTime() - beginNanos < TimeUnit.SECONDS.toNanos(1);
+    }
+
+    private boolean isActive() {
         return bytesToFree.get() > 0;
     }
 
     /** Waits until the queue uses at most {@code resumeBytes}, or the broker is not full. One thread at a time. */
     public void begin(Gauge queue, long resumeBytes, Gauge broker) {
+        beginNanos = System.nanoTime();
         bytesToFree.set(UNKNOWN);
         queue.reportDecreasesTo(this);
         onDecrease(UNKNOWN - (queue.getUsage() - resumeBytes));
-        if (!hasCallback.getAndSet(true) && !broker.notifyCallbackWhenNotFull(this::onBrokerNotFull)) {
+        if (!hasCallback.getAndSet(true) && !broker.notifyCallbackWhenNotFull(weakCallback())) {
             onBrokerNotFull();
         }
+    }
+
+    /** A broker that stays full must not keep deleted queues alive. */
+    private Runnable weakCallback() {
+        WeakReference<Stall> stall = new WeakReference<>(this);
+        return () -> Optional.ofNullable(stall.get()).ifPresent(Stall::onBrokerNotFull);
     }
 
     public void onDecrease(long bytes) {
@@ -46,14 +62,9 @@ public final class Stall {
 
     private void onBrokerNotFull() {
         hasCallback.set(false);
-        if (end()) {
+        if (bytesToFree.getAndSet(0) > 0) {
             PagingEvent.QUEUE_WOKEN.record();
             wake.run();
         }
-    }
-
-    /** Stops waiting without a wake-up. Returns whether it was active. */
-    public boolean end() {
-        return bytesToFree.getAndSet(0) > 0;
     }
 }
