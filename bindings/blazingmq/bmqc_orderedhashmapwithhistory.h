@@ -173,6 +173,7 @@ class OrderedHashMapWithHistory {
         if (remembers_ || size_ > cacheOnly_) isHistoryStale_ = true;
         destroyAll();
         remembers_ = false;
+        lastTime_ = 0;
     }
 
     bool empty() const { return begin_ == end_; }
@@ -241,8 +242,10 @@ class OrderedHashMapWithHistory {
     qc_status addToHistory(Insert* insertKey, Node* node, qc_lookup* found) {
         if (const qc_status status = clearStaleHistory(); status != QC_OK) return status;
         const qc_key key = keyOf(node->value.first);
-        const qc_status status = insertKey(history_, &key, reinterpret_cast<std::uintptr_t>(node),
-                                           node->insertedAt, node->insertedAt, found);
+        // BlazingMQ passes 0 for no time. Such a key leaves with the one before it, as in its own class.
+        if (node->insertedAt != 0) lastTime_ = node->insertedAt;
+        const qc_status status =
+            insertKey(history_, &key, reinterpret_cast<std::uintptr_t>(node), lastTime_, lastTime_, found);
         node->entry = found->entry;
         return status;
     }
@@ -376,6 +379,7 @@ class OrderedHashMapWithHistory {
     Node** cache_ = nullptr;
     std::size_t cacheSize_ = 0;
     std::size_t cacheOnly_ = 0;
+    TimeType lastTime_ = 0;
     bool remembers_ = timeout_ > 0;
     bool isHistoryStale_ = false;  // it has keys from before clear(), and all messages are cache-only
     qc_history* history_ = nullptr;

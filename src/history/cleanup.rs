@@ -56,7 +56,7 @@ impl History {
             has_cleared || self.log.has_expired(deadline) || (is_shrinking && self.index.is_oversized());
         if is_idle && !more {
             self.moves.restart();
-            self.log.trim(&mut self.moves);
+            self.log.trim(self.index.len(), &mut self.moves);
             self.index.trim_overflow();
         }
         Cleaned { removed, more }

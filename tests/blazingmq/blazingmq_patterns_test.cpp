@@ -82,6 +82,22 @@ void messages_that_stay_do_not_pin_a_slab_each() {
   CHECK(allocator.bytes < map.size() * kib / 2);
 }
 
+// The broker calls gc() after each batch of events, also one without a new message.
+void frequent_gc_and_missing_times_cost_no_memory() {
+  const auto bytes = [](bool calls_gc, bool has_missing_times) {
+    Allocator allocator;
+    Map map(window, &allocator);
+    for (Key key = 0; key < 100'000; ++key) {
+      map.erase(add(map, key, has_missing_times && key % 2 == 1 ? 0 : 5000 * second));
+      if (calls_gc && key % 30 == 0) CHECK(map.gc(5000 * second) + map.gc(5000 * second) == 0);
+    }
+    return allocator.bytes;
+  };
+  const std::size_t limit = bytes(false, false) * 21 / 20;
+  CHECK(bytes(true, false) < limit);
+  CHECK(bytes(false, true) < limit);
+}
+
 void a_short_queue_is_small() {
   Allocator allocator;
   Map map(window, &allocator);
@@ -164,6 +180,7 @@ int main() {
   broadcast_allocates_nothing();
   a_backlog_allocates_rarely_and_its_memory_goes_back();
   messages_that_stay_do_not_pin_a_slab_each();
+  frequent_gc_and_missing_times_cost_no_memory();
   a_short_queue_is_small();
   messages_survive_while_the_queue_grows_and_shrinks(0, 1);
   messages_survive_while_the_queue_grows_and_shrinks(window, 2);

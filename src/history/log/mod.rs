@@ -351,10 +351,11 @@ impl Log {
         }
     }
 
-    /// Frees the memory that is kept for more records.
-    pub(super) fn trim(&mut self, moves: &mut Moves) {
-        // A small tail stays, or each message of a slow queue would get a chunk of its own.
-        let is_wasteful = |tail: &Dense| tail.len == 0 || (tail.is_thin() && tail.capacity() > MIN_ROWS);
+    /// Frees the memory that is kept for more records. `stored` is the number of all records.
+    pub(super) fn trim(&mut self, stored: u32, moves: &mut Moves) {
+        // A tail that is small for this log stays, or each pause between messages would start a new chunk.
+        let small = MIN_ROWS.max(stored / (CHUNKS_PER_LOG / 2));
+        let is_wasteful = |tail: &Dense| tail.len == 0 || (tail.is_thin() && tail.capacity() > small);
         if self.dense(self.tail).is_some_and(is_wasteful) {
             self.close_tail(moves);
         }
