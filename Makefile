@@ -102,7 +102,7 @@ asan = --release --locked --quiet --target $(host) --target-dir $(target)/asan
 fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
-test-all: test test-loom-long test-random test-tsan test-asan fuzz check-activemq ## All tests, and all of these: 40 minutes on 2 cores, half of them for ActiveMQ
+test-all: test test-loom-long test-random test-tsan test-asan fuzz check-activemq ## All tests, and all of these: over an hour on 2 cores
 
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
@@ -131,7 +131,7 @@ fuzz: nightly ## History and cursor with operations from a fuzzer: FUZZ_SECONDS 
 			{ cat $$part.log; exit 1; }; \
 		echo "$$part: $$(tail -n 1 $$part.log)"; done
 
-check-activemq: ## ActiveMQ's own published tests with the agent, 20 minutes
+check-activemq: ## ActiveMQ's own published tests with the agent, other versions, and long random runs
 	@scripts/install-deps.sh java
 	@scripts/check-activemq.sh
 
@@ -139,7 +139,7 @@ nightly:
 	@[[ -d $$(rustc +nightly --print sysroot 2>/dev/null)/lib/rustlib/src ]] || \
 		{ echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
 
-##@ Benchmarks: each writes target/bench/<part>.json
+##@ Benchmarks: results go to target/bench
 .PHONY: bench bench-history bench-usage bench-cursor bench-blazingmq bench-java
 bench: bench-history bench-usage bench-cursor bench-blazingmq ## All of these except Java, 10 minutes
 
@@ -162,7 +162,7 @@ bench-blazingmq: build bench-deps ## The drop-in for BlazingMQ against our reimp
 	@$(call cmake,benches/blazingmq,bench-build/blazingmq)
 	@$(target)/bench-build/blazingmq/bench-blazingmq $(target)/bench/blazingmq.json
 
-bench-java: ## The tracker for Java, and whole ActiveMQ brokers, 17 minutes
+bench-java: ## The tracker for Java, and whole ActiveMQ brokers; ROWS selects some
 	@scripts/install-deps.sh java
 	@scripts/bench-java.sh
 

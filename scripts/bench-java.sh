@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes 22 minutes.
+# Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes about 20 minutes.
 # ROWS is a regular expression that selects rows by name: ROWS='counters|shared' make bench-java
 set -euo pipefail
 cd "$(dirname "$0")/.."
