@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # check-activemq.sh [PATTERN...]: the long checks of the agent, with paging on. PARTS selects among them:
 #   published   ActiveMQ's own tests from Maven Central: java/check-activemq/tests.txt, or only the patterns. 20 minutes.
-#               Some of them listen on all interfaces.
+#               Some of them listen on all interfaces, and one needs multicast.
 #   versions    our tests of paging, with brokers of other versions
 #   random      long random runs, each with an unchanged broker as a control
 # For example:

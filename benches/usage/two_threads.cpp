@@ -32,6 +32,7 @@ class Atomic {
     alignas(128) std::atomic<std::uint64_t> bytes_{0};
 };
 
+// Only `plain` leaves the threads to the scheduler. It may run both on one processor, where nothing contends.
 enum class Shape { plain, pinned, reserve, is_below, percent };
 
 // Pins the calling thread to the first or the second of its processors.
@@ -62,7 +63,7 @@ double rate(std::uint64_t limit, std::uint64_t bytes) {
     alignas(128) std::atomic<int> produced{0}, consumed{0};
     const auto start = Clock::now();
     std::thread producer([&, bytes] {
-        if (shape == Shape::pinned) pin(0);
+        if (shape != Shape::plain) pin(0);
         for (int done = 0; done < batches; produced.store(++done, std::memory_order_release)) {
             while (done - consumed >= batches_in_flight) std::this_thread::yield();
             for (int i = 0; i < batch; ++i) {
@@ -71,7 +72,7 @@ double rate(std::uint64_t limit, std::uint64_t bytes) {
         }
     });
     std::thread consumer([&, bytes] {
-        if (shape == Shape::pinned) pin(1);
+        if (shape != Shape::plain) pin(1);
         for (int done = 0; done < batches; consumed.store(++done, std::memory_order_release)) {
             while (done == produced) std::this_thread::yield();
             for (int i = 0; i < batch; ++i) queue.decrease(bytes);
