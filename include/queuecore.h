@@ -18,7 +18,11 @@
  * Callbacks A callback must not throw, must not end its thread, and must not wait for space at the tracker that calls
  *           it. Destroying an object, cancelling a request or replacing a callback waits until a running call of that
  *           callback has returned, except from inside it. After that its ctx may be freed. Callbacks run inside your own
- *           calls, and neither they nor a qc_allocator run under a lock of the library.
+ *           calls, and neither they nor a qc_allocator run under a lock of the library. One call can run the callbacks
+ *           of other threads' requests, also of other trackers with the same root.
+ * Memory    A tracker uses its qc_allocator until it, its children and its cursors are destroyed; if a callback destroys
+ *           the last of them, until the call that runs this callback returns. A thread's first wait, also for a lock,
+ *           needs malloc, and ends the process if that fails.
  * Fork      The library starts no thread. A child process may use it, and its copies of all objects, only if no other
  *           thread was inside a call of the library at the time of the fork.
  *
@@ -338,8 +342,8 @@ qc_status qc_usage_decrease(qc_usage *usage, uint64_t bytes);
 qc_status qc_usage_try_reserve(qc_usage *usage,
                                uint64_t bytes);
 
-// Same, but waits for space: up to timeout_ns, forever if negative. Others may overtake the oldest request for a while;
-// then freed memory is held back for it. Returns QC_ERR_FULL at once if the bytes exceed a limit.
+// Same, but waits for space: up to timeout_ns, forever if negative. Later requests may pass the first one for a
+// while; then freed memory is held for it. Returns QC_ERR_FULL at once if the bytes exceed a limit.
 qc_status qc_usage_reserve(qc_usage *usage, uint64_t bytes, int64_t timeout_ns);
 
 // Waits until no level is full, without reserving anything: up to timeout_ns, forever if negative.

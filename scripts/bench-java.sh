@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes about 20 minutes.
 # ROWS is a regular expression that selects rows by name: ROWS='counters|shared' make bench-java
+# RELEASE_JAR is the agent of an earlier release: the rows jmh_* then compare with that.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-$PWD/target}
@@ -8,5 +9,6 @@ scripts/build-java.sh
 mvn --batch-mode --quiet -Dstyle.color=never -f benches/java/pom.xml package
 bench=benches/java/target
 javac -d $bench/atomic -cp "$bench/lib/*" benches/java/atomic/org/apache/activemq/usage/MemoryUsage.java
-java -Drounds="${ROUNDS:-5}" -Drows="${ROWS:-}" -cp "$bench/classes:$(echo $bench/lib/*.jar | tr ' ' ':')" org.queuecore.bench.Main \
+java -Drounds="${ROUNDS:-5}" -Drows="${ROWS:-}" -Drelease="${RELEASE_JAR:-}" \
+    -cp "$bench/classes:$(echo $bench/lib/*.jar | tr ' ' ':')" org.queuecore.bench.Main \
     java/queuecore-activemq/target/queuecore-activemq-*[0-9].jar $bench/atomic "$target/bench/java.json"

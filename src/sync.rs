@@ -81,12 +81,27 @@ mod real {
         guard
     }
 
+    #[cfg(test)]
+    thread_local! {
+        /// Lets a test play the clocks of its thread.
+        pub(crate) static PLAYED_MILLISECONDS: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
+        static PLAY_START: Instant = Instant::now();
+    }
+
     pub(crate) fn now() -> Instant {
+        #[cfg(test)]
+        if let Some(played) = PLAYED_MILLISECONDS.get() {
+            return PLAY_START.with(|start| *start + std::time::Duration::from_millis(played));
+        }
         Instant::now()
     }
 
     /// A clock that is cheap to read, and right to a few milliseconds.
     pub(crate) fn milliseconds() -> u32 {
+        #[cfg(test)]
+        if let Some(played) = PLAYED_MILLISECONDS.get() {
+            return played as u32;
+        }
         let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
         // SAFETY: the call writes to `now`, and to nothing else.
         unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC_COARSE, &raw mut now) };
@@ -202,6 +217,10 @@ mod real {
         PROCESSOR.with(Cell::get)
     }
 
+    pub(crate) fn known_processor() -> Option<usize> {
+        Some(processor())
+    }
+
     pub(crate) fn prepare_processor() {}
 
     pub(crate) fn processors_in_use() -> usize {
@@ -220,13 +239,17 @@ mod real {
     }
 }
 
+#[cfg(loom)]
+pub(crate) use loom::thread_local;
 pub(crate) use real::*;
+#[cfg(not(loom))]
+pub(crate) use std::thread_local;
 
 /// For counts of references and bytes. They are the real ones under loom too, since the models would only take longer.
 pub(crate) type Count = std::sync::atomic::AtomicUsize;
 
 /// The same for a number that only decides when something is done.
-pub(crate) type Countdown = std::sync::atomic::AtomicI32;
+pub(crate) type Hint = std::sync::atomic::AtomicI32;
 
 /// Counts one reference less, and returns whether it was the last. What the others did with the object happens before that.
 #[inline]

@@ -162,8 +162,8 @@ fn memory_that_is_never_freed_does_not_stop_small_traffic() {
         usage.increase(stuck * MIB).unwrap();
         let mut traffic = Traffic::new(&usage, producer, KIB);
         let is_served = request(&usage, bytes * MIB);
-        let freed = (0..4 * LIMIT / KIB).fold(0, |_, _| traffic.step());
-        assert!(freed > 3 * LIMIT && !is_served(), "{producer:?} {stuck} {freed}");
+        while traffic.step() < 3 * LIMIT {}
+        assert!(!is_served(), "{producer:?} {stuck}");
     }
 }
 
@@ -220,15 +220,6 @@ fn a_consumer_that_frees_in_batches_is_waited_for() {
         traffic.freed += 1500;
         assert!(traffic.step() < 2 * LIMIT);
     }
-}
-
-#[test]
-fn without_ticks_only_a_starving_request_holds_callbacks_up() {
-    let usage = tracker(LIMIT, None);
-    usage.increase(LIMIT).unwrap();
-    let (_large, small) = (request(&usage, 4 * MIB), request(&usage, 2 * MIB));
-    usage.decrease(3 * MIB).unwrap();
-    assert!(small());
 }
 
 #[test]
@@ -299,20 +290,4 @@ fn a_busy_listener_does_not_starve_requests() {
     usage.decrease(1).unwrap();
     assert!(usage.bytes() > 90);
     usage.close();
-}
-
-#[test]
-fn without_ticks_a_small_request_is_served_in_slow_traffic_too() {
-    let usage = tracker(LIMIT, None);
-    usage.increase(LIMIT - MIB).unwrap();
-    let is_served = request(&usage, 3 * MIB);
-    for _ in 0..2 * LIMIT / (256 * KIB) {
-        thread::sleep(Duration::from_millis(1));
-        usage.decrease(256 * KIB).unwrap();
-        if is_served() {
-            return usage.close();
-        }
-        request_into(&usage, 256 * KIB, &Arc::default());
-    }
-    assert!(is_served());
 }

@@ -298,8 +298,8 @@ fn new_requests_leave_what_is_held_back_for_older_ones() {
     let usage = tracker(6400, None);
     usage.increase(6400).unwrap();
     assert!(usage.reserve_async(100, |_| {}).unwrap().is_some());
-    usage.decrease(60).unwrap();
     let ticket = usage.reserve_async(50, |_| {}).unwrap().unwrap();
+    usage.decrease(60).unwrap();
     usage.decrease(40).unwrap();
     assert_eq!(usage.bytes(), 6400);
     usage.cancel(ticket).unwrap();

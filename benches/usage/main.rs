@@ -14,14 +14,22 @@ use half_full::{beside_sleepers, half_full};
 use std::fmt::Write;
 use std::sync::Arc;
 
+const THREADS: [usize; 4] = [1, 2, 4, 8];
+
 fn main() {
+    // For against_release.sh.
+    if std::env::args().any(|argument| argument == "--tracker-only") {
+        return THREADS
+            .into_iter()
+            .for_each(|threads| println!("{threads} {}", half_full::<Tracker>(threads)));
+    }
     let mut rows = Vec::new();
     println!(
         "half full: millions of messages per second\n{:>9} {:>10} {:>8} {:>8} {:>8}",
         "threads", "queuecore", "atomic", "lock", "sharded"
     );
     let mut rates = Vec::new();
-    for threads in [1, 2, 4, 8] {
+    for threads in THREADS {
         let run = || {
             let atomic = half_full::<Arc<Atomic>>(threads);
             let tracker = half_full::<Tracker>(threads);

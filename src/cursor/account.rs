@@ -50,6 +50,7 @@ impl Account {
     pub fn new(usage: Shared<Usage>) -> Result<Account> {
         let budget = usage.parent().map(Shared::budget).transpose()?;
         usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_add(1, Relaxed));
+        usage.add_dependent();
         Ok(Account { usage, budget, charged: 0, borrowed: 0, unpaid: 0, claim: Claim::default() })
     }
 
@@ -171,6 +172,7 @@ impl Drop for Account {
         self.usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_sub(1, Relaxed));
         self.settle(0);
         self.release(self.charged);
+        self.usage.remove_dependent();
     }
 }
 

@@ -13,7 +13,7 @@
 //! - `policy.rs`: the rules
 //! - `pull.rs`, `read.rs`, `evict.rs`: from memory to the consumers, from the store to memory, and back
 //! - `account.rs`: what the trackers count, and why their limits hold
-//! - `wait.rs`, `turn.rs`, `ready.rs`: when a pull waits, its place at a tracker, and the callback
+//! - `wait.rs`, `ready.rs`: when a pull waits, and the callback
 //! - `store.rs`: messages, and what the host's store does
 //! - `queue.rs`, `chunk_index.rs`: messages in memory
 
@@ -26,7 +26,6 @@ mod queue;
 mod read;
 mod ready;
 mod store;
-mod turn;
 mod wait;
 
 pub use policy::{Options, Wait};

@@ -8,7 +8,9 @@
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, lock, thread_number, wait};
+use crate::sync::{
+    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, lock, thread_local, thread_number, wait,
+};
 use crate::usage::call_host;
 use allocator_api2::boxed::Box;
 use std::cell::Cell;
@@ -42,8 +44,6 @@ struct Deferred {
     first: Cell<ManuallyDrop<Option<Shared<Notifier>>>>,
 }
 
-#[cfg(loom)]
-use loom::thread_local;
 thread_local! {
     static DEFERRED: Deferred = Deferred::default();
 }

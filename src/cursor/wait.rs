@@ -5,17 +5,18 @@
 use super::Cursor;
 use super::account::{Claim, used};
 use super::policy::{Parent, Wait, mark_for};
+use super::ready::Notifier;
 use super::store::Store;
-use super::turn::Turn;
-use crate::error::{Error, Result};
-use crate::usage::Goal;
+use crate::error::Result;
+use crate::memory::Shared;
+use crate::usage::{Asker, Goal, Outcome, Pending, Usage, tracker::full};
 
 /// The turns of a cursor: either the first, or one or both of the others.
 #[derive(Default)]
 pub(super) struct Turns {
-    queue: Option<Turn>,
-    parent: Option<Turn>,
-    budget: Option<Turn>,
+    queue: Option<Pending>,
+    parent: Option<Pending>,
+    budget: Option<Pending>,
 }
 
 impl Turns {
@@ -30,7 +31,7 @@ impl Turns {
     }
 
     pub fn has_answer(&self) -> bool {
-        [&self.queue, &self.parent, &self.budget].into_iter().flatten().any(|turn| !turn.is_waiting())
+        [&self.queue, &self.parent, &self.budget].into_iter().flatten().any(|turn| turn.outcome().is_some())
     }
 
     /// Withdraws them, and gives back what they were granted.
@@ -42,11 +43,11 @@ impl Turns {
     }
 
     fn is_granted(&self) -> bool {
-        self.parent.iter().chain(&self.budget).any(Turn::is_granted)
+        self.parent.iter().chain(&self.budget).any(Pending::is_granted)
     }
 
     fn into_claim(self) -> Claim {
-        let [free, loan] = [self.parent, self.budget].map(|turn| turn.map_or(0, |turn| turn.leave()));
+        let [free, loan] = [self.parent, self.budget].map(|turn| turn.map_or(0, |mut turn| turn.take()));
         Claim { free, loan, queue: 0 }
     }
 }
@@ -54,6 +55,18 @@ impl Turns {
 impl<S: Store> Cursor<S> {
     /// Claims the least room that a read needs, or asks for turns and returns what they wait for.
     pub(super) fn claim_or_wait(&mut self) -> Result<Option<Wait>> {
+        loop {
+            // A new limit ends the turns, but not one that is being computed from the old limit.
+            let limit_changes = self.account.usage.limit_changes();
+            let wait = self.claim_or_ask()?;
+            if wait.is_none() || self.account.usage.limit_changes() == limit_changes {
+                return Ok(wait);
+            }
+            self.turns.cancel();
+        }
+    }
+
+    fn claim_or_ask(&mut self) -> Result<Option<Wait>> {
         if self.waits_for_queue()? {
             return Ok(Some(Wait::Memory));
         }
@@ -68,24 +81,27 @@ impl<S: Store> Cursor<S> {
         }
         // A turn for too much is asked anew. Each acknowledgement lowers the need a little, which must not cost the place.
         let most = if self.is_filling_batch && self.held_bytes > 0 { bytes } else { 2 * bytes };
-        let is_urgent = self.held_bytes > 0;
-        let ask = |turn: &mut Option<Turn>, usage, may_exceed: bool| -> Result<()> {
-            turn.take_if(|turn| turn.is_refused() || !(1..=most).contains(&turn.bytes()));
-            if let (None, Some(usage)) = (&turn, usage) {
-                *turn =
-                    Some(match Turn::ask(usage, Goal::Reserve(bytes as i64), is_urgent, &self.notifier) {
-                        // No usage is below 0 %, so this waits for a new limit.
-                        Err(Error::Full { .. }) if may_exceed => {
-                            Turn::ask(usage, Goal::Below(0), true, &self.notifier)?
-                        }
-                        result => result?,
-                    });
-            }
-            Ok(())
-        };
         // What becomes of a message that exceeds a parent's limit is decided when consumers hold nothing.
-        ask(&mut self.turns.parent, self.account.usage.parent(), self.held_bytes > 0)?;
-        ask(&mut self.turns.budget, self.account.budget.as_ref().filter(|_| may_borrow), true)?;
+        let size = self.refused.filter(|_| self.held_bytes == 0).map_or(0, |message| message.size_bytes);
+        if let Some(limit) = self
+            .account
+            .parents()
+            .map(|(usage, _)| usage.limit())
+            .find(|limit| (1..size.into()).contains(limit))
+        {
+            return Err(full(limit as i64));
+        }
+        for (turn, usage) in [
+            (&mut self.turns.parent, self.account.usage.parent()),
+            (&mut self.turns.budget, self.account.budget.as_ref().filter(|_| may_borrow)),
+        ] {
+            turn.take_if(|turn| {
+                turn.outcome().is_some_and(|outcome| outcome != Outcome::Granted) || turn.bytes() > most
+            });
+            if let (None, Some(usage)) = (&turn, usage) {
+                *turn = Some(ask(usage, Goal::Reserve(bytes as i64), self.held_bytes > 0, &self.notifier)?);
+            }
+        }
         Ok(Some(Wait::Parent))
     }
 
@@ -97,10 +113,10 @@ impl<S: Store> Cursor<S> {
         let lacks_room = fits_below < 100 && !usage.is_below(fits_below) && self.can_make_room();
         let is_full = self.policy.is_full(&self.options, |mark| !lacks_room && usage.is_below(mark));
         let must_wait = lacks_room || (is_full && self.held_bytes > 0);
-        self.turns.queue.take_if(|turn| !must_wait || !turn.is_waiting());
+        self.turns.queue.take_if(|turn| !must_wait || turn.outcome().is_some());
         if must_wait && self.turns.queue.is_none() {
             let mark = self.options.resume_percent().min(fits_below);
-            let turn = Turn::ask(usage, Goal::Below(mark as i32), true, &self.notifier)?;
+            let turn = ask(usage, Goal::Below(mark as i32), true, &self.notifier)?;
             if !turn.is_granted() {
                 self.turns = Turns { queue: Some(turn), ..Turns::default() };
             }
@@ -171,4 +187,9 @@ impl<S: Store> Cursor<S> {
         self.turns.cancel();
         true
     }
+}
+
+fn ask(usage: &Shared<Usage>, goal: Goal, is_urgent: bool, notifier: &Shared<Notifier>) -> Result<Pending> {
+    let notifier = notifier.clone();
+    Pending::new(usage, goal, Asker::Cursor { is_urgent }, move || notifier.notify())
 }

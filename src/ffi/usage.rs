@@ -19,6 +19,7 @@ pub struct Handle(pub(super) Shared<Usage>);
 
 impl Drop for Handle {
     fn drop(&mut self) {
+        self.0.is_destroyed.store(true, Relaxed);
         self.0.close();
     }
 }
@@ -185,7 +186,7 @@ unsafe fn count(usage: *mut qc_usage, bytes: u64, sign: i64) -> qc_status {
     match unsafe { arguments(usage, bytes) }.map(|(found, amount)| found.add(amount * sign)) {
         Ok(false) => qc_status::QC_OK,
         // SAFETY: as above.
-        Ok(true) => unsafe { call_usage(usage, |usage| Ok(usage.attend())) },
+        Ok(true) => unsafe { call_usage(usage, |usage| Ok(usage.serve())) },
         Err(error) => fail(error),
     }
 }
@@ -198,7 +199,7 @@ unsafe fn arguments<'a>(usage: *const qc_usage, bytes: u64) -> Result<(&'a Usage
     Ok((unsafe { tracker(usage) }?, amount(bytes)?))
 }
 
-/// Reserves bytes. If they do not fit, `when_full` goes on.
+/// Reserves bytes. If they do not fit, or callbacks have run, `go_on` gets the result.
 ///
 /// # Safety
 /// As for `call_usage`.
@@ -206,16 +207,14 @@ unsafe fn arguments<'a>(usage: *const qc_usage, bytes: u64) -> Result<(&'a Usage
 unsafe fn reserve(
     usage: *mut qc_usage,
     bytes: u64,
-    when_full: impl FnOnce(&Shared<Usage>, Error) -> Result<()>,
+    go_on: impl FnOnce(&Shared<Usage>, Result<()>) -> Result<()>,
 ) -> qc_status {
     // SAFETY: as the caller promises.
     match unsafe { arguments(usage, bytes) }.map(|(found, amount)| found.reserve_quickly(amount)) {
         Ok(Reserved::Done) => qc_status::QC_OK,
         // SAFETY: as above.
         Ok(result) => unsafe {
-            call_usage(usage, move |usage| {
-                usage.finish_reservation(bytes as i64, result).or_else(|full| when_full(usage, full))
-            })
+            call_usage(usage, move |usage| go_on(usage, usage.finish_reservation(bytes as i64, result)))
         },
         Err(error) => fail(error),
     }
@@ -227,16 +226,18 @@ unsafe fn reserve(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_try_reserve(usage: *mut qc_usage, bytes: u64) -> qc_status {
     // SAFETY: the caller passes NULL or a valid pointer.
-    unsafe { reserve(usage, bytes, |_, full| Err(full)) }
+    unsafe { reserve(usage, bytes, |_, result| result) }
 }
 
-/// Same, but waits for space: up to timeout_ns, forever if negative. Others may overtake the oldest request for a while;
-/// then freed memory is held back for it. Returns QC_ERR_FULL at once if the bytes exceed a limit.
+/// Same, but waits for space: up to timeout_ns, forever if negative. Later requests may pass the first one for a
+/// while; then freed memory is held for it. Returns QC_ERR_FULL at once if the bytes exceed a limit.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_reserve(usage: *mut qc_usage, bytes: u64, timeout_ns: i64) -> qc_status {
     // SAFETY: the caller passes NULL or a valid pointer.
     unsafe {
-        reserve(usage, bytes, move |usage, _| usage.wait(Goal::Reserve(bytes as i64), timeout(timeout_ns)))
+        reserve(usage, bytes, move |usage, result| {
+            result.or_else(|_| usage.wait(Goal::Reserve(bytes as i64), timeout(timeout_ns)))
+        })
     }
 }
 
@@ -270,7 +271,7 @@ pub unsafe extern "C" fn qc_usage_reserve_async(
     // SAFETY: the caller passes NULL or valid pointers.
     unsafe {
         request(notify, ctx, ticket, |start| {
-            reserve(usage, bytes, |usage, _| start(usage, Goal::Reserve(bytes as i64)))
+            reserve(usage, bytes, |usage, result| start(usage, Goal::Reserve(bytes as i64), result.is_ok()))
         })
     }
 }
@@ -286,10 +287,13 @@ pub unsafe extern "C" fn qc_usage_notify_below(
     ticket: *mut u64,
 ) -> qc_status {
     // SAFETY: the caller passes NULL or valid pointers.
-    unsafe { request(notify, ctx, ticket, |start| call_usage(usage, |usage| start(usage, below(percent)?))) }
+    unsafe {
+        request(notify, ctx, ticket, |start| call_usage(usage, |usage| start(usage, below(percent)?, false)))
+    }
 }
 
-/// Runs `body`, which starts a request if it has to. If it succeeds and no request waits, calls `notify` at once.
+/// Runs `body`, which passes on its goal and whether that is reached, unless it takes the quick path. If it succeeds and no
+/// request waits, calls `notify` at once.
 ///
 /// # Safety
 /// `ticket` is NULL or valid for a write until `notify` is called, and `notify` can be called with `ctx`.
@@ -298,7 +302,7 @@ unsafe fn request(
     notify: qc_notify_fn,
     ctx: *mut c_void,
     ticket: *mut u64,
-    body: impl FnOnce(&mut dyn FnMut(&Shared<Usage>, Goal) -> Result<()>) -> qc_status,
+    body: impl FnOnce(&mut dyn FnMut(&Shared<Usage>, Goal, bool) -> Result<()>) -> qc_status,
 ) -> qc_status {
     let Some(notify) = notify else { return fail(Error::Misuse("notify", "is NULL")) };
     let (callback, mut is_waiting) = (Callback(notify, ctx), false);
@@ -308,9 +312,14 @@ unsafe fn request(
             unsafe { ticket.write(number) };
         }
     };
-    let status = body(&mut |usage, goal| {
-        is_waiting =
-            usage.call_back(goal, false, move |result| callback.call(result), store_ticket)?.is_some();
+    let status = body(&mut |usage, goal, is_reached| {
+        is_waiting = !is_reached
+            && usage.call_back(goal, move |result| callback.call(result), store_ticket)?.is_some();
+        // Another callback has destroyed the tracker inside this call, and may have freed `ctx`.
+        if !is_waiting && usage.is_destroyed.load(Relaxed) {
+            usage.count(-goal.bytes());
+            return Err(Error::Stopped);
+        }
         Ok(())
     });
     if status == qc_status::QC_OK && !is_waiting {

@@ -58,6 +58,18 @@ impl<T> Shared<T> {
         Shared(unsafe { NonNull::new_unchecked(counted.cast_mut().cast()) }, PhantomData)
     }
 
+    /// Drops this pointer if that frees nothing, and returns it otherwise.
+    pub(crate) fn drop_unless_last(self) -> Option<Shared<T>> {
+        // SAFETY: as in `deref`. Only the count is borrowed: once it has dropped, another thread may free the rest.
+        let pointers = unsafe { &(*self.0.as_ptr()).pointers };
+        if drop_reference(pointers) {
+            pointers.store(1, Relaxed);
+            return Some(self);
+        }
+        std::mem::forget(self);
+        None
+    }
+
     /// Whether two pointers refer to the same value.
     pub fn is_same(&self, other: &Shared<T>) -> bool {
         self.0 == other.0

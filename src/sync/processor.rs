@@ -25,12 +25,19 @@ pub(crate) fn processor() -> usize {
     number_of(system).unwrap_or_else(|| give_number(system))
 }
 
+/// The same, if that needs no call of a function.
+#[inline(always)]
+pub(crate) fn known_processor() -> Option<usize> {
+    if cfg!(test) { Some(processor()) } else { number_of(rseq::processor()?) }
+}
+
 #[inline(always)]
 fn number_of(system: usize) -> Option<usize> {
     (NUMBERS[system % NUMBERS.len()].load(Relaxed) as usize).checked_sub(1)
 }
 
 #[cold]
+#[inline(never)]
 fn give_number(system: usize) -> usize {
     let number = &NUMBERS[system % NUMBERS.len()];
     // Only one thread draws a number for a processor. Until it has one, others use 0.
@@ -54,7 +61,8 @@ pub(crate) fn processors_of_machine() -> usize {
         libc::sched_getaffinity(0, size_of_val(&set), &raw mut set);
         (libc::sysconf(libc::_SC_NPROCESSORS_CONF), libc::CPU_COUNT(&set))
     };
-    (configured.max(allowed.into()) as usize).max(processors_in_use())
+    let highest_seen = NUMBERS.iter().rposition(|number| number.load(Relaxed) != 0).unwrap_or(0);
+    (configured.max(allowed.into()) as usize).max(highest_seen + 1)
 }
 
 pub(crate) use rseq::prepare as prepare_processor;

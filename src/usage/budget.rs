@@ -6,7 +6,7 @@ use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::lock;
 
-/// So many budgets make a limit.
+/// Cursors may borrow 1/10 of the limit.
 pub(crate) const BUDGETS: u64 = 10;
 
 impl Shared<Usage> {

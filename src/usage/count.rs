@@ -32,6 +32,7 @@
 //!    them reports that the percentage has changed.
 
 use super::contention::{BETWEEN_SAMPLES, Contention};
+use super::pauses::Pauses;
 use super::percent::{EVERY_STEP, Marks, NEVER, first_of, percent_of, step_around};
 use super::shards::Shards;
 use crate::memory::Heap;
@@ -62,7 +63,7 @@ pub(super) struct Count {
     pub(super) total: AtomicI64,
     pub(super) marks: Marks,
     /// Changes of `total` until the next review. Threads may overwrite each other's steps.
-    pub(super) countdown: sync::Countdown,
+    pub(super) countdown: sync::Hint,
     /// The caller of `add` is to allocate the shards.
     pub(super) is_contended: AtomicBool,
     state: Mutex<State>,
@@ -80,10 +81,12 @@ pub(super) struct Count {
     pub(super) epoch: AtomicU32,
 
     pub(super) limit: AtomicI64,
-    /// The limit, less what is held back for a waiting request.
+    /// The limit, less the bytes of the first request in line.
     pub(super) reservable: AtomicI64,
-    /// So many bytes may still be reserved between `reservable` and the limit.
+    /// Reservations between `reservable` and the limit use it up, and are refused once it is.
     pub(super) allowance: AtomicI64,
+    /// Measured while a request is in line. `countdown` serves that then, and there is no review.
+    pub(super) pauses: Pauses,
     pub(super) step: AtomicU8,
     /// A binding wants `has_changed`.
     pub(super) is_watched: AtomicBool,
@@ -109,7 +112,7 @@ pub(super) struct Interest {
     pub in_percent: bool,
 }
 
-/// What is left to do after `add_quickly`.
+/// What is left to do after the one atomic operation that most calls need.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Rest {
     /// The shard is empty or full, or another thread came first.
@@ -125,7 +128,7 @@ impl Count {
         Count {
             total: AtomicI64::new(0),
             marks: Marks::new(),
-            countdown: sync::Countdown::new(BETWEEN_SAMPLES),
+            countdown: sync::Hint::new(BETWEEN_SAMPLES),
             is_contended: AtomicBool::new(false),
             state: Mutex::new(State {
                 bounds: -NEVER..NEVER,
@@ -142,6 +145,7 @@ impl Count {
             limit: AtomicI64::new(limit),
             reservable: AtomicI64::new(limit),
             allowance: AtomicI64::new(0),
+            pauses: Pauses::default(),
             step: AtomicU8::new(step),
             is_watched: AtomicBool::new(false),
             has_changed: AtomicBool::new(false),
@@ -174,7 +178,10 @@ impl Count {
 
     #[inline]
     pub(super) fn is_full(&self) -> bool {
-        self.exact().is_some_and(|usage| usage >= self.limit())
+        // The first two tests only save time.
+        self.unit.load(Relaxed) == 0
+            && self.total.load(Acquire) >= self.limit()
+            && self.exact().is_some_and(|usage| usage >= self.limit())
     }
 
     #[inline]
@@ -199,9 +206,14 @@ impl Count {
     #[inline]
     pub(super) fn percent(&self) -> i32 {
         match self.percent.load(Acquire) {
-            ..0 => self.step_at(self.ask(EVERY_STEP)).start as i32,
+            ..0 => self.compute_percent(),
             percent => percent >> 1,
         }
+    }
+
+    #[inline(never)]
+    fn compute_percent(&self) -> i32 {
+        self.step_at(self.ask(EVERY_STEP)).start as i32
     }
 
     /// The step of the percentage that a usage is in.
@@ -222,19 +234,29 @@ impl Count {
     }
 
     /// Counts a change. The result is that of invariant 4; it is also `true` if `is_contended` has been set.
-    #[inline]
+    #[inline(always)]
     pub(super) fn add(&self, change: i64, processor: usize) -> bool {
-        self.add_quickly(change, processor).is_some_and(|rest| self.finish(change, rest))
+        let rest = match self.unit_for(change) {
+            Some(unit) => self.add_on_credit(change, unit, processor),
+            None => self.add_to_total(change),
+        };
+        rest.is_some_and(|rest| self.finish(change, rest))
     }
 
-    /// The path of most calls: one atomic operation, and no call of another function.
+    /// The unit of the shards, if they take a change of this size.
     #[inline(always)]
-    pub(super) fn add_quickly(&self, change: i64, processor: usize) -> Option<Rest> {
-        let unit = self.unit.load(Relaxed);
-        if change.abs() >= unit * LARGEST_CHANGE {
-            let total = self.total.fetch_add(change, AcqRel).wrapping_add(change);
-            return (!self.contains(total) || self.is_review_due()).then_some(Rest::Check);
-        }
+    pub(super) fn unit_for(&self, change: i64) -> Option<i64> {
+        Some(self.unit.load(Relaxed)).filter(|unit| change.abs() / LARGEST_CHANGE < *unit)
+    }
+
+    #[inline(always)]
+    pub(super) fn add_to_total(&self, change: i64) -> Option<Rest> {
+        let total = self.total.fetch_add(change, AcqRel).wrapping_add(change);
+        (!self.contains(total) || self.is_review_due()).then_some(Rest::Check)
+    }
+
+    #[inline(always)]
+    pub(super) fn add_on_credit(&self, change: i64, unit: i64, processor: usize) -> Option<Rest> {
         match self.add_to_shard(change, unit, processor) {
             None => Some(Rest::NotCounted),
             Some(credit) => {
@@ -254,7 +276,7 @@ impl Count {
             .then_some(new)
     }
 
-    /// Goes on where `add_quickly` has stopped, and returns what `add` does.
+    /// Does the rest, and returns what `add` does.
     #[cold]
     pub(super) fn finish(&self, change: i64, rest: Rest) -> bool {
         match rest {
@@ -270,8 +292,18 @@ impl Count {
     pub(super) fn has_room(&self, total: i64, bytes: i64, is_entitled: bool) -> bool {
         // A negative usage does not make room for more than the limit.
         let end = total.max(0).saturating_add(bytes);
-        end <= self.reservable.load(Relaxed)
-            || end <= self.limit() && (is_entitled || bytes <= self.allowance.load(Relaxed))
+        end <= self.reservable.load(Relaxed) || end <= self.limit() && (is_entitled || !self.is_holding())
+    }
+
+    /// Whether others may not pass the first request in line, if there is one.
+    #[inline]
+    pub(super) fn is_holding(&self) -> bool {
+        self.allowance.load(Relaxed) <= 0
+    }
+
+    #[inline]
+    fn has_line(&self) -> bool {
+        self.reservable.load(Relaxed) < self.limit()
     }
 
     /// Whether a reservation is sure to fail.
@@ -279,7 +311,7 @@ impl Count {
         self.exact().is_some_and(|usage| !self.has_room(usage, bytes, false))
     }
 
-    /// Like `add_quickly`, for bytes that must fit below `reservable`.
+    /// Adds bytes that must fit below `reservable`, by one atomic operation.
     #[inline(always)]
     pub(super) fn reserve_quickly(&self, bytes: i64, processor: usize) -> Option<Rest> {
         let unit = self.unit.load(Relaxed);
@@ -299,10 +331,13 @@ impl Count {
         let add = |total| self.has_room(total, bytes, is_entitled).then(|| total + bytes);
         let total = self.total.fetch_update(AcqRel, Relaxed, add).ok()? + bytes;
         tsan::acquire(self);
+        let must_settle = self.after_change(total, bytes);
         if total > self.reservable.load(Relaxed) {
             self.allowance.fetch_sub(bytes, Relaxed);
+            // The next change may end a pause.
+            self.countdown.store(0, Relaxed);
         }
-        Some(self.after_change(total, bytes))
+        Some(must_settle)
     }
 
     #[inline(always)]
@@ -327,6 +362,11 @@ impl Count {
     /// Must follow a change of `total`, and returns what `add` does.
     #[inline]
     pub(super) fn after_change(&self, total: i64, change: i64) -> bool {
+        if self.has_line() {
+            // In a burst, not each change has to read the clock.
+            self.countdown.store(if self.pauses.record(change < 0) { 0 } else { 30 }, Relaxed);
+            return !self.contains(total);
+        }
         if !self.contains(total) {
             return true;
         }
@@ -346,7 +386,7 @@ impl Count {
 
     /// Prepares this processor's shard for more changes like this one, and at least one opposite one. Under the lock.
     fn refill(&self, change: i64) {
-        let Some(shard) = self.shards.get(sync::processor()) else { return };
+        let Some(shard) = self.shards.get(sync::processor()) else { return self.countdown.store(0, Relaxed) };
         let units = if change > 0 { CAPACITY - LARGEST_CHANGE } else { LARGEST_CHANGE };
         let (credit, high) = (self.unit.load(Relaxed) * units, self.high.load(Relaxed));
         let add = |total: i64| (total.saturating_add(credit) < high).then(|| total + credit);
@@ -364,8 +404,11 @@ impl Count {
             self.shards.widen();
             self.lend(state, change);
         } else if let Some(is_contended) = state.contention.sample(sync::processor()) {
-            self.countdown.store(BETWEEN_SAMPLES, Relaxed);
+            self.countdown.store(state.contention.counts_to_next_sample(), Relaxed);
             self.is_contended.store(is_contended, Relaxed);
+            if !state.keeps_percent && self.marks.contains(EVERY_STEP) {
+                self.shut(state);
+            }
         }
     }
 
@@ -422,7 +465,7 @@ impl Count {
 
     /// Reclaims the credit and postpones the review. Returns false if the count was exact.
     fn make_exact(&self, state: &State) -> bool {
-        self.countdown.store(review_period(self.shards.len()), Relaxed);
+        self.postpone_review();
         if self.unit.load(Relaxed) == 0 {
             return false;
         }
@@ -437,6 +480,10 @@ impl Count {
         true
     }
 
+    fn postpone_review(&self) {
+        self.countdown.store(if self.has_line() { 0 } else { review_period(self.shards.len()) }, Relaxed);
+    }
+
     fn empty_shards(&self) {
         let credit = self.shards.iter().map(|shard| shard.swap(0, AcqRel)).sum();
         self.total.fetch_sub(credit, AcqRel);
@@ -449,12 +496,22 @@ impl Count {
         attempt()
     }
 
-    /// Changes the limit or the step. `settle` must follow.
+    /// Changes the limit or the step, and leaves the count out of bounds until the next `settle`.
     pub(super) fn configure(&self, change: impl FnOnce(&Count)) {
         let mut state = sync::lock(&self.state);
         self.make_exact(&state);
-        state.bounds = 0..0;
+        self.shut(&mut state);
         change(self);
+    }
+
+    fn shut(&self, state: &mut State) {
+        state.bounds = 0..0;
+        self.high.store(SHUT, Release);
+    }
+
+    /// Leaves the count out of bounds until the next `settle`.
+    pub(super) fn invalidate(&self) {
+        self.configure(|_| {});
     }
 
     /// Makes the count exact, and sets the bounds that `interest` asks for at this usage. Returns the usage.
@@ -466,10 +523,16 @@ impl Count {
         tsan::acquire(self);
         let interest = interest(usage);
         store_if_changed(&self.reservable, limit - interest.held_back);
+        self.postpone_review();
 
         let (mut bounds, mut percent) = (interest.floor.max(-NEVER)..NEVER, NO_PERCENT);
         let is_watched = self.is_watched.load(Relaxed);
-        if interest.in_percent || is_watched {
+        // A count without shards keeps a percentage that was read, until it changes. That spares readers a division.
+        let was_read = !self.shards.exist() && self.marks.contains(EVERY_STEP);
+        if was_read {
+            self.marks.clear();
+        }
+        if interest.in_percent || is_watched || was_read {
             let step = self.step_at(usage);
             bounds = bounds.start.max(first_of(step.start, limit))..first_of(step.end, limit);
             percent = (step.start as i32) << 1;

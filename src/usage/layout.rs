@@ -125,16 +125,18 @@ impl Shared<Usage> {
         self.report(self.count.finish(0, Rest::Reclaim))
     }
 
-    fn report(&self, must_attend: bool) -> bool {
-        if must_attend {
-            self.attend();
+    fn report(&self, must_serve: bool) -> bool {
+        if must_serve {
+            self.serve();
         }
         self.count.has_changed.load(Acquire) && {
             // Under the lock: then the caller reads the percentage after the change.
             let locked = self.lock();
             let has_changed = self.count.has_changed.swap(false, Relaxed);
             // Now there can be bounds again.
-            self.deliver(locked);
+            self.count.invalidate();
+            drop(locked);
+            self.serve();
             has_changed
         }
     }
@@ -145,6 +147,8 @@ impl Shared<Usage> {
         self.count.is_watched.store(is_on, Relaxed);
         self.settle(&mut locked, None);
         self.count.has_changed.store(false, Relaxed);
-        self.deliver(locked);
+        self.count.invalidate();
+        drop(locked);
+        self.serve();
     }
 }

@@ -145,7 +145,7 @@ fn the_ticket_is_stored_before_the_callback_runs() {
         let seen = ticket.clone();
         let other = spawn(1, &usage, |usage| usage.count(-8));
         let callback = move |_| assert_ne!(seen.load(SeqCst), 0);
-        usage.call_back(Goal::Reserve(5), false, callback, |number| ticket.store(number, SeqCst)).unwrap();
+        usage.call_back(Goal::Reserve(5), callback, |number| ticket.store(number, SeqCst)).unwrap();
         other.join().unwrap();
         usage.check(5);
     });
@@ -158,7 +158,7 @@ fn an_urgent_request_takes_what_is_held_back() {
         usage.count(640);
         let ticket = usage.reserve_async(10, |_| {}).unwrap().unwrap();
         let other = spawn(1, &usage, |usage| usage.count(-5));
-        usage.call_back(Goal::Reserve(3), true, |_| {}, drop).unwrap();
+        usage.ask(Goal::Reserve(3), Asker::Cursor { is_urgent: true }, |_| {}, drop).unwrap();
         other.join().unwrap();
         assert_eq!(usage.bytes(), 638);
         usage.cancel(ticket).unwrap();
@@ -453,6 +453,41 @@ fn a_wait_ends_when_its_parent_stops() {
         other.join().unwrap();
         child.check(5);
     });
+}
+
+#[test]
+fn a_dropped_request_keeps_no_bytes() {
+    model(2, || {
+        let usage = tracker(10, None);
+        usage.count(10);
+        let pending = Pending::new(&usage, Goal::Reserve(4), Asker::Host, || ()).unwrap();
+        let other = spawn(1, &usage, |usage| usage.count(-10));
+        drop(pending);
+        other.join().unwrap();
+        usage.check(0);
+    });
+}
+
+/// Whatever a call on the root does with a request of the leaf, the host drops the last pointers: the bytes are gone.
+#[test]
+fn no_visitor_outlasts_a_closed_tracker() {
+    let calls: [fn(&Shared<Usage>); 3] =
+        [|root| root.count(-9), Shared::stop, |root| root.set_limit(2).unwrap()];
+    for (call, left) in calls.into_iter().zip([0, 9, 9]) {
+        model(1, move || {
+            let root = tracker(10, None);
+            let middle = tracker(0, Some(&root));
+            let leaf = tracker(0, Some(&middle));
+            root.count(9);
+            middle.count(1);
+            leaf.reserve_async(4, |_| {}).unwrap();
+            let other = spawn(1, &root, call);
+            [middle, leaf].into_iter().for_each(|level| level.close());
+            assert_eq!(root.bytes() % 9, 0);
+            other.join().unwrap();
+            root.check(left);
+        });
+    }
 }
 
 /// Counts as `layout.rs` describes it for bindings. Returns whether the percentage has changed.

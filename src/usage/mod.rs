@@ -14,25 +14,31 @@
 //! # }
 //! ```
 //!
-//! This file is the interface. Each file below uses only those to the right of it:
+//! This file is the interface. The others:
 //!
 //! ```text
-//! reservation.rs -+                        +- count.rs ---+- shards.rs       one number per processor
-//! budget.rs ------+- serve.rs - tracker.rs +              +- contention.rs   when a tracker gets shards
-//! layout.rs ------+                        |              +- percent.rs      percentages and marks
-//!                                          +- waiters.rs -+- turn.rs         fairness
-//!                                          +- request.rs  +- tree.rs         the oldest request that fits
-//!                                          +- listener.rs
+//! counting   tracker.rs     a change through all levels     waiting   lifecycle.rs   from `submit` to `end`
+//!            count.rs       the bytes of one level                    request.rs     one request and its outcome
+//!            shards.rs      one number per processor                  waiters.rs     who is next; tree.rs finds them
+//!            contention.rs  when a tracker gets shards                fairness.rs    the rules; pauses.rs times consumers
+//!            percent.rs     percentages and marks                     serve.rs       who runs callbacks, and when
+//!            layout.rs      counting from Java                        visit.rs       a parent's thread at a child
 //! ```
 
 mod budget;
 mod callback;
 mod contention;
 mod count;
+mod fairness;
+#[cfg(all(test, not(loom)))]
+mod fairness_tests;
 pub mod layout;
+mod lifecycle;
 mod listener;
 #[cfg(all(test, loom))]
 mod loom_models;
+mod pauses;
+mod pending;
 mod percent;
 mod request;
 mod reservation;
@@ -42,24 +48,23 @@ mod shards;
 mod tests;
 pub(crate) mod tracker;
 mod tree;
-mod turn;
+mod visit;
 mod waiters;
 
 pub(crate) use budget::BUDGETS;
 pub(crate) use callback::call_host;
-pub(crate) use request::Goal;
+pub(crate) use pending::Pending;
+pub(crate) use request::{Asker, Goal, Outcome};
 pub use reservation::Reservation;
 pub use tracker::Usage;
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, Ordering::*, tsan};
-use allocator_api2::boxed::Box;
-use allocator_api2::unsize_box;
 use count::{Count, MAX_BYTES};
+use lifecycle::end;
 use listener::Listener;
 use percent::NEVER;
-use serve::{end, leave};
 use std::time::Duration;
 
 /// The settings of a new tracker. The default has no limit and no parent.
@@ -182,14 +187,14 @@ pub(crate) fn below(percent: i32) -> Result<Goal> {
 
 impl Shared<Usage> {
     /// Counts bytes here and on all levels above. Never waits for space, and never fails for lack of it.
-    #[inline]
+    #[inline(always)]
     pub fn increase(&self, bytes: u64) -> Result<()> {
         self.count(amount(bytes)?);
         Ok(())
     }
 
     /// Subtracts bytes here and on all levels above.
-    #[inline]
+    #[inline(always)]
     pub fn decrease(&self, bytes: u64) -> Result<()> {
         self.count(-amount(bytes)?);
         Ok(())
@@ -204,7 +209,7 @@ impl Shared<Usage> {
     }
 
     /// Reserves the bytes, or at least half of what is there. Returns their number. It makes no attempt that is sure to
-    /// fail: the oldest request would take many refusals for a stall.
+    /// fail, since that could begin a hold.
     pub(crate) fn reserve_up_to(&self, mut bytes: u64) -> u64 {
         while bytes > 0
             && (self.counts().any(|count| count.refuses(bytes as i64)) || self.try_reserve(bytes).is_err())
@@ -253,7 +258,7 @@ impl Shared<Usage> {
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Option<u64>> {
         match self.try_reserve(bytes) {
-            Err(Error::Full { .. }) => self.call_back(Goal::Reserve(bytes as i64), false, callback, drop),
+            Err(Error::Full { .. }) => self.call_back(Goal::Reserve(bytes as i64), callback, drop),
             result => result.map(|()| None),
         }
     }
@@ -265,22 +270,19 @@ impl Shared<Usage> {
         percent: i32,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Option<u64>> {
-        self.call_back(below(percent)?, false, callback, drop)
+        self.call_back(below(percent)?, callback, drop)
     }
 
     /// Makes a request with a callback. `store_ticket` gets the ticket before the callback can run.
     pub(crate) fn call_back(
         &self,
         goal: Goal,
-        is_urgent: bool,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
         store_ticket: impl FnOnce(u64),
     ) -> Result<Option<u64>> {
-        let callback = Box::try_new_in(callback, self.heap().clone()).map_err(|_| Error::NoMemory)?;
-        let request = self.submit(goal, is_urgent, Some(unsize_box!(callback)))?;
-        let Some(result) = request.publish(store_ticket) else { return Ok(Some(request.ticket)) };
-        leave(&request);
-        result.map(|()| None)
+        let (request, outcome) =
+            self.ask(goal, Asker::Host, move |outcome| callback(outcome.result()), store_ticket)?;
+        outcome.map_or(Ok(Some(request.ticket)), |outcome| outcome.result().map(|()| None))
     }
 
     /// Watches the clock for requests with a callback, here and at all parents: the library has no thread to do so.
@@ -292,27 +294,30 @@ impl Shared<Usage> {
         for level in self.path().chain(budget.iter().flat_map(Self::path)) {
             let mut locked = level.lock();
             locked.waiters.has_ticks = true;
-            if locked.waiters.turn().is_some() {
-                level.deliver(locked);
+            if locked.waiters.first_bytes() > 0 {
+                level.count.invalidate();
             }
+            drop(locked);
+            level.serve_level();
         }
     }
 
     /// Cancels a request: its callback will not be called. If it has been called, returns `Error::NotFound`, and waits
     /// until that call has returned, except from inside it.
     pub fn cancel(&self, ticket: u64) -> Result<()> {
-        if let Some(request) = self.find_request(ticket) {
-            if request.withdraw() {
-                return Ok(leave(&request));
-            }
-            request.join();
+        let locked = self.lock();
+        let request = locked.waiters.get(ticket).filter(|request| request.asker == Asker::Host).cloned();
+        if request
+            .and_then(|request| self.visit(locked, request, |request| end(request, Outcome::Cancelled)))
+            .is_some()
+        {
+            return Ok(self.serve());
         }
+        self.serve();
+        self.wait_while(|waiters| {
+            waiters.get(ticket).is_some_and(|request| request.is_ending_on_another_thread())
+        });
         Err(Error::NotFound { argument: "ticket", value: ticket })
-    }
-
-    /// Like `cancel`, but does not wait: the callback may be running.
-    pub(crate) fn withdraw(&self, ticket: u64) {
-        self.find_request(ticket).filter(|request| request.withdraw()).inspect(leave);
     }
 
     /// The bytes in use as a percentage of the limit; may exceed 100. Exact while no call is running.
@@ -326,12 +331,14 @@ impl Shared<Usage> {
     /// final value. Replaces the previous listener, and waits until a running call of that one has returned, except from
     /// inside it.
     pub fn listen(&self, listener: impl Fn(i32, i32) + Send + Sync + 'static) -> Result<()> {
-        Ok(self.set_listener(Some(Listener::new(listener, self.heap())?)))
+        self.set_listener(Some(Listener::new(listener, self.heap())?));
+        Ok(self.serve())
     }
 
     /// Removes the listener.
     pub fn stop_listening(&self) {
         self.set_listener(None);
+        self.serve();
     }
 
     /// Changes the limit; 0: unlimited. Requests that exceed it fail. A reservation that runs at the same time may still
@@ -347,7 +354,8 @@ impl Shared<Usage> {
         let step = percent_step(percent)?;
         let locked = self.lock();
         self.count.configure(|count| count.step.store(step, Relaxed));
-        self.deliver(locked);
+        drop(locked);
+        self.serve();
         Ok(())
     }
 
@@ -361,30 +369,28 @@ impl Shared<Usage> {
     /// Ends all waits here and below with `Error::Stopped`, and refuses new ones until `start`. Counting goes on,
     /// and so do reservations that need not wait.
     pub fn stop(&self) {
-        self.lock().waiters.is_stopped = true;
-        // All are marked first, since the end of one can make room for the next.
-        self.requests().for_each(|request| request.is_stopped.store(true, Relaxed));
-        for request in self.requests() {
-            end(&request, Err(Error::Stopped));
-        }
+        self.lock().is_stopped = true;
+        self.stop_requests(|_| true);
     }
 
     /// Permits waits again.
     pub fn start(&self) {
-        self.lock().waiters.is_stopped = false;
+        self.lock().is_stopped = false;
     }
 
     /// Ends everything that would call back: the listener, and the requests that were made at this tracker. Waits for
     /// running calls, except from inside them.
     pub fn close(&self) {
-        let own_requests = || self.requests().filter(|request| request.origin.is_same(self));
-        own_requests().for_each(|request| request.is_stopped.store(true, Relaxed));
-        self.stop_listening();
-        for request in own_requests() {
-            if !end(&request, Err(Error::Stopped)) {
-                request.join();
-            }
-        }
+        let is_own = |request: &request::Request| request.origin.is_same(self);
+        self.set_listener(None);
+        self.stop_requests(is_own);
+        self.wait_while(|waiters| {
+            waiters
+                .listed_from(0)
+                .any(|it| is_own(it) && it.is_stopped.load(Relaxed) && it.is_ending_on_another_thread())
+        });
+        self.lock().is_closed = true;
+        self.join_visitors();
     }
 
     /// Returns the statistics.

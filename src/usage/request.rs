@@ -1,18 +1,18 @@
-//! One request, and how its result reaches the host: by a callback, or by waking a thread.
+//! One request, and how its outcome reaches the one who asked: by a callback, or by waking a thread.
 //!
 //! # Invariants
-//! 1. A request ends once. Its callback runs at most once, without a lock, and not before `publish`.
-//! 2. Exactly one thread learns that it has to unlist the request: the sleeping one, or the one that gets a result from
-//!    `publish`, `Ending::Called` from `end`, or `true` from `withdraw`.
+//! 1. A request gets one outcome. Its callback runs at most once, without a lock, and not before `publish`.
+//! 2. Exactly one thread unlists it: the one that ends it after `publish`, and otherwise the one that has made it.
+//! 3. No other lock is taken inside that of a request.
 
-use super::callback::call_host;
-use super::turn::PATIENCE;
+use super::fairness::SHORTEST_STALL;
+use super::tracker::{Usage, full};
 use crate::error::{Error, Result};
-use crate::memory::Heap;
+use crate::memory::{Heap, Shared};
 use crate::sync::{self, AtomicBool, Condvar, Instant, Mutex};
 use allocator_api2::boxed::Box;
 
-pub(super) type Callback = Box<dyn Fn(Result<()>) + Send + Sync, Heap>;
+pub(super) type Callback = Box<dyn Fn(Outcome) + Send + Sync, Heap>;
 
 #[derive(Clone, Copy)]
 pub(crate) enum Goal {
@@ -24,148 +24,166 @@ pub(crate) enum Goal {
     Below(i32),
 }
 
-pub(super) struct Request<Tracker> {
+impl Goal {
+    pub fn bytes(self) -> i64 {
+        if let Goal::Reserve(bytes) = self { bytes } else { 0 }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Asker {
+    Host,
+    /// A cursor computes its goal from the limits. So a new limit ends its request, and one that is too low does not.
+    Cursor {
+        /// Its consumers hold memory, and may free none before they get more. Without a clock, they pass any request.
+        is_urgent: bool,
+    },
+}
+
+/// Why a request has ended.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum Outcome {
+    Granted,
+    Cancelled,
+    TimedOut,
+    Stopped,
+    /// The host wants more bytes than this limit.
+    TooLarge(i64),
+    /// The cursor has to think again.
+    LimitChanged,
+}
+
+impl Outcome {
+    /// What the host is told.
+    pub(super) fn result(self) -> Result<()> {
+        match self {
+            Outcome::Granted => Ok(()),
+            Outcome::TimedOut => Err(Error::Timeout),
+            Outcome::Stopped => Err(Error::Stopped),
+            Outcome::TooLarge(limit) => Err(full(limit)),
+            Outcome::Cancelled | Outcome::LimitChanged => Err(Error::Internal),
+        }
+    }
+}
+
+pub(super) struct Request {
     /// Where the request was made.
-    pub(super) origin: Tracker,
+    pub origin: Shared<Usage>,
     /// Rises with every request.
-    pub(super) ticket: u64,
-    pub(super) since: Instant,
-    pub(super) goal: Goal,
-    /// It is for consumers that hold memory, and may free none before they get more. So nothing is held back from it while
-    /// nobody watches for a stall. A new limit ends it, since its goal was computed from the old one.
-    pub(super) is_urgent: bool,
-    /// It is about to be ended with `Error::Stopped`, and must not be served meanwhile.
-    pub(super) is_stopped: AtomicBool,
+    pub ticket: u64,
+    pub since: Instant,
+    pub goal: Goal,
+    pub asker: Asker,
+    /// It is about to be stopped, and must not be granted meanwhile.
+    pub is_stopped: AtomicBool,
+    /// It has waited at more than one level.
+    pub has_moved: AtomicBool,
     /// `None`: a thread sleeps until the request has ended.
-    callback: Option<Callback>,
+    pub callback: Option<Callback>,
     state: Mutex<State>,
     changed: Condvar,
 }
 
-enum State {
-    /// The host has no ticket yet. If the request ends now, `publish` returns the result.
-    Starting,
-    Waiting,
-    Sleeping {
-        alarm: Option<Instant>,
-    },
-    /// This thread runs the callback.
-    Calling(usize),
-    Ended(Result<()>),
+struct State {
+    outcome: Option<Outcome>,
+    stage: Stage,
+    /// When the sleeping thread is to look at its trackers.
+    alarm: Option<Instant>,
 }
 
-#[derive(PartialEq)]
-pub(super) enum Ending {
-    /// The callback has run.
-    Called,
-    /// The thread that made the request gets the result.
-    HandedOver,
-    TooLate,
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Stage {
+    /// The thread that has made the request runs, and will look at the outcome.
+    Running,
+    Sleeping,
+    /// The ticket is handed out, so the outcome goes to the callback.
+    Published,
+    /// This thread runs the callback, if there is a call, and unlists the request.
+    Ending(usize),
 }
 
-impl<Tracker> Request<Tracker> {
-    pub(super) fn new(origin: Tracker, goal: Goal, is_urgent: bool, callback: Option<Callback>) -> Self {
-        let (ticket, since) = (sync::next_number(), sync::now());
-        let state = if callback.is_some() {
-            State::Starting
-        } else {
-            State::Sleeping { alarm: Some(since + PATIENCE) }
-        };
+impl Request {
+    pub fn new(origin: Shared<Usage>, goal: Goal, asker: Asker, callback: Option<Callback>) -> Request {
+        let since = sync::now();
+        let state = State { outcome: None, stage: Stage::Running, alarm: Some(since + SHORTEST_STALL) };
         Request {
             origin,
-            ticket,
+            ticket: sync::next_number(),
             since,
             goal,
-            is_urgent,
+            asker,
             is_stopped: AtomicBool::new(false),
+            has_moved: AtomicBool::new(false),
             callback,
             state: Mutex::new(state),
             changed: Condvar::new(),
         }
     }
 
-    pub(super) fn bytes(&self) -> i64 {
-        if let Goal::Reserve(bytes) = self.goal { bytes } else { 0 }
+    pub fn bytes(&self) -> i64 {
+        self.goal.bytes()
     }
 
-    pub(super) fn has_callback(&self) -> bool {
-        self.callback.is_some()
+    pub fn is_sleeper(&self) -> bool {
+        self.callback.is_none()
     }
 
-    /// Hands out the ticket, and permits the callback after that. If the request has ended, returns its result instead.
-    pub(super) fn publish(&self, store_ticket: impl FnOnce(u64)) -> Option<Result<()>> {
+    pub fn is_urgent(&self) -> bool {
+        self.asker == Asker::Cursor { is_urgent: true }
+    }
+
+    pub fn outcome(&self) -> Option<Outcome> {
+        sync::lock(&self.state).outcome
+    }
+
+    pub fn is_ending_on_another_thread(&self) -> bool {
+        matches!(sync::lock(&self.state).stage, Stage::Ending(thread) if thread != sync::thread_number())
+    }
+
+    /// Hands out the ticket, and permits the callback after that. If the request has ended, returns its outcome instead.
+    pub fn publish(&self, store_ticket: impl FnOnce(u64)) -> Option<Outcome> {
         let mut state = sync::lock(&self.state);
-        if let State::Ended(result) = *state {
-            return Some(result);
+        if state.outcome.is_none() {
+            store_ticket(self.ticket);
+            state.stage = Stage::Published;
         }
-        store_ticket(self.ticket);
-        *state = State::Waiting;
-        None
+        state.outcome
     }
 
-    /// Sleeps until the request has ended or the deadline has come. `None`: the alarm has gone off before that.
-    pub(super) fn sleep(&self, deadline: Option<Instant>) -> Option<Result<()>> {
+    /// Sleeps until there is an outcome, the alarm goes off or the deadline has come.
+    pub fn sleep(&self, deadline: Option<Instant>) -> Option<Outcome> {
         let mut state = sync::lock(&self.state);
-        loop {
-            let alarm = match *state {
-                State::Ended(result) => return Some(result),
-                State::Sleeping { alarm } => alarm,
-                _ => None,
-            };
-            let now = sync::now();
-            if deadline.is_some_and(|deadline| now >= deadline) {
-                *state = State::Ended(Err(Error::Timeout));
-            } else if alarm.is_some_and(|alarm| now >= alarm) {
-                *state = State::Sleeping { alarm: None };
-                return None;
-            } else {
-                state = sync::wait(&self.changed, state, alarm.into_iter().chain(deadline).min());
-            }
+        state.stage = Stage::Sleeping;
+        while state.outcome.is_none()
+            && let until = state.alarm.into_iter().chain(deadline).min()
+            && until.is_none_or(|until| sync::now() < until)
+        {
+            state = sync::wait(&self.changed, state, until);
         }
+        (state.stage, state.alarm) = (Stage::Running, None);
+        state.outcome
     }
 
-    pub(super) fn set_alarm(&self) {
-        if let State::Sleeping { alarm: alarm @ None } = &mut *sync::lock(&self.state) {
-            *alarm = Some(sync::now() + PATIENCE);
+    pub fn set_alarm(&self) {
+        if let alarm @ None = &mut sync::lock(&self.state).alarm {
+            *alarm = Some(sync::now() + SHORTEST_STALL);
             self.changed.notify_all();
         }
     }
 
-    /// Calls the callback, or wakes the thread.
-    pub(super) fn end(&self, result: Result<()>) -> Ending {
+    /// Sets the outcome, and returns the stage until then. `None`: it has one, or has no ticket to be cancelled by.
+    pub fn decide(&self, outcome: Outcome) -> Option<Stage> {
         let mut state = sync::lock(&self.state);
-        let ending = match (&*state, &self.callback) {
-            (State::Waiting, Some(callback)) => {
-                *state = State::Calling(sync::thread_number());
-                drop(state);
-                call_host(|| callback(result));
-                state = sync::lock(&self.state);
-                Ending::Called
-            }
-            (State::Starting | State::Sleeping { .. }, _) => Ending::HandedOver,
-            _ => return Ending::TooLate,
-        };
-        *state = State::Ended(result);
+        let stage = state.stage;
+        if state.outcome.is_some() || outcome == Outcome::Cancelled && stage != Stage::Published {
+            return None;
+        }
+        state.outcome = Some(outcome);
+        if stage == Stage::Published {
+            state.stage = Stage::Ending(sync::thread_number());
+        }
         drop(state);
         self.changed.notify_all();
-        ending
-    }
-
-    /// Ends the request without a call of its callback. Returns false if the callback has been called.
-    pub(super) fn withdraw(&self) -> bool {
-        let mut state = sync::lock(&self.state);
-        let is_waiting = matches!(*state, State::Waiting);
-        if is_waiting {
-            *state = State::Ended(Err(Error::Stopped));
-        }
-        is_waiting
-    }
-
-    /// Waits until a running callback has returned, except from inside it.
-    pub(super) fn join(&self) {
-        let mut state = sync::lock(&self.state);
-        while matches!(*state, State::Calling(thread) if thread != sync::thread_number()) {
-            state = sync::wait(&self.changed, state, None);
-        }
+        Some(stage)
     }
 }

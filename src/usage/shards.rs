@@ -75,11 +75,16 @@ impl Shards {
         usize::from(self.mask.load(Relaxed)) + 1
     }
 
+    /// `None` also for a processor that `widen` has yet to make room for.
     #[inline(always)]
     pub(super) fn get(&self, processor: usize) -> Option<&AtomicI64> {
         let first = NonNull::new(self.first.load(Acquire))?;
+        let mask = self.mask.load(Acquire);
+        if processor > mask.into() && mask < self.last.load(Relaxed) {
+            return None;
+        }
         // SAFETY: invariants 1 and 2.
-        Some(unsafe { first.add(processor & usize::from(self.mask.load(Acquire))).as_ref() })
+        Some(unsafe { first.add(processor & usize::from(mask)).as_ref() })
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &AtomicI64> {

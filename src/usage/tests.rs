@@ -261,15 +261,18 @@ fn the_tree_finds_what_a_scan_finds() {
             let ticket = random.below(300) as u64;
             let keys = NO_KEYS.map(|_| if random.below(2) == 0 { NO_KEY } else { random.below(1000) });
             if random.below(3) == 0 {
-                tree.set_keys(ticket, NO_KEYS);
+                tree.change_keys(ticket, |old| *old = NO_KEYS);
                 assert_eq!(tree.remove(ticket).is_some(), model.remove(&ticket).is_some());
             } else {
                 if !model.contains_key(&ticket) {
                     tree.insert(Node::new(ticket, (), &Heap::default()).unwrap());
                 }
-                assert_eq!(tree.set_keys(ticket, keys), model.insert(ticket, keys).or(Some(NO_KEYS)));
+                assert_eq!(
+                    tree.change_keys(ticket, |old| *old = keys),
+                    model.insert(ticket, keys).or(Some(NO_KEYS))
+                );
             }
-            let (key, at_most) = (random.below(4) as usize, random.below(100));
+            let (key, at_most) = (random.below(5) as usize, random.below(100));
             let oldest = model.iter().find(|(_, keys)| keys[key] <= at_most).map(|(ticket, _)| *ticket);
             assert_eq!(tree.oldest(key, at_most).map(|node| node.ticket), oldest);
             assert_eq!(tree.smallest()[key], model.values().map(|keys| keys[key]).min().unwrap_or(NO_KEY));

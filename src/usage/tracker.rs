@@ -2,13 +2,11 @@
 
 use super::count::{Count, Interest, Rest};
 use super::listener::Listener;
-use super::request;
+use super::request::Request;
 use super::waiters::Waiters;
 use crate::error::Error;
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, AtomicU32, Condvar, Mutex, MutexGuard, tsan};
-
-pub(super) type Request = Shared<request::Request<Shared<Usage>>>;
+use crate::sync::{self, AtomicBool, AtomicU32, Condvar, Mutex, MutexGuard, Ordering::Acquire, tsan};
 
 /// A tracker: counts bytes in use against a limit, and those of its children. All threads may use it at any time.
 ///
@@ -19,68 +17,101 @@ pub struct Usage {
     pub(super) parent: Option<Shared<Usage>>,
     /// A call from C has panicked.
     pub(crate) is_broken: AtomicBool,
+    /// The host has destroyed its pointer from C, perhaps in a callback of a call that still runs.
+    pub(crate) is_destroyed: AtomicBool,
     pub(crate) cursors: Cursors,
-    pub(super) reported: Condvar,
+    /// See `visit.rs`.
+    pub(super) visitors: AtomicU32,
+    /// A callback has returned, or a visit has ended.
+    pub(super) changed: Condvar,
     locked: Mutex<Locked>,
 }
 
 // The lock is not in a cache line that each count reads.
 #[cfg(not(loom))]
-const _: () = assert!(std::mem::offset_of!(Usage, reported) >= 192);
+const _: () = assert!(std::mem::offset_of!(Usage, visitors) >= 192);
 
 /// The cursors that use trackers below one.
 pub(crate) struct Cursors {
     pub(crate) count: AtomicU32,
+    pub(super) limit_changes: AtomicU32,
     /// Set once, by `budget.rs`.
     pub(super) budget: Mutex<Option<Shared<Usage>>>,
 }
 
+#[derive(Default)]
 pub(super) struct Locked {
-    pub(super) waiters: Waiters<Request>,
+    pub(super) waiters: Waiters,
     pub(super) listener: Option<Listener>,
-    /// The thread that does work for this tracker, or 0.
-    pub(super) worker: usize,
+    /// The thread that does work for this tracker.
+    pub(super) worker: Option<usize>,
     /// Rises before and after each call of the listener.
     pub(super) reports: u64,
+    pub(super) is_stopped: bool,
+    pub(super) is_closed: bool,
+    /// Its children and cursors.
+    pub(super) dependents: u32,
 }
 
 /// How far `reserve_quickly` has come.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Reserved {
     Done,
-    MustAttend,
+    MustServe,
     /// Maybe only because credit hides the room.
     Refused,
 }
 
 /// These functions run no code of the host, so a caller need not keep the tracker alive by a pointer of its own, whose
-/// reference count all threads would share. If they return `true`, `attend` must follow.
+/// reference count all threads would share. If they return `true`, `serve` must follow.
 impl Usage {
     pub(super) fn with(limit: i64, step: u8, parent: Option<Shared<Usage>>, heap: &Heap) -> Usage {
+        parent.iter().for_each(Shared::add_dependent);
         Usage {
             count: Count::new(limit, step, heap),
             parent,
             is_broken: AtomicBool::new(false),
-            cursors: Cursors { count: AtomicU32::new(0), budget: Mutex::new(None) },
-            reported: Condvar::new(),
-            locked: Mutex::new(Locked { waiters: Waiters::new(), listener: None, worker: 0, reports: 0 }),
+            is_destroyed: AtomicBool::new(false),
+            cursors: Cursors {
+                count: AtomicU32::new(0),
+                limit_changes: AtomicU32::new(0),
+                budget: Mutex::new(None),
+            },
+            visitors: AtomicU32::new(0),
+            changed: Condvar::new(),
+            locked: Mutex::new(Locked::default()),
         }
+    }
+
+    #[inline(always)]
+    fn levels(&self) -> impl Iterator<Item = &Usage> {
+        std::iter::successors(Some(self), |level| level.parent.as_deref())
     }
 
     #[inline(always)]
     pub(super) fn counts(&self) -> impl Iterator<Item = &Count> {
-        std::iter::successors(Some(self), |level| level.parent.as_deref()).map(|level| &level.count)
+        self.levels().map(|level| &level.count)
     }
 
-    /// Counts a change on all levels.
+    /// Differs after each change of a limit, here or above.
+    pub(crate) fn limit_changes(&self) -> u64 {
+        self.levels().map(|level| u64::from(level.cursors.limit_changes.load(Acquire))).sum()
+    }
+
+    /// Counts a change on all levels. The loop calls no function that returns to it, so it need not save registers.
     #[inline(always)]
     pub(crate) fn add(&self, change: i64) -> bool {
         if tsan::is_active() {
-            self.counts().for_each(tsan::release);
+            return self.add_with_calls(change);
         }
-        let (mut level, processor) = (self, sync::processor());
+        let mut level = self;
         loop {
-            match (level.count.add_quickly(change, processor), &level.parent) {
+            let rest = match level.count.unit_for(change).map(|unit| (unit, sync::known_processor())) {
+                None => level.count.add_to_total(change),
+                Some((unit, Some(processor))) => level.count.add_on_credit(change, unit, processor),
+                Some((_, None)) => return level.add_with_calls(change),
+            };
+            match (rest, &level.parent) {
                 (Some(rest), _) => return level.finish_adding(change, rest),
                 (None, Some(parent)) => level = parent,
                 (None, None) => return false,
@@ -88,6 +119,16 @@ impl Usage {
         }
     }
 
+    #[inline(never)]
+    fn add_with_calls(&self, change: i64) -> bool {
+        let processor = sync::processor();
+        self.counts().fold(false, |must_serve, count| {
+            tsan::release(count);
+            count.add(change, processor) | must_serve
+        })
+    }
+
+    #[cold]
     #[inline(never)]
     fn finish_adding(&self, change: i64, rest: Rest) -> bool {
         self.count.finish(change, rest) | self.parent.as_ref().is_some_and(|parent| parent.add(change))
@@ -111,7 +152,7 @@ impl Usage {
     /// Goes on at a level, with the rest that it has left, if it was tried.
     #[inline(never)]
     fn reserve_from(&self, first: usize, mut rest: Option<Rest>, bytes: i64) -> Reserved {
-        let (processor, mut must_attend) = (sync::processor(), false);
+        let (processor, mut must_serve) = (sync::processor(), false);
         for (level, count) in self.counts().enumerate().skip(first) {
             let result = match rest.take().or_else(|| count.reserve_quickly(bytes, processor)) {
                 None => Some(false),
@@ -129,14 +170,51 @@ impl Usage {
                 return Reserved::Refused;
             };
             tsan::acquire(count);
-            must_attend |= is_out_of_bounds;
+            must_serve |= is_out_of_bounds;
         }
-        if must_attend { Reserved::MustAttend } else { Reserved::Done }
+        if must_serve { Reserved::MustServe } else { Reserved::Done }
     }
 
-    /// Undoes a reservation on the first levels. `attend` must follow.
+    /// Adds bytes on all levels, or changes nothing and returns the one that refuses. For 0 bytes, one must be free.
+    /// `serve` must follow.
+    pub(super) fn charge(&self, bytes: i64, request: Option<&Request>) -> Option<&Usage> {
+        let has_room = |count: &Count, is_entitled| {
+            count.has_room(count.total.load(Acquire), bytes.max(1), is_entitled || bytes == 0)
+        };
+        let refusing = self.levels().find(|level| !level.grants(bytes, request, has_room));
+        if refusing.is_some() || bytes == 0 {
+            return refusing;
+        }
+        let reserve = |count: &Count, is_entitled| count.reserve_in_total(bytes, is_entitled).is_some();
+        let (charged, refusing) =
+            self.levels().enumerate().find(|(_, level)| !level.grants(bytes, request, reserve))?;
+        self.give_back(bytes, charged);
+        Some(refusing)
+    }
+
+    /// Makes an attempt at this level. If credit or a hold may be why it fails, repeats it with what the waiters know.
+    pub(super) fn grants(
+        &self,
+        bytes: i64,
+        request: Option<&Request>,
+        attempt: impl Fn(&Count, bool) -> bool,
+    ) -> bool {
+        let count = &self.count;
+        if attempt(count, false) {
+            return true;
+        }
+        let mut locked = self.lock();
+        if request.is_none() && locked.waiters.first_bytes() > 0 {
+            self.settle(&mut locked, Some(bytes));
+            count.invalidate();
+        }
+        let is_entitled = request.is_some_and(|request| locked.waiters.is_entitled(request, count.limit()));
+        count.while_exact(|| attempt(count, is_entitled))
+    }
+
+    /// Undoes a reservation on the first levels. `serve` must follow.
     #[cold]
-    pub(super) fn give_back(&self, bytes: i64, levels: usize) {
+    fn give_back(&self, bytes: i64, levels: usize) {
         self.counts().take(levels).for_each(|count| _ = count.add(-bytes, sync::processor()));
     }
 
@@ -144,17 +222,28 @@ impl Usage {
         sync::lock(&self.locked)
     }
 
-    /// Makes the count exact, with the bounds that waiters and listener need. Returns the usage.
-    pub(super) fn settle(&self, locked: &mut Locked, refused: Option<i64>) -> i64 {
-        self.count.settle(|usage| {
-            let (floor, held_back) =
-                locked.waiters.update(usage, self.count.limit(), &self.count.allowance, refused);
-            Interest { floor, held_back, in_percent: locked.listener.is_some() }
-        })
+    /// Sleeps while a condition holds, for whose end `changed` is notified.
+    pub(super) fn wait_while(&self, condition: impl Fn(&Waiters) -> bool) {
+        let mut locked = self.lock();
+        while condition(&locked.waiters) {
+            locked = sync::wait(&self.changed, locked, None);
+        }
     }
 
-    /// The error of a reservation that this level has refused.
-    pub(super) fn full(&self) -> Error {
-        Error::Full { limit: "limit_bytes", value: self.count.limit() as u64 }
+    /// Makes the count exact, with the bounds that waiters and listener need. Returns the usage, and the ticket of the next
+    /// request to try. Outside of `serve`, `invalidate` must follow.
+    pub(super) fn settle(&self, locked: &mut Locked, refused: Option<i64>) -> (i64, Option<u64>) {
+        let mut next = None;
+        let usage = self.count.settle(|usage| {
+            let floor;
+            (floor, next) = locked.waiters.update(usage, &self.count, refused);
+            Interest { floor, held_back: locked.waiters.first_bytes(), in_percent: locked.listener.is_some() }
+        });
+        (usage, next)
     }
+}
+
+/// The error of a reservation that a level with this limit has refused.
+pub(crate) fn full(limit: i64) -> Error {
+    Error::Full { limit: "limit_bytes", value: limit as u64 }
 }

@@ -9,10 +9,10 @@ use allocator_api2::boxed::Box;
 use std::hash::BuildHasher;
 
 /// A value has one key for each way to search for it.
-pub(super) type Keys = [i64; 4];
+pub(super) type Keys = [i64; 5];
 /// A key that no search finds.
 pub(super) const NO_KEY: i64 = i64::MAX;
-pub(super) const NO_KEYS: Keys = [NO_KEY; 4];
+pub(super) const NO_KEYS: Keys = [NO_KEY; 5];
 
 pub(super) struct Tree<T>(Option<Box<Node<T>, Heap>>);
 
@@ -45,6 +45,12 @@ impl<T> Node<T> {
     fn update_smallest(&mut self) {
         let (older, newer) = (self.older.smallest(), self.newer.smallest());
         self.smallest = std::array::from_fn(|key| self.keys[key].min(older[key]).min(newer[key]));
+    }
+}
+
+impl<T> Default for Tree<T> {
+    fn default() -> Self {
+        Tree::EMPTY
     }
 }
 
@@ -88,15 +94,17 @@ impl<T> Tree<T> {
         }
     }
 
-    /// Replaces the keys of a node, and returns the old ones.
-    pub(super) fn set_keys(&mut self, ticket: u64, keys: Keys) -> Option<Keys> {
+    /// Changes the keys of a node, and returns the old ones.
+    pub(super) fn change_keys(&mut self, ticket: u64, change: impl FnOnce(&mut Keys)) -> Option<Keys> {
         let node = self.0.as_deref_mut()?;
         let old = if node.ticket == ticket {
-            std::mem::replace(&mut node.keys, keys)
+            let old = node.keys;
+            change(&mut node.keys);
+            old
         } else {
             let side = node.side(ticket);
             let smallest = side.smallest();
-            let old = side.set_keys(ticket, keys)?;
+            let old = side.change_keys(ticket, change)?;
             if side.smallest() == smallest {
                 return Some(old);
             }

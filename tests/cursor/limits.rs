@@ -189,6 +189,7 @@ fn a_cache_does_not_take_what_is_held_back_for_a_producer() {
     let broker = broker(GIB);
     let mut queue = Queue::new(&broker, 0, 50 * MIB);
     let ticket = broker.reserve_async(150 * MIB, |_| ()).unwrap().unwrap();
+    assert!(broker.try_reserve(KIB).is_err(), "this begins the hold");
     broker.decrease(100 * MIB).unwrap();
     queue.pull_all();
     queue.push(1);

@@ -78,9 +78,9 @@ fn reads_take_only_their_shares_from_a_waiting_producer() {
     let mut queues: Vec<_> = (0..1_000).map(|_| Queue::new(&broker, 999, 8 * KIB)).collect();
     broker.reserve_async(816 * MIB, |_| ()).unwrap();
     broker.try_reserve(200 * MIB).expect("so much may overtake it");
+    assert!(broker.try_reserve(300 * MIB).is_err(), "this begins the hold");
     queues[..100].iter_mut().for_each(|queue| assert_eq!(queue.pull(1), Ok(1)));
     assert!(bytes(&broker) - 800 * MIB <= GIB / 100);
-    assert!(broker.try_reserve(KIB).is_err(), "the reads were taken for a stall");
     broker.stop();
 }
 

@@ -98,11 +98,8 @@ public final class UsageTracker {
      */
     public boolean increase(long bytes) {
         boolean hasChanged = increaseLevel(address, bytes);
-        for (UsageTracker level = parent; level != null; level = level.parent) {
-            hasChanged |= increaseLevel(level.address, bytes);
-        }
         Reference.reachabilityFence(this);
-        return hasChanged;
+        return parent == null ? hasChanged : parent.increase(bytes) | hasChanged;
     }
 
     /**
@@ -119,7 +116,7 @@ public final class UsageTracker {
     /** Counts as the Rust module {@code queuecore::usage::layout} describes it. */
     private static boolean increaseLevel(long tracker, long bytes) {
         long unit = Memory.getLong(tracker + UNIT);
-        boolean suitsShard = bytes < unit * LARGEST_CHANGE && bytes > -unit * LARGEST_CHANGE;
+        boolean suitsShard = unit != 0 && bytes < unit * LARGEST_CHANGE && bytes > -unit * LARGEST_CHANGE;
         if (suitsShard) {
             long shard = Memory.getLong(tracker + SHARDS) + (Processors.current() & mask(tracker)) * (long) SHARD_STRIDE;
             long old = Memory.getLong(shard);
@@ -189,7 +186,7 @@ public final class UsageTracker {
             throw new InterruptedException();
         }
         try {
-            return tryReserve(bytes) || nanoseconds > 0 && new Waiter().reserve(address, bytes, nanoseconds);
+            return tryReserve(bytes) || nanoseconds > 0 && new Waiter().reserve(this, address, bytes, nanoseconds);
         } finally {
             Reference.reachabilityFence(this);
         }

@@ -1,7 +1,7 @@
 package org.queuecore;
 
-import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 
 /** A thread that waits in Java, while its request is queued in the native tracker. */
 final class Waiter {
@@ -14,18 +14,27 @@ final class Waiter {
     private static final long FIRST_TICK = TimeUnit.MILLISECONDS.toNanos(10);
     private static final long LONGEST_TICK = TimeUnit.SECONDS.toNanos(1);
 
-    private final CountDownLatch ended = new CountDownLatch(1);
-    private volatile boolean isRefused;
+    private final Thread thread = Thread.currentThread();
+    private volatile boolean isReserved;
+    private volatile boolean hasEnded;
+
+    static {
+        // Loading a class can fail for lack of memory, which must not happen in end().
+        LockSupport.unpark(null);
+    }
 
     /** The native tracker calls this, on the thread that has freed memory or lowered a limit. */
-    void end(boolean isReserved) {
-        isRefused = !isReserved;
-        ended.countDown();
+    void end(boolean isGranted) {
+        isReserved = isGranted;
+        hasEnded = true;
+        LockSupport.unpark(thread);
     }
 
     /** Returns whether the bytes are reserved. The caller keeps the tracker alive. */
-    boolean reserve(long tracker, long bytes, long nanoseconds) throws InterruptedException {
+    boolean reserve(UsageTracker owner, long tracker, long bytes, long nanoseconds) throws InterruptedException {
         long deadline = System.nanoTime() + nanoseconds;
+        // No request has this ticket. The first call of a native method needs memory, which the real one may not get.
+        Native.cancel(tracker, RESERVED);
         Native.tick(tracker);
         long ticket = Native.reserveAsync(tracker, bytes, this);
         if (ticket == NO_MEMORY) {
@@ -35,27 +44,33 @@ final class Waiter {
             return ticket == RESERVED;
         }
         try {
-            long tick = FIRST_TICK;
-            for (long left = nanoseconds; left > 0; left = deadline - System.nanoTime()) {
-                if (ended.await(Math.min(tick, left), TimeUnit.NANOSECONDS)) {
-                    return !isRefused;
-                }
-                Native.tick(tracker);
-                tick = Math.min(2 * tick, LONGEST_TICK);
+            sleep(tracker, deadline);
+        } catch (Throwable e) {
+            if (finish(tracker, ticket)) {
+                owner.decrease(bytes);
             }
-        } catch (InterruptedException e) {
-            if (giveUp(tracker, ticket)) {
-                throw e;
-            }
-            // The bytes came first, and the caller has to know.
-            Thread.currentThread().interrupt();
-            return true;
+            throw e;
         }
-        return !giveUp(tracker, ticket);
+        // If the bytes came first, the caller has to know, and the thread stays interrupted.
+        if (!finish(tracker, ticket) && Thread.interrupted()) {
+            throw new InterruptedException();
+        }
+        return isReserved;
     }
 
-    /** Returns false if it is too late: the bytes are reserved. */
-    private boolean giveUp(long tracker, long ticket) {
-        return Native.cancel(tracker, ticket) || isRefused;
+    private void sleep(long tracker, long deadline) {
+        for (long tick = FIRST_TICK; !hasEnded && !thread.isInterrupted(); tick = Math.min(tick + tick / 4, LONGEST_TICK)) {
+            long left = deadline - System.nanoTime();
+            if (left <= 0) {
+                return;
+            }
+            LockSupport.parkNanos(this, Math.min(tick, left));
+            Native.tick(tracker);
+        }
+    }
+
+    /** Ends the request, unless it has ended. Returns whether the bytes are reserved. */
+    private boolean finish(long tracker, long ticket) {
+        return (hasEnded || !Native.cancel(tracker, ticket)) && isReserved;
     }
 }

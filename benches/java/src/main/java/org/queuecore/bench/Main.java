@@ -60,7 +60,9 @@ public final class Main {
     }
 
     private void compareCounters(String name, String usage, int threads) throws Exception {
-        compare(name, CounterBench.class, usage, threads, agent, atomic);
+        String release = System.getProperty("release", "");
+        String[] other = release.isEmpty() ? atomic : new String[] {"-javaagent:" + release, unchanged[0], unchanged[1]};
+        compare(name, CounterBench.class, usage, threads, agent, other);
     }
 
     private void compareBrokers(String name, String workload, int producers) throws Exception {

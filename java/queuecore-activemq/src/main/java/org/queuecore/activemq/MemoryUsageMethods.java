@@ -85,7 +85,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     }
 
     private void count(long change) {
-        if (tracker.increase(change) || hasNewLimit() || !isWatched && listenerMark != NO_LISTENER && hasReached(listenerMark)) {
+        if (tracker.increase(change) || hasNewLimit() || listenerMark != NO_LISTENER && !isWatched && hasReached(listenerMark)) {
             withLock(this::caclPercentUsage);
         }
     }
@@ -113,7 +113,11 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
 
     @Override
     public boolean isFull() {
-        return tracker == null ? originalIsFull() : parent != null && parent.isFull() || hasReached(100);
+        UsageTracker counter = tracker;
+        if (counter == null) {
+            return originalIsFull();
+        }
+        return parent != null && parent.isFull() || counter.isFull() && (step == 1 || hasReached(100));
     }
 
     @Override

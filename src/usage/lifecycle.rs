@@ -1,0 +1,208 @@
+//! The way of a request through the levels. Each request ends in `end`, with an [`Outcome`].
+//!
+//! ```text
+//! submit --> list --> attempt ----------------------> end --> callback, or the thread wakes --> unlist
+//!                      |   ^                           ^
+//!           queued where it was refused                cancel, timeout, stop, close, set_limit
+//! ```
+//! The free functions run no callback but the request's own, so `serve` must follow them.
+
+use super::callback::call_host;
+use super::request::{Asker, Callback, Goal, Outcome, Request, Stage};
+use super::tracker::{Usage, full};
+use super::tree::Node;
+use crate::error::{Error, Result};
+use crate::memory::Shared;
+use crate::sync::{self, Ordering::*};
+use allocator_api2::boxed::Box;
+use allocator_api2::unsize_box;
+use std::time::Duration;
+
+impl Shared<Usage> {
+    /// Makes a request, and lets the thread sleep until it has ended or the time is over.
+    pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
+        let request = self.submit(goal, Asker::Host, None)?;
+        let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
+        loop {
+            if let Some(outcome) = request.sleep(deadline) {
+                unlist(&request);
+                self.serve();
+                return outcome.result();
+            }
+            for level in self.path() {
+                let waiters = &mut level.lock().waiters;
+                if waiters.is_queued(request.ticket) {
+                    waiters.queue(&request, level.count.limit());
+                    level.count.invalidate();
+                }
+            }
+            self.serve();
+            if deadline.is_some_and(|deadline| sync::now() >= deadline) {
+                end(&request, Outcome::TimedOut);
+            }
+        }
+    }
+
+    /// Makes a request with a callback. Returns its outcome too if it has ended at once; then there is no call. Otherwise
+    /// `store_ticket` gets the ticket before the callback can run.
+    pub(super) fn ask(
+        &self,
+        goal: Goal,
+        asker: Asker,
+        callback: impl Fn(Outcome) + Send + Sync + 'static,
+        store_ticket: impl FnOnce(u64),
+    ) -> Result<(Shared<Request>, Option<Outcome>)> {
+        let callback = Box::try_new_in(callback, self.heap().clone()).map_err(|_| Error::NoMemory)?;
+        let request = self.submit(goal, asker, Some(unsize_box!(callback)))?;
+        let outcome = request.publish(store_ticket);
+        if outcome.is_some() {
+            unlist(&request);
+            self.serve();
+        }
+        Ok((request, outcome))
+    }
+
+    fn submit(&self, goal: Goal, asker: Asker, callback: Option<Callback>) -> Result<Shared<Request>> {
+        let request = Shared::new(Request::new(self.clone(), goal, asker, callback), self.heap())?;
+        self.path()
+            .try_for_each(|level| level.list(&request))
+            .inspect_err(|_| self.unlist(&request, None))?;
+        match goal {
+            Goal::Below(_) => self.enqueue(&request),
+            _ => _ = attempt(&request, None),
+        }
+        self.serve();
+        Ok(request)
+    }
+
+    fn list(&self, request: &Shared<Request>) -> Result<()> {
+        // Declared before the lock, and so dropped after it.
+        let node = Node::new(request.ticket, request.clone(), request.heap())?;
+        let mut locked = self.lock();
+        let is_for_host = request.asker == Asker::Host;
+        if locked.is_stopped || is_for_host && request.origin.is_destroyed.load(Relaxed) {
+            return Err(Error::Stopped);
+        }
+        if is_for_host && request.bytes() > self.count.limit() {
+            return Err(full(self.count.limit()));
+        }
+        if request.is_sleeper() && locked.worker == Some(sync::thread_number()) {
+            return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
+        }
+        locked.waiters.waiting += u64::from(!matches!(request.goal, Goal::Below(_)));
+        locked.waiters.requests.insert(node);
+        Ok(())
+    }
+
+    /// Changes the limit, and ends the requests that it makes impossible or outdated.
+    pub(super) fn change_limit(&self, limit: i64) {
+        let mut locked = self.lock();
+        if self.count.limit() == limit {
+            return;
+        }
+        self.count.configure(|count| count.limit.store(limit, Relaxed));
+        self.count.allowance.fetch_min(limit / 2, Relaxed);
+        self.settle(&mut locked, None);
+        self.count.invalidate();
+        self.cursors.limit_changes.fetch_add(1, Release);
+        let changed_at = sync::next_number();
+        drop(locked);
+        self.serve();
+        self.end_all(|request| match request.asker {
+            _ if request.ticket > changed_at => None,
+            Asker::Host => (request.bytes() > limit).then_some(Outcome::TooLarge(limit)),
+            Asker::Cursor { .. } => Some(Outcome::LimitChanged),
+        });
+    }
+
+    /// Stops listed requests. All are marked first, since the end of one can make room for the next.
+    pub(super) fn stop_requests(&self, is_chosen: impl Fn(&Request) -> bool) {
+        for request in self.lock().waiters.listed_from(0).filter(|request| is_chosen(request)) {
+            request.is_stopped.store(true, Relaxed);
+        }
+        self.end_all(|request| {
+            (is_chosen(request) && request.is_stopped.load(Relaxed)).then_some(Outcome::Stopped)
+        });
+    }
+
+    fn end_all(&self, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
+        let mut next = 0;
+        loop {
+            let locked = self.lock();
+            let found = locked.waiters.listed_from(next).find_map(|it| Some((outcome_of(it)?, it.clone())));
+            let Some((outcome, request)) = found else { break };
+            next = request.ticket + 1;
+            self.visit(locked, request, |request| end(request, outcome));
+        }
+        self.serve();
+    }
+}
+
+impl Usage {
+    /// Does nothing to a request that has been unlisted.
+    fn enqueue(&self, request: &Request) {
+        let mut locked = self.lock();
+        locked.waiters.queue(request, self.count.limit());
+        self.count.invalidate();
+    }
+
+    fn unlist(&self, request: &Request, waited: Option<Duration>) {
+        let mut locked = self.lock();
+        let (waiters, ticket) = (&mut locked.waiters, request.ticket);
+        if waiters.dequeue(ticket) | waiters.waking.take_if(|waking| *waking == ticket).is_some() {
+            self.count.invalidate();
+        }
+        let node = waiters.requests.remove(ticket);
+        if node.is_some() && !matches!(request.goal, Goal::Below(_)) {
+            waiters.waiting -= 1;
+            waiters.waits += u64::from(waited.is_some());
+            waiters.waited += waited.unwrap_or_default();
+        }
+        drop(locked);
+        self.changed.notify_all();
+        self.parent.as_ref().inspect(|parent| parent.unlist(request, waited));
+        // Last, since the allocator is code of the host.
+        drop(node);
+    }
+}
+
+/// Grants a request, or queues it at the level that refuses it. Returns what `end` does.
+pub(super) fn attempt(request: &Request, queued_at: Option<&Usage>) -> Option<Stage> {
+    let refusing = match request.goal {
+        Goal::Below(_) => None,
+        _ => request.origin.charge(request.bytes(), Some(request)),
+    };
+    if let Some(level) = queued_at {
+        if refusing.is_some_and(|refusing| std::ptr::eq(refusing, level)) {
+            return None;
+        }
+        level.lock().waiters.dequeue(request.ticket);
+        request.has_moved.store(true, Relaxed);
+    }
+    if let Some(level) = refusing {
+        level.enqueue(request);
+        return None;
+    }
+    // Whoever has marked it as stopped ends it.
+    let stage = if request.is_stopped.load(Relaxed) { None } else { end(request, Outcome::Granted) };
+    if stage.is_none() {
+        request.origin.add(-request.bytes());
+    }
+    stage
+}
+
+/// Ends a request: wakes its thread, or calls its callback. Returns its stage until then; `None`: it is too late.
+pub(super) fn end(request: &Request, outcome: Outcome) -> Option<Stage> {
+    let stage = request.decide(outcome)?;
+    if stage == Stage::Published {
+        if let Some(callback) = request.callback.as_ref().filter(|_| outcome != Outcome::Cancelled) {
+            call_host(|| callback(outcome));
+        }
+        unlist(request);
+    }
+    Some(stage)
+}
+
+fn unlist(request: &Request) {
+    request.origin.unlist(request, Some(sync::now() - request.since));
+}
