@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # test-compat.sh [abi] [headers] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
 # working. Without arguments, it runs all four checks. They need `make build` and scripts/build-java.sh.
+# RELEASES selects some of them by version.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -61,6 +62,7 @@ check_java() {
 }
 
 while read -r -u 3 release commit; do
+    [[ " ${RELEASES:-$release} " == *" $release "* ]] || continue
     cd "$today"
     if ! scripts/has-commit.sh "$commit"; then
         [[ -z ${CI:-} ]] || exit 1
@@ -71,7 +73,9 @@ while read -r -u 3 release commit; do
     rm -rf "$sources"
     mkdir -p "$sources"
     git archive "$commit" | tar -x -C "$sources"
-    [[ ! -e tests/compat/$release.patch ]] || patch --quiet --force -p1 -d "$sources" <"tests/compat/$release.patch"
+    for changes in tests/compat/"$release"{,-*}.patch; do
+        [[ ! -e $changes ]] || patch --quiet --force -p1 -d "$sources" <"$changes"
+    done
     cd "$sources"
     for check in "$@"; do
         "check_$check"
