@@ -1,7 +1,9 @@
 # find_package(queuecore) defines two targets:
 #   queuecore::queuecore   the shared library
 #   queuecore::static      the static library
-# and queuecore_BLAZINGMQ_DIR, the folder with the map for BlazingMQ.
+# and two folders with headers for BlazingMQ:
+#   queuecore_BLAZINGMQ_DIR           the history header
+#   queuecore_BLAZINGMQ_BACKLOG_DIR   the backlog header
 # It works in an installed tree, and in a checkout after `make build` with -Dqueuecore_DIR=<checkout>/cmake.
 
 include(CMakeFindDependencyMacro)
@@ -29,6 +31,7 @@ else()
   set(queuecore_BLAZINGMQ_DIR "${_queuecore_root}/include/queuecore/blazingmq")
   get_filename_component(_queuecore_lib "${CMAKE_CURRENT_LIST_DIR}/../.." ABSOLUTE)
 endif()
+set(queuecore_BLAZINGMQ_BACKLOG_DIR "${queuecore_BLAZINGMQ_DIR}/backlog")
 if(NOT EXISTS "${_queuecore_lib}/libqueuecore.so")
   set(queuecore_FOUND FALSE)
   set(queuecore_NOT_FOUND_MESSAGE "${_queuecore_lib}/libqueuecore.so is missing; in a checkout, run `make build` first")

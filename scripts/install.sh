@@ -24,6 +24,7 @@ scripts/hide-symbols.sh "$root/$libdir/libqueuecore.a"
 install -Dm 644 -t "$root/include" include/queuecore.h include/queuecore.hpp
 install -Dm 644 -t "$root/include/queuecore" include/queuecore/*.hpp
 install -Dm 644 -t "$root/include/queuecore/blazingmq" bindings/blazingmq/*.h
+install -Dm 644 -t "$root/include/queuecore/blazingmq/backlog" bindings/blazingmq/backlog/*.h
 install -Dm 644 -t "$root/$libdir/cmake/queuecore" cmake/queuecoreConfig.cmake cmake/queuecoreConfigVersion.cmake
 mkdir -p "$root/$libdir/pkgconfig"
 sed "s|@VERSION@|$version|; s|@INCLUDE_FROM_LIB@|$(realpath -ms --relative-to="/$libdir" /include)|" \

@@ -24,9 +24,13 @@ tidy() {
     if [[ $file == *.h || $file == *.hpp ]]; then
         flags+=(-Wno-unused-function -Wno-unused-variable -Wno-pragma-once-outside-header)
     fi
+    # A header that wraps another of the same name only works when it is found in the include path.
+    if grep --quiet '^#include_next' "$file"; then
+        flags+=(-include "${file##*/}")
+    fi
     # By default, the analyzer spends seconds on each function that uses the C++ library.
     output=$(clang-tidy --quiet --header-filter="$headers" "$file" -- -Wall -Wextra "${flags[@]}" \
-        -Xclang -analyzer-config -Xclang max-nodes=10000 -Iinclude -Ibindings/blazingmq -Itests/blazingmq/bde 2>&1) ||
+        -Xclang -analyzer-config -Xclang max-nodes=10000 -Iinclude -Ibindings/blazingmq{,/backlog} -Itests/blazingmq/{bde,bmq} 2>&1) ||
         { echo "$output" && return 1; }
 }
 export -f tidy

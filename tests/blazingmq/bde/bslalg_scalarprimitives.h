@@ -13,5 +13,9 @@ struct ScalarPrimitives {
       new (address) TYPE(source);
     }
   }
+  template <class TYPE>
+  static void copyConstruct(TYPE* address, const TYPE& source, bslma::Allocator* allocator) {
+    construct(address, source, allocator);
+  }
 };
 }

@@ -1,0 +1,17 @@
+// Adds a check to BlazingMQ's header of the same name. If BlazingMQ changed the hash or the class of this map, the broker
+// would otherwise compile, and stall again.
+
+#ifndef INCLUDED_QUEUECORE_MQBS_DATASTORE
+#define INCLUDED_QUEUECORE_MQBS_DATASTORE
+
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wpedantic"
+#include_next <mqbs_datastore.h>
+#pragma GCC diagnostic pop
+
+#include <bmqc_orderedhashmap.h>
+
+static_assert(queuecore::detail::isLinearHashMap<BloombergLP::mqbs::DataStoreConfig::Records>,
+              "queuecore does not support this BlazingMQ: its map of records has another type");
+
+#endif

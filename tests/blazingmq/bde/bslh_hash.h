@@ -1,0 +1,5 @@
+#pragma once
+namespace BloombergLP::bslh {
+template <class ALGORITHM>
+struct Hash : ALGORITHM {};
+}

@@ -1,0 +1,6 @@
+#pragma once
+namespace BloombergLP::bsls {
+struct BlockGrowth {
+  enum Strategy { BSLS_GEOMETRIC };
+};
+}
