@@ -14,7 +14,7 @@ fn now() -> u64 {
     PLAYED_MILLISECONDS.get().unwrap()
 }
 
-fn pass_time(milliseconds: u64) {
+pub(super) fn pass_time(milliseconds: u64) {
     PLAYED_MILLISECONDS.set(Some(now() + milliseconds));
 }
 

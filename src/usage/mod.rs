@@ -34,6 +34,8 @@ mod fairness;
 mod fairness_tests;
 pub mod layout;
 mod lifecycle;
+#[cfg(all(test, not(loom)))]
+mod lifecycle_tests;
 mod listener;
 #[cfg(all(test, loom))]
 mod loom_models;
@@ -42,11 +44,15 @@ mod pending;
 mod percent;
 mod request;
 mod reservation;
+#[cfg(all(test, not(loom)))]
+mod rules_tests;
 mod serve;
 mod shards;
 #[cfg(all(test, not(loom)))]
 mod tests;
 pub(crate) mod tracker;
+#[cfg(all(test, not(loom)))]
+mod traffic_tests;
 mod tree;
 mod visit;
 mod waiters;

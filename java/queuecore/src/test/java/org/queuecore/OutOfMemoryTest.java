@@ -1,0 +1,77 @@
+package org.queuecore;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static java.util.concurrent.TimeUnit.MINUTES;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.File;
+import java.net.URISyntaxException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class OutOfMemoryTest {
+    /** Runs in a JVM of its own. Frees a full heap object by object, so that each allocation of a wait fails once. */
+    static final class FullHeap {
+        private static final Object[] BALLAST = new Object[100_000];
+        private static int objects;
+
+        private static void fill() {
+            for (int size = 1 << 16; size > 0; size /= 16) {
+                try {
+                    for (; ; objects++) {
+                        BALLAST[objects] = new byte[size - 1];
+                    }
+                } catch (OutOfMemoryError e) {
+                    // The smaller objects share the room of the last one.
+                    BALLAST[--objects] = null;
+                }
+            }
+        }
+
+        public static void main(String[] arguments) throws InterruptedException {
+            UsageTracker tracker = new UsageTracker(1000);
+            tracker.increase(1000);
+            // Loads the classes.
+            tracker.reserve(1, 1, MILLISECONDS);
+            fill();
+            int errors = 0;
+            for (int attempt = 0; attempt < 16; attempt++) {
+                try {
+                    tracker.reserve(1, 1, MILLISECONDS);
+                } catch (OutOfMemoryError e) {
+                    errors++;
+                }
+                BALLAST[--objects] = null;
+            }
+            while (objects > 0) {
+                BALLAST[--objects] = null;
+            }
+            tracker.decrease(1000);
+            if (errors == 0 || tracker.usage() != 0) {
+                throw new AssertionError(errors + " errors have left " + tracker.usage() + " bytes");
+            }
+        }
+    }
+
+    private static Path locationOf(Class<?> type) throws URISyntaxException {
+        return Path.of(type.getProtectionDomain().getCodeSource().getLocation().toURI());
+    }
+
+    @Test
+    void aWaitThatRunsOutOfMemoryLeavesNoRequest(@TempDir Path folder) throws Exception {
+        String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
+        String classes = locationOf(UsageTracker.class) + File.pathSeparator + locationOf(FullHeap.class);
+        Path log = folder.resolve("log");
+        Process process = new ProcessBuilder(java, "-Xmx8m", "-XX:+UseSerialGC", "-XX:-UseTLAB", "-cp", classes,
+                FullHeap.class.getName()).redirectErrorStream(true).redirectOutput(log.toFile()).start();
+        try {
+            assertTrue(process.waitFor(2, MINUTES), "the JVM hangs");
+            assertEquals(0, process.exitValue(), Files.readString(log));
+        } finally {
+            process.destroyForcibly();
+        }
+    }
+}

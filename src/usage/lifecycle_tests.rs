@@ -1,0 +1,61 @@
+//! Steps of a request that the public interface cannot reach on purpose, or only with a played clock.
+
+use super::fairness_tests::pass_time;
+use super::traffic_tests::{request, tracker};
+use super::*;
+use std::thread;
+
+/// The lock of the broker stops the thread after it has seen room in the group, and before it counts anything.
+#[test]
+fn a_reservation_that_loses_its_room_at_a_parent_gives_back_the_levels_below() {
+    for _ in 0..5 {
+        let broker = tracker(100, None);
+        let group = tracker(100, Some(&broker));
+        let queue = tracker(0, Some(&group));
+        broker.increase(100).unwrap();
+        thread::scope(|scope| {
+            let _locked = broker.lock();
+            scope.spawn(|| assert!(queue.try_reserve(10).is_err()));
+            // A thread that needs longer is refused earlier, with the same result.
+            thread::sleep(Duration::from_millis(2));
+            group.count.add(100, sync::processor());
+            broker.count.add(-100, sync::processor());
+        });
+        assert_eq!((queue.bytes(), group.bytes(), broker.bytes()), (0, 100, 0));
+    }
+}
+
+#[test]
+fn a_request_is_served_by_the_last_byte_that_it_needs() {
+    let usage = tracker(2000, None);
+    usage.increase(2000).unwrap();
+    let before_new_limit = request(&usage, 1000);
+    usage.set_limit(1000).unwrap();
+    let after_new_limit = request(&usage, 1000);
+    for is_served in [before_new_limit, after_new_limit] {
+        usage.set_bytes(1).unwrap();
+        assert!(!is_served());
+        usage.decrease(1).unwrap();
+        assert!(is_served());
+    }
+    let below = Pending::new(&usage, Goal::Below(50), Asker::Host, || {}).unwrap();
+    usage.set_bytes(500).unwrap();
+    assert!(!below.is_granted());
+    usage.decrease(1).unwrap();
+    assert!(below.is_granted());
+}
+
+#[test]
+fn each_level_counts_the_waits_for_space_and_their_time() {
+    let broker = tracker(100, None);
+    let queue = tracker(100, Some(&broker));
+    queue.increase(100).unwrap();
+    _ = (request(&queue, 10), request(&queue, 10), queue.notify_below(50, drop).unwrap());
+    pass_time(7);
+    queue.decrease(100).unwrap();
+    broker.stop();
+    assert_eq!(queue.reserve(100, None), Err(Error::Stopped));
+    for stats in [queue.stats(), broker.stats()] {
+        assert_eq!((stats.waiting, stats.waits, stats.waited), (0, 2, Duration::from_millis(14)));
+    }
+}
