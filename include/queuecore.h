@@ -21,7 +21,7 @@
  *           calls, and neither they nor a qc_allocator run under a lock of the library. One call can run the callbacks
  *           of other threads' requests, also of other trackers with the same root.
  * Memory    A tracker uses its qc_allocator until it, its children and its cursors are destroyed; if a callback destroys
- *           the last of them, until the call that runs this callback returns. A thread's first wait, also for a lock,
+ *           any of them, until the call that runs this callback returns. A thread's first wait, also for a lock,
  *           needs malloc, and ends the process if that fails.
  * Fork      The library starts no thread. A child process may use it, and its copies of all objects, only if no other
  *           thread was inside a call of the library at the time of the fork.
@@ -205,6 +205,12 @@ qc_status qc_history_erase(qc_history *history, qc_entry entry);
 // Removes a live message without remembering it, for example when it could not be stored.
 qc_status qc_history_forget(qc_history *history, qc_entry entry);
 
+// Removes a key, live or remembered, so that a retry is accepted: for a message whose write has failed, and that a purge
+// may have erased meanwhile. *out is what was known of the key.
+qc_status qc_history_forget_key(qc_history *history,
+                                const qc_key *key,
+                                qc_lookup *out);
+
 // Looks up a key. With now = QC_NO_TIME it is found until it has been removed, expired or not.
 qc_status qc_history_find(qc_history *history, const qc_key *key, int64_t now, qc_lookup *out);
 
@@ -246,7 +252,7 @@ qc_status qc_history_scan(qc_history *history,
 // is the present on the clock of the records: the time of the scan, plus what has passed since. Records of live
 // messages become remembered too; qc_history_readmit() makes them live. Expired records are skipped. A key that
 // is live here stays so, and one that is remembered keeps the later window. After QC_ERR_NO_MEMORY some records
-// may have been restored; the call can be repeated.
+// may have been restored; the call can be repeated. At max_remembered, records of live messages are forgotten first.
 qc_status qc_history_restore(qc_history *history,
                              const qc_record *records,
                              size_t count,
@@ -430,7 +436,7 @@ typedef enum qc_wait {
     QC_WAIT_COMMIT = 2,
     // The queue was full, and its usage is not yet below 7/8 of high_percent; or the next message does not fit.
     QC_WAIT_MEMORY = 3,
-    // A parent of the queue's tracker has no free memory, and the queue cannot borrow from its budget.
+    // A parent of the queue's tracker has no memory for pages, and the queue cannot borrow from its budget.
     QC_WAIT_PARENT = 4,
 } qc_wait;
 
@@ -541,7 +547,8 @@ qc_status qc_cursor_push_reserved(qc_cursor *cursor,
                                   int open,
                                   int *kept);
 
-// The write of a message is complete. Writes may be committed in any order.
+// The write of a message is complete. Writes may be committed in any order. A message that qc_cursor_push_reserved()
+// has kept beyond the high mark is discarded now, unless consumers keep up.
 qc_status qc_cursor_committed(qc_cursor *cursor, uint64_t sequence);
 
 // The write of a message failed. The cursor forgets the message.
@@ -552,8 +559,7 @@ qc_status qc_cursor_aborted(qc_cursor *cursor, uint64_t sequence);
 // QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
 // hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
 // wait, and a failed read is counted and makes the next page smaller.
-// max = 0 says that the consumers have left: it ends the wait, and passes the queue's turn on. If they hold nothing, it
-// also evicts what keeps a parent above 98 %. wait may be NULL.
+// max = 0 says that no consumer can take messages: it ends the wait, and passes the queue's turn on. wait may be NULL.
 qc_status qc_cursor_pull(qc_cursor *cursor,
                          size_t max,
                          qc_message *out,

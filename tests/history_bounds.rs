@@ -94,11 +94,11 @@ fn an_earlier_time_forgets_nothing() {
 
 #[test]
 fn a_time_in_the_future_does_not_stop_the_cleanup() {
-    for future in [1_000_000, 1 << 50, i64::MAX] {
+    for (future, remembered) in [(1_000_000, 11), (1 << 50, 10), (i64::MAX, 10)] {
         let mut history = history(10, 0);
         remember(&mut history, 0..1, future);
         (1..10_000).for_each(|number| remember(&mut history, number..number + 1, number as i64));
-        assert_eq!(history.stats().remembered, 11);
+        assert_eq!(history.stats().remembered, remembered);
     }
 }
 

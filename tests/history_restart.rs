@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use queuecore::Heap;
-use queuecore::history::{History, Options, Presence::*, Record, key_from_bytes};
+use queuecore::history::{Entry, History, Options, Presence::*, Record, key_from_bytes};
 
 /// Hosts store these keys: the values must never change. They are those of OpenSSL's SipHash.
 #[test]
@@ -66,4 +66,48 @@ fn restore_respects_what_is_there() {
     let found = [1, 2, 3, 4].map(|number| history.find(&record(number, 0).key, 139).before);
     assert_eq!(found, [Live, Absent, Remembered, Remembered]);
     assert_eq!((history.duplicates(), history.stats().forgotten_early), (0, 1));
+}
+
+#[test]
+fn restored_live_messages_do_not_push_acknowledged_ones_out() {
+    for live in [500..1_500, 0..1_000, 250..1_250] {
+        let options = Options { max_remembered: 1_000, ..Options::default() };
+        let mut history = History::new(100, &options, &Heap::default()).unwrap();
+        for number in 0..1_500 {
+            let entry = Entry::from_bits(live.contains(&number).into());
+            history.restore(&[Record { entry, ..record(number, 0) }], 0, 0).unwrap();
+            assert!(history.stats().remembered <= 1_000);
+        }
+        live.for_each(|number| _ = history.readmit(&record(number, 0).key, 0, 0, 0).unwrap());
+        assert_eq!((history.stats().live, history.stats().remembered), (1_000, 500));
+    }
+}
+
+#[test]
+fn a_purged_message_whose_write_fails_can_be_forgotten() {
+    let (mut history, key) = (History::new(100, &Options::default(), &Heap::default()).unwrap(), [1; 16]);
+    history.insert(&key, 0, 0, 0).unwrap();
+    history.purge(&mut Default::default());
+    assert_eq!(history.forget_key(&key).before, Remembered);
+    assert_eq!(history.insert(&key, 7, 0, 0).unwrap().before, Absent);
+    assert_eq!([history.forget_key(&key).value, history.forget_key(&key).value], [7, 0]);
+    assert_eq!((history.stats().live, history.stats().remembered), (0, 0));
+}
+
+#[test]
+fn a_clock_that_wraps_rejects_no_new_message_and_leaks_no_key() {
+    const MILLISECOND: i64 = 1_000_000;
+    for ids in [65_536, u64::MAX] {
+        let mut history = History::new(60_000 * MILLISECOND, &Options::default(), &Heap::default()).unwrap();
+        for number in 0..300_000 {
+            let now = i64::from((10 * number as u32).wrapping_sub(300_000)) * MILLISECOND;
+            let put = history.insert(&record(number % ids, 0).key, 0, now, now).unwrap();
+            assert_eq!(put.before, Absent);
+            history.erase(put.entry.unwrap()).unwrap();
+            if number == 20_000 {
+                assert_eq!(history.gc(0, usize::MAX).removed, 0, "one early time forgets nothing");
+            }
+        }
+        assert!((6_000..=6_001).contains(&history.stats().remembered));
+    }
 }

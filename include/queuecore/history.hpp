@@ -87,6 +87,14 @@ class History {
     bool erase(qc_entry entry) { return end(qc_history_erase, entry); }
     // Removes a live message without remembering it. Returns false if it is not live.
     bool forget(qc_entry entry) { return end(qc_history_forget, entry); }
+    // Removes a key, live or remembered, so that a retry is accepted: for a message whose write has failed, and that a purge
+    // may have erased meanwhile. Returns false if the key is unknown.
+    bool forget_key(const qc_key& key) {
+        qc_lookup known;
+        detail::check(qc_history_forget_key(history_.get(), &key, &known));
+        if (known.before == QC_LIVE) destroy(known.value);
+        return known.before != QC_ABSENT;
+    }
     // The queue is purged: erases up to `max` live messages, oldest first. Start with position = 0. Returns false at the
     // end. Other calls may come in between: messages that are inserted after the first call stay.
     bool purge(std::uint64_t& position, std::size_t max) {

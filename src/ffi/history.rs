@@ -245,6 +245,23 @@ pub unsafe extern "C" fn qc_history_forget(history: *mut qc_history, entry: qc_e
     unsafe { call_alone("history", history, |history| history.forget(entry_of(entry)?)) }
 }
 
+/// Removes a key, live or remembered, so that a retry is accepted: for a message whose write has failed, and that a purge
+/// may have erased meanwhile. *out is what was known of the key.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_history_forget_key(
+    history: *mut qc_history,
+    key: *const qc_key,
+    out: *mut qc_lookup,
+) -> qc_status {
+    // SAFETY: as the top of the header says.
+    unsafe {
+        call_alone("history", history, |history| {
+            let (key, out) = (input("key", key)?, Output::new("out", out)?);
+            Ok(out.write(history.forget_key(&key.bytes).into()))
+        })
+    }
+}
+
 /// Looks up a key. With now = QC_NO_TIME it is found until it has been removed, expired or not.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_find(
@@ -382,7 +399,7 @@ pub unsafe extern "C" fn qc_history_scan(
 /// is the present on the clock of the records: the time of the scan, plus what has passed since. Records of live
 /// messages become remembered too; qc_history_readmit() makes them live. Expired records are skipped. A key that
 /// is live here stays so, and one that is remembered keeps the later window. After QC_ERR_NO_MEMORY some records
-/// may have been restored; the call can be repeated.
+/// may have been restored; the call can be repeated. At max_remembered, records of live messages are forgotten first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_restore(
     history: *mut qc_history,
@@ -395,7 +412,12 @@ pub unsafe extern "C" fn qc_history_restore(
     unsafe {
         call_alone("history", history, |history| {
             let records = array("records", records, count)?;
-            history.restore_from(records, |one| (&one.key.bytes, one.value, one.inserted_at), old_now, now)
+            history.restore_from(
+                records,
+                |one| (&one.key.bytes, one.value, one.inserted_at, one.entry != 0),
+                old_now,
+                now,
+            )
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Batches: the same as single calls in a row, but their cache misses overlap.
 
 use super::log::Row;
-use super::{Entry, History, Key, Lookup, Record};
+use super::{Entry, History, Key, Lookup, Presence, Record};
 use crate::error::Result;
 
 /// Buckets are prefetched this many keys ahead: about as many misses as a processor core handles at once.
@@ -37,6 +37,7 @@ impl History {
     ///
     /// Records of live messages become remembered too; [`readmit`](Self::readmit) makes them live. Expired
     /// records are skipped. A key that is live here stays so, and one that is remembered keeps the later window.
+    /// At `max_remembered`, the records of live messages are forgotten first.
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options, Presence, Record}};
@@ -51,14 +52,19 @@ impl History {
     /// # Errors
     /// [`Error::NoMemory`](crate::Error::NoMemory). Some records may have been restored; the call can be repeated.
     pub fn restore(&mut self, records: &[Record], old_now: i64, now: i64) -> Result<()> {
-        self.restore_from(records, |record| (&record.key, record.value, record.inserted_at), old_now, now)
+        self.restore_from(
+            records,
+            |record| (&record.key, record.value, record.inserted_at, record.entry.is_some()),
+            old_now,
+            now,
+        )
     }
 
-    /// `restore` for any type of record. `fields` returns its key, value and time.
+    /// `restore` for any type of record. `fields` returns its key, value and time, and whether it was live.
     pub(crate) fn restore_from<T>(
         &mut self,
         records: &[T],
-        fields: impl Fn(&T) -> (&Key, u64, i64),
+        fields: impl Fn(&T) -> (&Key, u64, i64, bool),
         old_now: i64,
         now: i64,
     ) -> Result<()> {
@@ -66,16 +72,39 @@ impl History {
             records,
             |record| fields(record).0,
             |history, record, hash| {
-                let (key, value, inserted_at) = fields(record);
+                let (key, value, inserted_at, was_live) = fields(record);
                 let age = old_now.saturating_sub(inserted_at).max(0);
                 if age < history.window {
                     let row = Row { key: *key, value, inserted_at: now.saturating_sub(age), is_live: false };
-                    history.add(row, hash, now, false)?;
-                    history.limit_remembered();
+                    let added = history.add(row, hash, now, false)?;
+                    if history.max_remembered < u64::MAX {
+                        history.limit_restored(
+                            added.entry.filter(|_| was_live && added.before == Presence::Absent),
+                        );
+                    }
                 }
                 Ok(())
             },
         )
+    }
+
+    /// One more key is restored: removes one if that is too many.
+    fn limit_restored(&mut self, of_live_message: Option<Entry>) {
+        if let Some(entry) = of_live_message
+            && self.restored_live.len() as u64 <= self.max_remembered
+            && self.restored_live.try_reserve(1).is_ok()
+        {
+            self.restored_live.push(entry);
+        }
+        while self.remembered() > self.max_remembered
+            && let Some(entry) = self.restored_live.pop()
+        {
+            if self.log.is_remembered(entry) {
+                self.remove(entry.record());
+                self.forgotten_early += 1;
+            }
+        }
+        self.limit_remembered();
     }
 
     /// Calls `visit` with each item and the hash of its key, up to the first error.

@@ -43,7 +43,7 @@ impl History {
             if self.log.visit_live(deadline) {
                 continue;
             }
-            if self.log.has_expired(deadline) {
+            if let Some(deadline) = self.next_expired(now) {
                 self.remove_expired(deadline);
                 removed += 1;
             } else if !is_shrinking {
@@ -53,11 +53,12 @@ impl History {
         }
         let has_cleared = (0..=max / VISITS_PER_BLOCK).all(|_| self.free_cleared());
         let more =
-            has_cleared || self.log.has_expired(deadline) || (is_shrinking && self.index.is_oversized());
+            has_cleared || self.next_expired(now).is_some() || (is_shrinking && self.index.is_oversized());
         if is_idle && !more {
             self.moves.restart();
             self.log.trim(self.index.len(), &mut self.moves);
             self.index.trim_overflow();
+            self.restored_live = Vec::new_in(self.heap.clone());
         }
         Cleaned { removed, more }
     }
@@ -70,20 +71,28 @@ impl History {
         if self.log.has_expired(deadline) {
             self.remove_expired(deadline);
         }
-        if self.log.has_expired(deadline) || !self.cleared.is_empty() {
-            self.catch_up(deadline);
+        if self.log.has_expired(deadline) || !self.cleared.is_empty() || now < self.after_wrap.end {
+            self.catch_up(now);
         }
     }
 
     #[cold]
-    fn catch_up(&mut self, deadline: i64) {
+    fn catch_up(&mut self, now: i64) {
         self.free_cleared();
         for _ in 1..PER_INSERT {
-            if !self.log.has_expired(deadline) || !self.moves.allow(MOVED_BY_REST) {
+            let Some(deadline) = self.next_expired(now).filter(|_| self.moves.allow(MOVED_BY_REST)) else {
                 break;
-            }
+            };
             self.remove_expired(deadline);
         }
+    }
+
+    /// The deadline for `remove_expired`, if a key has expired.
+    fn next_expired(&mut self, now: i64) -> Option<i64> {
+        Some(self.deadline(now)).filter(|deadline| self.log.has_expired(*deadline)).or_else(|| {
+            let first = self.after_wrap.contains(&now).then(|| self.log.seek_first_remembered())?;
+            (self.horizon(now) < first && first <= LATEST).then_some(first)
+        })
     }
 
     #[inline(always)]
@@ -93,6 +102,10 @@ impl History {
             std::hint::cold_path();
             if self.window > 0 && now < self.deadline(self.latest) {
                 self.log.seal_tail();
+            }
+            if self.horizon(now) < self.latest {
+                // Only after a window on the new clock, so that one wrong time forgets nothing.
+                self.after_wrap = now + self.window..self.after_wrap.end.max(self.latest);
             }
         }
         self.latest = now;

@@ -35,6 +35,7 @@ use allocator_api2::vec::Vec;
 use hash::KeyHash;
 use index::{Home, Index, Moves, prefetch};
 use log::{LATEST, Log, Row};
+use std::ops::Range;
 
 /// The identifier of a message.
 pub type Key = [u8; 16];
@@ -122,6 +123,8 @@ pub struct History {
     duplicates: u64,
     /// `now` of the latest insertion or cleanup: `forgotten_early` does not count what had expired by then.
     latest: i64,
+    /// After the clock has started anew: the times at which keys from before are removed.
+    after_wrap: Range<i64>,
     moves: Moves,
     /// What `clear` has left to free.
     cleared: Vec<(Log, Index), Heap>,
@@ -130,11 +133,16 @@ pub struct History {
     log: Log,
     /// Where the log ended at the last `gc`.
     end_at_gc: Option<Entry>,
+    /// Restored keys of live messages. `readmit` will bring them back, so they go first at `max_remembered`.
+    restored_live: Vec<Entry, Heap>,
     heap: Heap,
 }
 
 /// The longest window, about a year. A longer one counts as this.
 const MAX_WINDOW: i64 = 1 << 55;
+
+/// A key that is more than a window and this far ahead of `now` has expired: the clock has wrapped or started anew.
+const DAY: i64 = 86_400_000_000_000;
 
 struct Keys<'a>(&'a Log, &'a KeyHash);
 
@@ -169,6 +177,8 @@ impl History {
             duplicates: 0,
             end_at_gc: None,
             latest: i64::MIN,
+            after_wrap: i64::MIN..i64::MIN,
+            restored_live: Vec::new_in(heap.clone()),
             cleared: Vec::new_in(heap.clone()),
             heap: heap.clone(),
         };
@@ -306,7 +316,10 @@ impl History {
             Some(Row { is_live: true, value, .. }) => {
                 Lookup { entry: Some(self.log.entry(record)), value, before: Presence::Live }
             }
-            Some(Row { inserted_at, value, .. }) if now == NO_TIME || inserted_at > self.deadline(now) => {
+            Some(Row { inserted_at, value, .. })
+                if now == NO_TIME
+                    || (inserted_at > self.deadline(now) && inserted_at <= self.horizon(now)) =>
+            {
                 Lookup { entry: None, value, before: Presence::Remembered }
             }
             _ => Lookup::ABSENT,
@@ -317,6 +330,11 @@ impl History {
     #[inline(always)]
     fn deadline(&self, now: i64) -> i64 {
         if self.window == 0 { LATEST } else { now.max(i64::MIN + self.window) - self.window }
+    }
+
+    /// Keys from after this time have expired too.
+    fn horizon(&self, now: i64) -> i64 {
+        now.saturating_add(self.window + DAY)
     }
 
     /// Returns what is known of a key. With [`NO_TIME`] it is found until it has been removed, expired or
@@ -355,6 +373,25 @@ impl History {
         let key = self.log.remove_live(entry, &mut self.moves).ok_or_else(|| not_found(entry))?;
         self.index.remove(self.index.home(self.hash.of(&key)), entry.record(), &mut self.moves);
         Ok(())
+    }
+
+    /// Removes a key, live or remembered, so that a retry is accepted: for a message whose write has failed, and that a purge
+    /// may have erased meanwhile. Returns what was known of it.
+    pub fn forget_key(&mut self, key: &Key) -> Lookup {
+        self.moves.restart();
+        let home = self.index.home(self.hash.of(key));
+        let Some(record) = self.index.find(home, |record| self.log.key(record) == Some(key)) else {
+            return Lookup::ABSENT;
+        };
+        let known = self.look_up(record, NO_TIME);
+        self.remove(record);
+        known
+    }
+
+    fn remove(&mut self, record: u32) {
+        if let Some(key) = self.log.remove(record, &mut self.moves) {
+            self.index.remove(self.index.home(self.hash.of(&key)), record, &mut self.moves);
+        }
     }
 
     /// Returns the live message after another one, in the order of insertion; the first one after `None`. The

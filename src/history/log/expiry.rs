@@ -58,7 +58,7 @@ impl Log {
         self.head.oldest = dense.time(dense.first_remembered);
         if is_thin && number != self.tail {
             if left == 0 || number != self.thin {
-                self.settle(number, moves);
+                self.update_chunk(number, moves);
             } else if left <= 3 {
                 self.prefetch_next_head(left, &|key| prefetch(hash.of(key)));
             }

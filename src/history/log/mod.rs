@@ -20,7 +20,7 @@
 //!   of records, in whatever order they leave.
 //! - The tree knows which chunks have live records. The tail always counts as one of them.
 //!
-//! `settle` restores them after any change to a chunk. The inlined paths skip it where it would do nothing.
+//! `update_chunk` restores them after any change to a chunk. The inlined paths skip it where it would do nothing.
 
 mod chunk;
 mod dense;
@@ -193,7 +193,7 @@ impl Log {
         if row.is_live {
             self.live_len += 1;
         } else if place == tail.first_remembered {
-            self.settle(self.tail, moves);
+            self.update_chunk(self.tail, moves);
         }
         Ok(Entry::new(self.generation, join(self.tail, place)))
     }
@@ -228,7 +228,7 @@ impl Log {
 
     fn close_tail(&mut self, moves: &mut Moves) {
         let tail = replace(&mut self.tail, NONE);
-        self.settle(tail, moves);
+        self.update_chunk(tail, moves);
     }
 
     // ---------------------------------------------------------------------------------------------------- look up
@@ -250,6 +250,11 @@ impl Log {
         Entry::new(self.tree.nodes[split(record).0].generation, record)
     }
 
+    pub(super) fn is_remembered(&self, entry: Entry) -> bool {
+        let place = split(entry.record()).1;
+        self.node_of(entry).is_some_and(|node| node.chunk.next(place, Wanted::Remembered) == Some(place))
+    }
+
     pub(super) fn is_live(&self, entry: Entry) -> bool {
         let place = split(entry.record()).1;
         self.node_of(entry).is_some_and(|node| node.chunk.next(place, Wanted::Live) == Some(place))
@@ -264,7 +269,7 @@ impl Log {
         let Some(dense) = self.dense_of_live(entry) else { return self.erase_sparse(entry, moves) };
         dense.erase(place);
         if place == dense.first_remembered || (dense.live_len == 0 && number != self.tail) {
-            self.settle(number, moves);
+            self.update_chunk(number, moves);
         }
         self.live_len -= 1;
         true
@@ -278,7 +283,7 @@ impl Log {
         let (number, place) = split(entry.record());
         self.tree.nodes[number].chunk.erase(place);
         self.live_len -= 1;
-        self.settle(number, moves);
+        self.update_chunk(number, moves);
         true
     }
 
@@ -292,7 +297,7 @@ impl Log {
         let key = *dense.key(place);
         dense.remove_live(place);
         if (dense.live_len == 0 || (dense.is_thin() && number != self.thin)) && number != self.tail {
-            self.settle(number, moves);
+            self.update_chunk(number, moves);
         }
         self.live_len -= 1;
         Some(key)
@@ -305,7 +310,7 @@ impl Log {
         let row = self.row(record)?;
         self.tree.nodes[number].chunk.remove(place, moves);
         self.live_len -= u64::from(row.is_live);
-        self.settle(number, moves);
+        self.update_chunk(number, moves);
         Some(row.key)
     }
 
@@ -313,7 +318,7 @@ impl Log {
 
     /// After a change to a chunk: tells the tree, and frees what is no longer needed.
     #[cold]
-    fn settle(&mut self, number: u32, moves: &mut Moves) {
+    fn update_chunk(&mut self, number: u32, moves: &mut Moves) {
         let Some(Node { chunk, .. }) = self.tree.nodes.get(number) else { return };
         let (has_records, has_live) = chunk.contents();
         self.set_oldest(number, chunk.oldest());
