@@ -1,14 +1,23 @@
 #!/usr/bin/env bash
-# test-compat.sh [abi] [headers] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
-# working. Without arguments, it runs all four checks. They need `make build` and scripts/build-java.sh.
+# test-compat.sh [brokers] [abi] [headers] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
+# working. Without arguments, it runs all checks. They need `make build` and scripts/build-java.sh.
 # RELEASES selects some of them by version.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 today=$PWD
-(($#)) || set -- abi headers rust java
+(($#)) || set -- brokers abi headers rust java
 
 # Each check runs in a copy of the release's sources.
+
+# Random brokers do no worse with today's library than with the release's.
+check_brokers() {
+    quietly cargo build --release --locked --target-dir ../library
+    g++ -std=c++17 -O1 -Iinclude "$today/tests/compat/random_brokers.cpp" -L../library/release -lqueuecore -o ../brokers
+    LD_LIBRARY_PATH=../library/release timeout 600 ../brokers >../brokers-release.txt
+    LD_LIBRARY_PATH=$target/release timeout 600 ../brokers >../brokers-today.txt
+    "$today/tests/compat/compare_brokers.py" ../brokers-{release,today}.txt
+}
 
 # Its C and C++ tests, examples and demo, built with its headers, run with today's library.
 check_abi() {

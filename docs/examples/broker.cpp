@@ -15,6 +15,8 @@ using Task = std::function<void()>;
 using Row = std::vector<std::string>;
 using Rows = std::vector<Row>;
 using std::to_string;
+using std::chrono::steady_clock;
+using namespace std::chrono_literals;
 
 class Mailbox {
   public:
@@ -23,9 +25,10 @@ class Mailbox {
         tasks_.push_back(std::move(task));
         posted_.notify_one();
     }
+    // After 10 ms without a task, returns one that does nothing.
     Task take() {
         std::unique_lock lock(mutex_);
-        posted_.wait(lock, [&] { return !tasks_.empty(); });
+        if (!posted_.wait_for(lock, 10ms, [&] { return !tasks_.empty(); })) return [] {};
         Task task = std::move(tasks_.front());
         tasks_.pop_front();
         return task;
@@ -37,8 +40,8 @@ class Mailbox {
     std::deque<Task> tasks_;
 };
 
-// Runs tasks on the main thread and statements on the worker, both in order. An error of SQLite ends this program; a real
-// broker calls Cursor::fetch_failed() after a read, and Cursor::aborted() and History::forget() after a write.
+// Runs tasks on the main thread and statements on the worker, both in order. A failed read ends this program; a real broker
+// calls Cursor::fetch_failed().
 class Loop {
   public:
     Loop() { check(sqlite3_open("", &database_)); } // a temporary file
@@ -47,16 +50,28 @@ class Loop {
         worker_.join();
         sqlite3_close(database_);
     }
-    void post(Task task) {
-        ++pending_;
-        tasks_.post(std::move(task));
+    // The loop is not idle until finish() has been called for each begin(), and its task has run.
+    void begin() { ++pending_; }
+    void finish(Task task) { tasks_.post([this, run = std::move(task)] { run(), --pending_; }); }
+    void post(Task task) { begin(), finish(std::move(task)); }
+    void sql(const char* text, const Row& values, const std::function<void(const Rows&)>& done = [](const Rows&) {},
+             const Task& failed = nullptr) {
+        begin();
+        statements_.post([this, text, values, done, failed] {
+            try {
+                finish([done, rows = execute(text, values)] { done(rows); });
+            } catch (const std::runtime_error&) {
+                if (!failed) throw;
+                finish(failed);
+            }
+        });
     }
-    void sql(const char* text, const Row& values, const std::function<void(const Rows&)>& done = [](const Rows&) {}) {
-        ++pending_;
-        statements_.post([this, text, values, done] { tasks_.post([done, rows = execute(text, values)] { done(rows); }); });
-    }
-    void run_until_idle() {
-        for (; pending_ > 0; --pending_) tasks_.take()();
+    void run_until_idle(const Task& on_timer) {
+        for (auto next = steady_clock::now() + 10ms; pending_ > 0; tasks_.take()()) {
+            if (steady_clock::now() < next) continue;
+            on_timer();
+            next = steady_clock::now() + 10ms;
+        }
     }
 
   private:
@@ -88,7 +103,7 @@ class Loop {
     std::thread worker_{[this] { while (const Task task = statements_.take()) task(); }};
 };
 
-enum Answer : std::uint8_t { accepted, duplicate, busy };
+enum Answer : std::uint8_t { accepted, duplicate, waits_for_memory };
 
 // The row of a message that is acknowledged or purged stays without its body, so that its ID survives a restart.
 class Queue : queuecore::Store {
@@ -102,7 +117,7 @@ class Queue : queuecore::Store {
         loop_.sql("SELECT sequence, id, unixepoch() - time, body IS NULL FROM messages ORDER BY 1", {}, [this](const Rows& rows) {
             for (const Row& row : rows) {
                 last_ = std::stoull(row[0]);
-                const auto put = history_.readmit(key(row[1]), last_, now() - std::stoll(row[2]) * second, now());
+                const auto put = history_.readmit(key(row[1]), 0, now() - std::stoll(row[2]) * second, now());
                 if (row[3] == "1") history_.erase(put.entry);
             }
             cursor_.open(1, last_);
@@ -112,20 +127,26 @@ class Queue : queuecore::Store {
     // Confirm a duplicate to its producer only when the open writes have finished: that of the original may still fail.
     Answer publish(const std::string& id, const std::string& text) {
         if (text.size() > limit) throw std::length_error("the message is larger than its queue's limit");
-        if (history_.find(key(id), now()).is_duplicate()) return duplicate; // needs no memory
-        auto room = memory_.try_acquire(text.size());
-        if (!room && credit_ == 0 && cursor_.evict(text.size()) > 0) room = memory_.try_acquire(text.size());
-        if (!room || history_.insert(key(id), last_ + 1, now()).is_full()) return busy;
+        if (history_.insert(key(id), 0, now()).is_duplicate()) return duplicate;
+        if (auto room = memory_.try_acquire(text.size())) {
+            write(id, text, std::move(room));
+            return accepted;
+        }
+        loop_.begin();
+        memory_.reserve_async(text.size(), [this, id, text](qc_status status) { // on any thread
+            loop_.finish([this, id, text, status] {
+                if (status == QC_OK) write(id, text, memory_.adopt(text.size()));
+                else history_.forget_key(key(id));
+            });
+        });
+        return waits_for_memory;
+    }
 
-        const qc_message message = load(++last_, id, text);
-        if (!cursor_.push_reserved(message, room, /*is_open=*/true)) discard(message);
-        // What the cursor has not taken over counts until it is written. So a slow disk slows the producers down.
-        loop_.sql("INSERT INTO messages VALUES (?, ?, ?, unixepoch())", {to_string(last_), id, text},
-                  [this, sequence = last_, bytes = room.detach()](const Rows&) {
-                      memory_.decrease(bytes);
-                      cursor_.committed(sequence); // now confirm it to the producer
-                  });
-        return accepted;
+    void on_timer() {
+        memory_.tick();
+        // A request that waits does not fail, and no consumer will free the cache for it.
+        if (credit_ == 0 && memory_.stats().waiting > 0) cursor_.evict(limit / 4);
+        history_.gc(now(), 1000);
     }
 
     void consume(std::size_t credit, std::function<void(const std::string& id, const std::string& text)> consumer) {
@@ -139,7 +160,8 @@ class Queue : queuecore::Store {
         loop_.sql("UPDATE messages SET body = NULL", {}, [this](const Rows&) { cursor_.clear(); });
         purge_history(0);
     }
-    std::uint64_t live() const { return history_.stats().live; }
+    qc_history_stats stats() const { return history_.stats(); }
+    std::uint64_t reads() const { return cursor_.stats().fetches; }
 
   private:
     static constexpr std::int64_t second = 1'000'000'000, window = 300 * second;
@@ -148,6 +170,22 @@ class Queue : queuecore::Store {
         std::string id, text;
     };
 
+    void write(const std::string& id, const std::string& text, queuecore::Reservation room) {
+        const qc_message message = load(++last_, id, text);
+        if (!cursor_.push_reserved(message, room, /*is_open=*/true)) discard(message);
+        // What the cursor has not taken over counts until it is written. So a slow disk slows the producers down.
+        const std::uint64_t bytes = room.detach();
+        const auto written = [this, sequence = last_, bytes](const Rows&) {
+            memory_.decrease(bytes);
+            cursor_.committed(sequence); // now confirm it to the producer
+        };
+        const auto failed = [this, id, sequence = last_, bytes] {
+            memory_.decrease(bytes);
+            cursor_.aborted(sequence);
+            history_.forget_key(key(id)); // not forget(): a purge may have erased the entry
+        };
+        loop_.sql("INSERT INTO messages VALUES (?, ?, ?, unixepoch())", {to_string(last_), id, text}, written, failed);
+    }
     void dispatch() {
         std::array<qc_message, 50> messages{};
         const std::size_t count = cursor_.pull(messages.data(), std::min(credit_, messages.size()));
@@ -162,7 +200,7 @@ class Queue : queuecore::Store {
         if (count > 0) loop_.post([this] { dispatch(); }); // otherwise on_ready does
     }
     void purge_history(std::uint64_t position) {
-        if (history_.purge(position, 100)) loop_.post([this, position] { purge_history(position); });
+        if (history_.purge(position, 1000)) loop_.post([this, position] { purge_history(position); });
     }
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
@@ -184,7 +222,7 @@ class Queue : queuecore::Store {
         return {sequence, reinterpret_cast<std::uintptr_t>(new Body{id, text}), static_cast<std::uint32_t>(text.size()), 0};
     }
     qc_key key(const std::string& id) const { return queuecore::key_from_bytes(id, secret_); }
-    static std::int64_t now() { return std::chrono::nanoseconds(std::chrono::steady_clock::now().time_since_epoch()).count(); }
+    static std::int64_t now() { return std::chrono::nanoseconds(steady_clock::now().time_since_epoch()).count(); }
 
     Loop& loop_;
     qc_key secret_{};
@@ -198,33 +236,42 @@ class Queue : queuecore::Store {
 
 int main() {
     Loop loop;
-    loop.sql("CREATE TABLE messages (sequence INTEGER PRIMARY KEY, id TEXT, body TEXT, time INTEGER)", {});
+    loop.sql("CREATE TABLE messages (sequence INTEGER PRIMARY KEY, id TEXT, body TEXT CHECK (body != 'bad'), time INTEGER)", {});
     const queuecore::Usage broker(1'000'000);
     std::optional<Queue> queue(std::in_place, loop, broker);
-    const auto send_and_receive = [&](int messages, std::size_t credit) {
-        loop.run_until_idle();
-        std::array<int, 3> answers{};
-        for (int id = 1; id <= messages;) {
-            const Answer answer = queue->publish(to_string(id), std::string(1000, 'x'));
-            ++answers[answer];
-            if (answer == busy) loop.run_until_idle(); // a real broker stops reading from the socket
-            else ++id;
+    const auto run = [&] { loop.run_until_idle([&] { queue->on_timer(); }); };
+    const auto send = [&](int first, int last, std::size_t size = 1000) {
+        run();
+        for (int id = first; id <= last; ++id) {
+            // A real broker stops reading from this producer's socket.
+            if (queue->publish(to_string(id), std::string(size, 'x')) == waits_for_memory) run();
         }
+        run();
+    };
+    const auto receive = [&](std::size_t credit, const Task& meanwhile) {
         Row ids;
         queue->consume(credit, [&](const std::string& id, const std::string&) { ids.push_back(id); });
-        loop.run_until_idle();
+        meanwhile();
         queue->consume(0, nullptr); // the consumer leaves
-        std::cout << answers[accepted] << " accepted, " << answers[duplicate] << " duplicates, " << answers[busy]
-                  << " pauses; received " << ids.front() << " to " << ids.back() << "; " << queue->live() << " left\n";
+        const qc_history_stats stats = queue->stats();
+        std::cout << "received " << ids.front() << " to " << ids.back() << "; " << stats.live << " left, " << stats.duplicates
+                  << " duplicates\n";
     };
-    send_and_receive(1000, 300);
+    receive(1000, [&] { send(1, 500); });
+    std::cout << queue->reads() << " reads while the consumer keeps up\n";
+    send(501, 999);
+    send(1000, 1000, 40'000); // needs the room of the cache
     queue.emplace(loop, broker); // a restart: only the database remains
-    send_and_receive(1010, 300);
+    send(1, 1010);
+    receive(300, run);
+    queue->publish("1011", "bad"); // its write fails after the purge
     queue->purge();
-    send_and_receive(1020, 300);
+    send(1011, 1020);
+    receive(300, run);
     std::cout << broker.bytes() << " bytes in use\n";
 }
-// prints: 1000 accepted, 0 duplicates, 9 pauses; received 1 to 300; 700 left
-// prints: 10 accepted, 1000 duplicates, 0 pauses; received 301 to 600; 410 left
-// prints: 10 accepted, 1010 duplicates, 0 pauses; received 1011 to 1020; 0 left
+// prints: received 1 to 500; 0 left, 0 duplicates
+// prints: 0 reads while the consumer keeps up
+// prints: received 501 to 800; 210 left, 1000 duplicates
+// prints: received 1011 to 1020; 0 left, 1000 duplicates
 // prints: 0 bytes in use

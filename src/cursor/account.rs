@@ -9,7 +9,7 @@
 //!
 //! The exceptions are the host's `increase`, and the one message that a cursor without a hard limit may load unpaid.
 
-use super::policy::{Demand, Parent, mark_for, queue_room};
+use super::policy::{ACTIVE_MARK, Demand, Marks, Parent, mark_for, queue_room, room};
 use super::store::Message;
 use crate::error::Result;
 use crate::memory::Shared;
@@ -25,10 +25,10 @@ pub(super) struct Account {
     /// The messages in memory, which `usage` counts.
     charged: u64,
     /// The part of them that `budget` counts too.
-    borrowed: u64,
+    pub borrowed: u64,
     /// The part for which nothing was reserved. It leaves first, and repays no loan.
     unpaid: u64,
-    /// Room for the page that is being read.
+    /// Room for the page that is being read, or that a pull has left for the next call to give back.
     pub claim: Claim,
 }
 
@@ -65,9 +65,17 @@ impl Account {
         self.usage.path().skip(1).filter(|parent| parent.limit() > 0).map(|parent| (parent, rules(parent)))
     }
 
-    /// The lowest answer of all parents; `u64::MAX` without any.
-    pub fn strictest(&self, rule: impl Fn(Parent) -> u64) -> u64 {
-        self.parents().map(|(_, parent)| rule(parent)).fold(u64::MAX, u64::min)
+    /// The mark that keeps the queue from borrowing now, if any.
+    pub fn marks_to_borrow(&self, demand: &Demand) -> Marks {
+        let marks =
+            || self.parents().filter(|_| demand.held_bytes > 0).map(|(_, it)| it.marks_to_borrow(demand));
+        let budget = marks().filter_map(|marks| marks.budget).min();
+        let budget = budget.filter(|mark| !is_below(self.budget.as_ref(), *mark));
+        let parent = marks().filter_map(|marks| marks.parent).min();
+        Marks {
+            parent: parent.filter(|mark| budget.is_none() && !is_below(self.usage.parent(), *mark)),
+            budget,
+        }
     }
 
     /// Whether all parents let a new message stay in memory.
@@ -88,38 +96,50 @@ impl Account {
         self.charged -= bytes;
         self.usage.count(-(bytes as i64));
         if self.borrowed + self.unpaid > 0 {
-            let repaid = bytes.saturating_sub(self.unpaid).min(self.borrowed);
-            self.unpaid = self.unpaid.saturating_sub(bytes);
-            self.borrowed -= repaid;
-            give_back(self.budget.as_ref(), repaid);
+            self.repay(bytes);
         }
     }
 
-    /// Raises the claim as far as the rules allow. Returns the bytes that may be read. A queue that fills a batch borrows what
-    /// it asks for, or a share, if that is free but held back for a waiting request.
-    pub fn claim_page(&mut self, demand: &Demand, is_filling_batch: bool) -> u64 {
-        let own = self.claim.free;
-        let free = |(usage, parent): (&Shared<Usage>, Parent)| {
-            parent.read_from_free(used(usage).saturating_sub(own), demand)
+    fn repay(&mut self, bytes: u64) {
+        let repaid = bytes.saturating_sub(self.unpaid).min(self.borrowed);
+        self.unpaid = self.unpaid.saturating_sub(bytes);
+        self.borrowed -= repaid;
+        give_back(self.budget.as_ref(), repaid);
+    }
+
+    /// Messages have left memory to make room for a read. The parents go on counting their bytes, as a claim.
+    pub fn release_to_claim(&mut self, bytes: u64) {
+        self.charged -= bytes;
+        self.usage.count_here(-(bytes as i64));
+        self.claim.free += bytes;
+    }
+
+    /// Raises the claim to so many bytes, as far as the rules allow. Returns the bytes that may be read.
+    pub fn claim_page(&mut self, demand: &Demand, bytes: u64) -> u64 {
+        let (Some(parent), Some(budget)) = (self.usage.parent(), &self.budget) else { return bytes };
+        let Some(free) =
+            self.parents().map(|(usage, parent)| room(used(usage), parent.limit, ACTIVE_MARK)).min()
+        else {
+            return bytes;
         };
-        let Some(free) = self.parents().map(free).min() else { return demand.page_bytes };
-        let missing = free.saturating_sub(self.claim.bytes());
-        self.claim.free += self.usage.parent().map_or(0, |parent| parent.reserve_up_to(missing));
-        let mut loan = self.strictest(|parent| parent.read_from_budget(demand));
-        if is_filling_batch {
-            let wanted = demand.wanted_bytes.unwrap_or(0).max(self.strictest(Parent::share));
-            loan = loan.max(wanted.min(free));
+        self.claim.free += parent.reserve_up_to(bytes.saturating_sub(self.claim.bytes()).min(free));
+        if self.claim.bytes() < bytes
+            && (self.claim.loan > 0 || self.marks_to_borrow(demand) == Marks::default())
+        {
+            let loans = parent.path().zip(budget.path()).map(|(usage, budget)| {
+                rules(usage).loan(used(usage), used(budget).saturating_sub(self.claim.loan), demand)
+            });
+            self.claim.loan +=
+                budget.reserve_up_to(loans.fold(bytes, u64::min).saturating_sub(self.claim.bytes()));
         }
-        let missing = loan.saturating_sub(self.claim.bytes());
-        self.claim.loan += self.budget.as_ref().map_or(0, |budget| budget.reserve_up_to(missing));
-        self.claim.bytes().min(demand.page_bytes)
+        self.claim.bytes().min(bytes)
     }
 
     /// Raises the claim to so many bytes, if they are to be had at once.
-    pub fn claim_exactly(&mut self, bytes: u64, may_borrow: bool) -> bool {
+    pub fn claim_exactly(&mut self, bytes: u64, may_reserve: bool, may_borrow: bool) -> bool {
         let missing = bytes.saturating_sub(self.claim.bytes());
         let (Some(parent), Some(budget)) = (self.usage.parent(), &self.budget) else { return true };
-        if missing == 0 || parent.try_reserve(missing).is_ok() {
+        if missing == 0 || may_reserve && parent.try_reserve(missing).is_ok() {
             self.claim.free += missing;
         } else if may_borrow && budget.try_reserve(missing).is_ok() {
             self.claim.loan += missing;
@@ -137,7 +157,7 @@ impl Account {
             let (room, mut count, mut bytes) = (queue_room(used, limit, can_make_room), 0, 0);
             for message in page {
                 let size = u64::from(message.size_bytes);
-                let can_wait = count > 0 || (can_make_room && mark_for(message.size_bytes, limit).is_some());
+                let can_wait = count > 0 || (can_make_room && mark_for(size, limit).is_some());
                 if can_wait && bytes + size > room {
                     break;
                 }
@@ -154,26 +174,43 @@ impl Account {
         }
     }
 
-    /// Counts a page that has arrived, and gives back the rest of the claim.
-    pub fn settle(&mut self, bytes: u64) {
-        let Claim { free, loan, queue } = take(&mut self.claim);
-        let borrowed = bytes.saturating_sub(free).min(loan);
+    /// Counts a page that has arrived, and pays for it from the claim. A message beyond the claim takes no loan.
+    pub fn charge_page(&mut self, bytes: u64) {
+        let free = bytes.min(self.claim.free);
+        let loan = if bytes <= self.claim.bytes() { bytes - free } else { 0 };
+        self.claim.free -= free;
+        self.claim.loan -= loan;
         self.charged += bytes;
-        self.borrowed += borrowed;
-        self.unpaid += bytes.saturating_sub(free + loan);
-        self.usage.count_here(bytes as i64 - queue as i64);
-        self.usage.parent().inspect(|parent| parent.count(bytes as i64 - free as i64));
-        give_back(self.budget.as_ref(), loan - borrowed);
+        self.borrowed += loan;
+        self.unpaid += bytes - free - loan;
+        self.usage.count_here(bytes as i64 - take(&mut self.claim.queue) as i64);
+        self.usage.parent().inspect(|parent| parent.count((bytes - free) as i64));
+    }
+
+    /// Gives back what the claim has beyond another one, and the loans for messages that `release_to_claim` took.
+    pub fn reduce_claim(&mut self, most: Claim) {
+        let (free, loan) =
+            (self.claim.free.saturating_sub(most.free), self.claim.loan.saturating_sub(most.loan));
+        self.claim.free -= free;
+        self.claim.loan -= loan;
+        give_back(self.usage.parent(), free);
+        give_back(self.budget.as_ref(), loan);
+        self.repay((self.borrowed + self.unpaid).saturating_sub(self.charged + self.claim.free));
     }
 }
 
 impl Drop for Account {
     fn drop(&mut self) {
         self.usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_sub(1, Relaxed));
-        self.settle(0);
+        self.reduce_claim(Claim::default());
         self.release(self.charged);
         self.usage.remove_dependent();
     }
+}
+
+/// Whether a tracker and all above it are below a percentage.
+pub(super) fn is_below(usage: Option<&Shared<Usage>>, percent: u32) -> bool {
+    usage.into_iter().flat_map(Shared::path).all(|level| level.is_below(percent))
 }
 
 /// The bytes in use. This may take the tracker's lock.

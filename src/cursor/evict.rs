@@ -3,7 +3,6 @@
 //! An evicted message keeps its entry, without a body, as long as that says something which the store does not: its
 //! redelivery count, or that it is not acknowledged like its neighbours. The others become a stored range.
 
-use super::account::used;
 use super::queue::State::{Evicted, Ready};
 use super::queue::reserve;
 use super::read::Sizes;
@@ -17,24 +16,15 @@ impl<S: Store> Cursor<S> {
     ///
     /// Memory that is reserved for a pull which has not come is given back too.
     pub fn evict(&mut self, bytes: u64) -> u64 {
-        if bytes > 0 && self.turns.has_answer() {
-            self.turns.cancel();
+        if bytes > 0 && self.has_answer() {
+            self.stop_waiting();
         }
         let freed = self.evict_newest(bytes);
+        self.account.release(freed);
         // Until its next pull, the queue counts as idle, and so does not fill the memory again.
         self.has_consumers &= freed == 0;
         self.notify_if_ready();
         freed
-    }
-
-    /// The consumers have left.
-    #[cold]
-    pub(super) fn evict_excess(&mut self) {
-        if let Some(bytes @ 1..) =
-            self.account.parents().map(|(usage, parent)| parent.excess(used(usage))).max()
-        {
-            self.evict_newest(bytes);
-        }
     }
 
     /// Whether an acknowledgement or an eviction can free memory of this queue.
@@ -47,6 +37,16 @@ impl<S: Store> Cursor<S> {
         self.memory.len(Ready) > self.open_writes.len(Ready)
     }
 
+    /// Returns the bytes that the caller has to release, like `evict_newest`.
+    pub(super) fn evict_one(&mut self, sequence: u64) -> u64 {
+        let Some(&mut message) = self.memory.set_state(sequence, Ready, Evicted) else { return 0 };
+        self.store.discard(&message);
+        self.sizes = Sizes::with(self.sizes, &message);
+        self.policy.is_caching = false;
+        self.refused = None;
+        message.size_bytes.into()
+    }
+
     pub(super) fn evict_newest(&mut self, bytes: u64) -> u64 {
         let (mut freed, mut end) = (0, u64::MAX);
         while freed < bytes
@@ -54,16 +54,10 @@ impl<S: Store> Cursor<S> {
         {
             end = message.sequence;
             if !self.open_writes.contains(message.sequence, Ready) {
-                self.memory.set_state(message.sequence, Ready, Evicted);
-                self.store.discard(&message);
-                self.sizes = Sizes::with(self.sizes, &message);
-                self.policy.is_caching = false;
-                self.refused = None;
-                freed += u64::from(message.size_bytes);
+                freed += self.evict_one(message.sequence);
             }
         }
         self.drop_last_entries();
-        self.account.release(freed);
         freed
     }
 

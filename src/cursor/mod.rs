@@ -21,6 +21,7 @@ mod account;
 mod chunk_index;
 mod evict;
 pub mod policy;
+mod policy_of_0_2_1;
 mod pull;
 mod queue;
 mod read;
@@ -43,7 +44,8 @@ use queue::State::{Evicted, Held, Ready};
 use queue::{Queue, reserve};
 use read::{Read, Sizes};
 use ready::Notifier;
-use wait::Turns;
+use std::ops::Range;
+use wait::Requests;
 
 /// The part of a queue that is in memory. One thread at a time may use it.
 pub struct Cursor<S: Store> {
@@ -56,8 +58,10 @@ pub struct Cursor<S: Store> {
     memory: Queue<Message>,
     /// The size of the messages that consumers hold.
     held_bytes: u64,
-    /// Consumers have acknowledged nothing since they last held nothing. They may not before they get more.
-    is_filling_batch: bool,
+    /// The last pull got fewer messages than it asked for.
+    has_credit: bool,
+    /// These open writes are in memory only because their bytes were reserved.
+    beyond_marks: Range<u64>,
     /// The sequences of messages whose write is not committed yet.
     open_writes: Queue<u64>,
     /// The ranges that are only in the store, in order.
@@ -75,7 +79,7 @@ pub struct Cursor<S: Store> {
     /// The next message to read, if it was read once and did not fit.
     refused: Option<Message>,
     account: Account,
-    turns: Turns,
+    requests: Requests,
     notifier: Shared<Notifier>,
     stats: Stats,
     heap: Heap,
@@ -120,7 +124,8 @@ impl<S: Store> Cursor<S> {
             store,
             memory: Queue::new(heap),
             held_bytes: 0,
-            is_filling_batch: true,
+            has_credit: false,
+            beyond_marks: 0..0,
             open_writes: Queue::new(heap),
             stored: Vec::new_in(heap.clone()),
             last: 0,
@@ -131,7 +136,7 @@ impl<S: Store> Cursor<S> {
             sizes: None,
             refused: None,
             account: Account::new(usage)?,
-            turns: Turns::default(),
+            requests: Requests::default(),
             // Other threads may have it when the cursor and its allocator are gone.
             notifier: Shared::new(Notifier::new(), &Heap::default())?,
             stats: Stats::default(),
@@ -236,6 +241,8 @@ impl<S: Store> Cursor<S> {
         let demand = Demand { message_bytes: if is_counted { 0 } else { size }, ..self.demand() };
         let mut stays = policy.keeps_new(&self.options, |mark| usage.is_below(mark), || self.has_caught_up())
             && self.account.may_cache(&demand);
+        let is_beyond_marks = !stays && is_counted && (is_open || self.has_credit) && self.keeps_reserved();
+        stays |= is_beyond_marks;
         if stays {
             self.memory.reserve(self.stored.last().map_or(0, |stored| stored.last))?;
             stays = is_counted || usage.try_reserve(size).is_ok();
@@ -248,7 +255,12 @@ impl<S: Store> Cursor<S> {
             self.sizes = Sizes::with(self.sizes, &message);
             self.stats.not_kept += 1;
         }
-        policy.is_caching = stays;
+        if is_beyond_marks {
+            let start =
+                if self.first_open() < self.beyond_marks.end { self.beyond_marks.start } else { sequence };
+            self.beyond_marks = start..sequence + 1;
+        }
+        policy.is_caching = stays && (policy.is_caching || !is_beyond_marks);
         self.policy = policy;
         if is_open {
             self.open_writes.push(sequence);
@@ -258,9 +270,16 @@ impl<S: Store> Cursor<S> {
         Ok(stays)
     }
 
-    /// The write of a message is complete.
+    /// The write of a message is complete. If `push_reserved` has kept it beyond the high mark and consumers do not keep
+    /// up, it is evicted now.
     pub fn committed(&mut self, sequence: u64) -> Result<()> {
+        let must_go = self.beyond_marks.contains(&sequence)
+            && !(self.has_consumers && (self.has_credit || !self.has_next()));
         self.open_writes.remove(sequence, Ready).ok_or(not_found(sequence))?;
+        if must_go {
+            let freed = self.evict_one(sequence);
+            self.account.release(freed);
+        }
         self.notify_if_ready();
         Ok(())
     }
@@ -285,7 +304,6 @@ impl<S: Store> Cursor<S> {
         let message = self.memory.set_state(sequence, Held, Ready).ok_or(not_found(sequence))?;
         message.redeliveries = message.redeliveries.saturating_add(1);
         self.held_bytes -= u64::from(message.size_bytes);
-        self.is_filling_batch |= self.held_bytes == 0;
         self.notify_if_ready();
         Ok(())
     }
@@ -353,14 +371,14 @@ impl<S: Store> Cursor<S> {
 
     /// The rules have changed, so a waiting pull should try again.
     fn end_wait(&mut self) {
-        self.turns.cancel();
+        self.stop_waiting();
         self.notifier.notify();
     }
 
-    /// The messages are gone for which the turns were asked.
+    /// The messages are gone for which the requests were made.
     fn forget_sizes(&mut self) {
         (self.sizes, self.refused) = (None, None);
-        self.turns.cancel();
+        self.stop_waiting();
     }
 
     #[inline]
@@ -387,7 +405,6 @@ impl<S: Store> Cursor<S> {
     fn remove_held(&mut self, sequence: u64) -> Option<Message> {
         let message = self.memory.remove(sequence, Held)?;
         self.held_bytes -= u64::from(message.size_bytes);
-        self.is_filling_batch = self.held_bytes == 0;
         Some(message)
     }
 
@@ -421,6 +438,13 @@ impl<S: Store> Cursor<S> {
                 || self.read.as_ref().zip(self.sizes).is_some_and(is_being_read))
     }
 
+    #[inline(never)]
+    fn keeps_reserved(&self) -> bool {
+        let in_memory: usize = [Ready, Held, Evicted].map(|state| self.memory.len(state)).iter().sum();
+        let messages = in_memory as u64 + self.stored.iter().map(|stored| stored.count).sum::<u64>();
+        !self.options.bypass_cache && policy::keeps_reserved(messages, self.open_writes.len(Ready) as u64)
+    }
+
     fn first_open(&self) -> u64 {
         self.open_writes.front().copied().unwrap_or(u64::MAX)
     }
@@ -433,7 +457,7 @@ impl<S: Store> Cursor<S> {
 impl<S: Store> Drop for Cursor<S> {
     fn drop(&mut self) {
         self.remove_on_ready();
-        self.turns.cancel();
+        self.stop_waiting();
         while let Some(message) = self.memory.take(u64::MAX) {
             self.store.discard(&message);
         }

@@ -1,15 +1,15 @@
 //! The rules that decide what is in memory. They know no store, no tracker and no clock, so a broker that keeps its own
 //! cursors can use them too.
 //!
-//! The less urgent a use of memory is, the earlier a parent refuses it:
-//!
 //! | up to | of a parent's limit may be filled with |
 //! |---|---|
 //! | 70 % | new messages of any queue |
-//! | 90 % | new messages of queues whose consumers keep up, and whole pages |
-//! | 98 % | half a share of such new messages, and room for a read of unknown size |
-//! | 100 % | what consumers ask for, or a share if that is more |
-//! | 110 % | the guaranteed shares, which are borrowed from the parent's budget |
+//! | 90 % | pages, and new messages of queues whose consumers are less than a page or a share behind |
+//! | 98 % | new messages of queues whose consumers are at most half a share behind |
+//! | 100 % | what producers reserve |
+//!
+//! Further pages are borrowed from the *budget*, a tenth of the limit. So reads alone leave room for producers, and all
+//! together stay within 110 %. A queue's *share* is the budget divided by the number of queues.
 //!
 //! ```
 //! use queuecore::cursor::policy::{Demand, Parent};
@@ -17,18 +17,20 @@
 //! let broker = Parent::new(1_000_000, 10);
 //! let mut queue = Demand::default();
 //! assert_eq!(broker.cache_mark(&queue), 70);
-//! queue.wanted_bytes = Some(30_000);
-//! assert_eq!(broker.read_from_free(950_000, &queue), 30_000);
-//! assert_eq!(broker.read_from_free(1_000_000, &queue), 0);
-//! assert_eq!(broker.read_from_budget(&queue), 10_000);
+//! queue.has_consumers = true;
+//! assert_eq!((broker.cache_mark(&queue), broker.share()), (98, 10_000));
 //! ```
 
 use crate::error::{Error, Result};
 use crate::usage::BUDGETS;
 
 const IDLE_MARK: u32 = 70;
-const ACTIVE_MARK: u32 = 90;
-const LAST_MARK: u32 = 98;
+pub(super) const ACTIVE_MARK: u32 = 90;
+pub(super) const LAST_MARK: u32 = 98;
+/// A read into free memory starts only below this percentage, so that single acknowledgements cause no short pages.
+pub(super) const READ_MARK: u32 = ACTIVE_MARK - 1;
+/// Up to this percentage of the budget, queues may borrow beyond their shares.
+const OPEN_BUDGET: u32 = 50;
 
 /// How a cursor uses memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -87,7 +89,7 @@ pub enum Wait {
     Commit,
     /// The queue's usage reached the high mark, and is not yet below 7/8 of it; or the next message does not fit.
     Memory,
-    /// A parent has no free memory, and the queue cannot borrow from its budget.
+    /// A parent has no memory for pages, and the queue cannot borrow from its budget.
     Parent,
 }
 
@@ -126,7 +128,7 @@ impl Default for Demand {
 /// A limit that several queues share. Where a queue has more than one, the strictest answer counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Parent {
-    limit: u64,
+    pub(super) limit: u64,
     queues: u64,
 }
 
@@ -164,38 +166,39 @@ impl Parent {
         }
     }
 
-    /// How many bytes a queue may read into the free memory, if `usage` bytes are in use; 0: none.
-    pub fn read_from_free(self, usage: u64, queue: &Demand) -> u64 {
-        let room = |percent| room(usage, self.limit, percent);
-        let least = self.least_read(queue);
-        if room(100) < least {
-            return 0;
+    /// When a queue whose consumers hold messages may borrow.
+    pub(super) fn marks_to_borrow(self, queue: &Demand) -> Marks {
+        if queue.held_bytes <= self.share() / 2 {
+            // While the rest would let a quarter of the queues hold as much. Shares shrink when queues are added, so the
+            // first few could take the whole budget otherwise.
+            let rest = queue.held_bytes * self.queues.div_ceil(4);
+            return Marks { parent: None, budget: mark_for(rest, self.budget()) };
         }
-        let unknown = if room(ACTIVE_MARK) > 0 { 0 } else { room(LAST_MARK) };
-        let wanted = queue.wanted_bytes.map_or(unknown, |wanted| wanted.max(self.share()));
-        wanted.max(room(ACTIVE_MARK)).min(queue.page_bytes).max(least).min(room(100))
+        // Consumers may wait for a whole batch, or for a reservation of their own. So only a small batch gets the last 2 %.
+        let parent = if queue.held_bytes < self.small_page(queue) { 100 } else { LAST_MARK };
+        let message = queue.message_bytes * 100 / self.budget().max(1);
+        Marks { parent: Some(parent), budget: Some(u64::from(OPEN_BUDGET).saturating_sub(message) as u32) }
     }
 
-    /// How many bytes a queue may read although no memory is free; 0: none. The caller keeps the sum of what is borrowed
-    /// within [`Parent::budget`]: shares shrink when queues are added, so they alone are no bound.
-    pub fn read_from_budget(self, queue: &Demand) -> u64 {
-        // Half a share at least, to avoid short pages.
-        if queue.held_bytes > self.share() / 2 {
-            return 0;
+    /// The bytes of a borrowed page: a share of what is not `lent`, or while the budget is open, what consumers ask for.
+    pub(super) fn loan(self, usage: u64, lent: u64, queue: &Demand) -> u64 {
+        let open = room(lent, self.budget(), OPEN_BUDGET).min(room(usage, self.limit, 100) / 2);
+        (room(lent, self.budget(), 100) / self.queues.max(2)).max(queue.wanted_bytes.unwrap_or(0).min(open))
+    }
+
+    /// The room without which no read starts. The store returns one message whatever its size, so a hard limit must expect
+    /// a large one.
+    pub(super) fn least_claim(self, queue: &Demand, has_hard_limit: bool) -> u64 {
+        let page = self.small_page(queue);
+        if has_hard_limit {
+            queue.message_bytes.min(self.budget()).max(page)
+        } else {
+            queue.message_bytes.clamp(1, page)
         }
-        (self.share() - queue.held_bytes).min(queue.page_bytes)
     }
 
-    /// The fewest bytes that are worth a read. Without the part of what consumers hold, each acknowledgement at a full
-    /// parent would cause a read of one message. A guess never keeps a queue from more than 1 % of the limit.
-    pub(super) fn least_read(self, queue: &Demand) -> u64 {
-        (queue.held_bytes / 8).min(queue.page_bytes).max(queue.message_bytes).min(self.limit / 100).max(1)
-    }
-
-    /// How many bytes a queue gives up when its consumers have left. What they have returned, or what was read ahead
-    /// for them, must not keep the parent full.
-    pub(super) fn excess(self, usage: u64) -> u64 {
-        usage.saturating_sub(room(0, self.limit, LAST_MARK))
+    fn small_page(self, queue: &Demand) -> u64 {
+        queue.page_bytes.min(self.limit / 100).max(1)
     }
 
     /// Whether a page may have more messages than consumers ask for. Where memory is short, the first one may not: after
@@ -205,15 +208,28 @@ impl Parent {
     }
 }
 
+/// The percentages below which the parents or their budgets have to fall before a queue may borrow. Neither: it may.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) struct Marks {
+    pub parent: Option<u32>,
+    pub budget: Option<u32>,
+}
+
+/// Whether a message whose bytes are reserved stays in memory beyond the marks, at least until its commit. To drop it would
+/// free nothing, so it stays unless the queue has a backlog: more committed messages than open writes.
+pub(super) fn keeps_reserved(messages: u64, open_writes: u64) -> bool {
+    messages <= 2 * open_writes
+}
+
 /// The bytes from a usage up to a percentage of a limit.
-fn room(usage: u64, limit: u64, percent: u32) -> u64 {
+pub(super) fn room(usage: u64, limit: u64, percent: u32) -> u64 {
     let mark = u128::from(limit) * u128::from(percent) / 100;
     u64::try_from(mark).unwrap_or(u64::MAX).saturating_sub(usage)
 }
 
-/// The percentage of its own limit (0: none) below which a queue has room for a message. `None`: no wait would help.
-pub(super) fn mark_for(message_bytes: u32, limit: u64) -> Option<u32> {
-    let needed = (limit > 0).then(|| (u64::from(message_bytes) * 100).div_ceil(limit))?;
+/// The percentage of a limit (0: none) below which there is room for so many bytes. `None`: no wait would help.
+pub(super) fn mark_for(bytes: u64, limit: u64) -> Option<u32> {
+    let needed = (limit > 0).then(|| bytes.saturating_mul(100).div_ceil(limit))?;
     (needed < 100).then(|| 100 - needed as u32)
 }
 

@@ -17,8 +17,7 @@ pub enum Pull {
 
 impl<S: Store> Cursor<S> {
     /// Passes the next messages to `deliver`, at most `max`. Loads a page only if memory has none. After an error, the
-    /// host must call again by itself. A pull of 0 messages ends a wait, and passes the queue's turn on. If consumers
-    /// hold nothing, it also evicts what keeps a parent above 98 %.
+    /// host must call again by itself. A pull of 0 messages says that no consumer can take any: it ends a wait.
     pub fn pull(&mut self, max: usize, mut deliver: impl FnMut(Message)) -> Result<Pull> {
         self.has_consumers = max > 0;
         loop {
@@ -26,21 +25,36 @@ impl<S: Store> Cursor<S> {
                 self.notifier.set_waiting(false);
             }
             let pulled = self.take(max, &mut deliver);
+            self.has_credit = pulled < max;
             if pulled > 0 || max == 0 {
-                self.turns.cancel();
-                if max == 0 && self.held_bytes == 0 {
-                    self.evict_excess();
+                if self.has_requests() || self.account.claim.bytes() > 0 {
+                    self.end_requests(|_, _| true);
+                    self.release_claim_after_pull();
                 }
                 return Ok(Pull::Messages(pulled));
             }
-            if let Some(wait) = self.load(max).inspect_err(|_| self.turns.cancel())? {
+            if let Some(wait) = self.load(max).inspect_err(|_| self.stop_waiting())? {
+                self.release_claim_after_pull();
                 // Last of all, so that a pull never calls its own `on_ready`. An earlier answer has called nobody.
                 self.notifier.set_waiting(true);
-                if !self.turns.has_answer() {
+                if !self.has_answer() {
                     return Ok(Pull::Nothing(wait));
                 }
             }
         }
+    }
+
+    /// To lower the usage could call the `on_ready` of another queue, under a lock that the host holds during pulls. So
+    /// unused room waits for the next other call, if one is sure to come. With a hard limit, others depend on that room.
+    fn release_claim_after_pull(&mut self) {
+        if self.has_hard_limit || self.held_bytes == 0 {
+            self.release_claim();
+        }
+    }
+
+    /// Whether memory has the next message for a pull.
+    pub(super) fn has_next(&self) -> bool {
+        self.memory.front().is_some_and(|message| message.sequence < self.end_of_memory())
     }
 
     /// Moves messages from memory to the consumers.
@@ -75,8 +89,8 @@ impl<S: Store> Cursor<S> {
             None => self.start_read(range, wanted)?,
             // Later messages must not keep the memory that the next ones need.
             Some(_) if self.can_evict() => {
-                self.turns.cancel();
-                self.evict_newest(u64::MAX);
+                let freed = self.evict_newest(self.options.page_bytes.max(1));
+                self.account.release_to_claim(freed);
             }
             wait => return Ok(wait),
         }

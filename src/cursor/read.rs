@@ -1,8 +1,8 @@
 //! How a page gets from the store into memory. A cursor has at most one read at a time. A store that answers at once and
 //! one that answers later take the same path.
 
-use super::account::used;
-use super::policy::{Wait, queue_room};
+use super::account::{Claim, is_below, used};
+use super::policy::{Demand, READ_MARK, Wait, queue_room};
 use super::queue::State::{Evicted, Held, Ready};
 use super::queue::reserve;
 use super::store::{FETCH_STARTED, Fetch, Message, Store, check};
@@ -93,9 +93,10 @@ impl<S: Store> Cursor<S> {
 
     /// Asks the store for a page, once the least room for it is claimed.
     pub(super) fn start_read(&mut self, range: Stored, wanted: usize) -> Result<()> {
+        let (claim, charged, borrowed) = (self.account.claim, self.account.charged(), self.account.borrowed);
         let read = self.plan_read(range, wanted);
-        let mut page = Vec::new_in(self.heap.clone());
-        reserve(&mut page, read.max_messages).inspect_err(|_| self.account.settle(0))?;
+        let mut page = Vec::new_in(self.heap.for_one_call());
+        reserve(&mut page, read.max_messages)?;
         page.resize(read.max_messages, Message::default());
 
         self.stats.fetches += 1;
@@ -105,7 +106,15 @@ impl<S: Store> Cursor<S> {
             return Ok(());
         }
         page.truncate(count.unwrap_or(0));
-        self.finish_read(read, count, &page)
+        self.finish_read(read, count, &page)?;
+        // The usage ends no lower than before the read: see `release_claim_after_pull`.
+        let loaded = self.account.charged() - charged;
+        let loan = claim.loan.saturating_sub(self.account.borrowed - borrowed);
+        Ok(self.account.reduce_claim(Claim { free: claim.free.saturating_sub(loaded), loan, queue: 0 }))
+    }
+
+    pub(super) fn read_demand(&self) -> Demand {
+        Demand { message_bytes: self.sizes.map_or(0, |sizes| sizes.smallest.into()), ..self.demand() }
     }
 
     /// Chooses the size of a page, and claims room for it.
@@ -114,20 +123,17 @@ impl<S: Store> Cursor<S> {
         demand.wanted_bytes = self.sizes.map(|sizes| sizes.of(wanted as u64));
         let reads_ahead = !self.options.lazy_dispatch
             && self.account.parents().all(|(usage, parent)| parent.may_read_ahead(used(usage), &demand));
+        demand.wanted_bytes = demand.wanted_bytes.or((!reads_ahead).then_some(u64::MAX));
         let most = self.options.page_messages.min(self.max_fetch);
         // There are no more messages than sequences.
         let messages = (last - first + 1).min(if reads_ahead { most } else { most.min(wanted) } as u64);
         // Twice the estimate, so that messages that grow do not make pages short.
         let likely = self.sizes.map_or(u64::MAX, |sizes| sizes.of(2 * messages.min(count)));
         let room = queue_room(used(&self.account.usage), self.account.usage.limit(), self.can_make_room());
-        demand.page_bytes = demand.page_bytes.min(likely).min(room);
+        let bytes = demand.page_bytes.min(likely).min(room);
         Read {
             // Some stores take 0 for "no limit".
-            fetch: Fetch {
-                first,
-                last,
-                max_bytes: self.account.claim_page(&demand, self.is_filling_batch).max(1),
-            },
+            fetch: Fetch { first, last, max_bytes: self.account.claim_page(&demand, bytes).max(1) },
             max_messages: messages as usize,
             is_for_evicted: first < self.first_stored(),
             removed: Vec::new_in(self.heap.clone()),
@@ -152,7 +158,7 @@ impl<S: Store> Cursor<S> {
         let rest =
             page.iter().filter(|message| is_kept.next_if_eq(message).is_none() && message.sequence > 0);
         rest.for_each(|message| self.store.discard(message));
-        self.account.settle(messages.iter().map(|message| u64::from(message.size_bytes)).sum());
+        self.account.charge_page(messages.iter().map(|message| u64::from(message.size_bytes)).sum());
 
         self.stats.loaded += messages.len() as u64;
         self.stats.failed_fetches += u64::from(kept.is_err());
@@ -163,7 +169,7 @@ impl<S: Store> Cursor<S> {
 
     /// Puts those messages of a valid page into memory that still exist and that fit. Returns them.
     fn admit(&mut self, read: &mut Read, page: &[Message]) -> Result<Vec<Message, Heap>> {
-        let mut kept = Vec::new_in(self.heap.clone());
+        let mut kept = Vec::new_in(self.heap.for_one_call());
         if read.is_stale {
             return Ok(kept);
         }
@@ -194,7 +200,11 @@ impl<S: Store> Cursor<S> {
     /// How many messages fit. The first one can be larger than the claim.
     fn claim_fitting(&mut self, messages: &[Message], first: u64) -> usize {
         let (count, bytes) = self.account.claim_at_queue(messages, self.can_make_room());
-        if bytes <= self.account.claim.bytes() || self.account.claim_exactly(bytes, self.may_borrow(bytes)) {
+        // Beyond the mark for pages the budget comes first, or large messages would take all free memory.
+        let may_reserve = is_below(self.account.usage.parent(), READ_MARK);
+        if self.account.claim_exactly(bytes, may_reserve, !self.may_overdraw())
+            || self.account.claim_exactly(bytes, true, false)
+        {
             return count;
         }
         // Consumers may have returned messages during the read. Then they have something to go on with.

@@ -1,147 +1,91 @@
 //! When a pull must wait for memory, and when it is worth another try.
 //!
-//! Only two things end a wait: a call of this cursor, which ends with `notify_if_ready`, or the answer to a turn.
+//! Only two things end a wait: a call of this cursor, which ends with `notify_if_ready`, or the outcome of a request.
 
 use super::Cursor;
-use super::account::{Claim, used};
-use super::policy::{Parent, Wait, mark_for};
-use super::ready::Notifier;
+use super::account::is_below;
+use super::policy::{Marks, READ_MARK, Wait, mark_for};
 use super::store::Store;
 use crate::error::Result;
-use crate::memory::Shared;
-use crate::usage::{Asker, Goal, Outcome, Pending, Usage, tracker::full};
+use crate::usage::{Asker, Goal, Pending, tracker::full};
 
-/// The turns of a cursor: either the first, or one or both of the others.
-#[derive(Default)]
-pub(super) struct Turns {
-    queue: Option<Pending>,
-    parent: Option<Pending>,
-    budget: Option<Pending>,
-}
-
-impl Turns {
-    /// What they were asked for.
-    #[inline]
-    pub fn reason(&self) -> Option<Wait> {
-        match self {
-            Turns { queue: None, parent: None, budget: None } => None,
-            Turns { queue: Some(_), .. } => Some(Wait::Memory),
-            _ => Some(Wait::Parent),
-        }
-    }
-
-    pub fn has_answer(&self) -> bool {
-        [&self.queue, &self.parent, &self.budget].into_iter().flatten().any(|turn| turn.outcome().is_some())
-    }
-
-    /// Withdraws them, and gives back what they were granted.
-    #[inline]
-    pub fn cancel(&mut self) {
-        if self.reason().is_some() {
-            *self = Turns::default();
-        }
-    }
-
-    fn is_granted(&self) -> bool {
-        self.parent.iter().chain(&self.budget).any(Pending::is_granted)
-    }
-
-    fn into_claim(self) -> Claim {
-        let [free, loan] = [self.parent, self.budget].map(|turn| turn.map_or(0, |mut turn| turn.take()));
-        Claim { free, loan, queue: 0 }
-    }
-}
+/// What a cursor waits for at the queue's tracker, at its parent, and at the budget. Any one of them ends the wait.
+type Goals = [Option<Goal>; 3];
+pub(super) type Requests = [Option<Pending>; 3];
 
 impl<S: Store> Cursor<S> {
-    /// Claims the least room that a read needs, or asks for turns and returns what they wait for.
+    /// Claims the least room that a read needs, or makes requests and returns what they wait for.
     pub(super) fn claim_or_wait(&mut self) -> Result<Option<Wait>> {
         loop {
-            // A new limit ends the turns, but not one that is being computed from the old limit.
+            // A new limit ends the requests, but not one that is being computed from the old limit.
             let limit_changes = self.account.usage.limit_changes();
-            let wait = self.claim_or_ask()?;
-            if wait.is_none() || self.account.usage.limit_changes() == limit_changes {
-                return Ok(wait);
+            self.end_requests(|_, request| request.outcome().is_some());
+            let goals = match self.queue_mark() {
+                Some(mark) => [Some(Goal::Below(mark as i32)), None, None],
+                None => self.claim_at_parent()?,
+            };
+            self.end_requests(|at, request| goals[at] != Some(request.goal()));
+            if goals == Goals::default() {
+                return Ok(None);
             }
-            self.turns.cancel();
-        }
-    }
-
-    fn claim_or_ask(&mut self) -> Result<Option<Wait>> {
-        if self.waits_for_queue()? {
-            return Ok(Some(Wait::Memory));
-        }
-        if self.turns.is_granted() || self.may_overdraw() || self.account.parents().next().is_none() {
-            self.account.claim = std::mem::take(&mut self.turns).into_claim();
-            return Ok(None);
-        }
-        let bytes = self.least_read();
-        let may_borrow = self.may_borrow(bytes);
-        if self.turns.reason().is_none() && self.account.claim_exactly(bytes, may_borrow) {
-            return Ok(None);
-        }
-        // A turn for too much is asked anew. Each acknowledgement lowers the need a little, which must not cost the place.
-        let most = if self.is_filling_batch && self.held_bytes > 0 { bytes } else { 2 * bytes };
-        // What becomes of a message that exceeds a parent's limit is decided when consumers hold nothing.
-        let size = self.refused.filter(|_| self.held_bytes == 0).map_or(0, |message| message.size_bytes);
-        if let Some(limit) = self
-            .account
-            .parents()
-            .map(|(usage, _)| usage.limit())
-            .find(|limit| (1..size.into()).contains(limit))
-        {
-            return Err(full(limit as i64));
-        }
-        for (turn, usage) in [
-            (&mut self.turns.parent, self.account.usage.parent()),
-            (&mut self.turns.budget, self.account.budget.as_ref().filter(|_| may_borrow)),
-        ] {
-            turn.take_if(|turn| {
-                turn.outcome().is_some_and(|outcome| outcome != Outcome::Granted) || turn.bytes() > most
-            });
-            if let (None, Some(usage)) = (&turn, usage) {
-                *turn = Some(ask(usage, Goal::Reserve(bytes as i64), self.held_bytes > 0, &self.notifier)?);
+            let trackers =
+                [Some(&self.account.usage), self.account.usage.parent(), self.account.budget.as_ref()];
+            for ((request, goal), usage) in self.requests.iter_mut().zip(goals).zip(trackers) {
+                if let (None, Some(goal), Some(usage)) = (&request, goal, usage) {
+                    let (asker, notifier) =
+                        (Asker::Cursor { is_urgent: self.held_bytes > 0 }, self.notifier.clone());
+                    *request = Some(Pending::new(usage, goal, asker, move || notifier.notify())?);
+                }
+            }
+            if self.account.usage.limit_changes() == limit_changes && !self.has_answer() {
+                return Ok(Some(if goals[0].is_some() { Wait::Memory } else { Wait::Parent }));
             }
         }
-        Ok(Some(Wait::Parent))
     }
 
     /// A full queue waits for its consumers, if they hold anything. So does one that has no room for its next message.
-    fn waits_for_queue(&mut self) -> Result<bool> {
+    fn queue_mark(&mut self) -> Option<u32> {
         let usage = &self.account.usage;
-        let fits_below =
-            self.refused.and_then(|message| mark_for(message.size_bytes, usage.limit())).unwrap_or(100);
+        let fits_below = self
+            .refused
+            .and_then(|message| mark_for(message.size_bytes.into(), usage.limit()))
+            .unwrap_or(100);
         let lacks_room = fits_below < 100 && !usage.is_below(fits_below) && self.can_make_room();
         let is_full = self.policy.is_full(&self.options, |mark| !lacks_room && usage.is_below(mark));
-        let must_wait = lacks_room || (is_full && self.held_bytes > 0);
-        self.turns.queue.take_if(|turn| !must_wait || turn.outcome().is_some());
-        if must_wait && self.turns.queue.is_none() {
-            let mark = self.options.resume_percent().min(fits_below);
-            let turn = ask(usage, Goal::Below(mark as i32), true, &self.notifier)?;
-            if !turn.is_granted() {
-                self.turns = Turns { queue: Some(turn), ..Turns::default() };
-            }
-        }
-        Ok(self.turns.queue.is_some())
+        (lacks_room || (is_full && self.held_bytes > 0))
+            .then(|| self.options.resume_percent().min(fits_below))
     }
 
-    /// The fewest bytes that the next read needs.
-    fn least_read(&self) -> u64 {
-        let mut demand = self.demand();
-        demand.message_bytes = match self.sizes {
-            Some(sizes) => sizes.smallest.into(),
-            // The store returns one message whatever its size, so a hard limit must expect a large one.
-            None if self.has_hard_limit => demand.page_bytes,
-            None => 0,
+    /// Returns no goals if the read can start.
+    fn claim_at_parent(&mut self) -> Result<Goals> {
+        let demand = self.read_demand();
+        let guess =
+            self.account.parents().map(|(_, parent)| parent.least_claim(&demand, self.has_hard_limit)).min();
+        let Some(guess) = guess.filter(|_| !self.may_overdraw()) else { return Ok(Goals::default()) };
+        let bytes = self.refused.map_or(guess, |message| message.size_bytes.into());
+        let Marks { parent, budget } = self.account.marks_to_borrow(&demand);
+        let may_borrow = parent.is_none() && budget.is_none();
+        let may_reserve =
+            is_below(self.account.usage.parent(), READ_MARK) || (may_borrow && self.refused.is_some());
+        // A queue that has a place in line keeps it.
+        let is_in_line = |at: usize| {
+            self.requests[at].as_ref().is_some_and(|request| request.goal() == Goal::Reserve(bytes as i64))
         };
-        let least = self.account.strictest(|parent| parent.least_read(&demand));
-        let next = match (self.refused, self.sizes) {
-            (Some(message), _) => message.size_bytes.into(),
-            (None, Some(_)) if self.has_hard_limit => {
-                demand.message_bytes.min(self.account.strictest(Parent::budget))
-            }
-            _ => 0,
-        };
-        least.max(next)
+        if self.account.claim_exactly(bytes, may_reserve && !is_in_line(1), may_borrow && !is_in_line(2)) {
+            return Ok(Goals::default());
+        }
+        let mut limits = self.account.parents().map(|(usage, _)| usage.limit());
+        if let Some(limit) = limits.find(|limit| self.refused.is_some() && (1..bytes).contains(limit))
+            && self.held_bytes == 0
+        {
+            return Err(full(limit as i64));
+        }
+        let in_line = Goal::Reserve(bytes as i64);
+        let below = |percent, bytes| Goal::Room { percent, bytes: bytes as i64 };
+        // With bytes, freed memory wakes only as many queues as it can serve.
+        let for_free = below(parent.unwrap_or(READ_MARK), if may_borrow { bytes } else { 0 });
+        let for_loan = if may_borrow { Some(in_line) } else { budget.map(|mark| below(mark, 0)) };
+        Ok([None, Some(if may_reserve { in_line } else { for_free }), for_loan])
     }
 
     /// Whether the queue may load one message for which there is no room: no acknowledgement of its own will make any.
@@ -149,47 +93,66 @@ impl<S: Store> Cursor<S> {
         self.held_bytes == 0 && !self.has_hard_limit
     }
 
-    /// With a hard limit, that one message is borrowed instead, even if it exceeds the share. So is memory that is free
-    /// but held back for a waiting request, if consumers need it to complete a batch: the request may be waiting for them.
-    pub(super) fn may_borrow(&self, bytes: u64) -> bool {
-        let mut demand = self.demand();
-        demand.page_bytes = bytes;
-        (self.held_bytes == 0 && self.has_hard_limit)
-            || bytes <= self.account.strictest(|parent| parent.read_from_budget(&demand))
-            || (self.is_filling_batch
-                && self.account.parents().all(|(usage, _)| used(usage) + bytes <= usage.limit()))
+    #[inline]
+    pub(super) fn has_requests(&self) -> bool {
+        self.requests.iter().any(Option::is_some)
+    }
+
+    pub(super) fn has_answer(&self) -> bool {
+        self.requests.iter().flatten().any(|request| request.outcome().is_some())
+    }
+
+    /// Ends some requests. What they were granted goes to the claim.
+    #[inline(never)]
+    pub(super) fn end_requests(&mut self, is_chosen: impl Fn(usize, &Pending) -> bool) {
+        let [_, free, loan] = std::array::from_fn(|at| {
+            self.requests[at]
+                .take_if(|request| is_chosen(at, request))
+                .map_or(0, |mut request| request.take())
+        });
+        self.account.claim.free += free;
+        self.account.claim.loan += loan;
+    }
+
+    /// Ends all requests, and gives back the room that no read needs.
+    pub(super) fn stop_waiting(&mut self) {
+        self.end_requests(|_, _| true);
+        self.release_claim();
+    }
+
+    pub(super) fn release_claim(&mut self) {
+        if self.read.is_none() {
+            self.account.reduce_claim(Default::default());
+        }
     }
 
     /// Calls `on_ready` if a pull is waiting and can go on now.
     #[inline(always)]
     pub(super) fn notify_if_ready(&mut self) {
-        if (self.notifier.is_waiting() || self.turns.reason().is_some()) && self.can_go_on() {
+        if (self.notifier.is_waiting() || self.has_requests() || self.account.claim.bytes() > 0)
+            && self.can_go_on()
+        {
             self.notifier.notify();
         }
     }
 
-    /// Also brings the turns up to date, since the reason to wait may have changed. Memory stays reserved only for a
+    /// Also brings the requests up to date, since the reason to wait may have changed. Memory stays reserved only for a
     /// queue that has waited for it and still needs it: its consumers may be gone.
     #[inline(never)]
     fn can_go_on(&mut self) -> bool {
-        let has_next = self.memory.front().is_some_and(|message| message.sequence < self.end_of_memory());
-        if !has_next && self.next_range().is_err() {
-            self.turns.cancel();
-            return false;
-        }
-        if !has_next && self.failure.is_none() && !self.may_overdraw() && !self.can_evict() {
-            // If a tracker refuses a turn, the next pull returns the error.
-            if self.turns.has_answer() || matches!(self.claim_or_wait(), Ok(Some(_))) {
-                return self.turns.has_answer();
+        self.release_claim();
+        let has_next = self.has_next();
+        let must_read = !has_next && self.next_range().is_ok();
+        if must_read && self.failure.is_none() && !self.can_evict() {
+            if self.has_answer() && !self.may_overdraw() {
+                return true;
             }
-            self.account.settle(0);
+            // If a tracker refuses a request, the next pull returns the error.
+            if self.notifier.is_waiting() && matches!(self.claim_or_wait(), Ok(Some(_))) {
+                return false;
+            }
         }
-        self.turns.cancel();
-        true
+        self.stop_waiting();
+        has_next || must_read
     }
-}
-
-fn ask(usage: &Shared<Usage>, goal: Goal, is_urgent: bool, notifier: &Shared<Notifier>) -> Result<Pending> {
-    let notifier = notifier.clone();
-    Pending::new(usage, goal, Asker::Cursor { is_urgent }, move || notifier.notify())
 }

@@ -265,7 +265,8 @@ pub unsafe extern "C" fn qc_cursor_push_reserved(
     unsafe { change(cursor, push) }
 }
 
-/// The write of a message is complete. Writes may be committed in any order.
+/// The write of a message is complete. Writes may be committed in any order. A message that qc_cursor_push_reserved()
+/// has kept beyond the high mark is discarded now, unless consumers keep up.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_committed(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -290,7 +291,7 @@ pub enum qc_wait {
     QC_WAIT_COMMIT = 2,
     /// The queue was full, and its usage is not yet below 7/8 of high_percent; or the next message does not fit.
     QC_WAIT_MEMORY = 3,
-    /// A parent of the queue's tracker has no free memory, and the queue cannot borrow from its budget.
+    /// A parent of the queue's tracker has no memory for pages, and the queue cannot borrow from its budget.
     QC_WAIT_PARENT = 4,
 }
 
@@ -299,8 +300,7 @@ pub enum qc_wait {
 /// QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
 /// hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
 /// wait, and a failed read is counted and makes the next page smaller.
-/// max = 0 says that the consumers have left: it ends the wait, and passes the queue's turn on. If they hold nothing, it
-/// also evicts what keeps a parent above 98 %. wait may be NULL.
+/// max = 0 says that no consumer can take messages: it ends the wait, and passes the queue's turn on. wait may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_pull(
     cursor: *mut qc_cursor,

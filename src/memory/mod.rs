@@ -93,6 +93,12 @@ impl Heap {
         if self.0.is_some() { Ok(self.clone()) } else { Heap::over(Backend::Process) }
     }
 
+    /// A heap for blocks that are freed before the call returns. To map and unmap them each time would be slow.
+    pub(crate) fn for_one_call(&self) -> Heap {
+        let is_mapping = self.source().is_some_and(|source| matches!(source.backend, Backend::System(_)));
+        if is_mapping { Heap::default() } else { self.clone() }
+    }
+
     fn over(backend: Backend) -> Result<Heap> {
         let source = Source { heaps: Count::new(1), bytes: Count::new(0), backend };
         let layout = Layout::new::<Source>();

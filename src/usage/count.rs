@@ -340,6 +340,14 @@ impl Count {
         Some(must_settle)
     }
 
+    /// Adds bytes if the usage is below a percentage. `serve` must follow.
+    pub(super) fn add_below(&self, percent: u32, bytes: i64) -> bool {
+        let mark = first_of(percent, self.limit());
+        self.while_exact(|| {
+            self.total.fetch_update(AcqRel, Relaxed, |total| (total < mark).then(|| total + bytes)).is_ok()
+        })
+    }
+
     #[inline(always)]
     fn contains(&self, total: i64) -> bool {
         // `high` first: a thread that sees its new value also sees the new `low`.

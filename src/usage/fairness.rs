@@ -14,8 +14,9 @@ use std::time::Duration;
 
 pub(super) const SHORTEST_STALL: Duration = Duration::from_millis(10);
 const LONGEST_STALL: Duration = Duration::from_secs(10);
-/// After a stall, nothing is held for this many times its timeout.
+/// After a stall, nothing is held for this many times as long as it took to notice.
 const REST: u32 = 20;
+const LONGEST_TICK: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub(super) struct Fairness {
@@ -71,7 +72,7 @@ impl Fairness {
         if wanted > free || now - since < timeout {
             return None;
         }
-        self.rest_until = Some(now + REST * timeout);
+        self.rest_until = Some(now + REST * (now - since).min(timeout + LONGEST_TICK));
         self.first.take().map(|first| first.ticket)
     }
 }

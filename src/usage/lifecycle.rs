@@ -8,6 +8,7 @@
 //! The free functions run no callback but the request's own, so `serve` must follow them.
 
 use super::callback::call_host;
+use super::fairness::SHORTEST_STALL;
 use super::request::{Asker, Callback, Goal, Outcome, Request, Stage};
 use super::tracker::{Usage, full};
 use super::tree::Node;
@@ -32,7 +33,7 @@ impl Shared<Usage> {
             for level in self.path() {
                 let waiters = &mut level.lock().waiters;
                 if waiters.is_queued(request.ticket) {
-                    waiters.queue(&request, level.count.limit());
+                    waiters.queue(&request, level.count.limit(), false);
                     level.count.invalidate();
                 }
             }
@@ -83,7 +84,7 @@ impl Shared<Usage> {
         if locked.is_stopped || is_for_host && request.origin.is_destroyed.load(Relaxed) {
             return Err(Error::Stopped);
         }
-        if is_for_host && request.bytes() > self.count.limit() {
+        if is_for_host && request.goal.exceeds(self.count.limit()) {
             return Err(full(self.count.limit()));
         }
         if request.is_sleeper() && locked.worker == Some(sync::thread_number()) {
@@ -102,15 +103,14 @@ impl Shared<Usage> {
         }
         self.count.configure(|count| count.limit.store(limit, Relaxed));
         self.count.allowance.fetch_min(limit / 2, Relaxed);
-        self.settle(&mut locked, None);
-        self.count.invalidate();
+        self.refresh(&mut locked, None);
         self.cursors.limit_changes.fetch_add(1, Release);
         let changed_at = sync::next_number();
         drop(locked);
         self.serve();
         self.end_all(|request| match request.asker {
             _ if request.ticket > changed_at => None,
-            Asker::Host => (request.bytes() > limit).then_some(Outcome::TooLarge(limit)),
+            Asker::Host => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
             Asker::Cursor { .. } => Some(Outcome::LimitChanged),
         });
     }
@@ -142,7 +142,9 @@ impl Usage {
     /// Does nothing to a request that has been unlisted.
     fn enqueue(&self, request: &Request) {
         let mut locked = self.lock();
-        locked.waiters.queue(request, self.count.limit());
+        // Under the lock: if the thread is new now, its alarm finds it queued.
+        let is_new_sleeper = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
+        locked.waiters.queue(request, self.count.limit(), is_new_sleeper);
         self.count.invalidate();
     }
 
@@ -170,7 +172,8 @@ impl Usage {
 pub(super) fn attempt(request: &Request, queued_at: Option<&Usage>) -> Option<Stage> {
     let refusing = match request.goal {
         Goal::Below(_) => None,
-        _ => request.origin.charge(request.bytes(), Some(request)),
+        Goal::Reserve(bytes) => request.origin.charge(bytes, Some(request)),
+        Goal::Room { percent, bytes } => request.origin.charge_below(percent, bytes),
     };
     if let Some(level) = queued_at {
         if refusing.is_some_and(|refusing| std::ptr::eq(refusing, level)) {
@@ -196,6 +199,7 @@ pub(super) fn end(request: &Request, outcome: Outcome) -> Option<Stage> {
     let stage = request.decide(outcome)?;
     if stage == Stage::Published {
         if let Some(callback) = request.callback.as_ref().filter(|_| outcome != Outcome::Cancelled) {
+            request.origin.before_callback();
             call_host(|| callback(outcome));
         }
         unlist(request);

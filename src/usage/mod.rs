@@ -251,7 +251,8 @@ impl Shared<Usage> {
 
     /// Waits until no level is full, without reserving anything.
     pub fn wait_for_space(&self, timeout: Option<Duration>) -> Result<()> {
-        let result = if self.is_full() { self.wait(Goal::Space, timeout) } else { Ok(()) };
+        let result =
+            if self.is_full() { self.wait(Goal::Room { percent: 100, bytes: 0 }, timeout) } else { Ok(()) };
         self.counts().for_each(tsan::acquire);
         result
     }
@@ -390,13 +391,14 @@ impl Shared<Usage> {
         let is_own = |request: &request::Request| request.origin.is_same(self);
         self.set_listener(None);
         self.stop_requests(is_own);
+        let mut ticket = 0;
         self.wait_while(|waiters| {
-            waiters
-                .listed_from(0)
-                .any(|it| is_own(it) && it.is_stopped.load(Relaxed) && it.is_ending_on_another_thread())
+            let ending = waiters
+                .listed_from(ticket)
+                .find(|it| is_own(it) && it.is_stopped.load(Relaxed) && it.is_ending_on_another_thread());
+            ending.inspect(|request| ticket = request.ticket).is_some()
         });
-        self.lock().is_closed = true;
-        self.join_visitors();
+        self.join_visitors(|locked| locked.is_closed = true);
     }
 
     /// Returns the statistics.

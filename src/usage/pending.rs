@@ -25,8 +25,8 @@ impl Pending {
         Ok(Pending { bytes: request.bytes() as u64, request })
     }
 
-    pub fn bytes(&self) -> u64 {
-        self.bytes
+    pub fn goal(&self) -> Goal {
+        self.request.goal
     }
 
     pub fn outcome(&self) -> Option<Outcome> {

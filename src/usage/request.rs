@@ -14,19 +14,25 @@ use allocator_api2::boxed::Box;
 
 pub(super) type Callback = Box<dyn Fn(Outcome) + Send + Sync, Heap>;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Goal {
     /// To add so many bytes on all levels.
     Reserve(i64),
-    /// That no level is full.
-    Space,
+    /// That all levels are below a percentage, and then to add bytes, even if they exceed the limit. Nothing is held from
+    /// such a request, and nothing for it.
+    Room { percent: u32, bytes: i64 },
     /// That the tracker where the request was made is below a percentage.
     Below(i32),
 }
 
 impl Goal {
+    /// Whether it can never be reached with this limit.
+    pub fn exceeds(self, limit: i64) -> bool {
+        matches!(self, Goal::Reserve(bytes) if bytes > limit)
+    }
+
     pub fn bytes(self) -> i64 {
-        if let Goal::Reserve(bytes) = self { bytes } else { 0 }
+        if let Goal::Reserve(bytes) | Goal::Room { bytes, .. } = self { bytes } else { 0 }
     }
 }
 

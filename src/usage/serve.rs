@@ -86,6 +86,7 @@ impl Shared<Usage> {
             if let Some(report) = report {
                 locked.reports += 1;
                 drop(locked);
+                self.before_callback();
                 call_host(report);
                 locked = self.lock();
                 locked.reports += 1;
@@ -118,8 +119,7 @@ impl Shared<Usage> {
     pub(super) fn set_listener(&self, listener: Option<Listener>) {
         let mut locked = self.lock();
         let old = std::mem::replace(&mut locked.listener, listener);
-        let (usage, _) = self.settle(&mut locked, None);
-        self.count.invalidate();
+        let (usage, _) = self.refresh(&mut locked, None);
         if let Some(new) = &mut locked.listener {
             new.reported = self.count.step_at(usage).start as i32;
         }

@@ -175,19 +175,29 @@ impl Usage {
         if must_serve { Reserved::MustServe } else { Reserved::Done }
     }
 
-    /// Adds bytes on all levels, or changes nothing and returns the one that refuses. For 0 bytes, one must be free.
-    /// `serve` must follow.
+    /// Adds bytes on all levels, or changes nothing and returns the one that refuses. `serve` must follow.
     pub(super) fn charge(&self, bytes: i64, request: Option<&Request>) -> Option<&Usage> {
-        let has_room = |count: &Count, is_entitled| {
-            count.has_room(count.total.load(Acquire), bytes.max(1), is_entitled || bytes == 0)
-        };
+        let has_room =
+            |count: &Count, is_entitled| count.has_room(count.total.load(Acquire), bytes, is_entitled);
         let refusing = self.levels().find(|level| !level.grants(bytes, request, has_room));
-        if refusing.is_some() || bytes == 0 {
+        if refusing.is_some() {
             return refusing;
         }
         let reserve = |count: &Count, is_entitled| count.reserve_in_total(bytes, is_entitled).is_some();
         let (charged, refusing) =
             self.levels().enumerate().find(|(_, level)| !level.grants(bytes, request, reserve))?;
+        self.give_back(bytes, charged);
+        Some(refusing)
+    }
+
+    /// Like `charge`, but each level only has to be below a percentage before the bytes are added.
+    pub(super) fn charge_below(&self, percent: u32, bytes: i64) -> Option<&Usage> {
+        let refusing = self.levels().find(|level| !level.is_below(percent));
+        if refusing.is_some() || bytes == 0 {
+            return refusing;
+        }
+        let (charged, refusing) =
+            self.levels().enumerate().find(|(_, level)| !level.count.add_below(percent, bytes))?;
         self.give_back(bytes, charged);
         Some(refusing)
     }
@@ -205,8 +215,7 @@ impl Usage {
         }
         let mut locked = self.lock();
         if request.is_none() && locked.waiters.first_bytes() > 0 {
-            self.settle(&mut locked, Some(bytes));
-            count.invalidate();
+            self.refresh(&mut locked, Some(bytes));
         }
         let is_entitled = request.is_some_and(|request| locked.waiters.is_entitled(request, count.limit()));
         count.while_exact(|| attempt(count, is_entitled))
@@ -218,16 +227,33 @@ impl Usage {
         self.counts().take(levels).for_each(|count| _ = count.add(-bytes, sync::processor()));
     }
 
+    /// A callback may read the levels that are not served yet, or wait for a thread that sleeps there.
+    pub(super) fn before_callback(&self) {
+        for level in self.levels().filter(|level| level.count.is_out_of_bounds()) {
+            let mut locked = level.lock();
+            if level.refresh(&mut locked, None).1.is_some() {
+                locked.waiters.set_alarm();
+            }
+        }
+    }
+
     pub(super) fn lock(&self) -> MutexGuard<'_, Locked> {
         sync::lock(&self.locked)
     }
 
     /// Sleeps while a condition holds, for whose end `changed` is notified.
-    pub(super) fn wait_while(&self, condition: impl Fn(&Waiters) -> bool) {
+    pub(super) fn wait_while(&self, mut condition: impl FnMut(&Waiters) -> bool) {
         let mut locked = self.lock();
         while condition(&locked.waiters) {
             locked = sync::wait(&self.changed, locked, None);
         }
+    }
+
+    /// Settles, and leaves the work that this finds to the next `serve`.
+    pub(super) fn refresh(&self, locked: &mut Locked, refused: Option<i64>) -> (i64, Option<u64>) {
+        let result = self.settle(locked, refused);
+        self.count.invalidate();
+        result
     }
 
     /// Makes the count exact, with the bounds that waiters and listener need. Returns the usage, and the ticket of the next

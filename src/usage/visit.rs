@@ -71,15 +71,17 @@ impl Shared<Usage> {
     }
 
     pub(crate) fn remove_dependent(&self) {
-        self.lock().dependents -= 1;
-        self.join_visitors();
+        self.join_visitors(|locked| locked.dependents -= 1);
     }
 
-    /// Waits for the visits of other threads, if the host is done with this tracker.
-    pub(super) fn join_visitors(&self) {
-        if !matches!(*self.lock(), Locked { is_closed: true, dependents: 0, .. }) {
+    /// Waits for the visits of other threads, if the host is done with this tracker after a change.
+    pub(super) fn join_visitors(&self, change: impl FnOnce(&mut Locked)) {
+        let mut locked = self.lock();
+        change(&mut locked);
+        if !locked.is_closed || locked.dependents > 0 {
             return;
         }
+        drop(locked);
         for tracker in [self].into_iter().chain(&self.existing_budget()) {
             // SAFETY: the list has only visits that are on this thread's stack, since each removes itself when it is dropped.
             let resolve = |visit: *const Visit| unsafe { visit.as_ref() };

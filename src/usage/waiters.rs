@@ -9,7 +9,7 @@
 //! 2. If a queued request waits for a stall and threads sleep here, the newest of them has an alarm.
 
 use super::count::Count;
-use super::fairness::{Fairness, SHORTEST_STALL};
+use super::fairness::Fairness;
 use super::percent::{NEVER, first_of, percent_of};
 use super::request::{Goal, Request};
 use super::tree::{NO_KEY, NO_KEYS, Node, Tree};
@@ -53,15 +53,16 @@ impl Waiters {
     }
 
     /// Queues a listed request, or brings its keys up to date.
-    pub fn queue(&mut self, request: &Request, limit: i64) {
+    pub fn queue(&mut self, request: &Request, limit: i64, waits_for_slice: bool) {
         // A context switch costs more than a message. So at first a thread is woken only for a slice of the limit.
-        let waits_for_slice = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
         let slice = if waits_for_slice { limit / 64 } else { 0 };
         self.requests.change_keys(request.ticket, |keys| {
             keys[SLEEPER] = if request.is_sleeper() { -(request.ticket as i64) } else { NO_KEY };
             match request.goal {
                 Goal::Below(percent) => keys[PERCENT] = -i64::from(percent),
-                Goal::Space => keys[PERCENT] = i64::from(percent_of(slice, limit)) - 100,
+                Goal::Room { percent, .. } => {
+                    keys[PERCENT] = i64::from(percent_of(slice, limit)) - i64::from(percent)
+                }
                 // It waits for a new limit, in nobody's way.
                 Goal::Reserve(bytes) if bytes > limit => {}
                 Goal::Reserve(bytes) => {
@@ -118,10 +119,15 @@ impl Waiters {
             return (-NEVER, (!next.value.is_sleeper() || self.waking.is_none()).then_some(next.ticket));
         }
         if smallest[NEED] <= free {
-            self.requests.oldest(SLEEPER, smallest[SLEEPER].min(0)).inspect(|node| node.value.set_alarm());
+            self.set_alarm();
         }
         let percent = u32::try_from(-smallest[PERCENT]).unwrap_or(0);
         (first_of(percent, limit).max(limit - smallest[NEED] + 1).min(usage), None)
+    }
+
+    pub fn set_alarm(&self) {
+        let newest = self.requests.smallest()[SLEEPER].min(0);
+        self.requests.oldest(SLEEPER, newest).inspect(|node| node.value.set_alarm());
     }
 
     fn find_first(&mut self, count: &Count) {

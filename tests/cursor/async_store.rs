@@ -2,7 +2,8 @@
 
 use crate::broker::{GIB, KIB, MIB, Queue, broker};
 use crate::{bytes, tracker};
-use queuecore::cursor::Wait;
+use queuecore::Heap;
+use queuecore::cursor::{Cursor, FETCH_STARTED, Fetch, Message, Options, Pull, Store, Wait};
 
 #[test]
 fn a_backlog_takes_as_many_reads_as_with_a_store_that_blocks() {
@@ -48,7 +49,7 @@ fn a_hard_limit_covers_the_reads_in_progress() {
     let mut queues: Vec<_> = (0..2_000).map(new).collect();
     queues.iter_mut().for_each(Queue::pull_all);
     let reads: u64 = queues.iter().map(Queue::fetches).sum();
-    assert_eq!(reads, (GIB + GIB / 10) / MIB);
+    assert_eq!(reads * MIB * 100 / GIB, 99, "the room for pages, and the budget");
 }
 
 #[test]
@@ -61,4 +62,48 @@ fn a_queue_returns_to_memory_although_messages_arrive_during_each_read() {
         queue.finish_read();
     }
     assert!(queue.fetches() < 10, "{}", queue.fetches());
+}
+
+#[test]
+fn many_slow_reads_leave_room_for_a_large_producer() {
+    for (count, backlog, has_hard_limit) in [(1_200, 1, false), (1_200, 1, true), (10_000, 999, false)] {
+        let broker = broker(0);
+        let mut queues: Vec<_> =
+            (0..count).map(|_| Queue::new(&broker, backlog, 100).with_async_store()).collect();
+        queues.iter_mut().for_each(|queue| queue.cursor.set_hard_limit(has_hard_limit));
+        queues.iter_mut().for_each(Queue::pull_all);
+        assert_eq!(broker.try_reserve(32 * MIB), Ok(()));
+    }
+}
+
+#[test]
+fn a_hard_limit_expects_a_page_after_a_small_message() {
+    let broker = broker(0);
+    let mut queues: Vec<_> = (0..5_000).map(|_| Queue::new(&broker, 1, KIB).with_hard_limit()).collect();
+    for queue in &mut queues {
+        queue.pull_all();
+        queue.ack(1);
+        queue.cursor.open(2, 2).unwrap();
+        queue.disk.message_bytes.set(MIB);
+        queue.disk.is_async.set(true);
+    }
+    queues.iter_mut().for_each(Queue::pull_all);
+    let reads = queues.iter().filter(|queue| queue.disk.started.borrow().is_some()).count();
+    assert!((1_000..=1_126).contains(&reads), "{reads}");
+}
+
+/// The heap maps the large blocks that it counts.
+#[test]
+fn the_buffer_of_a_read_is_not_mapped() {
+    struct Watcher(Heap);
+    impl Store for Watcher {
+        fn fetch(&mut self, _: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
+            assert!(self.0.bytes() < size_of_val(page) as u64);
+            Ok(FETCH_STARTED)
+        }
+    }
+    let (heap, options) = (Heap::system().unwrap(), Options { page_messages: 500, ..Options::default() });
+    let mut cursor = Cursor::new(broker(0), Watcher(heap.clone()), options, &heap).unwrap();
+    cursor.open(1, 500).unwrap();
+    assert_eq!(cursor.pull(1, drop), Ok(Pull::Nothing(Wait::Commit)));
 }

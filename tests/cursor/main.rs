@@ -9,6 +9,7 @@ mod common;
 mod eviction;
 mod field_cases;
 mod limits;
+mod pressure;
 mod random;
 mod store;
 mod threads;

@@ -46,8 +46,8 @@ fn a_queue_waits_for_less_when_its_consumers_hold_less() {
 fn a_higher_limit_wakes_queues_that_can_borrow_now() {
     let broker = tracker(100 * KIB, None);
     broker.increase(MIB).unwrap();
-    let mut first = holding(Queue::new(&broker, 99, KIB), 10);
-    let mut second = Queue::new(&broker, 99, KIB).with_hard_limit();
+    let mut first = holding(Queue::new(&broker, 99, KIB), 5);
+    let mut second = Queue::new(&broker, 99, 6 * KIB).with_hard_limit();
     assert_eq!([first.pull(1), second.pull(1)], [Err(Wait::Parent); 2]);
     broker.set_limit(MIB).unwrap();
     assert_eq!([first.is_ready(), second.is_ready()], [true; 2]);

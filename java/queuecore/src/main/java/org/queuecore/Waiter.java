@@ -65,7 +65,9 @@ final class Waiter {
                 return;
             }
             LockSupport.parkNanos(this, Math.min(tick, left));
-            Native.tick(tracker);
+            if (!hasEnded) {
+                Native.tick(tracker);
+            }
         }
     }
 

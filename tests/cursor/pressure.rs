@@ -1,0 +1,129 @@
+//! What hosts may rely on at a broker that is short of memory.
+
+use crate::broker::{GIB, KIB, MIB, Queue, broker};
+use crate::common::Random;
+use crate::store::TestStore;
+use crate::{bytes, tracker};
+use queuecore::Heap;
+use queuecore::cursor::{Cursor, Message, Options, Pull};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+#[test]
+fn a_pull_calls_no_on_ready_and_loses_none() {
+    for seed in 0..60 {
+        let (mut random, broker) = (Random::new(seed), tracker(MIB, None));
+        broker.increase([0, 0, 950 * KIB, MIB][seed as usize % 4]).unwrap();
+        let largest = [20_000, 20_000, 200_000][seed as usize % 3];
+        let mut new_queue = || {
+            let message = |sequence| Message {
+                sequence,
+                size_bytes: 1_000 + random.below(largest) as u32,
+                ..Message::default()
+            };
+            let store = TestStore::with((1..=1_000).map(message));
+            let mut cursor =
+                Cursor::new(tracker(0, Some(&broker)), store, Options::default(), &Heap::default()).unwrap();
+            let may_pull = Arc::new(AtomicBool::new(true));
+            let flag = may_pull.clone();
+            cursor.open(1, 1_000).unwrap();
+            cursor.on_ready(move || flag.store(true, Relaxed)).unwrap();
+            ((cursor, VecDeque::new()), may_pull)
+        };
+        let (mut queues, may_pull): (Vec<_>, Vec<_>) = (0..2 + seed % 5).map(|_| new_queue()).unzip();
+        let ready = || may_pull.iter().filter(|flag| flag.load(Relaxed)).count();
+        let mut left = 1_000 * queues.len();
+        while left > 0 {
+            assert!(ready() > 0 || queues.iter().any(|(_, held)| !held.is_empty()), "seed {seed} hangs");
+            let at = random.below(queues.len() as u64) as usize;
+            let (cursor, held) = &mut queues[at];
+            if random.one_in(2) {
+                left -= held.pop_front().map(|sequence| cursor.ack(sequence).unwrap()).iter().count();
+            } else if may_pull[at].swap(false, Relaxed) {
+                let before = ready();
+                let pull = cursor.pull(random.below(20) as usize, |message| held.push_back(message.sequence));
+                assert_eq!(ready(), before, "seed {seed}");
+                may_pull[at].store(matches!(pull.unwrap(), Pull::Messages(_)), Relaxed);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_pull_of_nothing_discards_nothing() {
+    let mut queue = Queue::new(&broker(GIB / 100 * 99), 10_000, KIB);
+    for _ in 0..10_000 {
+        assert_eq!(queue.pull(1), Ok(1));
+        queue.ack_all();
+        queue.pull(0).unwrap();
+    }
+    assert_eq!(queue.cursor.stats().loaded, 10_000);
+}
+
+#[test]
+fn prefetching_consumers_can_reserve_their_results() {
+    for (count, own_limit, is_in_turn) in
+        [(25, 64 * MIB, false), (25, 0, false), (25, 0, true), (1_500, 0, true), (100, 0, false)]
+    {
+        let broker = broker(0);
+        let mut queues: Vec<_> = (0..count).map(|_| Queue::new(&broker, 100_000, 64 * KIB)).collect();
+        queues.iter().for_each(|queue| queue.usage.set_limit(own_limit).unwrap());
+        while is_in_turn && queues.iter_mut().filter_map(|queue| queue.pull(10).ok()).count() > 0 {}
+        queues.iter_mut().for_each(Queue::pull_all);
+        assert_eq!(broker.try_reserve(64 * KIB), Ok(()), "{count} {own_limit} {is_in_turn}");
+    }
+}
+
+#[test]
+fn no_few_queues_take_the_whole_budget() {
+    for (count, size) in [(4, 64 * KIB), (4, KIB), (30, 64 * KIB), (4, 2 * MIB)] {
+        let broker = tracker(100 * MIB, None);
+        broker.increase(100 * MIB).unwrap();
+        let stall = |backlog, size| {
+            let mut queue = Queue::new(&broker, backlog, size);
+            queue.pull_all();
+            queue
+        };
+        let _stalled: Vec<_> = (0..count).map(|_| stall(6_400 * KIB / size, size)).collect();
+        assert_eq!(stall(10, KIB).held.len(), 10, "{count} {size}");
+    }
+}
+
+/// Keeps so many writes of reserved messages open, and commits them in groups. Each commit is followed by `consume`.
+fn produce(queue: &mut Queue, open: u64, group: u64, consume: impl Fn(&mut Queue)) {
+    for sequence in 1..=20_000 {
+        let usage = queue.usage.clone();
+        let mut room = Some(usage.try_acquire(100).expect("room for the producer"));
+        queue.cursor.push_reserved(queue.disk.message(sequence), &mut room, true).unwrap();
+        if sequence >= open && sequence % group == 0 {
+            (1..=group).for_each(|at| queue.cursor.committed(sequence - open + at).unwrap());
+            consume(queue);
+        }
+    }
+}
+
+#[test]
+fn open_writes_cause_no_reads_while_consumers_keep_up() {
+    for (used, open, group, max) in [(0, 800, 1, 1), (0, 1_000, 1_000, 5_000), (GIB - MIB, 10, 1, 50)] {
+        let mut queue = Queue::new(&broker(used), 0, 100);
+        queue.usage.set_limit(100_000).unwrap();
+        queue.pull_all();
+        produce(&mut queue, open, group, |queue| {
+            assert_eq!(queue.pull(max), Ok(group as usize));
+            queue.ack_all();
+        });
+        assert_eq!(queue.fetches(), 0);
+    }
+}
+
+#[test]
+fn without_consumers_committed_messages_keep_to_the_mark() {
+    let mut queue = Queue::new(&broker(0), 0, 100);
+    queue.usage.set_limit(100_000).unwrap();
+    produce(&mut queue, 1_000, 1_000, |queue| assert!(bytes(&queue.usage) <= 70_000));
+    for sequence in 1..=20_000 {
+        assert_eq!((queue.pull(1), queue.held[0].sequence), (Ok(1), sequence));
+        queue.ack_all();
+    }
+}
