@@ -3,6 +3,7 @@
 #   published   ActiveMQ's own tests from Maven Central: java/check-activemq/tests.txt, or only the patterns. 20 minutes.
 #               Some of them listen on all interfaces, and one needs multicast.
 #   versions    our tests of paging, with brokers of other versions
+#   compare     the same scenarios with and without the agent, on 5.x and 6.x, beside idle queues at each of FILLS percent
 #   random      long random runs, each with an unchanged broker as a control
 # For example:
 #   scripts/check-activemq.sh '**/MemoryUsage*Test.class'
@@ -38,28 +39,30 @@ published() {
 
 # own_tests CLASSES OPTION...
 own_tests() {
-    scripts/build-java.sh verify -Dtest=none -Dsurefire.failIfNoSpecifiedTests=false "-Dit.test=$1" "${@:2}"
+    scripts/build-java.sh verify -Pslow -Dtest=none -Dsurefire.failIfNoSpecifiedTests=false "-Dit.test=$1" "${@:2}"
 }
 
-# Together they have each version of the classes in known-classes.properties.
-versions() {
+# with_versions DEFAULT_VERSIONS CLASSES OPTION...
+with_versions() {
     local version jars
-    for version in ${VERSIONS:-5.18.3 5.19.2 6.1.6 6.3.3}; do
+    for version in ${VERSIONS:-$1}; do
         echo "ActiveMQ $version"
         jars=$module/target/$version
         "${maven[@]}" -f "$module/broker-jars.xml" dependency:copy-dependencies "-Dactivemq.version=$version" "-DoutputDirectory=$jars"
-        own_tests 'Paging*IT,DeliveryIT' "-Dbroker.jars=$jars" -DexcludedGroups=jdbc -Dfigures=true
+        own_tests "${@:2}" "-Dbroker.jars=$jars" -DexcludedGroups=jdbc -Dfigures=true
     done
 }
 
 (($# == 0)) || PARTS=published
-for part in ${PARTS:-published versions random}; do
+for part in ${PARTS:-published versions compare random}; do
     case $part in
     published) published "$@" ;;
-    versions) versions ;;
+    # Together they have each version of the classes in known-classes.properties.
+    versions) with_versions '5.18.3 5.19.2 6.1.6 6.3.3' 'Paging*IT,DeliveryIT' ;;
+    compare) with_versions '5.18.3 6.3.3' ComparisonIT "-Dfills=${FILLS:-50,75,92,98,100}" ;;
     random) own_tests DeliveryIT "-Dseeds=${SEEDS:-4}" ;;
     *)
-        echo "PARTS has \"$part\"; there are published, versions and random" >&2
+        echo "PARTS has \"$part\"; there are published, versions, compare and random" >&2
         exit 2
         ;;
     esac

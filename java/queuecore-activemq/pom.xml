@@ -15,6 +15,10 @@
   <properties>
     <agent>${project.build.directory}/${project.build.finalName}.jar</agent>
     <skipTests>false</skipTests>
+    <excludedGroups>slow</excludedGroups>
+    <slow>false</slow>
+    <test.options>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</test.options>
+    <skipInstallation>true</skipInstallation>
     <excludePackageNames>org.queuecore.activemq.internal</excludePackageNames>
   </properties>
 
@@ -136,7 +140,7 @@
             <phase>pre-integration-test</phase>
             <goals><goal>unpack</goal></goals>
             <configuration>
-              <skip>${skipTests}</skip>
+              <skip>${skipInstallation}</skip>
               <artifact>org.apache.activemq:apache-activemq:5.18.3:tar.gz:bin</artifact>
             </configuration>
           </execution>
@@ -151,7 +155,7 @@
           </execution>
         </executions>
         <configuration>
-          <argLine>-javaagent:${agent}</argLine>
+          <argLine>-javaagent:${agent} ${test.options}</argLine>
           <!-- The agent's jar has them. -->
           <classesDirectory>${project.build.directory}/none</classesDirectory>
           <classpathDependencyExcludes>
@@ -161,6 +165,7 @@
           <systemPropertyVariables>
             <agent>${agent}</agent>
             <activemq.home>${project.build.directory}/dependency/apache-activemq-5.18.3</activemq.home>
+            <slow>${slow}</slow>
             <docs>${project.basedir}/../../docs</docs>
             <org.slf4j.simpleLogger.defaultLogLevel>error</org.slf4j.simpleLogger.defaultLogLevel>
           </systemPropertyVariables>
@@ -168,4 +173,17 @@
       </plugin>
     </plugins>
   </build>
+
+  <profiles>
+    <profile>
+      <!-- All tests, and with the optimizing compiler. -->
+      <id>slow</id>
+      <properties>
+        <excludedGroups />
+        <slow>true</slow>
+        <test.options>-XX:+UseSerialGC</test.options>
+        <skipInstallation>${skipTests}</skipInstallation>
+      </properties>
+    </profile>
+  </profiles>
 </project>

@@ -11,6 +11,8 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.LongAdder;
 import org.apache.activemq.ActiveMQConnectionFactory;
 import org.apache.activemq.broker.BrokerService;
+import org.apache.activemq.broker.region.policy.PolicyEntry;
+import org.apache.activemq.broker.region.policy.PolicyMap;
 import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
 
 /** A broker with clients in the same virtual machine. Each producer has a destination and a consumer of its own. */
@@ -63,12 +65,14 @@ public final class BrokerBench {
     }
 
     /**
-     * Prints the messages per second. Arguments: "topic", "limit" for producers that the broker blocks, or "queue" for
-     * persistent queues in a KahaDB that does not wait for the disk; producers.
+     * Prints the messages per second. Arguments: "topic", "limit" for producers that the broker blocks, "queue" for
+     * persistent queues in a KahaDB that does not wait for the disk, or "synced" for one that does; producers.
+     * {@code -Duncached=true} sets the policy that docs/activemq.md recommends.
      */
     public static void main(String[] args) throws Exception {
         boolean isAtLimit = args[0].equals("limit");
-        boolean isQueue = args[0].equals("queue");
+        boolean isSynced = args[0].equals("synced");
+        boolean isQueue = isSynced || args[0].equals("queue");
         BrokerService broker = new BrokerService();
         broker.setBrokerName("bench");
         broker.setPersistent(isQueue);
@@ -76,7 +80,14 @@ public final class BrokerBench {
             broker.setDataDirectory("benches/java/target/data");
             broker.setDeleteAllMessagesOnStartup(true);
             broker.setUseShutdownHook(false);
-            ((KahaDBPersistenceAdapter) broker.getPersistenceAdapter()).setJournalDiskSyncStrategy("never");
+            ((KahaDBPersistenceAdapter) broker.getPersistenceAdapter()).setJournalDiskSyncStrategy(isSynced ? "always" : "never");
+        }
+        if (Boolean.getBoolean("uncached")) {
+            PolicyEntry policy = new PolicyEntry();
+            policy.setUseCache(false);
+            policy.setMaxExpirePageSize(5);
+            broker.setDestinationPolicy(new PolicyMap());
+            broker.getDestinationPolicy().setDefaultEntry(policy);
         }
         broker.setUseJmx(false);
         broker.getSystemUsage().getMemoryUsage().setLimit(isAtLimit ? 4 << 20 : isQueue ? QueueCounterBench.LIMIT : 1 << 30);

@@ -54,6 +54,10 @@ public final class Main {
         main.countSharedWrites("shared_writes_counters", QueueCounterBench.class, 16);
         main.compareBrokers("broker_queue_8t", "queue", 8);
         main.countSharedWrites("shared_writes_broker", BrokerBench.class, 8);
+        String[] uncached = {"-Duncached=true", main.unchanged[0], main.unchanged[1]};
+        main.compare("uncached_queue_8t", BrokerBench.class, "queue", 8, uncached, main.unchanged);
+        main.compare("uncached_synced_8t", BrokerBench.class, "synced", 8, uncached, main.unchanged);
+        main.countParks("parks_topic_600t", 600);
         Path file = Path.of(args[2]);
         Files.createDirectories(file.toAbsolutePath().getParent());
         Files.writeString(file, "{\"rows\": [\n" + String.join(",\n", main.rows) + "\n]}\n");
@@ -88,6 +92,16 @@ public final class Main {
             double[] percents = measure(bench, "queue", threads, countingAgent)[0];
             report(name, median(percents), "percent");
             System.out.printf(Locale.ROOT, " (%.2f to %.2f)%n", percents[0], percents[ROUNDS - 1]);
+        }
+    }
+
+    private void countParks(String name, int threads) throws Exception {
+        if (ROWS.matcher(name).find()) {
+            double[][] parks = measure(ParkBench.class, "topic", threads, unchanged, agent);
+            for (int i = 0; i < parks.length; i++) {
+                report(name + (i == 0 ? "_unchanged" : "_agent"), median(parks[i]), "per million messages");
+                System.out.printf(Locale.ROOT, " (%.0f to %.0f)%n", parks[i][0], parks[i][ROUNDS - 1]);
+            }
         }
     }
 

@@ -4,7 +4,6 @@ import java.lang.instrument.ClassFileTransformer;
 import java.lang.instrument.Instrumentation;
 import java.security.ProtectionDomain;
 import org.queuecore.UsageTracker;
-import org.queuecore.activemq.internal.Rules;
 
 /**
  * The Java agent: with {@code -javaagent:queuecore-activemq.jar}, an unchanged ActiveMQ Classic counts its memory with
@@ -36,7 +35,7 @@ public final class Agent implements ClassFileTransformer {
         isInstalled = true;
         Feature.COUNTER.prepare("queuecore.enabled", "true", () -> new UsageTracker(1).increase(1));
         if (Feature.COUNTER.isWanted()) {
-            Feature.PAGING.prepare("queuecore.paging", "false", Rules::load);
+            Feature.PAGING.prepare("queuecore.paging", "false", () -> { });
         }
         for (Class<?> loaded : instrumentation.getAllLoadedClasses()) {
             Feature feature = Feature.thatChanges(loaded.getName().replace('.', '/'));

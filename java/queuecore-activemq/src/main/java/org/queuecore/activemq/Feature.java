@@ -59,9 +59,6 @@ enum Feature {
 
     static byte[] change(String name, byte[] file, ClassFiles classFiles) throws IOException {
         ClassPatch patch = new ClassPatch(file, classFiles);
-        if (name.endsWith("StorePrefetch")) {
-            patch.addMembers("StorePrefetchMethods");
-        }
         patch.addMembers(name.substring(name.lastIndexOf('/') + 1) + "Methods");
         if (name.endsWith("/MemoryUsage")) {
             patch.callLast("<init>", "createTracker");

@@ -6,7 +6,6 @@ import org.apache.activemq.usage.UsageListener;
 import org.queuecore.UsageTracker;
 import org.queuecore.activemq.internal.Gauge;
 import org.queuecore.activemq.internal.HighUsageListener;
-import org.queuecore.activemq.internal.Stall;
 
 /**
  * The methods that the agent puts into ActiveMQ's {@code MemoryUsage}, in place of those that lock to count.
@@ -21,18 +20,27 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     /** Reporting stays on so many percent below where it is needed. Otherwise it would go on and off all the time. */
     private static final int HYSTERESIS = 10;
     private static final int NO_LISTENER = Integer.MAX_VALUE;
+    /** Time for blocked producers to wake up and send. */
+    private static final long TURN_NANOS = 200_000_000;
 
     /** Null in a subclass. */
     private UsageTracker tracker;
-    /** Whether the tracker reports changes. Written under the lock. */
-    private volatile boolean isWatched;
-    /** No listener cares about lower percentages. Written under the lock; rises only when the last listener leaves. */
-    private volatile int listenerMark;
-    /** What the limiter said last. It can change without notice, so each count compares the two. */
-    private volatile long trackedLimit;
+    /** Whether the tracker reports changes. The lock guards it. */
+    private boolean isWatched;
+    /** No listener cares about lower percentages. The lock guards it; it rises only when the last listener leaves. */
+    private int listenerMark;
+    /** The mark that each count must check: {@link #listenerMark}, or none while the tracker reports changes. */
+    private volatile int unwatchedMark;
+    /**
+     * What the limiter said last. The limiter can change without notice, so each count compares the two. Written under the
+     * lock; a count that reads an old value only takes the lock once more.
+     */
+    private long trackedLimit;
     /** Percentages are multiples of this. With 3, the percentage is 99 at the limit, and memory is full at 102. */
     private volatile int step;
-    private volatile Stall stall;
+    /** Both are written under the lock. */
+    private volatile boolean hasWaitingProducer;
+    private volatile long turnEndNanos;
 
     private MemoryUsageMethods() {
         super(null, null, 1);
@@ -52,7 +60,9 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     final void createTracker() {
         if (tracker == null && MemoryUsage.class.equals(getClass())) {
             step = 1;
+            turnEndNanos = System.nanoTime();
             listenerMark = NO_LISTENER;
+            unwatchedMark = NO_LISTENER;
             trackedLimit = getLimiter().getLimit();
             tracker = new UsageTracker(trackedLimit);
         }
@@ -78,14 +88,10 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
                 parent.decreaseUsage(value);
             }
         }
-        Stall waiting = stall;
-        if (waiting != null) {
-            waiting.onDecrease(value);
-        }
     }
 
     private void count(long change) {
-        if (tracker.increase(change) || hasNewLimit() || listenerMark != NO_LISTENER && !isWatched && hasReached(listenerMark)) {
+        if (tracker.increase(change) || hasNewLimit() || hasReachedUnwatchedMark()) {
             withLock(this::caclPercentUsage);
         }
     }
@@ -94,9 +100,19 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         return getLimiter().getLimit() != trackedLimit;
     }
 
+    private boolean hasReachedUnwatchedMark() {
+        int mark = unwatchedMark;
+        return mark != NO_LISTENER && hasReached(mark);
+    }
+
     @Override
-    public void reportDecreasesTo(Stall stall) {
-        this.stall = stall;
+    public boolean hasRoom(int percent, long bytes) {
+        long limit = getLimiter().getLimit();
+        if (bytes <= 0 || limit <= 0) {
+            return !hasReached(percent);
+        }
+        double mark = percent - 100.0 * bytes / limit;
+        return !hasReached((int) mark) || 100.0 * getUsage() / limit < mark;
     }
 
     @Override
@@ -195,13 +211,19 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         // First, so that no change is missed.
         watch(true);
         setPercentUsage(getPercentUsage());
+        if (hasWaitingProducer && percentUsage < 100) {
+            turnEndNanos = System.nanoTime() + TURN_NANOS;
+            hasWaitingProducer = false;
+        }
         // The field may have changed again by now: the executor may run callbacks in this thread.
         watch(percentUsage + HYSTERESIS >= Math.min(listenerMark, 100));
     }
 
     private void watch(boolean isOn) {
         if (isOn != isWatched) {
-            isWatched = isOn; // First: a count that the tracker no longer reports must compare with the mark itself.
+            isWatched = isOn;
+            // First: a count that the tracker no longer reports must compare with the mark itself.
+            unwatchedMark = isOn ? NO_LISTENER : listenerMark;
             tracker.watchPercent(isOn);
         }
     }
@@ -209,8 +231,16 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     /** The agent calls this at the start of both {@code waitForSpace} methods. */
     final void beforeWait() {
         if (tracker != null && tracker.isFull()) {
-            withLock(this::publishPercent);
+            withLock(() -> {
+                hasWaitingProducer = true;
+                publishPercent();
+            });
         }
+    }
+
+    @Override
+    public boolean isProducersTurn() {
+        return hasWaitingProducer || tracker != null && System.nanoTime() - turnEndNanos < 0;
     }
 
     @Override

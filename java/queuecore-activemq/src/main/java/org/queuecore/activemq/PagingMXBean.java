@@ -1,5 +1,7 @@
 package org.queuecore.activemq;
 
+import org.queuecore.activemq.internal.Loan;
+
 /** What {@code org.queuecore:type=UsageTracker} shows about paging. Counts are for all brokers of the process. */
 public interface PagingMXBean extends UsageTrackerMXBean {
     /**
@@ -17,7 +19,7 @@ public interface PagingMXBean extends UsageTrackerMXBean {
     long getReadsHelped();
 
     /**
-     * Returns how often a waiting queue was woken because the broker had free memory again.
+     * Returns how often a waiting queue was woken because it could read again.
      *
      * @return the count
      */
@@ -36,4 +38,13 @@ public interface PagingMXBean extends UsageTrackerMXBean {
      * @return the count
      */
     long getExpiryScansLimited();
+
+    /**
+     * Returns the size of the messages that queues hold in the reserve. ActiveMQ's own memory figures do not include them.
+     *
+     * @return the bytes
+     */
+    default long getBorrowedBytes() {
+        return Loan.totalBytes();
+    }
 }

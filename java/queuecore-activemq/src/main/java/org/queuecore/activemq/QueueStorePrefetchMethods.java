@@ -10,23 +10,32 @@ import org.apache.activemq.broker.region.cursors.AbstractStoreCursor;
 import org.apache.activemq.command.Message;
 import org.apache.activemq.command.MessageId;
 import org.apache.activemq.store.MessageStore;
-import org.queuecore.activemq.internal.ExpiryScan;
+import org.apache.activemq.store.ProxyMessageStore;
+import org.apache.activemq.usage.MemoryUsage;
 import org.queuecore.activemq.internal.Gauge;
+import org.queuecore.activemq.internal.Loan;
 import org.queuecore.activemq.internal.Page;
+import org.queuecore.activemq.internal.PagedCursor;
+import org.queuecore.activemq.internal.PagedQueue;
 import org.queuecore.activemq.internal.PagingEvent;
-import org.queuecore.activemq.internal.Rules;
-import org.queuecore.activemq.internal.Stall;
+import org.queuecore.activemq.internal.Retry;
 
 /**
  * The methods that the agent puts into the store cursor of a queue. The cursor's monitor guards all fields.
  *
  * <ul>
- * <li>Consumers may read whatever ActiveMQ allows, and more. Only the cache and the expiry task get less.
+ * <li>The memory above {@link #HEADROOM_MARK} is for producers. The cache and the expiry task of a queue without consumers
+ *     stop there, and so does each read while blocked producers have their turn.
+ * <li>A read that finds no memory takes a {@link Loan}, so that consumers go on.
  * <li>Nothing is evicted: ActiveMQ deletes a message from the store if it reads it twice.
- * <li>The cache goes off where ActiveMQ would leave it on. {@link #awaitStore} and {@link #setBatch} make that step safe.
  * </ul>
  */
-abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
+abstract class QueueStorePrefetchMethods extends AbstractStoreCursor implements PagedCursor {
+    /** Marks are percentages of the broker's limit. */
+    private static final int HEADROOM_MARK = 98;
+    /** From here, ActiveMQ reads nothing from JDBC. Its producers keep the rest. */
+    private static final int JDBC_MARK = 91;
+
     // ActiveMQ's fields.
     private MessageStore store;
     private Queue queue;
@@ -36,13 +45,23 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
 
     /** The one answer of {@link #hasSpace} while a message is added; otherwise null. */
     private Boolean mayCacheMessage;
+    /** While {@link #isCacheOffEarly}, the bytes that the cache has missed; otherwise 0. */
+    private long uncachedBytes;
+    /** The earliest of the messages that the cursor has seen since it was empty; 0: none expires. */
+    private long firstExpiration;
+    /** Whether the next read returns the store's first message, which the cursor has not seen. */
+    private boolean isStoreUnread;
+    /** The cursor's size once the queue has taken the messages that it is asking for. */
+    private int sizeAfterPageIn;
+    /** Both are null until the first read. */
+    private Loan loan;
+    private Retry retry;
     /** Null between reads. */
     private Page page;
-    private boolean isPageForExpiry;
-    /** The earliest of the messages that were added since the cursor was empty; 0: none expires. */
-    private long firstExpiration;
-    /** Null until the first refused read. */
-    private Stall stall;
+    private boolean isPeeking;
+    /** Of the running read or peek. */
+    private long bytesRead;
+    private boolean hasHelped;
     /** The store will return these sequence numbers, although the synchronous messages among them were cached. */
     private long replayAfter;
     private long replayUpTo;
@@ -60,37 +79,37 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
 
     abstract void dealWithDuplicates();
 
-    abstract Gauge sharedMemory(Broker broker);
+    /** The memory that all destinations share. Null if paging does not apply: without a store, all messages are in memory. */
+    private Gauge sharedMemory() {
+        MemoryUsage parent = queue.getMemoryUsage().getParent();
+        return parent instanceof Gauge && broker != null && broker.getBrokerService().isPersistent() ? (Gauge) parent : null;
+    }
 
-    abstract boolean isNearOwnLimit();
-
-    abstract long countQueues(Broker broker);
+    /** The bytes above the mark: so much more could ActiveMQ alone have loaded. */
+    private long headroom() {
+        return sharedMemory().getLimit() / 100 * (100 - HEADROOM_MARK);
+    }
 
     // ---- The cache
 
-    /** ActiveMQ asks this before it caches a message or turns the cache on. Some stores ask during a read. */
     @Override
     public boolean hasSpace() {
-        if (!Thread.holdsLock(this)) {
-            return super.hasSpace(); // For a line in the log.
-        }
-        if (page != null) {
-            return continuesPage(super.hasSpace());
-        }
-        return mayCacheMessage != null ? mayCacheMessage : super.hasSpace() && rulesAllowCache();
+        // Other threads ask for a line in the log.
+        return Thread.holdsLock(this) && mayCacheMessage != null ? mayCacheMessage : super.hasSpace();
     }
 
-    private boolean rulesAllowCache() {
-        Gauge shared = sharedMemory(broker);
-        if (shared == null || !shared.hasReached(Rules.IDLE_MARK)) {
-            return true;
+    private boolean mustStopCache(Message message) {
+        // Only the cache sorts all ten priorities, and reads would begin behind a gap.
+        if (!((PagedQueue) queue).isIdle() || prioritizedMessages || hasGapInCache()) {
+            return false;
         }
-        if (prioritizedMessages || hasGapInCache()) {
-            return true; // Only the cache sorts all ten priorities, and reads would begin behind the gap.
-        }
-        // Not getConsumers(): the queue takes that lock before the cursor's.
-        boolean consumersKeepUp = queue.getDestinationStatistics().getConsumers().getCount() > 0 && size < queue.getMaxPageSize();
-        return consumersKeepUp && !shared.hasReached(Rules.ACTIVE_MARK);
+        Gauge shared = sharedMemory();
+        return shared != null && !shared.hasRoom(HEADROOM_MARK, message.getReferenceCount() > 0 ? 0 : message.getSize());
+    }
+
+    @Override
+    public synchronized boolean isCacheOffEarly() {
+        return !cacheEnabled && uncachedBytes > 0;
     }
 
     /** A recovered XA transaction commits to the store alone, although the cache is on. */
@@ -100,23 +119,41 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
 
     @Override
     public synchronized boolean tryAddMessageLast(MessageReference node, long wait) throws Exception {
-        long expiration = node.getMessage().getExpiration();
-        if (size == 0 || firstExpiration == 0 || expiration > 0 && expiration < firstExpiration) {
-            firstExpiration = expiration;
+        Message message = node.getMessage();
+        noteExpiration(message);
+        boolean hasSpace = super.hasSpace();
+        boolean stopsCache = hasSpace && isCacheEnabled() && mustStopCache(message);
+        boolean missesCache = stopsCache || hasSpace && isCacheOffEarly() && uncachedBytes < headroom();
+        if (missesCache && dropIfDuplicate(message)) {
+            return false;
         }
-        boolean activeMqAllows = super.hasSpace();
-        mayCacheMessage = activeMqAllows && rulesAllowCache();
+        uncachedBytes = missesCache ? (stopsCache ? 0 : uncachedBytes) + message.getSize() : 0;
+        if (stopsCache) {
+            PagingEvent.CACHE_STOPPED.record();
+        }
+        mayCacheMessage = hasSpace && !stopsCache;
         try {
-            if (cacheEnabled && activeMqAllows && !mayCacheMessage) {
-                PagingEvent.CACHE_STOPPED.record();
-            }
             if (!mayCacheMessage || !isCacheEnabled()) {
-                awaitStore(node.getMessage());
+                awaitStore(message);
             }
             return super.tryAddMessageLast(node, wait);
         } finally {
             mayCacheMessage = null;
         }
+    }
+
+    /** ActiveMQ audits a send only if it caches the message. */
+    private boolean dropIfDuplicate(Message message) throws Exception {
+        if (!cacheEnabled && isStoredAsynchronously(message)) {
+            return false; // A read may have found this very message. Stores hide only synchronous ones until they are added.
+        }
+        if (recordUniqueId(message.getMessageId())) {
+            rollback(message.getMessageId()); // The read will record the ID.
+            return false;
+        }
+        super.recoverMessage(message, true);
+        dealWithDuplicates();
+        return true;
     }
 
     /** The next read must find a message that is not cached. ActiveMQ ensures that only since 5.18.7 and 6.1.5. */
@@ -146,6 +183,7 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
     @Override
     protected void setBatch(MessageId position) throws Exception {
         originalSetBatch(position);
+        isStoreUnread = false;
         replayAfter = sequence(position);
         replayUpTo = hasGapInCache() ? replayAfter : sequence(lastCachedIds[0]);
     }
@@ -153,6 +191,7 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
     @Override
     protected void resetBatch() {
         originalResetBatch();
+        isStoreUnread = true;
         replayUpTo = replayAfter;
     }
 
@@ -162,105 +201,161 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
         return sequence instanceof Long ? (Long) sequence : -1;
     }
 
+    // ---- Expiry
+
+    private void noteExpiration(Message message) {
+        long expiration = message.getExpiration();
+        if (size == 0 || firstExpiration == 0 || expiration > 0 && expiration < firstExpiration) {
+            firstExpiration = expiration;
+        }
+    }
+
+    /** Notes when the first messages from before a restart expire, and keeps none of them. */
+    private void peek() throws Exception {
+        isPeeking = true;
+        try {
+            readStore();
+        } finally {
+            isPeeking = false;
+            originalResetBatch();
+        }
+    }
+
+    /** The expiry task keeps each message that has not expired. So the task may borrow only if there is work for it. */
+    private void readForExpiry() throws Exception {
+        long averageBytes = averageBytes();
+        if (isStoreUnread && !cacheEnabled && !newPage(HEADROOM_MARK, averageBytes, false).tryBegin()) {
+            peek();
+        }
+        boolean hasExpired = firstExpiration > 0 && firstExpiration < System.currentTimeMillis();
+        if (!tryRead(newPage(HEADROOM_MARK, averageBytes, hasExpired))) {
+            ((PagedQueue) queue).onExpiryLimited();
+        }
+    }
+
     // ---- Reads
+
+    /** The queue calls this before it takes so many messages. */
+    @Override
+    public synchronized void setMaxBatchSize(int messages) {
+        super.setMaxBatchSize(messages);
+        sizeAfterPageIn = Math.max(size - messages, 0);
+    }
 
     @Override
     protected void doFillBatch() throws Exception {
-        Gauge shared = sharedMemory(broker);
+        Gauge shared = sharedMemory();
         if (shared == null) {
             originalDoFillBatch();
             return;
         }
-        Gauge own = (Gauge) queue.getMemoryUsage();
-        if (own.hasReached(memoryUsageHighWaterMark)) {
+        if (((Gauge) queue.getMemoryUsage()).hasReached(memoryUsageHighWaterMark)) {
             return; // ActiveMQ's own rule, and it wakes the queue.
         }
-        ExpiryScan scan = ExpiryScan.current(queue);
-        isPageForExpiry = scan != null;
-        if (isPageForExpiry) {
-            long averageBytes = messageSize() / Math.max(size, queue.getPendingMessageCount());
-            boolean hasExpired = firstExpiration > 0 && firstExpiration < System.currentTimeMillis();
-            long bytes = scan.beginRead(own, shared, countQueues(broker), averageBytes, hasExpired);
-            read(bytes > 0 ? new Page(bytes, size) : null);
-            scan.endRead();
-        } else {
-            read(nextPage(own, shared));
+        PagedQueue paged = (PagedQueue) queue;
+        if (loan == null) {
+            loan = new Loan(shared, parent -> (Gauge) new MemoryUsage((MemoryUsage) parent, "reserve"));
+            retry = new Retry(paged);
+        }
+        if (paged.isInExpiryTask() && paged.isIdle()) {
+            readForExpiry();
+        } else if (!tryRead(shared.isProducersTurn() ? newPage(HEADROOM_MARK, averageBytes(), true) : newPage(100, 0, true))) {
+            retry.schedule(newPage(100, 0, true));
         }
         dealWithDuplicates();
     }
 
-    /** Returns null if the queue must wait. It will be woken. */
-    private Page nextPage(Gauge own, Gauge shared) {
-        if (!shared.hasReached(Rules.ACTIVE_MARK)) {
-            return new Page(1, size);
-        }
-        boolean isFull = shared.hasReached(100);
-        if (isFull && stall != null && stall.isRecent()) {
-            return null;
-        }
-        long limit = shared.getLimit();
-        long queues = countQueues(broker);
-        long held = own.getUsage();
-        long bytes = Rules.guaranteedBytes(limit, queues, shared.getUsage(), held);
-        if (bytes > 0 || !isFull) {
-            Page next = new Page(Math.max(bytes, 1), size);
-            if (isFull) {
-                next.recordHelp();
-            }
-            return next;
-        }
-        if (stall == null) {
-            // Not wakeup(), which dispatches in the calling thread with optimizedDispatch.
-            stall = new Stall(() -> queue.onUsageChanged(queue.getMemoryUsage(), 1, 0));
-        }
-        // A queue that is refused with less than half a share has met the bound on all shares.
-        long halfShare = Rules.share(limit, queues) / 2;
-        stall.begin(own, held > halfShare ? halfShare : 0, shared);
-        return null;
+    /** 0 if the store does not know. */
+    private long averageBytes() {
+        return messageSize() / Math.max(size, queue.getPendingMessageCount());
     }
 
-    private void read(Page next) throws Exception {
-        if (next == null) {
-            return;
+    private Page newPage(int mark, long messageBytes, boolean mayBorrow) {
+        return new Page(sharedMemory(), isJdbc(store) ? JDBC_MARK : mark, (Gauge) queue.getMemoryUsage(), memoryUsageHighWaterMark,
+                loan, messageBytes, mayBorrow);
+    }
+
+    /** By name, since a broker need not have the class. */
+    private static boolean isJdbc(MessageStore store) {
+        return store instanceof ProxyMessageStore ? isJdbc(((ProxyMessageStore) store).getDelegate())
+                : store.getClass().getName().contains("JDBC");
+    }
+
+    /** Returns false if there is no memory for the read. */
+    private boolean tryRead(Page next) throws Exception {
+        if (!next.tryBegin()) {
+            return false;
         }
-        page = next;
-        try {
-            do {
-                hasSkippedReplay = false;
-                store.recoverNextMessages(maxBatchSize, this);
-            } while (hasSkippedReplay && batchList.isEmpty());
-        } finally {
-            page = null;
+        // Otherwise many queues could see the same free bytes, and load a message each.
+        synchronized (next.hasStrictBound() ? loan.reserve : this) {
+            if (next.hasStrictBound() && !next.tryBegin()) {
+                return false;
+            }
+            page = next;
+            hasHelped = false;
+            try {
+                readStore();
+            } finally {
+                page = null;
+            }
         }
+        if (hasHelped) {
+            PagingEvent.READ_HELPED.record();
+        }
+        return true;
+    }
+
+    private void readStore() throws Exception {
+        bytesRead = 0;
+        do {
+            hasSkippedReplay = false;
+            store.recoverNextMessages(maxBatchSize, this);
+        } while (hasSkippedReplay && batchList.isEmpty());
     }
 
     @Override
     public boolean canRecoveryNextMessage() {
-        return page == null ? super.canRecoveryNextMessage() : continuesPage(super.canRecoveryNextMessage());
-    }
-
-    private boolean continuesPage(boolean activeMqAllows) {
-        Gauge shared = sharedMemory(broker);
-        if (isPageForExpiry) {
-            return page.hasRoom(!shared.hasReached(Rules.IDLE_MARK));
+        if (isPeeking) {
+            return bytesRead < headroom();
         }
-        return page.continues(activeMqAllows, page.hasRoom(!shared.hasReached(100)) && !isNearOwnLimit());
+        boolean activeMqAllows = super.canRecoveryNextMessage();
+        if (page == null) {
+            return activeMqAllows;
+        }
+        if (bytesRead == 0) {
+            // JDBC asks before each message, KahaDB after. Other queues may have taken the memory during the query.
+            boolean begins = activeMqAllows || page.isBorrowing();
+            if (!begins) {
+                retry.schedule(newPage(100, 0, true));
+            }
+            return begins;
+        }
+        boolean continues = page.continues(activeMqAllows, size - batchList.size() > sizeAfterPageIn);
+        hasHelped |= continues && !activeMqAllows;
+        return continues;
     }
 
     @Override
     public synchronized boolean recoverMessage(Message message, boolean isCached) throws Exception {
-        if (page == null) {
+        if (page == null && !isPeeking) {
             return super.recoverMessage(message, isCached);
+        }
+        isStoreUnread = false;
+        if (!isPeeking && page.isBorrowing() && message.getMemoryUsage() == null) {
+            message.setMemoryUsage((MemoryUsage) loan.account);
+            hasHelped = true;
+        }
+        message.setRegionDestination(queue); // The size depends on it.
+        bytesRead += message.getSize();
+        noteExpiration(message);
+        if (isPeeking) {
+            return true;
         }
         long sequence = sequence(message.getMessageId());
         if (sequence > replayAfter && sequence <= replayUpTo && !isStoredAsynchronously(message)) {
             hasSkippedReplay = true;
             return false;
         }
-        boolean isAdded = super.recoverMessage(message, isCached);
-        if (isAdded) {
-            page.add(message.getSize());
-        }
-        return isAdded;
+        return super.recoverMessage(message, isCached);
     }
 }

@@ -75,7 +75,19 @@ final class BrokerMain {
             case "reads":
                 return reads.getAndSet(0);
             case "size":
-                return broker.getDestination(new ActiveMQQueue(command[1])).getMessageStore().getMessageCount();
+                return queue(command[1]).getMessageStore().getMessageCount();
+            case "browse":
+                return queue(command[1]).browse().length;
+            case "copy":
+                return queue(command[1]).copyMatchingMessagesTo(broker.getAdminConnectionContext(), "", new ActiveMQQueue(command[2]));
+            case "create":
+                for (int i = 0; i < Integer.parseInt(command[1]); i++) {
+                    queue("EMPTY" + i);
+                }
+                return 0;
+            case "delete":
+                broker.removeDestination(new ActiveMQQueue(command[1]));
+                return 0;
             case "callbacks":
                 Field callbacks = Usage.class.getDeclaredField("callbacks");
                 callbacks.setAccessible(true);
@@ -92,6 +104,10 @@ final class BrokerMain {
                 ObjectName name = new ObjectName("org.queuecore:type=UsageTracker");
                 return ManagementFactory.getPlatformMBeanServer().getAttribute(name, command[0]);
         }
+    }
+
+    private Queue queue(String name) throws Exception {
+        return (Queue) broker.getDestination(new ActiveMQQueue(name));
     }
 
     /** Returns the port. */

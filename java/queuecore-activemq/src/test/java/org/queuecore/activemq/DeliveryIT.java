@@ -25,9 +25,10 @@ import org.junit.jupiter.api.io.TempDir;
  * {@code kill -9}. {@code -Dseeds=N} makes N longer runs, each with an unchanged broker as a control.
  */
 @Timeout(value = 1, unit = TimeUnit.HOURS)
+@Tag("slow")
 class DeliveryIT {
     private static final boolean IS_LONG = Integer.getInteger("seeds") != null;
-    private static final List<Integer> OCCUPIED_PERCENTS = List.of(0, 0, 40, 68, 75, 88, 94, 100);
+    private static final List<Integer> OCCUPIED_PERCENTS = List.of(0, 0, 40, 68, 75, 88, 94, 97, 98, 100);
     private static final String SAFE_TOPIC = "topic://UNCACHED";
     /**
      * An unchanged broker fails too if a durable subscriber reads beside transactions, or reconnects before its cache goes off.

@@ -12,6 +12,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.EnabledOnOs;
@@ -20,6 +21,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** ActiveMQ as its users run it: an unpacked archive of 5.18, its own scripts, and the commands in docs/activemq.md. */
 @Timeout(300)
+@Tag("slow")
 class InstalledBrokerIT {
     /** Maven Central has no archive of 6.x. These are the differences that concern the commands. */
     private static final String AS_VERSION_6 = "mv bin/env bin/setenv; sed -i s,bin/env,bin/setenv, bin/activemq;"

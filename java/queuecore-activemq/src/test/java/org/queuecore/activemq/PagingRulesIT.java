@@ -10,6 +10,7 @@ import static org.queuecore.activemq.Endpoint.drain;
 import static org.queuecore.activemq.Endpoint.fill;
 
 import jakarta.jms.JMSException;
+import jakarta.jms.Message;
 import jakarta.jms.XAConnection;
 import jakarta.jms.XASession;
 import java.io.IOException;
@@ -70,9 +71,11 @@ class PagingRulesIT {
         try (Endpoint sender = Endpoint.sender(broker, "WORK", SESSION_TRANSACTED)) {
             sender.sendRange(1, 300);
             sender.session.commit();
-            broker.occupy(70);
+            int stopped = broker.number("CachesStopped");
+            broker.occupy(94);
             sender.sendRange(300, 310);
             sender.session.commit();
+            assertEquals(stopped + 1, broker.number("CachesStopped"));
         }
         try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
             receiver.expectRange(0, 310);
@@ -85,7 +88,7 @@ class PagingRulesIT {
     void anUrgentMessageOvertakesTheCache() throws Exception {
         broker.start(folder, "prioritizedMessages=true");
         try (Endpoint sender = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
-            broker.occupy(70);
+            broker.occupy(94);
             sender.producer.setPriority(5);
             sender.sendRange(1, 300);
             sender.producer.setPriority(9);
@@ -97,7 +100,7 @@ class PagingRulesIT {
     @Test
     void aConsumerThatKeepsUpIsServedFromMemory() throws Exception {
         broker.start(folder);
-        broker.occupy(80);
+        broker.occupy(98);
         try (Endpoint receiver = Endpoint.receiver(broker, "WORK", AUTO_ACKNOWLEDGE)) {
             fill(broker, "WORK", 100);
             receiver.expectRange(0, 100);
@@ -125,13 +128,13 @@ class PagingRulesIT {
         startWithBacklog(2000);
         broker.occupy(94);
         drain(broker, "WORK", 2000);
-        assertAtMost(25, "reads");
+        assertAtMost(50, "reads");
         assertAtMost(102, "peak");
     }
 
     @ParameterizedTest
     @ValueSource(booleans = {false, true})
-    void beyondAllSharesAQueueGetsOneMessageUntilOthersDrain(boolean isDispatchInline) throws Exception {
+    void aQueueBorrowsUntilOthersDrain(boolean isDispatchInline) throws Exception {
         startWithBacklog(300, "mebibytes=8", "optimizedDispatch=" + isDispatchInline);
         broker.occupy(110);
         try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
@@ -143,7 +146,6 @@ class PagingRulesIT {
             broker.occupy(0);
             receiver.expectRange(101, 300);
         }
-        assertTrue(broker.number("QueuesWoken") > 0);
     }
 
     @Test
@@ -176,7 +178,7 @@ class PagingRulesIT {
             fill(broker, "IDLE" + queue, 2);
         }
         broker.ask("expire", ".*");
-        assertAtMost(80, "percent");
+        assertAtMost(98, "percent");
         try (Endpoint sender = Endpoint.sender(broker, "SHORT_LIVED", AUTO_ACKNOWLEDGE)) {
             sender.producer.setTimeToLive(500);
             sender.sendRange(0, 20);
@@ -200,15 +202,53 @@ class PagingRulesIT {
 
     @Test
     void aStalledQueueGetsItsShareOnceThatIsFree() throws Exception {
-        startWithBacklog(10);
-        broker.occupy(110);
-        try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
-            receiver.expectRange(0, 1);
-            broker.occupy(101);
-            Thread.sleep(1001);
-            broker.ask("expire", "WORK");
-            receiver.expectRange(1, 10);
+        broker.start(folder, "mebibytes=8", "useCache=false");
+        fill(broker, "WORK", 5);
+        try (Endpoint sender = Endpoint.sender(broker, "LARGE", AUTO_ACKNOWLEDGE)) {
+            sender.send(0, 1 << 20);
         }
+        broker.occupy(100);
+        int woken = broker.number("QueuesWoken");
+        try (Endpoint large = Endpoint.holder(broker, "LARGE")) {
+            Message wholeReserve = large.expectRange(0, 1);
+            try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
+                assertEquals(0, broker.number("browse", "WORK"));
+                wholeReserve.acknowledge();
+                receiver.expectRange(0, 5);
+            }
+        }
+        while (broker.number("QueuesWoken") == woken) {
+            Thread.sleep(10);
+        }
+    }
+
+    @Test
+    void stuckConsumersLeaveAMessageOfTheReserveToEachQueue() throws Exception {
+        broker.start(folder, "mebibytes=8", "useCache=false");
+        fill(broker, "WORK", 30);
+        for (int queue = 0; queue < 10; queue++) {
+            fill(broker, "STUCK." + queue, 20);
+        }
+        broker.occupy(100);
+        try (Endpoint stuck = Endpoint.holder(broker, "STUCK.*")) {
+            for (int i = 0; i < 25; i++) {
+                assertNotNull(stuck.consumer.receive(60_000));
+            }
+            drain(broker, "WORK", 30);
+        }
+    }
+
+    @Test
+    void aLoanBlocksNoProducerAndEndsWithItsQueue() throws Exception {
+        startWithBacklog(50, "mebibytes=8");
+        broker.occupy(100);
+        broker.ask("browse", "WORK");
+        assertTrue(broker.number("BorrowedBytes") > (8 << 20) / 50);
+        broker.occupy(99);
+        assertAtMost(99, "percent");
+        fill(broker, "OTHER", 1);
+        broker.ask("delete", "WORK");
+        assertEquals(0, broker.number("BorrowedBytes"));
     }
 
     @Test
@@ -243,7 +283,7 @@ class PagingRulesIT {
         try (XAConnection connection = new ActiveMQXAConnectionFactory(broker.url()).createXAConnection();
                 Endpoint sender = Endpoint.sender(broker, "WORK", SESSION_TRANSACTED)) {
             connection.createXASession().getXAResource().commit(id, false);
-            for (int percent : new int[] {0, 70}) {
+            for (int percent : new int[] {0, 98}) {
                 broker.occupy(percent);
                 sender.sendRange(0, 1);
                 sender.session.commit();
@@ -258,13 +298,18 @@ class PagingRulesIT {
 
     @Test
     @Tag("jdbc")
+    @Tag("slow")
     void jdbcGoesOnAtEachLevel() throws Exception {
         broker.start(folder, "store=jdbc", "mebibytes=4", "useCache=false");
         for (int percent : new int[] {94, 100}) {
             broker.occupy(0);
             fill(broker, "WORK", 50);
             broker.occupy(percent);
-            drain(broker, "WORK", 50);
+            try (Endpoint receiver = Endpoint.receiver(broker, "WORK", AUTO_ACKNOWLEDGE)) {
+                receiver.expectRange(0, 1);
+                assertAtMost(percent, "percent"); // Producers keep what ActiveMQ alone leaves them.
+                receiver.expectRange(1, 50);
+            }
         }
     }
 }

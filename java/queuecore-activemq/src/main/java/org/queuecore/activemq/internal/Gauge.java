@@ -5,16 +5,17 @@ public interface Gauge {
     /** The same as {@code getPercentUsage() >= percent}, without the cost of an exact percentage. */
     boolean hasReached(int percent);
 
+    /** Whether the usage would stay below a percentage with so many more bytes. */
+    boolean hasRoom(int percent, long bytes);
+
     /** Takes a lock: not for each message. */
     long getUsage();
 
     long getLimit();
 
-    boolean notifyCallbackWhenNotFull(Runnable callback);
+    /** Whether a producer waits for this memory, or has just stopped waiting. */
+    boolean isProducersTurn();
 
     /** From now on, listeners get at least the changes at and above this percentage. */
     void notifyListenersFrom(int percent);
-
-    /** Reports each decrease to a stall, after it is counted. */
-    void reportDecreasesTo(Stall stall);
 }

@@ -1,50 +1,62 @@
 package org.queuecore.activemq.internal;
 
 /**
- * One read from the store. The cursor's monitor guards it.
- *
- * <p>KahaDB asks whether to go on after each message, JDBC before. A page that has said no never says yes again: JDBC goes on
- * to the next row of a durable subscription after a no, and would skip a message.
+ * Decides whether one store read of a queue begins, and where the read ends. A read takes the broker's memory up to a mark,
+ * and borrows beyond the mark. One thread uses a page at a time.
  */
 public final class Page {
-    private long bytesLeft;
-    private int messagesLeft;
-    private boolean hasEnded;
-    private boolean hasHelped;
+    private final Gauge broker;
+    private final int brokerMark;
+    private final Gauge queue;
+    private final int queueMark;
+    private final Loan loan;
+    private final long messageBytes;
+    private final boolean mayBorrow;
+    private boolean isBorrowing;
+    /** The queue's other messages count against its share, unless the loan only completes a page. */
+    private long heldBytes;
+
+    /** Marks are percentages. {@code messageBytes} must fit below the broker's mark; with 0, one free byte is enough. */
+    public Page(Gauge broker, int brokerMark, Gauge queue, int queueMark, Loan loan, long messageBytes, boolean mayBorrow) {
+        this.broker = broker;
+        this.brokerMark = brokerMark;
+        this.queue = queue;
+        this.queueMark = queueMark;
+        this.loan = loan;
+        this.messageBytes = messageBytes;
+        this.mayBorrow = mayBorrow;
+    }
 
     /**
-     * @param guaranteedBytes what the page may load without free memory; its last message may exceed that
-     * @param pendingMessages the cursor's size. The store may have newer messages, which the cursor would get twice
+     * Whether the read may begin now. A queue with a loan waits until as much memory is free, or half of its share is.
+     * Otherwise each acknowledgement would cause a read, and leave producers no time to send.
      */
-    public Page(long guaranteedBytes, int pendingMessages) {
-        bytesLeft = guaranteedBytes;
-        messagesLeft = pendingMessages;
+    public boolean tryBegin() {
+        isBorrowing = !broker.hasRoom(brokerMark, messageBytes + loan.bytes());
+        heldBytes = isBorrowing ? queue.getUsage() : 0;
+        return !isBorrowing || mayBorrow && (loan.mayBorrowFirstMessage() || isLoanBelow(loan.share() / 2));
     }
 
-    public void add(int messageBytes) {
-        bytesLeft -= messageBytes;
-        messagesLeft--;
-    }
-
-    /** Whether the rules allow another message. */
-    public boolean hasRoom(boolean hasFreeMemory) {
-        return messagesLeft > 0 && (hasFreeMemory || bytesLeft > 0);
-    }
-
-    /** Whether the read goes on: as long as one of the two allows it. */
-    public boolean continues(boolean activeMqAllows, boolean rulesAllow) {
-        hasEnded |= !activeMqAllows && !rulesAllow;
-        if (!hasEnded && !activeMqAllows) {
-            recordHelp();
+    /** Whether the read goes on. {@code isWanted}: the queue would ask for another message at once. */
+    public boolean continues(boolean activeMqAllows, boolean isWanted) {
+        isBorrowing |= !broker.hasRoom(brokerMark, messageBytes);
+        if (activeMqAllows && !isBorrowing) {
+            return true;
         }
-        return !hasEnded;
+        return isWanted && (isBorrowing ? mayBorrow && isLoanBelow(loan.share()) : !queue.hasReached(queueMark));
     }
 
-    /** Counts once per page. */
-    public void recordHelp() {
-        if (!hasHelped) {
-            hasHelped = true;
-            PagingEvent.READ_HELPED.record();
-        }
+    private boolean isLoanBelow(long bytes) {
+        return heldBytes + loan.bytes() < bytes && queue.hasRoom(queueMark, loan.bytes());
+    }
+
+    /** False for a read that ActiveMQ would begin too, and that may pass the limit as ActiveMQ's own do. */
+    public boolean hasStrictBound() {
+        return isBorrowing || messageBytes > 0;
+    }
+
+    /** Whether the next message is charged to the loan. */
+    public boolean isBorrowing() {
+        return isBorrowing;
     }
 }

@@ -1,0 +1,16 @@
+package org.queuecore.activemq.internal;
+
+/** What a store cursor needs from a {@code Queue} that the agent has changed. No method takes a lock of the queue. */
+public interface PagedQueue {
+    /** Whether the queue has no consumer. Browsers do not count. */
+    boolean isIdle();
+
+    /** Whether the calling thread runs this queue's expiry task. */
+    boolean isInExpiryTask();
+
+    /** Notes that the running expiry task was refused a read. */
+    void onExpiryLimited();
+
+    /** Lets the queue's own thread read and dispatch. */
+    void scheduleDispatch();
+}

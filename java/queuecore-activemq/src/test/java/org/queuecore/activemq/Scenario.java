@@ -1,0 +1,183 @@
+package org.queuecore.activemq;
+
+import static jakarta.jms.Session.AUTO_ACKNOWLEDGE;
+import static jakarta.jms.Session.CLIENT_ACKNOWLEDGE;
+import static jakarta.jms.Session.SESSION_TRANSACTED;
+import static org.queuecore.activemq.Trial.PERCENT;
+
+import jakarta.jms.Message;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import org.apache.activemq.ActiveMQSession;
+import org.apache.activemq.command.ActiveMQBytesMessage;
+
+/** Work that paging could harm, beside idle queues. Each scenario returns a score; more is better. */
+enum Scenario {
+    /** The messages that expire behind one that does not. */
+    EXPIRY(97, 50) {
+        @Override
+        int run(Trial trial) throws Exception {
+            trial.fillIdleQueues();
+            return expire(trial, sendShortLived(trial));
+        }
+    },
+    /** The same, with messages that the broker has not seen since its start. */
+    EXPIRY_AFTER_RESTART(98, 50) {
+        @Override
+        int run(Trial trial) throws Exception {
+            int sent = sendShortLived(trial);
+            trial.fillIdleQueues();
+            return expire(trial, sent);
+        }
+    },
+    /** The duplicates that are dropped: a consumed message is sent again to an empty queue, and then behind a new message. */
+    RESEND(98, 2) {
+        @Override
+        int run(Trial trial) throws Exception {
+            trial.fillIdleQueues();
+            if (trial.isFull()) {
+                return 0;
+            }
+            Endpoint sender = trial.sender("WORK", AUTO_ACKNOWLEDGE);
+            ActiveMQBytesMessage[] consumed = {new ActiveMQBytesMessage(), new ActiveMQBytesMessage()};
+            for (ActiveMQBytesMessage message : consumed) {
+                message.setIntProperty("number", 0);
+                sender.producer.send(message);
+                message.setProducerId(message.getMessageId().getProducerId());
+                Endpoint.drain(trial.broker, "WORK", 1);
+            }
+            sender.connection.syncSendPacket(consumed[0].copy());
+            sender.send(0, 1);
+            sender.connection.syncSendPacket(consumed[1].copy());
+            trial.closeClients();
+            trial.broker.restart();
+            return 3 - trial.broker.number("size", "WORK");
+        }
+    },
+    /** The messages that the JMX operation copies, and a point for reporting all. */
+    COPY(92, 501) {
+        @Override
+        int run(Trial trial) throws Exception {
+            trial.fillIdleQueues();
+            trial.send("WORK", 500, 100, 0);
+            int reported = trial.broker.number("copy", "WORK", "COPY");
+            trial.closeClients();
+            trial.broker.restart(); // Completes the writes.
+            return trial.broker.number("size", "COPY") + (reported == 500 ? 1 : 0);
+        }
+    },
+    /** 1 if many queues with a large message each stay within the limit and the reserve, plus a message for each of the two. */
+    HEAP(100, 1) {
+        @Override
+        int run(Trial trial) throws Exception {
+            for (int queue = 0; queue < 25; queue++) {
+                trial.send("WORK" + queue, 1, 3 * PERCENT, 0);
+            }
+            trial.fillIdleQueues();
+            int percent = trial.fill;
+            for (int queue = 0; queue < 25; queue++) {
+                Endpoint receiver = trial.receiver("WORK" + queue + "?consumer.prefetchSize=0", CLIENT_ACKNOWLEDGE);
+                percent += receiver.consumer.receiveNoWait() == null ? 0 : 3;
+            }
+            return percent <= 116 ? 1 : 0;
+        }
+    },
+    /** 1 if three sends pass before slow consumers have acknowledged a quarter of their backlogs. */
+    PRODUCER_TURN(75, 1) {
+        @Override
+        int run(Trial trial) throws Exception {
+            for (int queue = 0; queue < 8; queue++) {
+                trial.send("WORK" + queue, 10, 6 * PERCENT, 0);
+            }
+            trial.fillIdleQueues();
+            BlockingQueue<Message> held = new LinkedBlockingQueue<>();
+            for (int queue = 0; queue < 8; queue++) {
+                trial.receiver("WORK" + queue, ActiveMQSession.INDIVIDUAL_ACKNOWLEDGE).consumer.setMessageListener(held::add);
+            }
+            while (!trial.isFull()) {
+                Thread.sleep(10);
+            }
+            Endpoint sender = trial.sender("OUT", AUTO_ACKNOWLEDGE);
+            FutureTask<Void> sends = new FutureTask<>(() -> {
+                sender.sendRange(0, 3);
+                return null;
+            });
+            new Thread(sends).start();
+            for (int acknowledged = 0; acknowledged < 20 && !sends.isDone(); Thread.sleep(100)) {
+                if (trial.isFull() && trial.broker.number("callbacks") > 0) { // The producer is blocked.
+                    Message next = held.poll(trial.timeoutMillis(0), TimeUnit.MILLISECONDS);
+                    if (next == null) {
+                        return 0;
+                    }
+                    next.acknowledge();
+                    acknowledged++;
+                }
+            }
+            return trial.broker.number("size", "OUT") / 3;
+        }
+    },
+    /** The messages that a durable subscriber receives and sends on, in a broker at 98 %. */
+    FORWARD(98, 200) {
+        @Override
+        int run(Trial trial) throws Exception {
+            Endpoint.drain(trial.broker, "topic://NEWS", 0);
+            trial.send("topic://NEWS", fullScore, 1024, 0);
+            trial.fillIdleQueues();
+            trial.broker.occupy(Math.max(98 - trial.fill, 0));
+            Endpoint subscriber = trial.receiver("topic://NEWS?consumer.prefetchSize=8", AUTO_ACKNOWLEDGE);
+            Endpoint sender = trial.sender("OUT", AUTO_ACKNOWLEDGE);
+            Endpoint receiver = trial.receiver("OUT", SESSION_TRANSACTED);
+            int score = 0;
+            while (score < fullScore && subscriber.consumer.receive(trial.timeoutMillis(score)) != null && !trial.isFull()) {
+                sender.send(score, 1);
+                receiver.expectRange(score, ++score);
+                receiver.session.commit();
+            }
+            return score;
+        }
+    },
+    /** The messages for a consumer that commits every 20. Others have filled the broker since the messages came. */
+    BATCH_AT_FULL(98, 100) {
+        @Override
+        int run(Trial trial) throws Exception {
+            trial.fillIdleQueues();
+            trial.broker.ask("create", "100");
+            trial.send("WORK", fullScore, 100, 0);
+            trial.broker.occupy(100 - trial.fill);
+            Endpoint receiver = trial.receiver("WORK", SESSION_TRANSACTED);
+            int score = 0;
+            while (score < fullScore && receiver.consumer.receive(trial.timeoutMillis(score)) != null) {
+                if (++score % 20 == 0) {
+                    receiver.session.commit();
+                }
+            }
+            return score;
+        }
+    };
+
+    private static final int TIME_TO_LIVE = 400;
+
+    /** Up to this percentage in idle queues, paging must reach the full score. The quick test runs this row. */
+    final int healthyFill;
+    final int fullScore;
+
+    Scenario(int healthyFill, int fullScore) {
+        this.healthyFill = healthyFill;
+        this.fullScore = fullScore;
+    }
+
+    abstract int run(Trial trial) throws Exception;
+
+    private static int sendShortLived(Trial trial) throws Exception {
+        return trial.send("WORK", 1, 10 << 10, 0) + trial.send("WORK", 50, 1024, TIME_TO_LIVE);
+    }
+
+    private static int expire(Trial trial, int sent) throws Exception {
+        trial.broker.ask("create", "100");
+        Thread.sleep(TIME_TO_LIVE + 1);
+        trial.broker.ask("expire", "WORK");
+        return sent - trial.broker.number("size", "WORK");
+    }
+}

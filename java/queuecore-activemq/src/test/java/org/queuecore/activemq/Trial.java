@@ -1,0 +1,96 @@
+package org.queuecore.activemq;
+
+import static jakarta.jms.Session.SESSION_TRANSACTED;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import jakarta.jms.JMSException;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+
+/** One run of a {@link Scenario}: a new broker, and its clients. */
+final class Trial implements AutoCloseable {
+    private static final int MEBIBYTES = 8;
+    /** One percent of the broker's limit, in bytes. */
+    static final int PERCENT = (MEBIBYTES << 20) / 100;
+
+    final BrokerProcess broker;
+    /** The percentage that idle queues hold after {@link #fillIdleQueues}. */
+    final int fill;
+    private final int goal;
+    private final Path folder;
+    private final List<Endpoint> clients = new ArrayList<>();
+
+    /** The broker has ample memory until {@link #fillIdleQueues}. {@code goal} is the score that the test requires. */
+    Trial(BrokerProcess broker, Path parent, int fill, int goal) throws IOException {
+        this.broker = broker;
+        this.fill = fill;
+        this.goal = goal;
+        folder = Files.createTempDirectory(parent, "broker");
+        broker.start(folder);
+    }
+
+    /** Long while the goal is not reached, so that a busy machine cannot fail the test. */
+    int timeoutMillis(int score) {
+        return score < goal ? 60_000 : 1000;
+    }
+
+    /** Restarts the broker, so that earlier messages are in the store only. Then two queues without consumers take memory. */
+    void fillIdleQueues() throws Exception {
+        closeClients();
+        broker.start(folder, "mebibytes=" + MEBIBYTES);
+        List<Endpoint> senders = List.of(sender("IDLE0", SESSION_TRANSACTED), sender("IDLE1", SESSION_TRANSACTED));
+        for (int i = 0, missing = fill; missing > 0 && i < 100; i++, missing = fill - broker.number("percent")) {
+            senders.get(i % 2).send(i, missing > 5 ? 4 * PERCENT : PERCENT / 4);
+            senders.get(i % 2).session.commit();
+            broker.ask("browse", "IDLE" + i % 2); // Loads the message if the cache has stopped.
+        }
+        assertEquals(fill, broker.number("percent"), "the fill");
+    }
+
+    /** Returns how many messages were sent before memory was full. A transaction each makes the usage exact after a send. */
+    int send(String name, int count, int bytes, long timeToLive) throws Exception {
+        try (Endpoint sender = Endpoint.sender(broker, name, SESSION_TRANSACTED)) {
+            sender.producer.setTimeToLive(timeToLive);
+            int sent = 0;
+            while (sent < count && !isFull()) {
+                sender.send(sent++, bytes);
+                sender.session.commit();
+            }
+            return sent;
+        }
+    }
+
+    /** Whether a send would block. */
+    boolean isFull() throws IOException {
+        return broker.number("percent") >= 100;
+    }
+
+    Endpoint sender(String name, int mode) throws JMSException {
+        return closeLater(Endpoint.sender(broker, name, mode));
+    }
+
+    Endpoint receiver(String name, int mode) throws JMSException {
+        return closeLater(Endpoint.receiver(broker, name, mode));
+    }
+
+    private Endpoint closeLater(Endpoint client) {
+        clients.add(client);
+        return client;
+    }
+
+    void closeClients() throws JMSException {
+        while (!clients.isEmpty()) {
+            clients.remove(0).close();
+        }
+    }
+
+    @Override
+    public void close() throws IOException, JMSException {
+        broker.occupy(-200); // A blocked producer could not close.
+        closeClients();
+        broker.stop();
+    }
+}
