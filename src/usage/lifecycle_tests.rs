@@ -59,3 +59,22 @@ fn each_level_counts_the_waits_for_space_and_their_time() {
         assert_eq!((stats.waiting, stats.waits, stats.waited), (0, 2, Duration::from_millis(14)));
     }
 }
+
+#[test]
+fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
+    let endings: [fn(&Shared<Usage>); 2] = [|usage| usage.stop(), |usage| usage.set_limit(1).unwrap()];
+    for end_request in endings {
+        let usage = tracker(100, None);
+        usage.increase(100).unwrap();
+        let same_usage = usage.clone();
+        let callback = move |_| {
+            same_usage.start();
+            same_usage.set_limit(100).unwrap();
+            _ = request(&same_usage, 20);
+        };
+        usage.reserve_async(10, callback).unwrap();
+        end_request(&usage);
+        usage.decrease(100).unwrap();
+        assert_eq!(usage.bytes(), 20);
+    }
+}

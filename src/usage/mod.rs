@@ -49,6 +49,8 @@ mod rules_tests;
 mod serve;
 mod shards;
 #[cfg(all(test, not(loom)))]
+mod sleeper_tests;
+#[cfg(all(test, not(loom)))]
 mod tests;
 pub(crate) mod tracker;
 #[cfg(all(test, not(loom)))]

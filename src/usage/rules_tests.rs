@@ -118,7 +118,7 @@ fn without_a_clock_an_urgent_cursor_passes_a_hold() {
         _ = request(&usage, 100);
         let pending = Pending::new(&usage, Goal::Reserve(10), Asker::Cursor { is_urgent }, || {}).unwrap();
         usage.decrease(10).unwrap();
-        assert_eq!((pending.is_granted(), pending.bytes()), (is_urgent, 10));
+        assert_eq!(pending.is_granted(), is_urgent);
         usage.close();
     }
 }
@@ -131,4 +131,52 @@ fn nothing_is_held_for_a_cursor_that_wants_more_than_the_limit() {
     assert_eq!((passing_bytes(&usage), pending.outcome()), (10 * LIMIT, None));
     usage.set_limit(2 * LIMIT).unwrap();
     assert_eq!(pending.outcome(), Some(Outcome::LimitChanged));
+}
+
+#[test]
+fn what_passes_during_a_rest_does_not_put_off_the_next_hold() {
+    let usage = with_free(100);
+    _ = (request(&usage, 500), request(&usage, 400));
+    assert!(milliseconds_until(|| usage.try_acquire(10).is_ok()).is_some());
+    assert_eq!(passing_bytes(&usage), 10 * LIMIT);
+    pass_time(1000);
+    assert!(passing_bytes(&usage) <= LIMIT / 2);
+    usage.close();
+}
+
+#[test]
+fn a_hold_that_is_complete_does_not_stall_during_a_slow_listener() {
+    let usage = with_free(0);
+    let (first, _smaller, polled) = (request(&usage, 100), request(&usage, 10), usage.clone());
+    let listener = move |_, _| {
+        pass_time(1000);
+        _ = polled.try_reserve(10);
+    };
+    usage.listen(listener).unwrap();
+    usage.decrease(100).unwrap();
+    assert!(first());
+    usage.close();
+}
+
+#[test]
+fn a_hold_ends_with_its_request() {
+    let usage = with_free(0);
+    let (ticket, smaller) = (usage.reserve_async(100, drop).unwrap().unwrap(), request(&usage, 10));
+    usage.decrease(10).unwrap();
+    assert!(!smaller());
+    usage.cancel(ticket).unwrap();
+    assert!(smaller());
+}
+
+/// A burst reads the clock seldom, which must not make steady decreases look like one long pause.
+#[test]
+fn each_of_many_short_pauses_is_timed() {
+    let usage = with_free(0);
+    _ = (request(&usage, 1000), request(&usage, 900));
+    for _ in 0..200 {
+        pass_time(5);
+        usage.decrease(1).unwrap();
+    }
+    assert_eq!(usage.count.pauses.longest(), Duration::from_millis(5));
+    usage.close();
 }

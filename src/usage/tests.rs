@@ -293,3 +293,15 @@ fn the_tree_stays_shallow() {
         assert!(tree.depth() < 60, "{}", tree.depth());
     }
 }
+
+#[test]
+fn serving_allocates_shards_only_after_contention() {
+    let heap = Heap::system().unwrap();
+    let usage = Usage::new(Options::default(), &heap).unwrap();
+    let without_shards = heap.bytes();
+    for is_contended in [false, true] {
+        usage.count.is_contended.store(is_contended, Relaxed);
+        usage.serve();
+        assert_eq!(heap.bytes() > without_shards, is_contended && !tsan::is_active());
+    }
+}
