@@ -78,3 +78,22 @@ fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
         assert_eq!(usage.bytes(), 20);
     }
 }
+
+/// The lock of the queue's count stops the thread after it has seen room on both levels.
+#[test]
+fn a_request_that_loses_its_room_below_a_mark_gives_back_the_levels_below() {
+    for _ in 0..5 {
+        let broker = tracker(100, None);
+        let queue = tracker(0, Some(&broker));
+        let ask =
+            || drop(Pending::new(&queue, Goal::Room { percent: 90, bytes: 10 }, Asker::Host, || {}).unwrap());
+        thread::scope(|scope| {
+            queue.count.while_exact(|| {
+                scope.spawn(ask);
+                thread::sleep(Duration::from_millis(2));
+                broker.increase(100).is_ok()
+            })
+        });
+        assert_eq!((queue.bytes(), broker.bytes()), (0, 100));
+    }
+}

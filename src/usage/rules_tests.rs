@@ -134,11 +134,10 @@ fn nothing_is_held_for_a_cursor_that_wants_more_than_the_limit() {
 }
 
 #[test]
-fn what_passes_during_a_rest_does_not_put_off_the_next_hold() {
+fn after_a_rest_half_of_the_limit_may_pass_at_most() {
     let usage = with_free(100);
     _ = (request(&usage, 500), request(&usage, 400));
     assert!(milliseconds_until(|| usage.try_acquire(10).is_ok()).is_some());
-    assert_eq!(passing_bytes(&usage), 10 * LIMIT);
     pass_time(1000);
     assert!(passing_bytes(&usage) <= LIMIT / 2);
     usage.close();

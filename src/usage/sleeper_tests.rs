@@ -110,9 +110,11 @@ fn a_thread_does_not_wake_before_its_alarm() {
     let usage = Usage::new(Options::default(), &Heap::default()).unwrap();
     let request = Request::new(usage, SPACE, Asker::Host, None);
     assert_eq!(request.sleep(None), None);
+    assert!(request.since.elapsed() >= SHORTEST_STALL);
+    let set_at = sync::now();
     request.set_alarm();
     assert_eq!(request.sleep(None), None);
-    assert!(request.since.elapsed() >= 2 * SHORTEST_STALL);
+    assert!(set_at.elapsed() >= SHORTEST_STALL);
 }
 
 #[test]

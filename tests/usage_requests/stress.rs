@@ -255,6 +255,8 @@ impl Queue {
     fn pause(&mut self) {
         self.finish_read();
         self.pull(0);
+        // A pull may leave unused room for the next other call to give back.
+        self.cursor.configure(Options::default()).unwrap();
     }
 }
 
