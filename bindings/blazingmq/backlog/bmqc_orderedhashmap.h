@@ -14,7 +14,7 @@
 
 // BlazingMQ's header of the same name. We use its nodes and iterators, and its class remains for all other maps.
 #pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wpedantic"
+#pragma GCC diagnostic ignored "-Wpedantic"  // BlazingMQ turns on all warnings of Clang
 #include_next <bmqc_orderedhashmap.h>
 #pragma GCC diagnostic pop
 
@@ -25,9 +25,11 @@
 #include <bslalg_scalarprimitives.h>
 #include <bslh_hash.h>
 #include <bslma_allocator.h>
+#include <bslma_deallocatorproctor.h>
 #include <bslma_default.h>
 #include <bslma_usesbslmaallocator.h>
 #include <bslmf_nestedtraitdeclaration.h>
+#include <bsls_assert.h>
 #include <bsls_blockgrowth.h>
 
 #include <cstddef>
@@ -42,6 +44,7 @@ struct LinearHashing;
 template <typename KEY, typename VALUE, typename HASH, typename VALUE_TYPE>
 using LinearHashMap = BloombergLP::bmqc::OrderedHashMap<KEY, VALUE, LinearHashing<HASH>, VALUE_TYPE>;
 
+// mqbs_datastore.h and mqbs_virtualstorage.h in this folder check with this that the broker gets our class.
 template <typename MAP, typename = void>
 inline constexpr bool isLinearHashMap = false;
 template <typename MAP>
@@ -63,10 +66,10 @@ namespace bmqc {
 // Each element is in a circular list, which gives the order of iteration, and in the chain of its bucket. Nodes never
 // move, so an iterator is valid until its element is erased. The list has one more node, end(), which has no value yet.
 //
-// A chain has the same order as the list. Messages mostly leave oldest first, so an erase reads no other node of the chain.
+// A chain has the same order as the list. Messages mostly leave oldest first, so an erase usually finds its key at once.
 //
-// A call that throws changes nothing. Members that the broker does not use are left out: assignment, erasing a range, and
-// all that shows buckets.
+// A call that throws changes no element and no iterator. What the broker does not use is left out: assignment, erasing a
+// range, all that shows buckets, and elements that are only a key.
 template <typename KEY, typename VALUE, typename HASH, typename VALUE_TYPE>
 class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_TYPE> {
   public:
@@ -76,7 +79,7 @@ class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_T
     using allocator_type = bslma::Allocator*;
     using iterator = OrderedHashMap_SequentialIterator<value_type>;
     using const_iterator = OrderedHashMap_SequentialIterator<const value_type>;
-    using UsesLinearHashing = void;
+    using UsesLinearHashing = void;  // for isLinearHashMap
 
     explicit OrderedHashMap(bslma::Allocator* allocator = nullptr)
         : allocator_(bslma::Default::allocator(allocator)),
@@ -110,29 +113,39 @@ class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_T
     // Adds a last element, unless its key is present. The element takes the node of end(), so a consumer that has caught
     // up and holds the old end() now holds the new message. No other member changes end().
     bsl::pair<iterator, bool> insert(const value_type& value) {
-        Link*& bucket = bucketForInsert(value.first);
+        Link*& bucket = buckets_.forHash(HASH()(value.first));
         const Position position = search(bucket, value.first);
         if (position.link) return {iterator(position.link), false};
 
+        buckets_.reserve(size_ + 1);
         Link* const link = end_;
         Link* const newEnd = newLink();
-        construct(link, value, newEnd);
+        FreeOnThrow guard(newEnd, &nodes_);
+        construct(link, value);
+        guard.release();
+
         addAfterEnd(newEnd);
         end_ = newEnd;
         Buckets::setNext(bucket, position.previous, link);
+        countAndGrow();
         return {iterator(link), true};
     }
 
     // Adds a first element, unless its key is present.
     bsl::pair<iterator, bool> rinsert(const value_type& value) {
-        Link*& bucket = bucketForInsert(value.first);
+        Link*& bucket = buckets_.forHash(HASH()(value.first));
         if (Link* const present = search(bucket, value.first).link) return {iterator(present), false};
 
+        buckets_.reserve(size_ + 1);
         Link* const link = newLink();
-        construct(link, value, link);
+        FreeOnThrow guard(link, &nodes_);
+        construct(link, value);
+        guard.release();
+
         addAfterEnd(link);
         link->setNextInBucket(bucket);
         bucket = link;
+        countAndGrow();
         return {iterator(link), true};
     }
 
@@ -142,27 +155,30 @@ class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_T
         const Position position = search(bucket, key);
         if (!position.link) return 0;
         Buckets::setNext(bucket, position.previous, position.link->nextInBucket());
-        removeFromList(position.link);
+        destroyElement(position.link);
         return 1;
     }
 
     // Returns the next element.
     iterator erase(const_iterator element) {
+        BSLS_ASSERT_SAFE(element != end());
         const iterator next(element.d_link_p->nextInList());
-        erase(element->first);
+        [[maybe_unused]] const std::size_t erased = erase(element->first);
+        BSLS_ASSERT(erased == 1);
         return next;
     }
 
     // The map keeps its memory, as the original does.
     void clear() {
         buckets_.clear();
-        while (!empty()) removeFromList(end_->nextInList());
+        while (!empty()) destroyElement(end_->nextInList());
     }
 
   private:
     using Link = OrderedHashMap_Link;
     using Node = OrderedHashMap_Node<value_type>;
     using Buckets = queuecore::detail::Buckets<Link>;
+    using FreeOnThrow = bslma::DeallocatorProctor<bdlma::Pool>;
     static_assert(sizeof(Link) == 3 * sizeof(void*) && sizeof(iterator) == sizeof(void*),
                   "queuecore does not support this BlazingMQ: its links or iterators have other fields");
 
@@ -188,10 +204,9 @@ class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_T
         Link* const link = search(buckets_.forHash(HASH()(key)), key).link;
         return link ? link : end_;
     }
-    // Keeps at least as many buckets as elements.
-    Link*& bucketForInsert(const KEY& key) {
-        if (size_ == buckets_.size()) buckets_.split([](Link* link) { return HASH()(valueOf(link).first); });
-        return buckets_.forHash(HASH()(key));
+    // Counts a new element, and keeps at least as many buckets as elements.
+    void countAndGrow() {
+        if (++size_ > buckets_.size()) buckets_.split([](Link* link) { return HASH()(valueOf(link).first); });
     }
 
     Link* newLink() {
@@ -199,26 +214,21 @@ class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_T
         link->setNextInBucket(nullptr);
         return link;
     }
-    void construct(Link* link, const value_type& value, Link* freeOnFailure) {
-        try {
-            bslalg::ScalarPrimitives::copyConstruct(&valueOf(link), value, allocator_);
-        } catch (...) {
-            nodes_.deallocate(freeOnFailure);
-            throw;
-        }
+    void construct(Link* link, const value_type& value) {
+        bslalg::ScalarPrimitives::copyConstruct(&valueOf(link), value, allocator_);
     }
 
     static void join(Link* first, Link* second) {
         first->setNextInList(second);
         second->setPrevInList(first);
     }
+    // The list is circular, so this is also the place before the first element.
     void addAfterEnd(Link* link) {
         join(link, end_->nextInList());
         join(end_, link);
-        ++size_;
     }
-    // Also destroys the element.
-    void removeFromList(Link* link) {
+    // The element must have left its chain.
+    void destroyElement(Link* link) {
         join(link->prevInList(), link->nextInList());
         --size_;
         valueOf(link).~value_type();

@@ -13,8 +13,8 @@ namespace queuecore::detail {
 
 // The buckets of a hash table that grows by one bucket at a time (linear hashing). A bucket points to a chain of LINKs.
 //
-// The low bits of a hash select the bucket. To grow from N buckets to 2N, we split the buckets 0 to N - 1 in turn: one
-// more bit of the hash decides whether a link stays in bucket i or moves to the new bucket N + i.
+// The low bits of a hash select the bucket. To grow from n buckets to 2n, we split the buckets 0 to n - 1 in turn: one
+// more bit of the hash decides whether a link stays in bucket i or moves to the new bucket n + i.
 //
 // Each doubling has an array of its own, a segment, so no bucket is ever copied. A new segment is not zeroed, since that
 // would be a stall too: a bucket is first written by the split that creates it.
@@ -23,7 +23,7 @@ class Buckets {
   public:
     explicit Buckets(BloombergLP::bslma::Allocator* allocator) : allocator_(allocator) {}
     ~Buckets() {
-        for (std::size_t start = INITIAL; start < size_; start *= 2) allocator_->deallocate(segments_[log2(start)]);
+        for (std::size_t start = INITIAL; start < capacity_; start *= 2) allocator_->deallocate(&at(start));
     }
     Buckets(const Buckets&) = delete;
     Buckets& operator=(const Buckets&) = delete;
@@ -31,9 +31,9 @@ class Buckets {
     std::size_t size() const { return size_; }
 
     LINK*& forHash(std::uint64_t hash) {
-        const std::size_t half = floorToPowerOfTwo(size_);
-        const std::size_t index = spread(hash) & (2 * half - 1);
-        return at(index < size_ ? index : index - half);
+        const std::size_t n = floorToPowerOfTwo(size_);
+        const std::size_t index = spread(hash) & (2 * n - 1);
+        return at(index < size_ ? index : index - n);
     }
     LINK* forHash(std::uint64_t hash) const { return const_cast<Buckets*>(this)->forHash(hash); }
 
@@ -43,18 +43,24 @@ class Buckets {
         else bucket = link;
     }
 
-    // Adds one bucket. The links keep their order. If the allocator throws, nothing has changed.
+    // Allocates the memory for `count` buckets. No other member throws.
+    void reserve(std::size_t count) {
+        for (; capacity_ < count; capacity_ *= 2) {
+            segments_[log2(capacity_)] = static_cast<LINK**>(allocator_->allocate(capacity_ * sizeof(void*)));
+        }
+    }
+
+    // Adds one bucket, which must have been reserved. The links keep their order.
     template <typename HASH_OF_LINK>
     void split(HASH_OF_LINK hashOf) {
-        const std::size_t half = floorToPowerOfTwo(size_);
-        if (size_ == half) segments_[log2(half)] = static_cast<LINK**>(allocator_->allocate(half * sizeof(void*)));
-        const std::size_t index = size_ - half;
+        const std::size_t n = floorToPowerOfTwo(size_);
+        const std::size_t index = size_ - n;
         __builtin_prefetch(at(index + PREFETCH_DISTANCE));
 
         Chain stays, moves;
         for (LINK* link = at(index); link;) {
             LINK* const next = link->nextInBucket();
-            (spread(hashOf(link)) & half ? moves : stays).append(link);
+            (spread(hashOf(link)) & n ? moves : stays).append(link);
             link = next;
         }
         at(index) = stays.first;
@@ -71,6 +77,7 @@ class Buckets {
 
   private:
     static constexpr std::size_t INITIAL = 16;
+    static_assert((INITIAL & (INITIAL - 1)) == 0, "segments start at powers of two");
     // A split reads old links, which have left the processor's cache. We ask for them this many splits earlier.
     static constexpr std::size_t PREFETCH_DISTANCE = 8;
     static_assert(PREFETCH_DISTANCE < INITIAL, "a split may only look ahead to buckets that exist");
@@ -102,6 +109,7 @@ class Buckets {
 
     BloombergLP::bslma::Allocator* const allocator_;
     std::size_t size_ = INITIAL;
+    std::size_t capacity_ = INITIAL;
     LINK* initial_[INITIAL] = {};
     LINK** segments_[64] = {};  // beyond the initial buckets, segment s has the buckets 2^s to 2^(s+1) - 1
 };

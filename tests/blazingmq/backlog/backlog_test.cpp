@@ -11,6 +11,7 @@
 #include <list>
 #include <map>
 #include <random>
+#include <stdexcept>
 
 using namespace BloombergLP;
 
@@ -198,6 +199,29 @@ void a_failed_insert_changes_nothing_and_loses_no_node() {
   }
 }
 
+void inserting_a_present_key_allocates_nothing() {
+  Allocator allocator;
+  Records map(&allocator);
+  for (std::uint64_t n = 0; n < 100; ++n) {
+    allocator.left = SIZE_MAX;
+    map.insert({{n}, 0});
+    allocator.left = 0;
+    CHECK(!map.insert({{n}, 0}).second && !map.rinsert({{n}, 0}).second);
+  }
+}
+
+void erasing_what_is_no_element_fails_an_assertion() {
+  Records map, other;
+  for (const auto wrong : {map.end(), other.insert({{1}, 0}).first}) {
+    try {
+      map.erase(wrong);
+      CHECK(false);
+    } catch (const std::logic_error&) {
+      CHECK(map.empty() && other.size() == 1);
+    }
+  }
+}
+
 void a_copy_has_the_same_order_and_its_own_allocator() {
   Allocator allocator, other;
   Messages map(&allocator);
@@ -251,6 +275,8 @@ void buckets_are_not_written_ahead_of_their_use() {
 int main() {
   random_operations_agree_with_a_simple_model();
   a_failed_insert_changes_nothing_and_loses_no_node();
+  inserting_a_present_key_allocates_nothing();
+  erasing_what_is_no_element_fails_an_assertion();
   a_copy_has_the_same_order_and_its_own_allocator();
   each_insert_visits_few_elements_whatever_the_stride();
   erasing_the_first_element_visits_no_other();
