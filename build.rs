@@ -15,6 +15,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 /// of that name beside the library, for programs that run in the build tree.
 fn name_library() -> Result<(), Box<dyn Error>> {
     if env::var("CARGO_CFG_TARGET_OS")? != "linux" {
+        println!("cargo::rustc-cfg=portable");
         return Ok(());
     }
     // All versions 0.2.x share one soname.

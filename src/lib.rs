@@ -15,6 +15,7 @@ pub mod usage;
 
 mod error;
 #[cfg(all(feature = "capi", not(loom)))]
+#[allow(missing_debug_implementations, reason = "Rust programs do not see these types")]
 mod ffi;
 mod memory;
 #[cfg(all(test, not(loom)))]

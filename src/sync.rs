@@ -10,6 +10,10 @@ pub(crate) use std::time::Instant;
 
 #[cfg(not(loom))]
 mod processor;
+#[cfg(not(loom))]
+#[cfg_attr(portable, path = "sync/portable.rs")]
+#[cfg_attr(not(portable), path = "sync/linux.rs")]
+mod system;
 pub(crate) mod tsan;
 
 #[cfg(not(loom))]
@@ -102,10 +106,7 @@ mod real {
         if let Some(played) = PLAYED_MILLISECONDS.get() {
             return played as u32;
         }
-        let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-        // SAFETY: the call writes to `now`, and to nothing else.
-        unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC_COARSE, &raw mut now) };
-        (now.tv_sec as u32).wrapping_mul(1000).wrapping_add(now.tv_nsec as u32 / 1_000_000)
+        super::system::milliseconds()
     }
 
     /// A number that no other running thread has.

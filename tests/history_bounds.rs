@@ -138,6 +138,7 @@ fn bursts_allocate_nothing_and_their_memory_goes_when_they_end() {
 }
 
 #[test]
+#[cfg_attr(portable, ignore = "only on Linux does the heap map its blocks")]
 fn histories_that_grow_together_need_few_mappings() {
     let mappings = || std::fs::read_to_string("/proc/self/maps").unwrap().lines().count();
     let before = mappings();

@@ -1,6 +1,6 @@
 //! The system's heap in a process that locks its memory, or has few addresses left. Both concern all threads, so
 //! this file has a single test.
-#![cfg(not(miri))]
+#![cfg(not(any(miri, portable)))]
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use allocator_api2::vec::Vec as HeapVec;

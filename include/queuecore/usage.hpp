@@ -87,6 +87,12 @@ class Usage {
     Reservation acquire(std::uint64_t bytes, Timeout timeout = forever) { return {c_ptr(), bytes, reserve(bytes, timeout)}; }
     // Such an object for bytes that are counted already, by increase() or reserve_async().
     Reservation adopt(std::uint64_t bytes) noexcept { return {c_ptr(), bytes, QC_OK}; }
+    // Counts any number of bytes unless this tracker or a parent is full. So a limit is exceeded by one request at most.
+    bool try_admit(std::uint64_t bytes) { return detail::check_unless(QC_ERR_FULL, qc_usage_try_admit(usage_.get(), bytes)); }
+    // Same, but waits until a byte is free. Returns QC_OK, QC_ERR_TIMEOUT or QC_ERR_STOPPED.
+    [[nodiscard]] qc_status admit(std::uint64_t bytes, Timeout timeout = forever) {
+        return waited(qc_usage_admit(usage_.get(), bytes, nanoseconds(timeout)));
+    }
     // Waits until neither this tracker nor a parent is full. Returns QC_OK, QC_ERR_TIMEOUT or QC_ERR_STOPPED.
     [[nodiscard]] qc_status wait_for_space(Timeout timeout = forever) {
         return waited(qc_usage_wait_for_space(usage_.get(), nanoseconds(timeout)));
@@ -97,6 +103,8 @@ class Usage {
     // Same as reserve(), for threads that must not block. Any thread calls `notify` once with the status, possibly before
     // this returns.
     Request reserve_async(std::uint64_t bytes, std::function<void(qc_status)> notify);
+    // The same for admit().
+    Request admit_async(std::uint64_t bytes, std::function<void(qc_status)> notify);
     // Calls `notify` once when this tracker, its parents aside, is below a percentage of its limit.
     Request notify_below(int percent, std::function<void(qc_status)> notify);
     // Returns true if `notify` will not be called; false if it was, or this is called from inside it.
@@ -188,6 +196,11 @@ class Usage::Request {
 inline Usage::Request Usage::reserve_async(std::uint64_t bytes, std::function<void(qc_status)> notify) {
     return Request(std::move(notify), [&](qc_notify_fn answer, void* call, std::uint64_t* ticket) {
         return qc_usage_reserve_async(usage_.get(), bytes, answer, call, ticket);
+    });
+}
+inline Usage::Request Usage::admit_async(std::uint64_t bytes, std::function<void(qc_status)> notify) {
+    return Request(std::move(notify), [&](qc_notify_fn answer, void* call, std::uint64_t* ticket) {
+        return qc_usage_admit_async(usage_.get(), bytes, answer, call, ticket);
     });
 }
 inline Usage::Request Usage::notify_below(int percent, std::function<void(qc_status)> notify) {

@@ -48,6 +48,36 @@ use std::ops::Range;
 use wait::Requests;
 
 /// The part of a queue that is in memory. One thread at a time may use it.
+///
+/// ```
+/// use queuecore::cursor::{Cursor, Fetch, Message, Options, Pull, Store};
+/// use queuecore::{Heap, usage::{self, Usage}};
+///
+/// /// Has a message of 100 bytes for each sequence.
+/// struct Journal;
+///
+/// impl Store for Journal {
+///     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
+///         let count = page.len().min(fetch.max_bytes as usize / 100).max(1);
+///         for (message, sequence) in page[..count].iter_mut().zip(fetch.first..) {
+///             *message = Message { sequence, size_bytes: 100, ..Message::default() };
+///         }
+///         Ok(count)
+///     }
+/// }
+///
+/// let memory = Usage::new(usage::Options { limit: 1 << 20, ..Default::default() }, &Heap::default())?;
+/// let mut cursor = Cursor::new(memory, Journal, Options::default(), &Heap::default())?;
+/// cursor.open(1, 1000)?;
+/// let mut batch = Vec::new();
+/// while let Pull::Messages(_) = cursor.pull(50, |message| batch.push(message))? {
+///     for message in batch.drain(..) {
+///         cursor.ack(message.sequence)?;
+///     }
+/// }
+/// assert_eq!((cursor.stats().loaded, cursor.stats().fetches), (1000, 5));
+/// # queuecore::Result::Ok(())
+/// ```
 pub struct Cursor<S: Store> {
     options: Options,
     has_hard_limit: bool,
@@ -192,6 +222,24 @@ impl<S: Store> Cursor<S> {
         self.notifier.set_callback(Some(ready::callback(callback, &self.heap)?));
         self.notify_if_ready();
         Ok(())
+    }
+
+    /// Completes as soon as a pull may return something: at once, unless the last pull returned nothing. The future does not
+    /// borrow the cursor, may be dropped at any moment, and also completes when the cursor is dropped.
+    pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
+        let future = self.notifier.future();
+        self.notify_if_ready();
+        future
+    }
+
+    /// The store that the cursor reads from.
+    pub fn store(&self) -> &S {
+        &self.store
+    }
+
+    /// The same, to write and delete messages.
+    pub fn store_mut(&mut self) -> &mut S {
+        &mut self.store
     }
 
     /// Adds a new message. Returns whether it stays in memory; if not, the host can free its body once it is written.
@@ -454,10 +502,19 @@ impl<S: Store> Cursor<S> {
     }
 }
 
+impl<S: Store> std::fmt::Debug for Cursor<S> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Cursor")
+            .field("options", &self.options)
+            .field("stats", &self.stats())
+            .finish_non_exhaustive()
+    }
+}
+
 impl<S: Store> Drop for Cursor<S> {
     fn drop(&mut self) {
         self.remove_on_ready();
-        self.stop_waiting();
+        self.end_wait();
         while let Some(message) = self.memory.take(u64::MAX) {
             self.store.discard(&message);
         }

@@ -16,6 +16,7 @@ use allocator_api2::boxed::Box;
 use std::cell::Cell;
 use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, replace, take};
+use std::task::{Poll, Waker};
 
 type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
 
@@ -29,6 +30,8 @@ pub(super) struct Notifier {
 #[derive(Default)]
 struct Calls {
     callback: Option<Callback>,
+    /// The tasks that await `ready`; `None` until its first call.
+    wakers: Option<Vec<Waker>>,
     must_call: bool,
     /// The thread that runs the callback.
     running: Option<usize>,
@@ -57,6 +60,7 @@ thread_local! {
 /// let queues = queues.lock(); // is released first
 /// ```
 #[must_use = "the calls are deferred only while it exists"]
+#[derive(Debug)]
 pub struct DeferReady(PhantomData<*const ()>);
 
 impl DeferReady {
@@ -90,10 +94,26 @@ impl Drop for DeferReady {
 }
 
 impl Shared<Notifier> {
+    pub(super) fn future(&self) -> impl Future<Output = ()> + use<> {
+        lock(&self.calls).wakers.get_or_insert_default();
+        let notifier = self.clone();
+        std::future::poll_fn(move |context| {
+            // Under the lock, as in `notify`: the end of the wait is either seen here or finds the waker.
+            let mut calls = lock(&notifier.calls);
+            let Some(wakers) = calls.wakers.as_mut().filter(|_| notifier.is_waiting()) else {
+                return Poll::Ready(());
+            };
+            if !wakers.iter().any(|waker| waker.will_wake(context.waker())) {
+                wakers.push(context.waker().clone());
+            }
+            Poll::Pending
+        })
+    }
+
     /// Calls the callback if a pull is waiting.
     pub(super) fn notify(&self) {
         let mut calls = lock(&self.calls);
-        if calls.callback.is_none() || !self.is_waiting.swap(false, AcqRel) {
+        if calls.callback.is_none() && calls.wakers.is_none() || !self.is_waiting.swap(false, AcqRel) {
             return;
         }
         calls.must_call = true;
@@ -127,12 +147,11 @@ impl Notifier {
             return;
         }
         calls.running = Some(thread_number());
-        while take(&mut calls.must_call)
-            && let Some(callback) = calls.callback.clone()
-        {
+        while take(&mut calls.must_call) {
+            let (callback, wakers) = (calls.callback.clone(), calls.wakers.as_mut().map(take));
             drop(calls);
-            call_host(&**callback);
-            drop(callback);
+            call_host(|| wakers.into_iter().flatten().for_each(Waker::wake));
+            callback.inspect(|callback| call_host(&***callback));
             calls = lock(&self.calls);
         }
         calls.running = None;

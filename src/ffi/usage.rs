@@ -207,6 +207,7 @@ unsafe fn arguments<'a>(usage: *const qc_usage, bytes: u64) -> Result<(&'a Usage
 unsafe fn reserve(
     usage: *mut qc_usage,
     bytes: u64,
+    goal: fn(i64) -> Goal,
     go_on: impl FnOnce(&Shared<Usage>, Result<()>) -> Result<()>,
 ) -> qc_status {
     // SAFETY: as the caller promises.
@@ -214,7 +215,7 @@ unsafe fn reserve(
         Ok(Reserved::Done) => qc_status::QC_OK,
         // SAFETY: as above.
         Ok(result) => unsafe {
-            call_usage(usage, move |usage| go_on(usage, usage.finish_reservation(bytes as i64, result)))
+            call_usage(usage, move |usage| go_on(usage, usage.finish_reservation(goal(bytes as i64), result)))
         },
         Err(error) => fail(error),
     }
@@ -226,7 +227,7 @@ unsafe fn reserve(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_usage_try_reserve(usage: *mut qc_usage, bytes: u64) -> qc_status {
     // SAFETY: the caller passes NULL or a valid pointer.
-    unsafe { reserve(usage, bytes, |_, result| result) }
+    unsafe { reserve(usage, bytes, Goal::Reserve, |_, result| result) }
 }
 
 /// Same, but waits for space: up to timeout_ns, forever if negative. Later requests may pass the first one for a
@@ -235,7 +236,7 @@ pub unsafe extern "C" fn qc_usage_try_reserve(usage: *mut qc_usage, bytes: u64) 
 pub unsafe extern "C" fn qc_usage_reserve(usage: *mut qc_usage, bytes: u64, timeout_ns: i64) -> qc_status {
     // SAFETY: the caller passes NULL or a valid pointer.
     unsafe {
-        reserve(usage, bytes, move |usage, result| {
+        reserve(usage, bytes, Goal::Reserve, move |usage, result| {
             result.or_else(|_| usage.wait(Goal::Reserve(bytes as i64), timeout(timeout_ns)))
         })
     }
@@ -271,7 +272,47 @@ pub unsafe extern "C" fn qc_usage_reserve_async(
     // SAFETY: the caller passes NULL or valid pointers.
     unsafe {
         request(notify, ctx, ticket, |start| {
-            reserve(usage, bytes, |usage, result| start(usage, Goal::Reserve(bytes as i64), result.is_ok()))
+            reserve(usage, bytes, Goal::Reserve, |usage, result| {
+                start(usage, Goal::Reserve(bytes as i64), result.is_ok())
+            })
+        })
+    }
+}
+
+/// Counts bytes unless this tracker or a parent is full, in one atomic step; otherwise returns QC_ERR_FULL. So a limit is
+/// exceeded by one request at most, and no size starves. Memory that is held for qc_usage_reserve() counts as free.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_usage_try_admit(usage: *mut qc_usage, bytes: u64) -> qc_status {
+    // SAFETY: the caller passes NULL or a valid pointer.
+    unsafe { reserve(usage, bytes, Goal::admit, |_, result| result) }
+}
+
+/// Same, but waits until a byte is free: up to timeout_ns, forever if negative.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_usage_admit(usage: *mut qc_usage, bytes: u64, timeout_ns: i64) -> qc_status {
+    // SAFETY: the caller passes NULL or a valid pointer.
+    unsafe {
+        reserve(usage, bytes, Goal::admit, move |usage, result| {
+            result.or_else(|_| usage.wait(Goal::admit(bytes as i64), timeout(timeout_ns)))
+        })
+    }
+}
+
+/// Same, with a callback as for qc_usage_reserve_async(). Needs no qc_usage_tick().
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_usage_admit_async(
+    usage: *mut qc_usage,
+    bytes: u64,
+    notify: qc_notify_fn,
+    ctx: *mut c_void,
+    ticket: *mut u64,
+) -> qc_status {
+    // SAFETY: the caller passes NULL or valid pointers.
+    unsafe {
+        request(notify, ctx, ticket, |start| {
+            reserve(usage, bytes, Goal::admit, |usage, result| {
+                start(usage, Goal::admit(bytes as i64), result.is_ok())
+            })
         })
     }
 }

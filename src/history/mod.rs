@@ -186,6 +186,14 @@ impl History {
         Ok(history)
     }
 
+    /// [`new`](Self::new) with a `Duration`.
+    ///
+    /// # Errors
+    /// [`Error::NoMemory`].
+    pub fn with_window(window: std::time::Duration, options: &Options, heap: &Heap) -> Result<History> {
+        History::new(window.as_nanos().try_into().unwrap_or(MAX_WINDOW), options, heap)
+    }
+
     /// Creates a history whose remembered keys keep their values, for 8 more bytes each. So a duplicate names
     /// its original.
     ///
@@ -426,6 +434,15 @@ impl History {
             forgotten_early: self.forgotten_early,
             max_moved: self.moves.max.into(),
         }
+    }
+}
+
+impl std::fmt::Debug for History {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("History")
+            .field("window_ns", &self.window)
+            .field("stats", &self.stats())
+            .finish_non_exhaustive()
     }
 }
 

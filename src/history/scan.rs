@@ -40,6 +40,20 @@ impl History {
         self.record(next)
     }
 
+    /// All messages in the order of insertion, live and remembered.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, history::{History, Options}};
+    /// let mut history = History::with_window(std::time::Duration::MAX, &Options::default(), &Heap::system()?)?;
+    /// history.insert_batch(&[[1; 16], [2; 16]], &[10, 20], 0, drop)?;
+    /// assert!(history.records().map(|record| record.value).eq([10, 20]));
+    /// # Ok::<(), queuecore::Error>(())
+    /// ```
+    pub fn records(&self) -> impl Iterator<Item = Record> {
+        let mut position = Position::default();
+        std::iter::from_fn(move || self.scan(&mut position))
+    }
+
     /// Erases the oldest live message, as [`erase`](Self::erase) does, and returns it; `None` at the end. Other
     /// calls may come in between: messages that were inserted after the first call with this position stay.
     ///

@@ -3,6 +3,7 @@
 //! All allocations here can fail, and a failure is [`Error::NoMemory`]. `std`'s `Arc` ends the process instead, which is
 //! why [`Shared`] exists.
 
+#[cfg_attr(portable, path = "no_regions.rs")]
 mod regions;
 mod shared;
 
@@ -117,6 +118,12 @@ impl Heap {
     fn source(&self) -> Option<&Source> {
         // SAFETY: the block holds a `Source` until the last heap is dropped.
         self.0.map(|source| unsafe { source.as_ref() })
+    }
+}
+
+impl std::fmt::Debug for Heap {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Heap").field("bytes", &self.bytes()).finish_non_exhaustive()
     }
 }
 
@@ -270,7 +277,11 @@ mod tests {
             let mut large = Vec::new_in(heap.clone());
             large.resize(size, 3_u8);
             assert_eq!((large[0], large[size - 1], heap.bytes()), (3, 3, size as u64));
-            assert!(size != HUGE_PAGE || cfg!(miri) || large.as_ptr().addr().is_multiple_of(HUGE_PAGE));
+            assert!(
+                size != HUGE_PAGE
+                    || cfg!(any(miri, portable))
+                    || large.as_ptr().addr().is_multiple_of(HUGE_PAGE)
+            );
         }
         assert_eq!(heap.bytes(), 0);
     }

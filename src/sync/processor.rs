@@ -18,8 +18,7 @@ thread_local! {
 /// The number of the processor that runs this thread. The thread may move at any moment.
 #[inline(always)]
 pub(crate) fn processor() -> usize {
-    // SAFETY: the function takes no arguments and only reads.
-    let system = rseq::processor().unwrap_or_else(|| unsafe { libc::sched_getcpu() } as usize);
+    let system = rseq::processor().unwrap_or_else(super::system::current_processor);
     #[cfg(test)]
     let system = PLAYED.get().unwrap_or(system);
     number_of(system).unwrap_or_else(|| give_number(system))
@@ -54,22 +53,15 @@ pub(crate) fn processors_in_use() -> usize {
 
 /// How many processors may get one, wherever the calling thread is pinned. The C library may allocate.
 pub(crate) fn processors_of_machine() -> usize {
-    // A container may show fewer processors than its threads are allowed on.
-    // SAFETY: all bytes of the set may be 0, and the call writes no more than its size. `sysconf` only reads.
-    let (configured, allowed) = unsafe {
-        let mut set: libc::cpu_set_t = std::mem::zeroed();
-        libc::sched_getaffinity(0, size_of_val(&set), &raw mut set);
-        (libc::sysconf(libc::_SC_NPROCESSORS_CONF), libc::CPU_COUNT(&set))
-    };
     let highest_seen = NUMBERS.iter().rposition(|number| number.load(Relaxed) != 0).unwrap_or(0);
-    (configured.max(allowed.into()) as usize).max(highest_seen + 1)
+    super::system::processors().max(highest_seen + 1)
 }
 
 pub(crate) use rseq::prepare as prepare_processor;
 
 /// Since glibc 2.35, the kernel keeps the number of the processor in thread-local memory (`struct rseq`). A call of the
 /// C library costs as much as an atomic operation.
-#[cfg(all(target_os = "linux", target_arch = "x86_64", not(miri)))]
+#[cfg(all(not(portable), target_arch = "x86_64", not(miri)))]
 mod rseq {
     use crate::sync::{AtomicBool, AtomicI64, Ordering::Relaxed};
     use std::ffi::CStr;
@@ -111,7 +103,7 @@ mod rseq {
     }
 }
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64", not(miri))))]
+#[cfg(not(all(not(portable), target_arch = "x86_64", not(miri))))]
 mod rseq {
     pub(super) fn processor() -> Option<usize> {
         None

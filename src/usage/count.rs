@@ -343,9 +343,13 @@ impl Count {
     /// Adds bytes if the usage is below a percentage. `serve` must follow.
     pub(super) fn add_below(&self, percent: u32, bytes: i64) -> bool {
         let mark = first_of(percent, self.limit());
-        self.while_exact(|| {
-            self.total.fetch_update(AcqRel, Relaxed, |total| (total < mark).then(|| total + bytes)).is_ok()
-        })
+        let add = |end| {
+            self.total.fetch_update(AcqRel, Relaxed, |total| (total < end).then(|| total + bytes)).is_ok()
+        };
+        // Credit can hide room, and must be gone before the mark is crossed: others could reserve it afterwards.
+        let is_added = add(mark - bytes) || self.while_exact(|| add(mark));
+        tsan::acquire(self);
+        is_added
     }
 
     #[inline(always)]

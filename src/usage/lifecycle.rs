@@ -80,7 +80,7 @@ impl Shared<Usage> {
         // Declared before the lock, and so dropped after it.
         let node = Node::new(request.ticket, request.clone(), request.heap())?;
         let mut locked = self.lock();
-        let is_for_host = request.asker == Asker::Host;
+        let is_for_host = !matches!(request.asker, Asker::Cursor { .. });
         if locked.is_stopped || is_for_host && request.origin.is_destroyed.load(Relaxed) {
             return Err(Error::Stopped);
         }
@@ -91,6 +91,7 @@ impl Shared<Usage> {
             return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
         }
         locked.waiters.waiting += u64::from(!matches!(request.goal, Goal::Below(_)));
+        locked.waiters.futures += u32::from(request.asker == Asker::Future);
         locked.waiters.requests.insert(node);
         Ok(())
     }
@@ -110,7 +111,7 @@ impl Shared<Usage> {
         self.serve();
         self.end_all(|request| match request.asker {
             _ if request.ticket > changed_at => None,
-            Asker::Host => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
+            Asker::Host | Asker::Future => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
             Asker::Cursor { .. } => Some(Outcome::LimitChanged),
         });
     }
@@ -157,6 +158,7 @@ impl Usage {
         let node = waiters.requests.remove(ticket);
         if node.is_some() && !matches!(request.goal, Goal::Below(_)) {
             waiters.waiting -= 1;
+            waiters.futures -= u32::from(request.asker == Asker::Future);
             waiters.waits += u64::from(waited.is_some());
             waiters.waited += waited.unwrap_or_default();
         }
@@ -170,11 +172,7 @@ impl Usage {
 
 /// Grants a request, or queues it at the level that refuses it. Returns what `end` does.
 pub(super) fn attempt(request: &Request, queued_at: Option<&Usage>) -> Option<Stage> {
-    let refusing = match request.goal {
-        Goal::Below(_) => None,
-        Goal::Reserve(bytes) => request.origin.charge(bytes, Some(request)),
-        Goal::Room { percent, bytes } => request.origin.charge_below(percent, bytes),
-    };
+    let refusing = request.origin.charge(request.goal, Some(request));
     if let Some(level) = queued_at {
         if refusing.is_some_and(|refusing| std::ptr::eq(refusing, level)) {
             return None;

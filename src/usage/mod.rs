@@ -14,7 +14,7 @@
 //! # }
 //! ```
 //!
-//! This file is the interface. The others:
+//! This file is the interface, with `admit.rs`, `future.rs` and `reservation.rs`. The others:
 //!
 //! ```text
 //! counting   tracker.rs     a change through all levels     waiting   lifecycle.rs   from `submit` to `end`
@@ -25,6 +25,7 @@
 //!            layout.rs      counting from Java                        visit.rs       a parent's thread at a child
 //! ```
 
+mod admit;
 mod budget;
 mod callback;
 mod contention;
@@ -32,6 +33,8 @@ mod count;
 mod fairness;
 #[cfg(all(test, not(loom)))]
 mod fairness_tests;
+#[cfg(feature = "async")]
+mod future;
 pub mod layout;
 mod lifecycle;
 #[cfg(all(test, not(loom)))]
@@ -63,7 +66,7 @@ pub(crate) use budget::BUDGETS;
 pub(crate) use callback::call_host;
 pub(crate) use pending::Pending;
 pub(crate) use request::{Asker, Goal, Outcome};
-pub use reservation::Reservation;
+pub use reservation::{AcquireError, Reservation};
 pub use tracker::Usage;
 
 use crate::error::{Error, Result};
@@ -76,7 +79,7 @@ use percent::NEVER;
 use std::time::Duration;
 
 /// The settings of a new tracker. The default has no limit and no parent.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Counts everything that the new tracker counts, too.
     pub parent: Option<Shared<Usage>>,
@@ -213,7 +216,7 @@ impl Shared<Usage> {
     #[inline(always)]
     pub fn try_reserve(&self, bytes: u64) -> Result<()> {
         let bytes = amount(bytes)?;
-        self.finish_reservation(bytes, self.reserve_quickly(bytes))
+        self.finish_reservation(Goal::Reserve(bytes), self.reserve_quickly(bytes))
     }
 
     /// Reserves the bytes, or at least half of what is there. Returns their number. It makes no attempt that is sure to
@@ -253,8 +256,7 @@ impl Shared<Usage> {
 
     /// Waits until no level is full, without reserving anything.
     pub fn wait_for_space(&self, timeout: Option<Duration>) -> Result<()> {
-        let result =
-            if self.is_full() { self.wait(Goal::Room { percent: 100, bytes: 0 }, timeout) } else { Ok(()) };
+        let result = if self.is_full() { self.wait(Goal::admit(0), timeout) } else { Ok(()) };
         self.counts().for_each(tsan::acquire);
         result
     }

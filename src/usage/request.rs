@@ -26,6 +26,10 @@ pub(crate) enum Goal {
 }
 
 impl Goal {
+    pub fn admit(bytes: i64) -> Goal {
+        Goal::Room { percent: 100, bytes }
+    }
+
     /// Whether it can never be reached with this limit.
     pub fn exceeds(self, limit: i64) -> bool {
         matches!(self, Goal::Reserve(bytes) if bytes > limit)
@@ -39,6 +43,8 @@ impl Goal {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Asker {
     Host,
+    /// The host too, but with a timer for a clock.
+    Future,
     /// A cursor computes its goal from the limits. So a new limit ends its request, and one that is too low does not.
     Cursor {
         /// Its consumers hold memory, and may free none before they get more. Without a clock, they pass any request.

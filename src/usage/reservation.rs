@@ -1,6 +1,7 @@
 //! Reserved bytes that give themselves back.
 
 use super::tracker::Usage;
+use crate::error::Error;
 use crate::memory::Shared;
 use std::borrow::Cow;
 use std::fmt;
@@ -46,6 +47,30 @@ impl<'a> Reservation<'a> {
         std::mem::take(&mut self.bytes)
     }
 
+    /// Gives back all but so many bytes.
+    pub fn shrink_to(&mut self, bytes: u64) {
+        let excess = self.bytes.saturating_sub(bytes);
+        self.bytes -= excess;
+        drop(Reservation::new(&self.usage, excess));
+    }
+
+    /// Moves some bytes into a reservation of their own. `None`: it holds fewer.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, usage::{Options, Usage}};
+    /// # let usage = Usage::new(Options::default(), &Heap::default())?;
+    /// let mut batch = usage.try_acquire(100)?;
+    /// let message = batch.split(30);
+    /// assert!(batch.split(71).is_none());
+    /// batch.shrink_to(50);
+    /// assert_eq!(usage.bytes(), 80);
+    /// # queuecore::Result::Ok(())
+    /// ```
+    pub fn split(&mut self, bytes: u64) -> Option<Reservation<'a>> {
+        self.bytes = self.bytes.checked_sub(bytes)?;
+        Some(Reservation { usage: self.usage.clone(), bytes })
+    }
+
     /// The same reservation, which keeps its tracker alive. All such reservations share one reference count.
     pub fn into_owned(self) -> Reservation<'static> {
         Reservation { usage: Cow::Owned(self.usage().clone()), bytes: self.detach() }
@@ -65,3 +90,69 @@ impl fmt::Debug for Reservation<'_> {
         f.debug_struct("Reservation").field("bytes", &self.bytes).finish_non_exhaustive()
     }
 }
+
+impl Shared<Usage> {
+    /// Like `try_acquire`, with a guard that can move to another task, and an error that says whether waiting would help.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, usage::{AcquireError, Options, Usage}};
+    /// let usage = Usage::new(Options { limit: 100, ..Options::default() }, &Heap::default())?;
+    /// let _first = usage.try_acquire_owned(60)?;
+    /// assert_eq!(usage.try_acquire_owned(100).err(), Some(AcquireError::Full { limit: 100 }));
+    /// assert_eq!(usage.try_acquire_owned(101).err(), Some(AcquireError::TooLarge { limit: 100 }));
+    /// # queuecore::Result::Ok(())
+    /// ```
+    #[inline]
+    pub fn try_acquire_owned(&self, bytes: u64) -> Result<Reservation<'static>, AcquireError> {
+        self.try_acquire(bytes).map(Reservation::into_owned).map_err(|error| {
+            match (self.path().map(|level| level.limit()).find(|limit| (1..bytes).contains(limit)), error) {
+                (Some(limit), _) => AcquireError::TooLarge { limit },
+                (None, Error::Full { value, .. }) => AcquireError::Full { limit: value },
+                (None, error) => AcquireError::Other(error),
+            }
+        })
+    }
+}
+
+/// Why bytes were not reserved.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum AcquireError {
+    /// They do not fit now.
+    Full {
+        /// That of the tracker which has refused them.
+        limit: u64,
+    },
+    /// They can never fit.
+    TooLarge {
+        /// That of a tracker which is too small for them.
+        limit: u64,
+    },
+    /// Another reason, such as [`Error::Stopped`].
+    Other(Error),
+}
+
+impl From<AcquireError> for Error {
+    fn from(error: AcquireError) -> Error {
+        match error {
+            AcquireError::Full { limit } | AcquireError::TooLarge { limit } => {
+                super::tracker::full(limit as i64)
+            }
+            AcquireError::Other(error) => error,
+        }
+    }
+}
+
+impl fmt::Display for AcquireError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AcquireError::Full { limit } => write!(f, "too little of the limit of {limit} bytes is free now"),
+            AcquireError::TooLarge { limit } => {
+                write!(f, "the request is larger than the limit of {limit} bytes")
+            }
+            AcquireError::Other(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for AcquireError {}

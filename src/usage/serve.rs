@@ -11,7 +11,7 @@
 use super::callback::call_host;
 use super::lifecycle::attempt;
 use super::listener::Listener;
-use super::request::Stage;
+use super::request::{Goal, Stage};
 use super::tracker::{Locked, Reserved, Usage, full};
 use crate::error::Result;
 use crate::memory::Shared;
@@ -47,12 +47,12 @@ impl Shared<Usage> {
 
     /// Goes on with the result of `reserve_quickly`.
     #[inline(always)]
-    pub(crate) fn finish_reservation(&self, bytes: i64, result: Reserved) -> Result<()> {
+    pub(crate) fn finish_reservation(&self, goal: Goal, result: Reserved) -> Result<()> {
         if result == Reserved::Done {
             return Ok(());
         }
         let refusing =
-            if result == Reserved::MustServe || bytes == 0 { None } else { self.charge(bytes, None) };
+            if result == Reserved::MustServe || goal.bytes() == 0 { None } else { self.charge(goal, None) };
         self.serve();
         refusing.map_or(Ok(()), |level| Err(full(level.count.limit())))
     }
@@ -97,6 +97,11 @@ impl Shared<Usage> {
             }
             locked.worker = None;
             if is_done {
+                #[cfg(feature = "async")]
+                if locked.waiters.claim_timer(count.limit() - usage) {
+                    drop(locked);
+                    self.start_timer();
+                }
                 return;
             }
         }

@@ -2,13 +2,23 @@
 
 use super::count::{Count, Interest, Rest};
 use super::listener::Listener;
-use super::request::Request;
+use super::request::{Goal, Request};
 use super::waiters::Waiters;
 use crate::error::Error;
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, AtomicBool, AtomicU32, Condvar, Mutex, MutexGuard, Ordering::Acquire, tsan};
 
 /// A tracker: counts bytes in use against a limit, and those of its children. All threads may use it at any time.
+///
+/// [`Usage::new`] returns a [`Shared<Usage>`](Shared#impl-Shared<Usage>), and **most methods are on that page**:
+///
+/// | to | call |
+/// |---|---|
+/// | get bytes that give themselves back | [`acquire`](Shared::acquire), [`try_acquire`](Shared::try_acquire), [`try_acquire_owned`](Shared::try_acquire_owned) |
+#[cfg_attr(feature = "async", doc = "| await them | [`acquire_owned`](Shared::acquire_owned) |")]
+#[cfg_attr(not(feature = "async"), doc = "| await them | `acquire_owned`, with the feature `async` |")]
+/// | admit any size while a byte is free | [`admit`](Shared::admit), [`try_admit`](Shared::try_admit) |
+/// | count without a check | [`increase`](Shared::increase), [`decrease`](Shared::decrease) |
 ///
 /// When the last pointer is dropped, what it still counts is subtracted from its parents.
 #[repr(C, align(64))]
@@ -25,6 +35,15 @@ pub struct Usage {
     /// A callback has returned, or a visit has ended.
     pub(super) changed: Condvar,
     locked: Mutex<Locked>,
+}
+
+impl std::fmt::Debug for Usage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Usage")
+            .field("bytes", &self.bytes())
+            .field("limit", &self.limit())
+            .finish_non_exhaustive()
+    }
 }
 
 // The lock is not in a cache line that each count reads.
@@ -176,28 +195,26 @@ impl Usage {
     }
 
     /// Adds bytes on all levels, or changes nothing and returns the one that refuses. `serve` must follow.
-    pub(super) fn charge(&self, bytes: i64, request: Option<&Request>) -> Option<&Usage> {
-        let has_room =
-            |count: &Count, is_entitled| count.has_room(count.total.load(Acquire), bytes, is_entitled);
-        let refusing = self.levels().find(|level| !level.grants(bytes, request, has_room));
-        if refusing.is_some() {
-            return refusing;
-        }
-        let reserve = |count: &Count, is_entitled| count.reserve_in_total(bytes, is_entitled).is_some();
-        let (charged, refusing) =
-            self.levels().enumerate().find(|(_, level)| !level.grants(bytes, request, reserve))?;
-        self.give_back(bytes, charged);
-        Some(refusing)
-    }
-
-    /// Like `charge`, but each level only has to be below a percentage before the bytes are added.
-    pub(super) fn charge_below(&self, percent: u32, bytes: i64) -> Option<&Usage> {
-        let refusing = self.levels().find(|level| !level.is_below(percent));
+    pub(super) fn charge(&self, goal: Goal, request: Option<&Request>) -> Option<&Usage> {
+        let bytes = goal.bytes();
+        let has_room = |level: &Usage| match goal {
+            Goal::Below(_) => true,
+            Goal::Room { percent, .. } => level.is_below(percent),
+            Goal::Reserve(_) => level.grants(bytes, request, |count, is_entitled| {
+                count.has_room(count.total.load(Acquire), bytes, is_entitled)
+            }),
+        };
+        let add = |level: &Usage| match goal {
+            Goal::Room { percent, .. } => level.count.add_below(percent, bytes),
+            _ => level.grants(bytes, request, |count, is_entitled| {
+                count.reserve_in_total(bytes, is_entitled).is_some()
+            }),
+        };
+        let refusing = self.levels().find(|level| !has_room(level));
         if refusing.is_some() || bytes == 0 {
             return refusing;
         }
-        let (charged, refusing) =
-            self.levels().enumerate().find(|(_, level)| !level.count.add_below(percent, bytes))?;
+        let (charged, refusing) = self.levels().enumerate().find(|(_, level)| !add(level))?;
         self.give_back(bytes, charged);
         Some(refusing)
     }

@@ -35,6 +35,10 @@ pub(super) struct Waiters {
     pub waking: Option<u64>,
     /// The host calls `tick`.
     pub has_ticks: bool,
+    /// How many of the listed requests are futures, and whether the timer runs for them.
+    pub futures: u32,
+    #[cfg(feature = "async")]
+    pub has_timer: bool,
     /// Requests for space: how many are listed, how many have ended, and how long these have waited.
     pub waiting: u64,
     pub waits: u64,
@@ -97,7 +101,7 @@ impl Waiters {
 
     /// The key of the requests that pass a hold, since no clock would notice a stall for them.
     fn exempt_key(&self, limit: i64) -> Option<usize> {
-        let has_clock = self.has_ticks || self.requests.smallest()[SLEEPER] != NO_KEY;
+        let has_clock = self.has_ticks || self.futures > 0 || self.requests.smallest()[SLEEPER] != NO_KEY;
         let first = self.fairness.first.as_ref().filter(|_| !has_clock)?;
         Some(if first.holds_without_clock(limit) { URGENT } else { NEED })
     }
@@ -123,6 +127,14 @@ impl Waiters {
         }
         let percent = u32::try_from(-smallest[PERCENT]).unwrap_or(0);
         (first_of(percent, limit).max(limit - smallest[NEED] + 1).min(usage), None)
+    }
+
+    /// Whether the caller has to start the timer, since a request fits and is not next.
+    #[cfg(feature = "async")]
+    pub fn claim_timer(&mut self, free: i64) -> bool {
+        self.futures > 0
+            && self.requests.smallest()[NEED] <= free
+            && !std::mem::replace(&mut self.has_timer, true)
     }
 
     pub fn set_alarm(&self) {

@@ -42,14 +42,35 @@ fn create(parent: Option<Shared<Usage>>) -> jlong {
     usage.map_or(0, |usage| usage.into_raw().expose_provenance() as jlong)
 }
 
-/// Makes a request that ends with a call of `Waiter.end`. Returns its ticket, or a constant of `Waiter.java`.
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_org_queuecore_Native_reserveAsync<'env>(
+type End = Box<dyn Fn(queuecore::Result<()>) + Send + Sync>;
+
+/// Defines native methods that make a request with a method of the tracker.
+macro_rules! requests {
+    ($($name:ident => $method:ident),*) => {$(
+        /// Makes a request that ends with a call of `waiter.end`. Returns its ticket, or a constant of `Waiter.java`.
+        #[unsafe(no_mangle)]
+        pub extern "system" fn $name<'env>(
+            env: EnvUnowned<'env>,
+            _class: JClass<'env>,
+            address: jlong,
+            amount: jlong,
+            waiter: JObject<'env>,
+        ) -> jlong {
+            request(env, waiter, |end| tracker(address).$method(amount as _, end))
+        }
+    )*};
+}
+
+requests! {
+    Java_org_queuecore_Native_reserveAsync => reserve_async,
+    Java_org_queuecore_Native_admitAsync => admit_async,
+    Java_org_queuecore_Native_notifyBelow => notify_below
+}
+
+fn request<'env>(
     mut env: EnvUnowned<'env>,
-    _class: JClass<'env>,
-    address: jlong,
-    bytes: jlong,
     waiter: JObject<'env>,
+    ask: impl FnOnce(End) -> queuecore::Result<Option<u64>>,
 ) -> jlong {
     let outcome = env.with_env(|env| {
         let (machine, waiter) = (env.get_java_vm()?, env.new_global_ref(waiter)?);
@@ -60,7 +81,7 @@ pub extern "system" fn Java_org_queuecore_Native_reserveAsync<'env>(
                     .map(drop)
             });
         };
-        Ok::<_, Error>(match tracker(address).reserve_async(bytes as u64, end) {
+        Ok::<_, Error>(match ask(Box::new(end)) {
             Ok(ticket) => ticket.unwrap_or(0) as jlong,
             Err(queuecore::Error::NoMemory) => -2,
             Err(_) => -1,
@@ -132,6 +153,11 @@ natives! {
     /// Counts bytes if they fit below the limit.
     fn Java_org_queuecore_Native_tryReserve(address: jlong, bytes: jlong) -> jboolean {
         tracker(address).try_reserve(bytes as u64).is_ok()
+    }
+
+    /// Counts bytes unless the tracker is full.
+    fn Java_org_queuecore_Native_tryAdmit(address: jlong, bytes: jlong) -> jboolean {
+        tracker(address).try_admit(bytes as u64).is_ok()
     }
 
     /// Cancels a request. Returns false if it has ended.

@@ -49,6 +49,12 @@ final class Native {
     /** Returns a ticket, and calls {@link Waiter#end} later; or returns one of the constants of {@link Waiter}. */
     static native long reserveAsync(long tracker, long bytes, Waiter waiter);
 
+    static native boolean tryAdmit(long tracker, long bytes);
+
+    static native long admitAsync(long tracker, long bytes, Waiter waiter);
+
+    static native long notifyBelow(long tracker, long percent, Notice notice);
+
     /** Returns false if {@link Waiter#end} has been called. */
     static native boolean cancel(long tracker, long ticket);
 

@@ -2,6 +2,7 @@ package org.queuecore;
 
 import java.lang.ref.Cleaner;
 import java.lang.ref.Reference;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
@@ -161,10 +162,14 @@ public final class UsageTracker {
      * @throws IllegalArgumentException if the number is out of range
      */
     public boolean tryReserve(long bytes) {
+        return tryCount(bytes, false);
+    }
+
+    private boolean tryCount(long bytes, boolean admits) {
         if (bytes < 0 || bytes > MAX_BYTES) {
             throw new IllegalArgumentException("bytes is " + bytes + "; it must be from 0 to 2^56");
         }
-        boolean isReserved = Native.tryReserve(address, bytes);
+        boolean isReserved = admits ? Native.tryAdmit(address, bytes) : Native.tryReserve(address, bytes);
         Reference.reachabilityFence(this);
         return isReserved;
     }
@@ -181,12 +186,66 @@ public final class UsageTracker {
      * @throws IllegalArgumentException if the number of bytes is out of range
      */
     public boolean reserve(long bytes, long timeout, TimeUnit unit) throws InterruptedException {
-        long nanoseconds = unit.toNanos(timeout);
+        return countOrWait(bytes, false, unit.toNanos(timeout));
+    }
+
+    /**
+     * Counts any number of bytes unless this tracker or a parent is full, in one atomic step. So a limit is exceeded by one
+     * request at most, and no size starves. This is the rule of Kafka's and Pulsar's counters.
+     *
+     * @param bytes from 0 to {@link #MAX_BYTES}
+     * @return whether they were counted; if so, give them back with {@link #decrease}
+     * @throws IllegalArgumentException if the number is out of range
+     */
+    public boolean tryAdmit(long bytes) {
+        return tryCount(bytes, true);
+    }
+
+    /**
+     * Like {@link #tryAdmit}, but waits until a byte is free.
+     *
+     * @param bytes from 0 to {@link #MAX_BYTES}
+     * @param timeout how long to wait at most
+     * @param unit the unit of the timeout
+     * @return whether they were counted; false if the time is over
+     * @throws InterruptedException if the thread is interrupted before the bytes are counted
+     * @throws IllegalArgumentException if the number of bytes is out of range
+     */
+    public boolean admit(long bytes, long timeout, TimeUnit unit) throws InterruptedException {
+        return countOrWait(bytes, true, unit.toNanos(timeout));
+    }
+
+    /**
+     * Tells once when {@link #isBelow} holds: {@code whenBelow(50).thenRun(socket::resume)}. The callback runs inside the call
+     * that frees the memory, and must not wait for memory. The tracker is not garbage-collected before the future is done.
+     *
+     * @param percent the mark, at least 1
+     * @return a future that is complete already if the tracker is below the mark; cancelling it ends the request
+     * @throws IllegalArgumentException if the mark is out of range
+     */
+    public CompletableFuture<Void> whenBelow(int percent) {
+        if (percent < 1) {
+            throw new IllegalArgumentException("percent is " + percent + "; it must be at least 1");
+        }
+        Notice notice = new Notice();
+        long ticket = Waiter.checked(Native.notifyBelow(address, percent, notice));
+        if (ticket == Waiter.RESERVED) {
+            notice.future.complete(null);
+        }
+        notice.future.exceptionally(cancellation -> {
+            Native.cancel(address, ticket);
+            Reference.reachabilityFence(this);
+            return null;
+        });
+        return notice.future;
+    }
+
+    private boolean countOrWait(long bytes, boolean admits, long nanoseconds) throws InterruptedException {
         if (Thread.interrupted()) {
             throw new InterruptedException();
         }
         try {
-            return tryReserve(bytes) || nanoseconds > 0 && new Waiter().reserve(this, address, bytes, nanoseconds);
+            return tryCount(bytes, admits) || nanoseconds > 0 && new Waiter().reserve(this, address, bytes, admits, nanoseconds);
         } finally {
             Reference.reachabilityFence(this);
         }

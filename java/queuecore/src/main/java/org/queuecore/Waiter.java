@@ -6,7 +6,7 @@ import java.util.concurrent.locks.LockSupport;
 /** A thread that waits in Java, while its request is queued in the native tracker. */
 final class Waiter {
     /** What {@link Native#reserveAsync} returns in place of a ticket. */
-    private static final long RESERVED = 0;
+    static final long RESERVED = 0;
     private static final long REFUSED = -1;
     private static final long NO_MEMORY = -2;
 
@@ -31,15 +31,13 @@ final class Waiter {
     }
 
     /** Returns whether the bytes are reserved. The caller keeps the tracker alive. */
-    boolean reserve(UsageTracker owner, long tracker, long bytes, long nanoseconds) throws InterruptedException {
+    boolean reserve(UsageTracker owner, long tracker, long bytes, boolean admits, long nanoseconds) throws InterruptedException {
+        Notice.checkMayWait();
         long deadline = System.nanoTime() + nanoseconds;
         // No request has this ticket. The first call of a native method needs memory, which the real one may not get.
         Native.cancel(tracker, RESERVED);
         Native.tick(tracker);
-        long ticket = Native.reserveAsync(tracker, bytes, this);
-        if (ticket == NO_MEMORY) {
-            throw new OutOfMemoryError("no native memory to wait for a UsageTracker");
-        }
+        long ticket = checked(admits ? Native.admitAsync(tracker, bytes, this) : Native.reserveAsync(tracker, bytes, this));
         if (ticket == RESERVED || ticket == REFUSED) {
             return ticket == RESERVED;
         }
@@ -56,6 +54,13 @@ final class Waiter {
             throw new InterruptedException();
         }
         return isReserved;
+    }
+
+    static long checked(long ticket) {
+        if (ticket == NO_MEMORY) {
+            throw new OutOfMemoryError("no native memory to wait for a UsageTracker");
+        }
+        return ticket;
     }
 
     private void sleep(long tracker, long deadline) {

@@ -1,0 +1,25 @@
+//! What Linux tells about processors and time. `portable.rs` has the same for other systems.
+
+#[inline(always)]
+pub(super) fn current_processor() -> usize {
+    // SAFETY: the function takes no arguments and only reads.
+    unsafe { libc::sched_getcpu() as usize }
+}
+
+pub(super) fn processors() -> usize {
+    // A container may show fewer processors than its threads are allowed on.
+    // SAFETY: all bytes of the set may be 0, and the call writes no more than its size. `sysconf` only reads.
+    let (configured, allowed) = unsafe {
+        let mut set: libc::cpu_set_t = std::mem::zeroed();
+        libc::sched_getaffinity(0, size_of_val(&set), &raw mut set);
+        (libc::sysconf(libc::_SC_NPROCESSORS_CONF), libc::CPU_COUNT(&set))
+    };
+    configured.max(allowed.into()) as usize
+}
+
+pub(super) fn milliseconds() -> u32 {
+    let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: the call writes to `now`, and to nothing else.
+    unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC_COARSE, &raw mut now) };
+    (now.tv_sec as u32).wrapping_mul(1000).wrapping_add(now.tv_nsec as u32 / 1_000_000)
+}

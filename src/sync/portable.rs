@@ -1,0 +1,24 @@
+//! The functions of `linux.rs`, from Rust's standard library alone.
+
+use super::{Count, Instant, Ordering::Relaxed};
+use std::sync::LazyLock;
+
+/// Threads get the numbers of the processors in turn, and keep them.
+pub(super) fn current_processor() -> usize {
+    static THREADS: Count = Count::new(0);
+    thread_local! {
+        static NUMBER: usize = THREADS.fetch_add(1, Relaxed) % processors();
+    }
+    NUMBER.with(|number| *number)
+}
+
+pub(super) fn processors() -> usize {
+    static PROCESSORS: LazyLock<usize> =
+        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    *PROCESSORS
+}
+
+pub(super) fn milliseconds() -> u32 {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed().as_millis() as u32
+}

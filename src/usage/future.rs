@@ -1,0 +1,92 @@
+//! Reservations for async code, on any runtime.
+//!
+//! A waiting future owns a [`Pending`] request, so dropping the future gives everything back. While futures wait, a timer
+//! is the tracker's clock. It runs only while a hold keeps somebody waiting, and whether or not the futures are polled.
+
+use super::fairness::SHORTEST_STALL;
+use super::{AcquireError, Asker, Goal, Pending, Reservation, Usage};
+use crate::error::{Error, Result};
+use crate::memory::Shared;
+use crate::sync::{Mutex, lock};
+use atomic_waker::AtomicWaker;
+use futures_timer::Delay;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+
+impl Shared<Usage> {
+    /// Waits until the bytes fit below all limits, and reserves them. Dropping the future at any moment gives everything
+    /// back, so it is safe in `select!` and under a timeout. Needs the feature `async`, and no call of `tick`.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> queuecore::Result<()> {
+    /// # use queuecore::{Heap, usage::{AcquireError, Options, Usage}};
+    /// let memory = Usage::new(Options { limit: 100, ..Options::default() }, &Heap::default())?;
+    /// let first = memory.acquire_owned(60).await?;
+    /// tokio::spawn(async move { drop(first) });
+    /// let second = memory.acquire_owned(60).await?;
+    /// assert!(matches!(memory.acquire_owned(101).await, Err(AcquireError::TooLarge { .. })));
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[inline]
+    pub async fn acquire_owned(&self, bytes: u64) -> std::result::Result<Reservation<'static>, AcquireError> {
+        match self.try_acquire_owned(bytes) {
+            Err(AcquireError::Full { .. }) => {
+                self.until(Goal::Reserve(bytes as i64)).await.map_err(|error| match error {
+                    Error::Full { value, .. } => AcquireError::TooLarge { limit: value },
+                    error => AcquireError::Other(error),
+                })
+            }
+            result => result,
+        }
+    }
+
+    /// Like `acquire_owned`, by the rule of [`try_admit`](Self::try_admit).
+    pub async fn admit_owned(&self, bytes: u64) -> Result<Reservation<'static>> {
+        match self.try_admit(bytes) {
+            Err(Error::Full { .. }) => self.until(Goal::admit(bytes as i64)).await,
+            result => result.map(|()| Reservation::new(self, bytes).into_owned()),
+        }
+    }
+
+    async fn until(&self, goal: Goal) -> Result<Reservation<'static>> {
+        let waker = Shared::new(AtomicWaker::new(), self.heap())?;
+        let to_wake = waker.clone();
+        let mut request = Pending::new(self, goal, Asker::Future, move || to_wake.wake())?;
+        let outcome = std::future::poll_fn(|context| {
+            // First, so that an outcome is either seen below or wakes this task.
+            waker.register(context.waker());
+            request.outcome().map_or(Poll::Pending, Poll::Ready)
+        });
+        outcome.await.result()?;
+        Ok(Reservation::new(self, request.take()).into_owned())
+    }
+
+    /// Lets the timer's thread serve this tracker soon.
+    pub(super) fn start_timer(&self) {
+        let timer = Arc::new(Timer { usage: self.clone(), delay: Mutex::new(Delay::new(SHORTEST_STALL)) });
+        // The delay keeps this waker, and so itself, until it fires.
+        let waker = Waker::from(timer.clone());
+        if Pin::new(&mut *lock(&timer.delay)).poll(&mut Context::from_waker(&waker)).is_ready() {
+            // It has fired already, perhaps just before it took the waker.
+            let fired = std::mem::replace(&mut *lock(&timer.delay), Delay::new(SHORTEST_STALL));
+            drop(fired);
+            waker.wake();
+        }
+    }
+}
+
+struct Timer {
+    usage: Shared<Usage>,
+    delay: Mutex<Delay>,
+}
+
+impl Wake for Timer {
+    fn wake(self: Arc<Self>) {
+        self.usage.lock().waiters.has_timer = false;
+        self.usage.count.invalidate();
+        self.usage.serve();
+    }
+}
