@@ -178,6 +178,7 @@ class Queue : queuecore::Store {
         const auto written = [this, sequence = last_, bytes](const Rows&) {
             memory_.decrease(bytes);
             cursor_.committed(sequence); // now confirm it to the producer
+            dispatch(); // before more commits pile up beyond the high-water mark
         };
         const auto failed = [this, id, sequence = last_, bytes] {
             memory_.decrease(bytes);

@@ -23,7 +23,7 @@ pub(super) struct Account {
     /// The budget of its parent.
     pub budget: Option<Shared<Usage>>,
     /// The messages in memory, which `usage` counts.
-    charged: u64,
+    pub charged: u64,
     /// The part of them that `budget` counts too.
     pub borrowed: u64,
     /// The part for which nothing was reserved. It leaves first, and repays no loan.
@@ -52,11 +52,6 @@ impl Account {
         usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_add(1, Relaxed));
         usage.add_dependent();
         Ok(Account { usage, budget, charged: 0, borrowed: 0, unpaid: 0, claim: Claim::default() })
-    }
-
-    #[inline]
-    pub fn charged(&self) -> u64 {
-        self.charged
     }
 
     /// The trackers above the queue that have a limit, each with its rules.
@@ -117,11 +112,8 @@ impl Account {
     /// Raises the claim to so many bytes, as far as the rules allow. Returns the bytes that may be read.
     pub fn claim_page(&mut self, demand: &Demand, bytes: u64) -> u64 {
         let (Some(parent), Some(budget)) = (self.usage.parent(), &self.budget) else { return bytes };
-        let Some(free) =
-            self.parents().map(|(usage, parent)| room(used(usage), parent.limit, ACTIVE_MARK)).min()
-        else {
-            return bytes;
-        };
+        let free = self.parents().map(|(usage, parent)| room(used(usage), parent.limit, ACTIVE_MARK)).min();
+        let Some(free) = free else { return bytes };
         self.claim.free += parent.reserve_up_to(bytes.saturating_sub(self.claim.bytes()).min(free));
         if self.claim.bytes() < bytes
             && (self.claim.loan > 0 || self.marks_to_borrow(demand) == Marks::default())

@@ -37,14 +37,13 @@ pub use store::{FETCH_STARTED, Fetch, Message, Store};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::usage::{Reservation, Usage};
-use account::Account;
+use account::{Account, used};
 use allocator_api2::vec::Vec;
 use policy::{Demand, Policy};
 use queue::State::{Evicted, Held, Ready};
 use queue::{Queue, reserve};
 use read::{Read, Sizes};
 use ready::Notifier;
-use std::ops::Range;
 use wait::Requests;
 
 /// The part of a queue that is in memory. One thread at a time may use it.
@@ -88,12 +87,9 @@ pub struct Cursor<S: Store> {
     memory: Queue<Message>,
     /// The size of the messages that consumers hold.
     held_bytes: u64,
-    /// The last pull got fewer messages than it asked for.
-    has_credit: bool,
-    /// These open writes are in memory only because their bytes were reserved.
-    beyond_marks: Range<u64>,
-    /// The sequences of messages whose write is not committed yet.
-    open_writes: Queue<u64>,
+    /// The messages whose write is not committed yet, and the size of those that stayed in memory.
+    open_writes: Queue<OpenWrite>,
+    open_bytes: u64,
     /// The ranges that are only in the store, in order.
     stored: Vec<Stored, Heap>,
     /// The last sequence that was pushed.
@@ -134,6 +130,20 @@ pub struct Stats {
     pub failed_fetches: u64,
 }
 
+#[derive(Clone, Copy)]
+struct OpenWrite {
+    sequence: u64,
+    bytes: u32,
+    /// It is in memory only because its bytes were reserved.
+    is_beyond_marks: bool,
+}
+
+impl queue::Sequenced for OpenWrite {
+    fn sequence(&self) -> u64 {
+        self.sequence
+    }
+}
+
 /// Messages that are only in the store: all from the first to the last sequence.
 #[derive(Clone, Copy, Default)]
 struct Stored {
@@ -154,8 +164,7 @@ impl<S: Store> Cursor<S> {
             store,
             memory: Queue::new(heap),
             held_bytes: 0,
-            has_credit: false,
-            beyond_marks: 0..0,
+            open_bytes: 0,
             open_writes: Queue::new(heap),
             stored: Vec::new_in(heap.clone()),
             last: 0,
@@ -289,7 +298,10 @@ impl<S: Store> Cursor<S> {
         let demand = Demand { message_bytes: if is_counted { 0 } else { size }, ..self.demand() };
         let mut stays = policy.keeps_new(&self.options, |mark| usage.is_below(mark), || self.has_caught_up())
             && self.account.may_cache(&demand);
-        let is_beyond_marks = !stays && is_counted && (is_open || self.has_credit) && self.keeps_reserved();
+        let is_beyond_marks = !stays
+            && is_counted
+            && (is_open || self.has_consumers && self.held_bytes == 0)
+            && self.keeps_reserved();
         stays |= is_beyond_marks;
         if stays {
             self.memory.reserve(self.stored.last().map_or(0, |stored| stored.last))?;
@@ -303,15 +315,12 @@ impl<S: Store> Cursor<S> {
             self.sizes = Sizes::with(self.sizes, &message);
             self.stats.not_kept += 1;
         }
-        if is_beyond_marks {
-            let start =
-                if self.first_open() < self.beyond_marks.end { self.beyond_marks.start } else { sequence };
-            self.beyond_marks = start..sequence + 1;
-        }
         policy.is_caching = stays && (policy.is_caching || !is_beyond_marks);
         self.policy = policy;
         if is_open {
-            self.open_writes.push(sequence);
+            let bytes = if stays { message.size_bytes } else { 0 };
+            self.open_writes.push(OpenWrite { sequence, bytes, is_beyond_marks });
+            self.open_bytes += u64::from(bytes);
         }
         self.last = sequence;
         self.notify_if_ready();
@@ -321,10 +330,7 @@ impl<S: Store> Cursor<S> {
     /// The write of a message is complete. If `push_reserved` has kept it beyond the high mark and consumers do not keep
     /// up, it is evicted now.
     pub fn committed(&mut self, sequence: u64) -> Result<()> {
-        let must_go = self.beyond_marks.contains(&sequence)
-            && !(self.has_consumers && (self.has_credit || !self.has_next()));
-        self.open_writes.remove(sequence, Ready).ok_or(not_found(sequence))?;
-        if must_go {
+        if self.close_write(sequence)?.is_beyond_marks && !self.keeps_committed() {
             let freed = self.evict_one(sequence);
             self.account.release(freed);
         }
@@ -334,7 +340,7 @@ impl<S: Store> Cursor<S> {
 
     /// The write of a message failed. The cursor forgets the message.
     pub fn aborted(&mut self, sequence: u64) -> Result<()> {
-        self.open_writes.remove(sequence, Ready).ok_or(not_found(sequence))?;
+        self.close_write(sequence)?;
         self.remove(sequence);
         Ok(())
     }
@@ -400,7 +406,7 @@ impl<S: Store> Cursor<S> {
         Stats {
             in_memory: self.memory.len(Ready) as u64,
             held: self.memory.len(Held) as u64,
-            bytes: self.account.charged(),
+            bytes: self.account.charged,
             ..self.stats
         }
     }
@@ -433,7 +439,7 @@ impl<S: Store> Cursor<S> {
     fn demand(&self) -> Demand {
         Demand {
             has_consumers: self.has_consumers,
-            cached_bytes: self.account.charged() - self.held_bytes,
+            cached_bytes: self.account.charged - self.held_bytes,
             held_bytes: self.held_bytes,
             page_bytes: self.options.page_bytes,
             ..Demand::default()
@@ -488,13 +494,38 @@ impl<S: Store> Cursor<S> {
 
     #[inline(never)]
     fn keeps_reserved(&self) -> bool {
-        let in_memory: usize = [Ready, Held, Evicted].map(|state| self.memory.len(state)).iter().sum();
+        let in_memory: usize = self.memory.len(Ready) + self.memory.len(Evicted);
         let messages = in_memory as u64 + self.stored.iter().map(|stored| stored.count).sum::<u64>();
         !self.options.bypass_cache && policy::keeps_reserved(messages, self.open_writes.len(Ready) as u64)
     }
 
+    /// The marks apply to committed bytes. A message that a consumer would read back at once stays at any fill.
+    #[inline(never)]
+    fn keeps_committed(&self) -> bool {
+        let is_below = |usage: &Usage, mark| {
+            usage.limit() == 0
+                || policy::room(used(usage).saturating_sub(self.open_bytes), usage.limit(), mark) > 0
+        };
+        let mut demand = self.demand();
+        demand.cached_bytes = demand.cached_bytes.saturating_sub(self.open_bytes);
+        let is_next = self.has_consumers && self.memory.len(Ready) <= self.open_writes.len(Ready) + 1;
+        let stays = |usage, mark, most_held| is_next && self.held_bytes <= most_held || is_below(usage, mark);
+        stays(&self.account.usage, self.options.high_percent, 0)
+            && self
+                .account
+                .parents()
+                .all(|(usage, parent)| stays(usage, parent.cache_mark(&demand), parent.share() / 2))
+    }
+
+    #[inline]
+    fn close_write(&mut self, sequence: u64) -> Result<OpenWrite> {
+        let write = self.open_writes.remove(sequence, Ready).ok_or(not_found(sequence))?;
+        self.open_bytes -= u64::from(write.bytes);
+        Ok(write)
+    }
+
     fn first_open(&self) -> u64 {
-        self.open_writes.front().copied().unwrap_or(u64::MAX)
+        self.open_writes.front().map_or(u64::MAX, |write| write.sequence)
     }
 
     fn first_stored(&self) -> u64 {

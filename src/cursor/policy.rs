@@ -8,7 +8,7 @@
 //! | 98 % | new messages of queues whose consumers are at most half a share behind |
 //! | 100 % | what producers reserve |
 //!
-//! Further pages are borrowed from the *budget*, a tenth of the limit. So reads alone leave room for producers, and all
+//! Further pages are borrowed from the *budget*, a tenth of the limit. So reads leave room for producers at first, and all
 //! together stay within 110 %. A queue's *share* is the budget divided by the number of queues.
 //!
 //! ```
@@ -169,9 +169,9 @@ impl Parent {
     /// When a queue whose consumers hold messages may borrow.
     pub(super) fn marks_to_borrow(self, queue: &Demand) -> Marks {
         if queue.held_bytes <= self.share() / 2 {
-            // While the rest would let a quarter of the queues hold as much. Shares shrink when queues are added, so the
+            // While the rest would let half of the queues hold as much. Shares shrink when queues are added, so the
             // first few could take the whole budget otherwise.
-            let rest = queue.held_bytes * self.queues.div_ceil(4);
+            let rest = queue.held_bytes * self.queues.div_ceil(2);
             return Marks { parent: None, budget: mark_for(rest, self.budget()) };
         }
         // Consumers may wait for a whole batch, or for a reservation of their own. So only a small batch gets the last 2 %.

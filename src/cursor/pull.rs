@@ -25,15 +25,13 @@ impl<S: Store> Cursor<S> {
                 self.notifier.set_waiting(false);
             }
             let pulled = self.take(max, &mut deliver);
-            self.has_credit = pulled < max;
             if pulled > 0 || max == 0 {
                 if self.has_requests() || self.account.claim.bytes() > 0 {
-                    self.end_requests(|_, _| true);
-                    self.release_claim_after_pull();
+                    self.end_pull();
                 }
                 return Ok(Pull::Messages(pulled));
             }
-            if let Some(wait) = self.load(max).inspect_err(|_| self.stop_waiting())? {
+            if let Some(wait) = self.load(max).inspect_err(|_| self.end_pull())? {
                 self.release_claim_after_pull();
                 // Last of all, so that a pull never calls its own `on_ready`. An earlier answer has called nobody.
                 self.notifier.set_waiting(true);
@@ -42,6 +40,12 @@ impl<S: Store> Cursor<S> {
                 }
             }
         }
+    }
+
+    /// A pull ends without a wait.
+    fn end_pull(&mut self) {
+        self.end_requests(|_, _| true);
+        self.release_claim_after_pull();
     }
 
     /// To lower the usage could call the `on_ready` of another queue, under a lock that the host holds during pulls. So

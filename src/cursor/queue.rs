@@ -17,6 +17,7 @@ pub(super) trait Sequenced: Copy {
     fn sequence(&self) -> u64;
 }
 
+#[cfg(test)]
 impl Sequenced for u64 {
     fn sequence(&self) -> u64 {
         *self

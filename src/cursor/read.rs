@@ -93,7 +93,7 @@ impl<S: Store> Cursor<S> {
 
     /// Asks the store for a page, once the least room for it is claimed.
     pub(super) fn start_read(&mut self, range: Stored, wanted: usize) -> Result<()> {
-        let (claim, charged, borrowed) = (self.account.claim, self.account.charged(), self.account.borrowed);
+        let (claim, charged, borrowed) = (self.account.claim, self.account.charged, self.account.borrowed);
         let read = self.plan_read(range, wanted);
         let mut page = Vec::new_in(self.heap.for_one_call());
         reserve(&mut page, read.max_messages)?;
@@ -106,11 +106,12 @@ impl<S: Store> Cursor<S> {
             return Ok(());
         }
         page.truncate(count.unwrap_or(0));
-        self.finish_read(read, count, &page)?;
+        let result = self.finish_read(read, count, &page);
         // The usage ends no lower than before the read: see `release_claim_after_pull`.
-        let loaded = self.account.charged() - charged;
+        let loaded = self.account.charged - charged;
         let loan = claim.loan.saturating_sub(self.account.borrowed - borrowed);
-        Ok(self.account.reduce_claim(Claim { free: claim.free.saturating_sub(loaded), loan, queue: 0 }))
+        self.account.reduce_claim(Claim { free: claim.free.saturating_sub(loaded), loan, queue: 0 });
+        result
     }
 
     pub(super) fn read_demand(&self) -> Demand {

@@ -67,11 +67,7 @@ impl<S: Store> Cursor<S> {
         let may_borrow = parent.is_none() && budget.is_none();
         let may_reserve =
             is_below(self.account.usage.parent(), READ_MARK) || (may_borrow && self.refused.is_some());
-        // A queue that has a place in line keeps it.
-        let is_in_line = |at: usize| {
-            self.requests[at].as_ref().is_some_and(|request| request.goal() == Goal::Reserve(bytes as i64))
-        };
-        if self.account.claim_exactly(bytes, may_reserve && !is_in_line(1), may_borrow && !is_in_line(2)) {
+        if self.account.claim_exactly(bytes, may_reserve, may_borrow) {
             return Ok(Goals::default());
         }
         let mut limits = self.account.parents().map(|(usage, _)| usage.limit());

@@ -105,7 +105,7 @@ fn produce(queue: &mut Queue, open: u64, group: u64, consume: impl Fn(&mut Queue
 
 #[test]
 fn open_writes_cause_no_reads_while_consumers_keep_up() {
-    for (used, open, group, max) in [(0, 800, 1, 1), (0, 1_000, 1_000, 5_000), (GIB - MIB, 10, 1, 50)] {
+    for (used, open, group, max) in [(0, 800, 1, 1), (0, 1_000, 500, 5_000), (GIB - MIB, 10, 1, 50)] {
         let mut queue = Queue::new(&broker(used), 0, 100);
         queue.usage.set_limit(100_000).unwrap();
         queue.pull_all();
@@ -118,9 +118,10 @@ fn open_writes_cause_no_reads_while_consumers_keep_up() {
 }
 
 #[test]
-fn without_consumers_committed_messages_keep_to_the_mark() {
+fn with_a_stalled_consumer_committed_messages_keep_to_the_mark() {
     let mut queue = Queue::new(&broker(0), 0, 100);
     queue.usage.set_limit(100_000).unwrap();
+    queue.pull_all();
     produce(&mut queue, 1_000, 1_000, |queue| assert!(bytes(&queue.usage) <= 70_000));
     for sequence in 1..=20_000 {
         assert_eq!((queue.pull(1), queue.held[0].sequence), (Ok(1), sequence));

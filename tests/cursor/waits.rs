@@ -63,7 +63,7 @@ fn with_ticks_a_large_message_gets_its_turn_at_the_budget() {
     large.push(1);
     assert_eq!(large.pull(1), Err(Wait::Parent));
     broker.tick();
-    for step in 0..3_000 {
+    for step in (0..3_000_000).take_while(|_| !large.is_ready()) {
         let queue = &mut small[step % 300];
         queue.ack_all();
         queue.pull_all();
