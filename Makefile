@@ -19,14 +19,16 @@ cmake --build $(target)/$(2) $(jobs) -- --quiet
 endef
 
 ##@ Start here
-.PHONY: demo test
+.PHONY: demo test test-slow
 demo: ## Replay the three incidents; writes target/demo/index.html
 	@scripts/install-deps.sh cpp
 	@$(MAKE) build
 	@$(call cmake,cpp-example,demo-build)
 	@$(target)/demo-build/queuecore-demo $(target)/demo
 
-test: test-rust test-loom test-cpp test-sanitizers test-docs test-java test-compat test-install ## Run all tests but the long ones
+test: test-rust test-cpp test-docs test-java ## Run the quick tests
+
+test-slow: test-loom test-portable test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
 
 ##@ Build
 .PHONY: build header install clean deps
@@ -48,9 +50,12 @@ deps: ## Install the Debian packages for all targets. The targets install what t
 	@scripts/install-deps.sh cpp java bench lint valgrind compat install
 
 ##@ Single test suites
-.PHONY: test-rust test-loom test-cpp test-sanitizers test-docs test-java test-compat test-install
+.PHONY: test-portable test-java-slow test-rust test-loom test-cpp test-sanitizers test-docs test-java test-compat test-install
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
-	@cargo test --locked --quiet
+	@cargo test --locked --quiet --features async
+
+test-portable: ## The same without the calls of Linux, as on other systems
+	@RUSTFLAGS="--cfg portable" CARGO_TARGET_DIR=$(target)/portable cargo test --locked --quiet --features async --tests
 
 test-loom: ## Models of src/usage and src/cursor, in every order of their threads with few preemptions
 	@RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR=$(target)/loom cargo test --lib --locked --quiet loom
@@ -84,6 +89,10 @@ test-java: ## Java: the tracker, and ActiveMQ brokers with the agent
 	@scripts/install-deps.sh java
 	@scripts/build-java.sh verify
 
+test-java-slow: ## The same with the slow scenarios
+	@scripts/install-deps.sh java
+	@scripts/build-java.sh verify -Pslow
+
 test-compat: build ## The programs of earlier releases, with today's libraries and sources
 	@scripts/install-deps.sh cpp java bench compat
 	@scripts/build-java.sh
@@ -102,7 +111,7 @@ asan = --release --locked --quiet --target $(host) --target-dir $(target)/asan
 fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
-test-all: test test-loom-long test-random test-tsan test-asan fuzz check-activemq ## All tests, and all of these: over an hour on 2 cores
+test-all: test test-slow test-loom-long test-random test-tsan test-asan fuzz check-activemq ## All tests, and all of these: over an hour on 2 cores
 
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
@@ -136,7 +145,7 @@ check-activemq: ## ActiveMQ's own published tests with the agent, other versions
 	@scripts/check-activemq.sh
 
 nightly:
-	@[[ -d $$(rustc +nightly --print sysroot 2>/dev/null)/lib/rustlib/src ]] || \
+	@rustup run nightly rustc --version >/dev/null 2>&1 || \
 		{ echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
 
 ##@ Benchmarks: results go to target/bench
@@ -152,6 +161,7 @@ bench-usage: build bench-deps ## Against an atomic number and a lock; simulated 
 		printf '\nWithout rseq:' && GLIBC_TUNABLES=glibc.pthread.rseq=0 ./two-threads 717 && ./waiters && echo; } | \
 		tee $(target)/bench/usage.txt
 	@cargo bench --locked --quiet --bench usage
+	@cargo bench --locked --quiet --bench semaphore --features async
 	@cargo bench --locked --quiet --package queuecore-usage-calls
 
 bench-cursor: build bench-deps ## Whole pages against one message at a time, from SQLite and a slow store

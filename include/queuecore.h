@@ -324,6 +324,13 @@ typedef struct qc_usage_stats {
     int32_t percent;
     // 1: this tracker or a parent has reached its limit.
     int32_t is_full;
+    // The size and the age of the oldest request that waits for space, here or below; 0 without any.
+    uint64_t oldest_bytes;
+    uint64_t oldest_age_ns;
+    // Free bytes that this tracker holds for its first request in line.
+    uint64_t held_bytes;
+    // Reservations that this tracker or a parent did not grant at once, of those that got as far as this tracker.
+    uint64_t refusals;
 } qc_usage_stats;
 
 // Creates a tracker.
@@ -364,6 +371,21 @@ qc_status qc_usage_reserve_async(qc_usage *usage,
                                  qc_notify_fn notify,
                                  void *ctx,
                                  uint64_t *ticket);
+
+// Counts bytes unless this tracker or a parent is full, in one atomic step; otherwise returns QC_ERR_FULL. So a limit is
+// exceeded by one request at most, and no size starves. Memory that is held for qc_usage_reserve() counts as free.
+qc_status qc_usage_try_admit(qc_usage *usage,
+                             uint64_t bytes);
+
+// Same, but waits until a byte is free: up to timeout_ns, forever if negative.
+qc_status qc_usage_admit(qc_usage *usage, uint64_t bytes, int64_t timeout_ns);
+
+// Same, with a callback as for qc_usage_reserve_async(). Needs no qc_usage_tick().
+qc_status qc_usage_admit_async(qc_usage *usage,
+                               uint64_t bytes,
+                               qc_notify_fn notify,
+                               void *ctx,
+                               uint64_t *ticket);
 
 // Calls notify once when the usage of this tracker, its parents aside, is below a percentage of its limit. Otherwise like
 // qc_usage_reserve_async().
@@ -513,6 +535,17 @@ typedef struct qc_cursor_stats {
     // Calls of fetch, and those that failed.
     uint64_t fetches;
     uint64_t failed_fetches;
+    // Messages that have left memory before their delivery, to be read again.
+    uint64_t evicted;
+    // The first and the last sequence that is only in the store; 0: none.
+    uint64_t first_stored;
+    uint64_t last_stored;
+    // The first sequence of a read that waits for qc_cursor_fetched(); 0: none.
+    uint64_t pending_read;
+    // The first sequence that waits for qc_cursor_committed(); 0: none.
+    uint64_t oldest_open_write;
+    // The qc_wait of the last pull.
+    uint64_t last_wait;
 } qc_cursor_stats;
 
 // Creates a cursor for an empty queue. usage counts the memory of this queue: give it a limit, and the same parent as
@@ -559,7 +592,8 @@ qc_status qc_cursor_aborted(qc_cursor *cursor, uint64_t sequence);
 // QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
 // hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
 // wait, and a failed read is counted and makes the next page smaller.
-// max = 0 says that no consumer can take messages: it ends the wait, and passes the queue's turn on. wait may be NULL.
+// max = 0 says that no consumer can take messages: it ends the wait. Memory that was reserved for the queue goes
+// back: at once with hard_limit or if consumers hold nothing, otherwise at the next other call. wait may be NULL.
 qc_status qc_cursor_pull(qc_cursor *cursor,
                          size_t max,
                          qc_message *out,
@@ -608,7 +642,7 @@ qc_status qc_cursor_evict(qc_cursor *cursor,
                           uint64_t bytes,
                           uint64_t *freed);
 
-// Returns the statistics. Any thread may call it at any time.
+// Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
 qc_status qc_cursor_get_stats(const qc_cursor *cursor, qc_cursor_stats *out);
 
 #ifdef __cplusplus

@@ -31,6 +31,7 @@ for part in "$@"; do
         ;;
     lint)
         command -v shellcheck >/dev/null || missing+=(shellcheck)
+        command -v mypy >/dev/null || missing+=(mypy)
         command -v clang-tidy >/dev/null || missing+=(clang-tidy)
         ;;
     valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;

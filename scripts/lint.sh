@@ -5,7 +5,7 @@ cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
 
 echo "format" && cargo fmt --all --check
-echo "clippy" && cargo clippy --workspace --all-targets --locked --quiet -- -D warnings
+echo "clippy" && cargo clippy --workspace --all-targets --features async --locked --quiet -- -D warnings
 echo "clippy for loom" &&
     RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
         cargo clippy --lib --profile test --locked --quiet -- -D warnings
@@ -16,8 +16,9 @@ for source in docs/examples/*.rs; do
     clippy-driver --edition 2024 -D warnings --emit metadata --out-dir "$target/lint" "$source" \
         --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$target/release/deps"
 done
-echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --locked --quiet
-echo "shell scripts" && shellcheck -x scripts/*.sh .ci/run
+echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
+echo "shell scripts" && shellcheck -x scripts/*.sh benches/usage/*.sh .ci/run
+echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/compat/*.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

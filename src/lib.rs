@@ -6,6 +6,8 @@
 //!
 //! Brokers in C and C++ use them through `include/queuecore.h`, which `ffi` implements.
 
+#![deny(missing_debug_implementations)]
+
 pub use error::{Error, Result};
 pub use memory::{Heap, HostAllocator, Shared};
 

@@ -44,6 +44,7 @@ impl<S: Store> Cursor<S> {
         self.sizes = Sizes::with(self.sizes, &message);
         self.policy.is_caching = false;
         self.refused = None;
+        self.evicted += 1;
         message.size_bytes.into()
     }
 

@@ -26,12 +26,14 @@ mod pull;
 mod queue;
 mod read;
 mod ready;
+mod stats;
 mod store;
 mod wait;
 
 pub use policy::{Options, Wait};
 pub use pull::Pull;
 pub use ready::DeferReady;
+pub use stats::{DetailedStats, Stats};
 pub use store::{FETCH_STARTED, Fetch, Message, Store};
 
 use crate::error::{Error, Result};
@@ -108,26 +110,9 @@ pub struct Cursor<S: Store> {
     requests: Requests,
     notifier: Shared<Notifier>,
     stats: Stats,
+    evicted: u64,
+    pub(crate) last_wait: Option<Wait>,
     heap: Heap,
-}
-
-/// What a cursor has now, and what it has done since it was created.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Stats {
-    /// Messages in memory that consumers do not hold.
-    pub in_memory: u64,
-    /// Messages that consumers hold.
-    pub held: u64,
-    /// The size of both, in bytes.
-    pub bytes: u64,
-    /// New messages that did not stay in memory.
-    pub not_kept: u64,
-    /// Messages that were loaded from the store.
-    pub loaded: u64,
-    /// Calls of the store to load them.
-    pub fetches: u64,
-    /// Those that failed, or returned a wrong page.
-    pub failed_fetches: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -179,6 +164,8 @@ impl<S: Store> Cursor<S> {
             // Other threads may have it when the cursor and its allocator are gone.
             notifier: Shared::new(Notifier::new(), &Heap::default())?,
             stats: Stats::default(),
+            evicted: 0,
+            last_wait: None,
             heap: heap.clone(),
         })
     }
@@ -400,15 +387,11 @@ impl<S: Store> Cursor<S> {
         self.notify_if_ready();
     }
 
-    /// Returns the statistics.
+    /// Whether some messages are only in the store. Most statistics change only in calls that begin or end so.
+    #[cfg(all(feature = "capi", not(loom)))]
     #[inline]
-    pub fn stats(&self) -> Stats {
-        Stats {
-            in_memory: self.memory.len(Ready) as u64,
-            held: self.memory.len(Held) as u64,
-            bytes: self.account.charged,
-            ..self.stats
-        }
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.stored.len() | self.memory.len(Evicted) != 0
     }
 
     /// Whether a call of `on_ready` is still to come.
@@ -524,7 +507,8 @@ impl<S: Store> Cursor<S> {
         Ok(write)
     }
 
-    fn first_open(&self) -> u64 {
+    #[inline]
+    pub(crate) fn first_open(&self) -> u64 {
         self.open_writes.front().map_or(u64::MAX, |write| write.sequence)
     }
 

@@ -20,6 +20,7 @@ impl<S: Store> Cursor<S> {
     /// host must call again by itself. A pull of 0 messages says that no consumer can take any: it ends a wait.
     pub fn pull(&mut self, max: usize, mut deliver: impl FnMut(Message)) -> Result<Pull> {
         self.has_consumers = max > 0;
+        self.last_wait = None;
         loop {
             if self.notifier.is_waiting() {
                 self.notifier.set_waiting(false);
@@ -36,6 +37,7 @@ impl<S: Store> Cursor<S> {
                 // Last of all, so that a pull never calls its own `on_ready`. An earlier answer has called nobody.
                 self.notifier.set_waiting(true);
                 if !self.has_answer() {
+                    self.last_wait = Some(wait);
                     return Ok(Pull::Nothing(wait));
                 }
             }

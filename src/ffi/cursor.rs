@@ -2,11 +2,11 @@
 
 use super::arguments::{Growing, GrowingOutput, Output, array, input, options};
 use super::common::{qc_allocator, qc_status};
+use super::cursor_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, shared};
 use super::usage::qc_usage;
-use crate::cursor::{Cursor, DeferReady, FETCH_STARTED, Fetch, Message, Options, Pull, Stats, Store, Wait};
+use crate::cursor::{Cursor, DeferReady, FETCH_STARTED, Fetch, Message, Options, Pull, Store, Wait};
 use crate::error::{Error, Result};
-use crate::sync::{AtomicU64, Ordering::Relaxed};
 use std::ffi::{c_int, c_void};
 
 /// Decides which messages of a stored queue are in memory.
@@ -14,14 +14,12 @@ pub struct qc_cursor(());
 
 impl Opaque for qc_cursor {
     type Value = Cursor<qc_store>;
-    type Published = [AtomicU64; 7];
+    type Published = Published;
     const TAG: u32 = 0x7163_0003;
 
     #[inline]
-    fn publish(cursor: &Cursor<qc_store>, published: &[AtomicU64; 7]) {
-        let Stats { in_memory, held, bytes, not_kept, loaded, fetches, failed_fetches } = cursor.stats();
-        let numbers = [in_memory, held, bytes, not_kept, loaded, fetches, failed_fetches];
-        published.iter().zip(numbers).for_each(|(cell, number)| cell.store(number, Relaxed));
+    fn publish(cursor: &Cursor<qc_store>, published: &Published) {
+        published.update(cursor);
     }
 }
 
@@ -295,12 +293,24 @@ pub enum qc_wait {
     QC_WAIT_PARENT = 4,
 }
 
+impl From<Wait> for qc_wait {
+    fn from(wait: Wait) -> qc_wait {
+        match wait {
+            Wait::Messages => qc_wait::QC_WAIT_MESSAGES,
+            Wait::Commit => qc_wait::QC_WAIT_COMMIT,
+            Wait::Memory => qc_wait::QC_WAIT_MEMORY,
+            Wait::Parent => qc_wait::QC_WAIT_PARENT,
+        }
+    }
+}
+
 /// Returns up to max messages in order; consumers hold them now. Loads a page from the store if memory has none. After
 /// *count = 0, on_ready is called once when another pull may return something. After an error, try again yourself:
 /// QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
 /// hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
 /// wait, and a failed read is counted and makes the next page smaller.
-/// max = 0 says that no consumer can take messages: it ends the wait, and passes the queue's turn on. wait may be NULL.
+/// max = 0 says that no consumer can take messages: it ends the wait. Memory that was reserved for the queue goes
+/// back: at once with hard_limit or if consumers hold nothing, otherwise at the next other call. wait may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_pull(
     cursor: *mut qc_cursor,
@@ -325,10 +335,7 @@ pub unsafe extern "C" fn qc_cursor_pull(
         })?;
         let (pulled, reason) = match pulled {
             Pull::Messages(pulled) => (pulled, qc_wait::QC_WAIT_NONE),
-            Pull::Nothing(Wait::Messages) => (0, qc_wait::QC_WAIT_MESSAGES),
-            Pull::Nothing(Wait::Commit) => (0, qc_wait::QC_WAIT_COMMIT),
-            Pull::Nothing(Wait::Memory) => (0, qc_wait::QC_WAIT_MEMORY),
-            Pull::Nothing(Wait::Parent) => (0, qc_wait::QC_WAIT_PARENT),
+            Pull::Nothing(wait) => (0, wait.into()),
         };
         count.write(pulled);
         // SAFETY: as the caller promises.
@@ -461,12 +468,23 @@ pub struct qc_cursor_stats {
     /// Calls of fetch, and those that failed.
     pub fetches: u64,
     pub failed_fetches: u64,
+    /// Messages that have left memory before their delivery, to be read again.
+    pub evicted: u64,
+    /// The first and the last sequence that is only in the store; 0: none.
+    pub first_stored: u64,
+    pub last_stored: u64,
+    /// The first sequence of a read that waits for qc_cursor_fetched(); 0: none.
+    pub pending_read: u64,
+    /// The first sequence that waits for qc_cursor_committed(); 0: none.
+    pub oldest_open_write: u64,
+    /// The qc_wait of the last pull.
+    pub last_wait: u64,
 }
 
 // SAFETY: `repr(C)`, the size first, no padding, and all fields may be 0.
 unsafe impl Growing for qc_cursor_stats {}
 
-/// Returns the statistics. Any thread may call it at any time.
+/// Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_get_stats(
     cursor: *const qc_cursor,
@@ -475,18 +493,6 @@ pub unsafe extern "C" fn qc_cursor_get_stats(
     call(|| {
         // SAFETY: as the caller promises.
         let (published, out) = unsafe { (published("cursor", cursor)?, GrowingOutput::new(out)?) };
-        let [in_memory, held, bytes, not_kept, loaded, fetches, failed_fetches] =
-            published.each_ref().map(|number| number.load(Relaxed));
-        out.write(&qc_cursor_stats {
-            struct_size: 0,
-            in_memory,
-            held,
-            bytes,
-            not_kept,
-            loaded,
-            fetches,
-            failed_fetches,
-        });
-        Ok(())
+        Ok(out.write(&published.read()))
     })
 }

@@ -10,6 +10,7 @@
 mod arguments;
 mod common;
 mod cursor;
+mod cursor_stats;
 mod history;
 mod object;
 mod usage;

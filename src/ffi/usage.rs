@@ -7,7 +7,7 @@ use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{Ordering::Relaxed, tsan};
 use crate::usage::tracker::Reserved;
-use crate::usage::{Goal, Options, Usage, amount, below};
+use crate::usage::{DetailedStats, Goal, Options, Usage, amount, below};
 use std::ffi::c_void;
 use std::time::Duration;
 
@@ -66,6 +66,13 @@ pub struct qc_usage_stats {
     pub percent: i32,
     /// 1: this tracker or a parent has reached its limit.
     pub is_full: i32,
+    /// The size and the age of the oldest request that waits for space, here or below; 0 without any.
+    pub oldest_bytes: u64,
+    pub oldest_age_ns: u64,
+    /// Free bytes that this tracker holds for its first request in line.
+    pub held_bytes: u64,
+    /// Reservations that this tracker or a parent did not grant at once, of those that got as far as this tracker.
+    pub refusals: u64,
 }
 
 // SAFETY: as above.
@@ -500,7 +507,8 @@ pub unsafe extern "C" fn qc_usage_get_stats(usage: *const qc_usage, out: *mut qc
     let body = |usage: &Shared<Usage>| {
         // SAFETY: the caller passes NULL or a struct of the size that it contains.
         let out = unsafe { GrowingOutput::new(out) }?;
-        let stats = usage.stats();
+        let DetailedStats { totals: stats, oldest_bytes, oldest_age, held_bytes, refusals } =
+            usage.detailed_stats();
         out.write(&qc_usage_stats {
             struct_size: 0,
             bytes: stats.bytes,
@@ -510,6 +518,10 @@ pub unsafe extern "C" fn qc_usage_get_stats(usage: *const qc_usage, out: *mut qc
             waited_ns: u64::try_from(stats.waited.as_nanos()).unwrap_or(u64::MAX),
             percent: stats.percent,
             is_full: usage.is_full().into(),
+            oldest_bytes,
+            oldest_age_ns: oldest_age.as_nanos() as u64,
+            held_bytes,
+            refusals,
         });
         Ok(())
     };

@@ -53,6 +53,7 @@ mod serve;
 mod shards;
 #[cfg(all(test, not(loom)))]
 mod sleeper_tests;
+mod stats;
 #[cfg(all(test, not(loom)))]
 mod tests;
 pub(crate) mod tracker;
@@ -67,6 +68,7 @@ pub(crate) use callback::call_host;
 pub(crate) use pending::Pending;
 pub(crate) use request::{Asker, Goal, Outcome};
 pub use reservation::{AcquireError, Reservation};
+pub use stats::{DetailedStats, Stats};
 pub use tracker::Usage;
 
 use crate::error::{Error, Result};
@@ -87,23 +89,6 @@ pub struct Options {
     pub limit: u64,
     /// Percentages are rounded down to a multiple of it; 0: 1.
     pub percent_step: u32,
-}
-
-/// What an operator would plot.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Stats {
-    /// The bytes in use.
-    pub bytes: i64,
-    /// 0: unlimited.
-    pub limit: u64,
-    /// The bytes in use, as a percentage of the limit.
-    pub percent: i32,
-    /// Requests that wait for space now, here or below.
-    pub waiting: u64,
-    /// Requests that have waited for space until now.
-    pub waits: u64,
-    /// How long all of these have waited together.
-    pub waited: Duration,
 }
 
 impl Usage {
@@ -403,20 +388,5 @@ impl Shared<Usage> {
             ending.inspect(|request| ticket = request.ticket).is_some()
         });
         self.join_visitors(|locked| locked.is_closed = true);
-    }
-
-    /// Returns the statistics.
-    pub fn stats(&self) -> Stats {
-        let bytes = self.bytes();
-        let (limit, percent) = (self.limit(), self.count.step_at(bytes).start as i32);
-        let waiters = &self.lock().waiters;
-        Stats {
-            bytes,
-            limit,
-            percent,
-            waiting: waiters.waiting,
-            waits: waiters.waits,
-            waited: waiters.waited,
-        }
     }
 }

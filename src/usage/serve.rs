@@ -48,13 +48,19 @@ impl Shared<Usage> {
     /// Goes on with the result of `reserve_quickly`.
     #[inline(always)]
     pub(crate) fn finish_reservation(&self, goal: Goal, result: Reserved) -> Result<()> {
-        if result == Reserved::Done {
-            return Ok(());
-        }
+        if result == Reserved::Done { Ok(()) } else { self.reserve_slowly(goal, result) }
+    }
+
+    #[inline(never)]
+    fn reserve_slowly(&self, goal: Goal, result: Reserved) -> Result<()> {
         let refusing =
             if result == Reserved::MustServe || goal.bytes() == 0 { None } else { self.charge(goal, None) };
         self.serve();
-        refusing.map_or(Ok(()), |level| Err(full(level.count.limit())))
+        let Some(refusing) = refusing else { return Ok(()) };
+        // Not above it: full queues would contend for their parent.
+        let below = self.path().map(|level| &**level).take_while(|level| !std::ptr::eq(*level, refusing));
+        below.chain([refusing]).for_each(|level| _ = level.refusals.fetch_add(1, Relaxed));
+        Err(full(refusing.count.limit()))
     }
 
     /// Does what the counts have left to their caller, because it runs code of the host.

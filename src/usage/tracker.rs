@@ -34,6 +34,7 @@ pub struct Usage {
     pub(super) visitors: AtomicU32,
     /// A callback has returned, or a visit has ended.
     pub(super) changed: Condvar,
+    pub(super) refusals: sync::Count,
     locked: Mutex<Locked>,
 }
 
@@ -98,6 +99,7 @@ impl Usage {
             },
             visitors: AtomicU32::new(0),
             changed: Condvar::new(),
+            refusals: sync::Count::new(0),
             locked: Mutex::new(Locked::default()),
         }
     }

@@ -11,6 +11,7 @@ mod field_cases;
 mod limits;
 mod pressure;
 mod random;
+mod stalls;
 mod store;
 mod threads;
 mod waits;

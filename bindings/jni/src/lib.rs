@@ -4,7 +4,7 @@
 //! message. A tracker is passed by its address.
 
 use jni::errors::{Error, ThrowRuntimeExAndDefault};
-use jni::objects::{JClass, JObject};
+use jni::objects::{JClass, JLongArray, JObject};
 use jni::sys::{jboolean, jint, jlong};
 use jni::{EnvUnowned, jni_sig, jni_str};
 use queuecore::usage::layout::{self, LAYOUT, SHORTCUTS};
@@ -86,6 +86,34 @@ fn request<'env>(
             Err(queuecore::Error::NoMemory) => -2,
             Err(_) => -1,
         })
+    });
+    outcome.resolve::<ThrowRuntimeExAndDefault>()
+}
+
+/// Writes the statistics, in the order of `UsageStats.java`.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_org_queuecore_Native_stats<'env>(
+    mut env: EnvUnowned<'env>,
+    _class: JClass<'env>,
+    address: jlong,
+    out: JLongArray<'env>,
+) {
+    let outcome = env.with_env(|env| {
+        let stats = tracker(address).detailed_stats();
+        let totals = stats.totals;
+        let [waited, age] = [totals.waited, stats.oldest_age].map(|time| time.as_micros() as u64);
+        let numbers = [
+            totals.bytes as u64,
+            totals.limit,
+            totals.waiting,
+            totals.waits,
+            waited,
+            stats.oldest_bytes,
+            age,
+            stats.held_bytes,
+            stats.refusals,
+        ];
+        out.set_region(env, 0, &numbers.map(|number| number as jlong))
     });
     outcome.resolve::<ThrowRuntimeExAndDefault>()
 }

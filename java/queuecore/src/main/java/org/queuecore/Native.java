@@ -62,6 +62,8 @@ final class Native {
 
     static native boolean isBelow(long tracker, int percent);
 
+    static native void stats(long tracker, long[] out);
+
     static native long bytes(long tracker);
 
     static native int percent(long tracker);

@@ -322,6 +322,17 @@ public final class UsageTracker {
     }
 
     /**
+     * Returns the statistics.
+     *
+     * @return a snapshot
+     */
+    public UsageStats stats() {
+        UsageStats stats = new UsageStats(address);
+        Reference.reachabilityFence(this);
+        return stats;
+    }
+
+    /**
      * Returns the tracker that counts everything that this one counts, too.
      *
      * @return null if there is none

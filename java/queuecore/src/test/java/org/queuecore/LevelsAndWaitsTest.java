@@ -3,6 +3,7 @@ package org.queuecore;
 import static java.util.concurrent.TimeUnit.DAYS;
 import static java.util.concurrent.TimeUnit.MICROSECONDS;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -107,6 +108,21 @@ class LevelsAndWaitsTest {
         }
         tracker.decrease(6 << 20);
         assertTrue(large.result.get());
+    }
+
+    @Test
+    void theStatisticsShowWhoWaits() throws Exception {
+        UsageTracker tracker = new UsageTracker(100);
+        tracker.increase(90);
+        Producer producer = new Producer(tracker, 50);
+        assertFalse(tracker.tryReserve(20));
+        Thread.sleep(3);
+        UsageStats stats = tracker.stats();
+        assertArrayEquals(new long[] {90, 100, 1, 0, 50, 10, 3},
+                new long[] {stats.usage, stats.limit, stats.waiting, stats.waits, stats.oldestBytes, stats.heldBytes, stats.refusals});
+        assertTrue(stats.oldestAge.toMillis() >= 3);
+        tracker.decrease(90);
+        assertTrue(producer.result.get());
     }
 
     @Test

@@ -1,0 +1,40 @@
+package org.queuecore;
+
+import java.time.Duration;
+import java.time.temporal.ChronoUnit;
+
+/** The statistics of a {@link UsageTracker} at one moment, and why its producers wait. */
+public final class UsageStats {
+    /** The bytes in use. */
+    public final long usage;
+    /** The limit in bytes; 0 if there is none. */
+    public final long limit;
+    /** Requests that wait for space now, here or below. */
+    public final long waiting;
+    /** Requests that have waited until now. */
+    public final long waits;
+    /** How long all of these have waited together. */
+    public final Duration waited;
+    /** The size of the oldest request that waits; 0 without any. */
+    public final long oldestBytes;
+    /** How long that request has waited. */
+    public final Duration oldestAge;
+    /** Free bytes that the tracker holds for its first request in line. */
+    public final long heldBytes;
+    /** Attempts that the tracker or a parent has refused. A call that goes on to wait makes two. */
+    public final long refusals;
+
+    UsageStats(long tracker) {
+        long[] numbers = new long[9];
+        Native.stats(tracker, numbers);
+        usage = numbers[0];
+        limit = numbers[1];
+        waiting = numbers[2];
+        waits = numbers[3];
+        waited = Duration.of(numbers[4], ChronoUnit.MICROS);
+        oldestBytes = numbers[5];
+        oldestAge = Duration.of(numbers[6], ChronoUnit.MICROS);
+        heldBytes = numbers[7];
+        refusals = numbers[8];
+    }
+}

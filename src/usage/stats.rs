@@ -1,0 +1,70 @@
+//! What a tracker tells an operator.
+
+use super::{Goal, Usage};
+use crate::memory::Shared;
+use crate::sync::{self, Ordering::Relaxed};
+use std::time::Duration;
+
+/// What an operator would plot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Stats {
+    /// The bytes in use.
+    pub bytes: i64,
+    /// 0: unlimited.
+    pub limit: u64,
+    /// The bytes in use, as a percentage of the limit.
+    pub percent: i32,
+    /// Requests that wait for space now, here or below.
+    pub waiting: u64,
+    /// Requests that have waited for space until now.
+    pub waits: u64,
+    /// How long all of these have waited together.
+    pub waited: Duration,
+}
+
+/// The statistics, and why producers wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DetailedStats {
+    /// What `stats` returns.
+    pub totals: Stats,
+    /// The size of the oldest request that waits for space, here or below; 0 without any.
+    pub oldest_bytes: u64,
+    /// How long it has waited.
+    pub oldest_age: Duration,
+    /// Free bytes that this tracker holds for its first request in line.
+    pub held_bytes: u64,
+    /// Reservations that this tracker or a parent did not grant at once, of those that got as far as this tracker.
+    pub refusals: u64,
+}
+
+impl Shared<Usage> {
+    /// Returns the statistics.
+    pub fn stats(&self) -> Stats {
+        self.detailed_stats().totals
+    }
+
+    /// Returns the statistics, and why producers wait.
+    pub fn detailed_stats(&self) -> DetailedStats {
+        let bytes = self.bytes();
+        let (limit, percent) = (self.limit(), self.count.step_at(bytes).start as i32);
+        let waiters = &self.lock().waiters;
+        let mut listed = waiters.listed_from(0).take_while(|_| waiters.waiting > 0);
+        let oldest = listed.find(|request| !matches!(request.goal, Goal::Below(_)));
+        let held = if self.count.is_holding() { waiters.first_bytes() } else { 0 };
+        DetailedStats {
+            totals: Stats {
+                bytes,
+                limit,
+                percent,
+                waiting: waiters.waiting,
+                waits: waiters.waits,
+                waited: waiters.waited,
+            },
+            oldest_bytes: oldest.map_or(0, |request| request.bytes() as u64),
+            oldest_age: oldest.map_or(Duration::ZERO, |request| sync::now() - request.since),
+            held_bytes: (self.count.limit() - bytes).clamp(0, held) as u64,
+            refusals: self.refusals.load(Relaxed) as u64,
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! One call of `detailed_stats` tells why a queue stands still.
+
+use crate::broker::{GIB, MIB, Queue, broker};
+use queuecore::cursor::Wait;
+
+#[test]
+fn each_stall_has_its_own_statistics() {
+    let mut queue = Queue::new(&broker(0), 1_000_000, MIB).with_async_store();
+    let reasons = |queue: &Queue| {
+        let stats = queue.cursor.detailed_stats();
+        (stats.only_stored, stats.pending_read, stats.oldest_open_write, stats.last_wait)
+    };
+    assert_eq!(reasons(&queue), (Some(1..=1_000_000), None, None, None));
+    queue.pull_all();
+    assert_eq!(reasons(&queue), (Some(1..=1_000_000), Some(1), None, Some(Wait::Commit)));
+    while queue.finish_read() {
+        queue.pull_all();
+    }
+    assert_eq!(reasons(&queue), (Some(46..=1_000_000), None, None, Some(Wait::Memory)));
+    queue.ack_all();
+    queue.cursor.clear();
+    queue.cursor.push(queue.disk.message(2_000_000), true).unwrap();
+    queue.pull_all();
+    assert_eq!(reasons(&queue), (None, None, Some(2_000_000), Some(Wait::Commit)));
+}
+
+#[test]
+fn a_waiting_producer_shows_its_size_and_what_is_held_for_it() {
+    let broker = broker(GIB - MIB);
+    broker.notify_below(50, drop).unwrap();
+    [5, 2].into_iter().for_each(|size| _ = broker.reserve_async(size * MIB, drop).unwrap());
+    let stats = broker.detailed_stats();
+    assert_eq!((stats.oldest_bytes, stats.held_bytes, stats.refusals), (5 * MIB, MIB, 2));
+    broker.close();
+}
