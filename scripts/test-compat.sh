@@ -63,7 +63,7 @@ check_java() {
         options=(-Xcheck:jni)
         [[ $module == queuecore ]] || options=("-javaagent:$jar" "-Dagent=$jar")
         # InstalledBrokerIT tests the release's manual, which names the release's jar.
-        quietly java -ea "${options[@]}" -cp "java/$module/target/test-classes:$classpath" \
+        quietly java -ea "${options[@]}" -cp "$PWD/java/$module/target/test-classes:$classpath" \
             org.junit.platform.console.ConsoleLauncher execute --scan-classpath java/$module/target/test-classes \
             --include-classname '.*(Test|IT)' --exclude-classname '.*InstalledBrokerIT' --fail-if-no-tests
         find java/$module/src/test -name '*.java' -print0 | quietly xargs -0 javac -proc:none -cp "$classpath" -d recompiled

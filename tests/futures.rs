@@ -127,6 +127,10 @@ async fn a_cursor_is_ready_when_memory_is_freed_or_it_is_dropped() {
     tasks.join_all().await;
     drain(&mut cursor);
     let ready = cursor.ready();
+    cursor.pull(0, drop).unwrap();
+    drain(&mut cursor);
+    ready.await;
+    let ready = cursor.ready();
     drop(cursor);
     ready.await;
 }

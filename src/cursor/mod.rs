@@ -221,7 +221,7 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Completes as soon as a pull may return something: at once, unless the last pull returned nothing. The future does not
-    /// borrow the cursor, may be dropped at any moment, and also completes when the cursor is dropped.
+    /// borrow the cursor, may be dropped at any moment, and also completes at the next pull or when the cursor is dropped.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         let future = self.notifier.future();
         self.notify_if_ready();
@@ -317,7 +317,7 @@ impl<S: Store> Cursor<S> {
     /// The write of a message is complete. If `push_reserved` has kept it beyond the high mark and consumers do not keep
     /// up, it is evicted now.
     pub fn committed(&mut self, sequence: u64) -> Result<()> {
-        if self.close_write(sequence)?.is_beyond_marks && !self.keeps_committed() {
+        if self.close_write(sequence)?.is_beyond_marks && !self.keeps_committed(sequence) {
             let freed = self.evict_one(sequence);
             self.account.release(freed);
         }
@@ -484,14 +484,14 @@ impl<S: Store> Cursor<S> {
 
     /// The marks apply to committed bytes. A message that a consumer would read back at once stays at any fill.
     #[inline(never)]
-    fn keeps_committed(&self) -> bool {
+    fn keeps_committed(&self, sequence: u64) -> bool {
         let is_below = |usage: &Usage, mark| {
             usage.limit() == 0
                 || policy::room(used(usage).saturating_sub(self.open_bytes), usage.limit(), mark) > 0
         };
         let mut demand = self.demand();
         demand.cached_bytes = demand.cached_bytes.saturating_sub(self.open_bytes);
-        let is_next = self.has_consumers && self.memory.len(Ready) <= self.open_writes.len(Ready) + 1;
+        let is_next = self.has_consumers && self.memory.front().is_some_and(|next| next.sequence == sequence);
         let stays = |usage, mark, most_held| is_next && self.held_bytes <= most_held || is_below(usage, mark);
         stays(&self.account.usage, self.options.high_percent, 0)
             && self

@@ -23,7 +23,7 @@ impl<S: Store> Cursor<S> {
         self.last_wait = None;
         loop {
             if self.notifier.is_waiting() {
-                self.notifier.set_waiting(false);
+                self.notifier.cancel_wait();
             }
             let pulled = self.take(max, &mut deliver);
             if pulled > 0 || max == 0 {

@@ -9,14 +9,16 @@
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{
-    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, lock, thread_local, thread_number, wait,
+    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, lock, next_number, thread_local, thread_number, wait,
 };
 use crate::usage::call_host;
 use allocator_api2::boxed::Box;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, replace, take};
-use std::task::{Poll, Waker};
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
 
 type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
 
@@ -30,8 +32,8 @@ pub(super) struct Notifier {
 #[derive(Default)]
 struct Calls {
     callback: Option<Callback>,
-    /// The tasks that await `ready`; `None` until its first call.
-    wakers: Option<Vec<Waker>>,
+    /// The tasks that await `ready`, by the numbers of their futures. A future without an entry is complete.
+    wakers: BTreeMap<u64, Waker>,
     must_call: bool,
     /// The thread that runs the callback.
     running: Option<usize>,
@@ -93,27 +95,41 @@ impl Drop for DeferReady {
     }
 }
 
+pub(super) struct Ready {
+    notifier: Shared<Notifier>,
+    number: u64,
+}
+
+impl Future for Ready {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let new = context.waker().clone();
+        let old = lock(&self.notifier.calls).wakers.get_mut(&self.number).map(|waker| replace(waker, new));
+        if old.is_some() { Poll::Pending } else { Poll::Ready(()) }
+    }
+}
+
+impl Drop for Ready {
+    fn drop(&mut self) {
+        let _dropped_after_the_lock = lock(&self.notifier.calls).wakers.remove(&self.number);
+    }
+}
+
 impl Shared<Notifier> {
-    pub(super) fn future(&self) -> impl Future<Output = ()> + use<> {
-        lock(&self.calls).wakers.get_or_insert_default();
-        let notifier = self.clone();
-        std::future::poll_fn(move |context| {
-            // Under the lock, as in `notify`: the end of the wait is either seen here or finds the waker.
-            let mut calls = lock(&notifier.calls);
-            let Some(wakers) = calls.wakers.as_mut().filter(|_| notifier.is_waiting()) else {
-                return Poll::Ready(());
-            };
-            if !wakers.iter().any(|waker| waker.will_wake(context.waker())) {
-                wakers.push(context.waker().clone());
-            }
-            Poll::Pending
-        })
+    pub(super) fn future(&self) -> Ready {
+        // Under the lock, as in `notify`: the end of the wait is either seen here or finds the entry.
+        let (mut calls, number) = (lock(&self.calls), next_number());
+        if self.is_waiting() {
+            calls.wakers.insert(number, Waker::noop().clone());
+        }
+        Ready { notifier: self.clone(), number }
     }
 
     /// Calls the callback if a pull is waiting.
     pub(super) fn notify(&self) {
         let mut calls = lock(&self.calls);
-        if calls.callback.is_none() && calls.wakers.is_none() || !self.is_waiting.swap(false, AcqRel) {
+        if calls.callback.is_none() && calls.wakers.is_empty() || !self.is_waiting.swap(false, AcqRel) {
             return;
         }
         calls.must_call = true;
@@ -141,6 +157,13 @@ impl Notifier {
         self.is_waiting.swap(is_waiting, AcqRel);
     }
 
+    /// Another pull ends the wait: futures complete, but the callback is not called.
+    pub fn cancel_wait(&self) {
+        self.set_waiting(false);
+        let wakers = take(&mut lock(&self.calls).wakers);
+        wakers.into_values().for_each(Waker::wake);
+    }
+
     /// Makes the calls that are due.
     fn call<'a>(&'a self, mut calls: MutexGuard<'a, Calls>) {
         if calls.running.is_some() {
@@ -148,9 +171,9 @@ impl Notifier {
         }
         calls.running = Some(thread_number());
         while take(&mut calls.must_call) {
-            let (callback, wakers) = (calls.callback.clone(), calls.wakers.as_mut().map(take));
+            let (callback, wakers) = (calls.callback.clone(), take(&mut calls.wakers));
             drop(calls);
-            call_host(|| wakers.into_iter().flatten().for_each(Waker::wake));
+            call_host(|| wakers.into_values().for_each(Waker::wake));
             callback.inspect(|callback| call_host(&***callback));
             calls = lock(&self.calls);
         }
@@ -224,6 +247,24 @@ mod loom_models {
             notifier.notify();
             thread.join().expect("no panic");
             assert_eq!(host.called.load(SeqCst), 1);
+        });
+    }
+
+    impl std::task::Wake for Host {
+        fn wake(self: std::sync::Arc<Self>) {
+            self.called.store(1, SeqCst);
+        }
+    }
+
+    #[test]
+    fn a_future_sees_the_end_of_the_wait_or_is_woken() {
+        loom::model(|| {
+            let (notifier, task) = (waiting().0, std::sync::Arc::new(Host::default()));
+            let (future, waker) = (std::pin::pin!(notifier.future()), Waker::from(task.clone()));
+            let thread = thread::spawn(move || notifier.notify());
+            let poll = future.poll(&mut std::task::Context::from_waker(&waker));
+            thread.join().expect("no panic");
+            assert!(poll.is_ready() || task.called.load(SeqCst) == 1);
         });
     }
 

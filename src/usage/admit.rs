@@ -9,6 +9,7 @@ use std::time::Duration;
 impl Shared<Usage> {
     /// Counts bytes unless a level is full, in one atomic step; otherwise returns `Error::Full`. So a limit is exceeded by
     /// one request at most, no size starves, and no clock is needed. Memory that is held for `reserve` counts as free.
+    /// A request for 0 bytes always succeeds.
     ///
     /// ```
     /// # use queuecore::{Heap, usage::{Options, Usage}};

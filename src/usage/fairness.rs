@@ -56,8 +56,8 @@ impl Fairness {
     /// Applies rules 1 to 3, while others want at least `wanted` bytes. Returns the ticket of a request that goes last.
     pub fn update(&mut self, free: i64, wanted: i64, count: &Count) -> Option<u64> {
         let first = self.first.as_mut().filter(|first| free < first.bytes)?;
-        let now = sync::now();
-        if self.rest_until.is_some_and(|end| now < end) {
+        self.rest_until.take_if(|end| sync::now() >= *end);
+        if self.rest_until.is_some() {
             count.allowance.fetch_max(count.limit() / 2, Relaxed);
         } else if free < wanted && wanted < first.bytes {
             first.is_crowded = true;
@@ -66,6 +66,7 @@ impl Fairness {
         if !count.is_holding() {
             return None;
         }
+        let now = sync::now();
         first.progress.take_if(|(most_free, _)| free > *most_free);
         let (_, since) = *first.progress.get_or_insert((free, now));
         let timeout = (4 * count.pauses.longest()).clamp(SHORTEST_STALL, LONGEST_STALL);

@@ -88,5 +88,7 @@ impl Wake for Timer {
         self.usage.lock().waiters.has_timer = false;
         self.usage.count.invalidate();
         self.usage.serve();
+        // A callback that has parked the timer's thread may have used up a signal for new delays.
+        std::thread::current().unpark();
     }
 }

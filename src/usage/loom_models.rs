@@ -239,6 +239,17 @@ fn reservations_stay_within_the_limit() {
     });
 }
 
+#[test]
+fn only_one_request_is_admitted_beyond_the_limit() {
+    model(1, || {
+        let usage = with_credit();
+        let other = spawn(1, &usage, |usage| _ = usage.try_admit(100));
+        _ = usage.try_admit(100);
+        other.join().unwrap();
+        usage.check(102);
+    });
+}
+
 fn a_release_wakes() {
     model(1, || {
         let usage = tracker(10, None);

@@ -225,6 +225,7 @@ impl Shared<Usage> {
     }
 
     /// Like `try_reserve`, with a guard that gives the bytes back.
+    #[inline]
     pub fn try_acquire(&self, bytes: u64) -> Result<Reservation<'_>> {
         self.try_reserve(bytes).map(|()| Reservation::new(self, bytes))
     }

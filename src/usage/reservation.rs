@@ -43,6 +43,7 @@ impl<'a> Reservation<'a> {
     }
 
     /// Returns the number of bytes, and leaves them counted: somebody has to `decrease` them.
+    #[inline]
     pub fn detach(mut self) -> u64 {
         std::mem::take(&mut self.bytes)
     }
@@ -72,12 +73,14 @@ impl<'a> Reservation<'a> {
     }
 
     /// The same reservation, which keeps its tracker alive. All such reservations share one reference count.
+    #[inline]
     pub fn into_owned(self) -> Reservation<'static> {
         Reservation { usage: Cow::Owned(self.usage().clone()), bytes: self.detach() }
     }
 }
 
 impl Drop for Reservation<'_> {
+    #[inline]
     fn drop(&mut self) {
         if self.bytes > 0 {
             self.usage.count(-(self.bytes as i64));

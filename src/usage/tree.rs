@@ -105,7 +105,7 @@ impl<T> Tree<T> {
             let side = node.side(ticket);
             let smallest = side.smallest();
             let old = side.change_keys(ticket, change)?;
-            if side.smallest() == smallest {
+            if side.smallest().iter().eq(&smallest) {
                 return Some(old);
             }
             old

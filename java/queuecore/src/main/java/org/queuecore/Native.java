@@ -4,8 +4,8 @@ package org.queuecore;
 final class Native {
     /** The version of {@code layout} that {@link UsageTracker} follows. */
     private static final int LAYOUT_VERSION = 2;
-    /** The first library that has all of these methods: 0.2.1. */
-    private static final int OLDEST_LIBRARY = 2 << 8 | 1;
+    /** The first library that has all of these methods: 0.2.2. */
+    private static final int OLDEST_LIBRARY = 2 << 8 | 2;
 
     static {
         NativeLibrary.load();

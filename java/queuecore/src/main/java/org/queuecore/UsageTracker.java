@@ -216,8 +216,8 @@ public final class UsageTracker {
     }
 
     /**
-     * Tells once when {@link #isBelow} holds: {@code whenBelow(50).thenRun(socket::resume)}. The callback runs inside the call
-     * that frees the memory, and must not wait for memory. The tracker is not garbage-collected before the future is done.
+     * Tells once when {@link #isBelow} holds: {@code whenBelow(50).thenRun(socket::resume)}. The future's default executor
+     * completes it, so the callback may block. The tracker is not garbage-collected before the future is done.
      *
      * @param percent the mark, at least 1
      * @return a future that is complete already if the tracker is below the mark; cancelling it ends the request
@@ -228,14 +228,13 @@ public final class UsageTracker {
             throw new IllegalArgumentException("percent is " + percent + "; it must be at least 1");
         }
         Notice notice = new Notice();
-        long ticket = Waiter.checked(Native.notifyBelow(address, percent, notice));
+        long ticket = isBelow(percent) ? Waiter.RESERVED : Waiter.checked(Native.notifyBelow(address, percent, notice));
         if (ticket == Waiter.RESERVED) {
             notice.future.complete(null);
         }
-        notice.future.exceptionally(cancellation -> {
+        notice.future.whenComplete((result, cancellation) -> {
             Native.cancel(address, ticket);
             Reference.reachabilityFence(this);
-            return null;
         });
         return notice.future;
     }

@@ -32,7 +32,6 @@ final class Waiter {
 
     /** Returns whether the bytes are reserved. The caller keeps the tracker alive. */
     boolean reserve(UsageTracker owner, long tracker, long bytes, boolean admits, long nanoseconds) throws InterruptedException {
-        Notice.checkMayWait();
         long deadline = System.nanoTime() + nanoseconds;
         // No request has this ticket. The first call of a native method needs memory, which the real one may not get.
         Native.cancel(tracker, RESERVED);

@@ -30,16 +30,15 @@ class AdmitTest {
     }
 
     @Test
-    void whenBelowCompletesAtItsMark() {
+    void whenBelowCompletesAtItsMark() throws Exception {
         assertTrue(tracker.whenBelow(1).isDone());
         assertThrows(IllegalArgumentException.class, () -> tracker.whenBelow(0));
         tracker.increase(100);
-        CompletableFuture<Void> below = tracker.whenBelow(50)
-                .thenRun(() -> assertThrows(IllegalStateException.class, () -> tracker.reserve(99, 1, DAYS)));
+        CompletableFuture<Void> below = tracker.whenBelow(50);
         assertTrue(tracker.whenBelow(60).cancel(false));
         tracker.decrease(50);
         assertFalse(below.isDone());
         tracker.decrease(1);
-        assertTrue(below.isDone() && !below.isCompletedExceptionally());
+        below.get();
     }
 }
