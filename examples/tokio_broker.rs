@@ -2,7 +2,7 @@
 
 use queuecore::cursor::{self, Cursor, Fetch, Message, Pull, Store};
 use queuecore::history::{self, History, Key, Presence, key_from_bytes};
-use queuecore::usage::{self, Reservation, Usage};
+use queuecore::usage::{self, AcquireError, Reservation, Usage};
 use queuecore::{Heap, Result, Shared};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -37,7 +37,10 @@ impl Store for Journal {
 }
 
 /// The channel needs no bound: producers wait for memory.
-async fn produce(memory: Shared<Usage>, queue: mpsc::UnboundedSender<Publish>) -> Result<()> {
+async fn produce(
+    memory: Shared<Usage>,
+    queue: mpsc::UnboundedSender<Publish>,
+) -> std::result::Result<(), AcquireError> {
     for number in 0..1000 {
         let size = if number % 100 == 0 { 20_000 } else { 1000 };
         let memory = memory.acquire_owned(size).await?;

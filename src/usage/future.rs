@@ -16,7 +16,8 @@ use std::task::{Context, Poll, Wake, Waker};
 
 impl Shared<Usage> {
     /// Waits until the bytes fit below all limits, and reserves them. Dropping the future at any moment gives everything
-    /// back, so it is safe in `select!` and under a timeout. Needs the feature `async`, and no call of `tick`.
+    /// back, so it is safe in `select!` and under a timeout. Needs the feature `async`, and no call of `tick`. While the
+    /// bytes fit, it does not yield to other tasks.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -31,27 +32,41 @@ impl Shared<Usage> {
     /// # }
     /// ```
     #[inline]
-    pub async fn acquire_owned(&self, bytes: u64) -> std::result::Result<Reservation<'static>, AcquireError> {
-        match self.try_acquire_owned(bytes) {
-            Err(AcquireError::Full { .. }) => {
-                self.until(Goal::Reserve(bytes as i64)).await.map_err(|error| match error {
-                    Error::Full { value, .. } => AcquireError::TooLarge { limit: value },
-                    error => AcquireError::Other(error),
-                })
+    pub fn acquire_owned(
+        &self,
+        bytes: u64,
+    ) -> impl Future<Output = std::result::Result<Reservation<'static>, AcquireError>> + Send + use<> {
+        let usage = self.clone();
+        async move {
+            let result = match usage.try_reserve(bytes) {
+                Err(Error::Full { .. }) => usage.until(Goal::Reserve(bytes as i64)).await,
+                result => result,
+            };
+            match result {
+                Ok(()) => Ok(Reservation::owned(usage, bytes)),
+                Err(Error::Full { value, .. }) => Err(AcquireError::TooLarge { limit: value }),
+                Err(error) => Err(AcquireError::Other(error)),
             }
-            result => result,
         }
     }
 
     /// Like `acquire_owned`, by the rule of [`try_admit`](Self::try_admit).
-    pub async fn admit_owned(&self, bytes: u64) -> Result<Reservation<'static>> {
-        match self.try_admit(bytes) {
-            Err(Error::Full { .. }) => self.until(Goal::admit(bytes as i64)).await,
-            result => result.map(|()| Reservation::new(self, bytes).into_owned()),
+    pub fn admit_owned(
+        &self,
+        bytes: u64,
+    ) -> impl Future<Output = Result<Reservation<'static>>> + Send + use<> {
+        let usage = self.clone();
+        async move {
+            match usage.try_admit(bytes) {
+                Err(Error::Full { .. }) => usage.until(Goal::admit(bytes as i64)).await?,
+                result => result?,
+            }
+            Ok(Reservation::owned(usage, bytes))
         }
     }
 
-    async fn until(&self, goal: Goal) -> Result<Reservation<'static>> {
+    /// On success, the bytes are the caller's.
+    async fn until(&self, goal: Goal) -> Result<()> {
         let waker = Shared::new(AtomicWaker::new(), self.heap())?;
         let to_wake = waker.clone();
         let mut request = Pending::new(self, goal, Asker::Future, move || to_wake.wake())?;
@@ -61,7 +76,8 @@ impl Shared<Usage> {
             request.outcome().map_or(Poll::Pending, Poll::Ready)
         });
         outcome.await.result()?;
-        Ok(Reservation::new(self, request.take()).into_owned())
+        request.take();
+        Ok(())
     }
 
     /// Lets the timer's thread serve this tracker soon.

@@ -32,6 +32,11 @@ impl<'a> Reservation<'a> {
         Reservation { usage: Cow::Borrowed(usage), bytes }
     }
 
+    #[inline]
+    pub(super) fn owned(usage: Shared<Usage>, bytes: u64) -> Self {
+        Reservation { usage: Cow::Owned(usage), bytes }
+    }
+
     /// How many bytes it holds.
     pub fn bytes(&self) -> u64 {
         self.bytes
@@ -75,7 +80,7 @@ impl<'a> Reservation<'a> {
     /// The same reservation, which keeps its tracker alive. All such reservations share one reference count.
     #[inline]
     pub fn into_owned(self) -> Reservation<'static> {
-        Reservation { usage: Cow::Owned(self.usage().clone()), bytes: self.detach() }
+        Reservation::owned(self.usage().clone(), self.detach())
     }
 }
 

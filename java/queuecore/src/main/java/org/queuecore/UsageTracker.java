@@ -220,7 +220,8 @@ public final class UsageTracker {
      * completes it, so the callback may block. The tracker is not garbage-collected before the future is done.
      *
      * @param percent the mark, at least 1
-     * @return a future that is complete already if the tracker is below the mark; cancelling it ends the request
+     * @return a future that is complete already if the tracker is below the mark; to end the request, cancel this
+     *     future, not one that depends on it
      * @throws IllegalArgumentException if the mark is out of range
      */
     public CompletableFuture<Void> whenBelow(int percent) {
