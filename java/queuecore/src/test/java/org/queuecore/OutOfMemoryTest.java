@@ -26,7 +26,9 @@ class OutOfMemoryTest {
                     }
                 } catch (OutOfMemoryError e) {
                     // The smaller objects share the room of the last one.
-                    BALLAST[--objects] = null;
+                    if (size > 1) {
+                        BALLAST[--objects] = null;
+                    }
                 }
             }
         }
@@ -36,9 +38,11 @@ class OutOfMemoryTest {
             tracker.increase(1000);
             // Loads the classes.
             tracker.reserve(1, 1, MILLISECONDS);
-            fill();
             int errors = 0;
-            for (int attempt = 0; attempt < 16; attempt++) {
+            for (int attempt = 0; attempt < 24; attempt++) {
+                if (errors == 0) {
+                    fill();
+                }
                 try {
                     tracker.reserve(1, 1, MILLISECONDS);
                 } catch (OutOfMemoryError e) {

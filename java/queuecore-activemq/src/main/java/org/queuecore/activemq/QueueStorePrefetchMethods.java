@@ -85,9 +85,9 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor implements 
         return parent instanceof Gauge && broker != null && broker.getBrokerService().isPersistent() ? (Gauge) parent : null;
     }
 
-    /** The bytes above the mark: so much more could ActiveMQ alone have loaded. */
-    private long headroom() {
-        return sharedMemory().getLimit() / 100 * (100 - HEADROOM_MARK);
+    /** Whether ActiveMQ alone could have loaded so much more: into the headroom, or into memory that is free now. */
+    private boolean wouldFitWithoutAgent(long bytes) {
+        return bytes < sharedMemory().getLimit() / 100 * (100 - HEADROOM_MARK) || sharedMemory().hasRoom(100, bytes);
     }
 
     // ---- The cache
@@ -123,7 +123,7 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor implements 
         noteExpiration(message);
         boolean hasSpace = super.hasSpace();
         boolean stopsCache = hasSpace && isCacheEnabled() && mustStopCache(message);
-        boolean missesCache = stopsCache || hasSpace && isCacheOffEarly() && uncachedBytes < headroom();
+        boolean missesCache = stopsCache || hasSpace && isCacheOffEarly() && wouldFitWithoutAgent(uncachedBytes);
         if (missesCache && dropIfDuplicate(message)) {
             return false;
         }
@@ -221,14 +221,14 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor implements 
         }
     }
 
-    /** The expiry task keeps each message that has not expired. So the task may borrow only if there is work for it. */
+    /** The expiry task keeps each message that has not expired. So only a task with work may borrow, or else take the headroom. */
     private void readForExpiry() throws Exception {
         long averageBytes = averageBytes();
-        if (isStoreUnread && !cacheEnabled && !newPage(HEADROOM_MARK, averageBytes, false).tryBegin()) {
+        if (isStoreUnread && !cacheEnabled && !newPage(HEADROOM_MARK, averageBytes * Math.min(size, maxBatchSize), false).tryBegin()) {
             peek();
         }
         boolean hasExpired = firstExpiration > 0 && firstExpiration < System.currentTimeMillis();
-        if (!tryRead(newPage(HEADROOM_MARK, averageBytes, hasExpired))) {
+        if (!tryRead(newPage(HEADROOM_MARK, averageBytes, hasExpired)) && !(hasExpired && tryRead(newPage(100, 0, false)))) {
             ((PagedQueue) queue).onExpiryLimited();
         }
     }
@@ -259,7 +259,8 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor implements 
         }
         if (paged.isInExpiryTask() && paged.isIdle()) {
             readForExpiry();
-        } else if (!tryRead(shared.isProducersTurn() ? newPage(HEADROOM_MARK, averageBytes(), true) : newPage(100, 0, true))) {
+        } else if (!tryRead(shared.isProducersTurn() && !paged.isIdle()
+                ? newPage(HEADROOM_MARK, averageBytes(), true) : newPage(100, 0, true))) {
             retry.schedule(newPage(100, 0, true));
         }
         dealWithDuplicates();
@@ -316,7 +317,7 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor implements 
     @Override
     public boolean canRecoveryNextMessage() {
         if (isPeeking) {
-            return bytesRead < headroom();
+            return wouldFitWithoutAgent(bytesRead);
         }
         boolean activeMqAllows = super.canRecoveryNextMessage();
         if (page == null) {

@@ -189,6 +189,25 @@ class PagingRulesIT {
     }
 
     @Test
+    void messagesExpireWhenTheReserveIsSpent() throws Exception {
+        broker.start(folder, "mebibytes=8", "useCache=false");
+        try (Endpoint large = Endpoint.sender(broker, "LARGE", AUTO_ACKNOWLEDGE);
+                Endpoint shortLived = Endpoint.sender(broker, "IDLE", AUTO_ACKNOWLEDGE)) {
+            large.send(0, 1 << 20);
+            shortLived.producer.setTimeToLive(1000);
+            shortLived.sendRange(0, 10);
+        }
+        broker.occupy(100);
+        broker.ask("browse", "LARGE");
+        assertTrue(broker.number("BorrowedBytes") > 1 << 20);
+        broker.occupy(98);
+        Thread.sleep(1001);
+        broker.ask("expire", "IDLE");
+        assertEquals(0, broker.number("size", "IDLE"));
+        broker.ask("delete", "LARGE");
+    }
+
+    @Test
     void aWildcardSubscriberDoesNotTakeAShareForEachTopic() throws Exception {
         broker.start(folder, "mebibytes=2");
         drain(broker, "topic://T.>", 0);
