@@ -221,6 +221,21 @@ pub(super) fn keeps_reserved(messages: u64, open_writes: u64) -> bool {
     messages <= 2 * open_writes
 }
 
+/// Whether such a message stays after its commit. The marks apply to the committed bytes of the queue and its parents. A
+/// message that `is_next` for a consumer stays at any fill, if it would be read back at once.
+pub(super) fn keeps_committed(
+    options: &Options,
+    queue: &Demand,
+    is_next: bool,
+    (committed, limit): (u64, u64),
+    mut parents: impl Iterator<Item = (u64, Parent)>,
+) -> bool {
+    let stays = |room, most_held| room > 0 || is_next && queue.held_bytes <= most_held;
+    (limit == 0 || stays(room(committed, limit, options.high_percent), 0))
+        && parents
+            .all(|(committed, it)| stays(room(committed, it.limit, it.cache_mark(queue)), it.share() / 2))
+}
+
 /// The bytes from a usage up to a percentage of a limit.
 pub(super) fn room(usage: u64, limit: u64, percent: u32) -> u64 {
     let mark = u128::from(limit) * u128::from(percent) / 100;

@@ -1,0 +1,176 @@
+//! How a new message enters a queue, from its push to its commit.
+
+use super::account::used;
+use super::policy::{self, Demand};
+use super::queue::State::{Evicted, Ready};
+use super::queue::{self, reserve};
+use super::read::{Read, Sizes};
+use super::{Cursor, Message, Store, Stored, not_found};
+use crate::error::{Error, Result};
+use crate::memory::Shared;
+use crate::usage::{Reservation, Usage};
+
+#[derive(Clone, Copy)]
+pub(super) struct OpenWrite {
+    pub sequence: u64,
+    bytes: u32,
+    /// It is in memory only because its bytes were reserved.
+    is_beyond_marks: bool,
+}
+
+impl queue::Sequenced for OpenWrite {
+    fn sequence(&self) -> u64 {
+        self.sequence
+    }
+}
+
+impl<S: Store> Cursor<S> {
+    /// Adds a new message. Returns whether it stays in memory; if not, the host can free its body once it is written.
+    /// With `is_open`, the write is still in progress: `committed` or `aborted` must follow.
+    pub fn push(&mut self, message: Message, is_open: bool) -> Result<bool> {
+        self.add(message, is_open, false)
+    }
+
+    /// Same as `push`, for a message whose bytes are reserved at the queue's tracker, so that they count once. If the message
+    /// stays, the cursor takes them over and leaves `None`. Otherwise keep the reservation until the body is freed.
+    pub fn push_reserved(
+        &mut self,
+        message: Message,
+        reservation: &mut Option<Reservation<'_>>,
+        is_open: bool,
+    ) -> Result<bool> {
+        let reserved = reservation.as_ref().ok_or(Error::Misuse("the reservation", "is empty"))?;
+        self.check_reserved(&message, reserved.usage(), reserved.bytes())?;
+        let stays = self.add(message, is_open, true)?;
+        reservation.take_if(|_| stays).map(Reservation::detach);
+        Ok(stays)
+    }
+
+    /// A reservation must be for this queue and this message.
+    pub(crate) fn check_reserved(&self, message: &Message, usage: &Shared<Usage>, bytes: u64) -> Result<()> {
+        if !usage.is_same(&self.account.usage) {
+            return Err(Error::Misuse("the reservation", "is not from the tracker of this cursor"));
+        }
+        if bytes != u64::from(message.size_bytes) {
+            let expected = "the size of the message";
+            return Err(Error::Invalid { argument: "the reservation", value: bytes.into(), expected });
+        }
+        Ok(())
+    }
+
+    /// `is_counted`: the queue's tracker counts the message already. The cursor takes that over if the message stays.
+    #[inline(always)]
+    pub(crate) fn add(&mut self, message: Message, is_open: bool, is_counted: bool) -> Result<bool> {
+        let (sequence, size) = (message.sequence, u64::from(message.size_bytes));
+        self.check_next("sequence", sequence)?;
+        if is_open {
+            self.open_writes.reserve(0)?;
+        }
+        // A copy, since a call that fails changes nothing.
+        let mut policy = self.policy;
+        let usage = &self.account.usage;
+        let demand = Demand { message_bytes: if is_counted { 0 } else { size }, ..self.demand() };
+        let mut stays = policy.keeps_new(&self.options, |mark| usage.is_below(mark), || self.has_caught_up())
+            && self.account.may_cache(&demand);
+        let is_beyond_marks = !stays
+            && is_counted
+            && (is_open || self.has_consumers && self.held_bytes == 0)
+            && self.keeps_reserved();
+        stays |= is_beyond_marks;
+        if stays {
+            self.memory.reserve(self.stored.last().map_or(0, |stored| stored.last))?;
+            stays = is_counted || usage.try_reserve(size).is_ok();
+        }
+        if stays {
+            self.memory.push(message);
+            self.account.adopt(size);
+        } else {
+            self.add_stored(sequence)?;
+            self.sizes = Sizes::with(self.sizes, &message);
+            self.stats.not_kept += 1;
+        }
+        policy.is_caching = stays && (policy.is_caching || !is_beyond_marks);
+        self.policy = policy;
+        if is_open {
+            let bytes = if stays { message.size_bytes } else { 0 };
+            self.open_writes.push(OpenWrite { sequence, bytes, is_beyond_marks });
+            self.open_bytes += u64::from(bytes);
+        }
+        self.last = sequence;
+        self.notify_if_ready();
+        Ok(stays)
+    }
+
+    /// The write of a message is complete. If `push_reserved` has kept it beyond the high mark and consumers do not keep
+    /// up, it is evicted now.
+    pub fn committed(&mut self, sequence: u64) -> Result<()> {
+        if self.close_write(sequence)?.is_beyond_marks && !self.keeps_committed(sequence) {
+            let freed = self.evict_one(sequence);
+            self.account.release(freed);
+        }
+        self.notify_if_ready();
+        Ok(())
+    }
+
+    /// The write of a message failed. The cursor forgets the message.
+    pub fn aborted(&mut self, sequence: u64) -> Result<()> {
+        self.close_write(sequence)?;
+        self.remove(sequence);
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn add_stored(&mut self, sequence: u64) -> Result<()> {
+        match self.stored.last_mut() {
+            Some(stored) if stored.last == self.last => {
+                stored.last = sequence;
+                stored.count += 1;
+            }
+            _ => {
+                reserve(&mut self.stored, 1)?;
+                self.stored.push(Stored { first: sequence, last: sequence, count: 1 });
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether new messages can stay in memory again: no others are only in the store, or less than a page, behind an open
+    /// write or in the read that is in progress. If one of these is always open, there are always a few.
+    #[inline(never)]
+    fn has_caught_up(&self) -> bool {
+        if self.memory.len(Evicted) > 0 {
+            return false;
+        }
+        let Some(oldest) = self.stored.first() else { return true };
+        let count: u64 = self.stored.iter().map(|stored| stored.count).sum();
+        let is_being_read = |(read, sizes): (&Read, Sizes)| sizes.of(count) <= read.fetch.max_bytes;
+        count < self.options.page_messages as u64
+            && (self.first_open() <= oldest.first
+                || self.read.as_ref().zip(self.sizes).is_some_and(is_being_read))
+    }
+
+    #[inline(never)]
+    fn keeps_reserved(&self) -> bool {
+        let in_memory: usize = self.memory.len(Ready) + self.memory.len(Evicted);
+        let messages = in_memory as u64 + self.stored.iter().map(|stored| stored.count).sum::<u64>();
+        !self.options.bypass_cache && policy::keeps_reserved(messages, self.open_writes.len(Ready) as u64)
+    }
+
+    #[inline(never)]
+    fn keeps_committed(&self, sequence: u64) -> bool {
+        let committed = |usage: &Usage| used(usage).saturating_sub(self.open_bytes);
+        let mut demand = self.demand();
+        demand.cached_bytes = demand.cached_bytes.saturating_sub(self.open_bytes);
+        let is_next = self.has_consumers && self.memory.front().is_some_and(|next| next.sequence == sequence);
+        let parents = self.account.parents().map(|(usage, parent)| (committed(usage), parent));
+        let own = (committed(&self.account.usage), self.account.usage.limit());
+        policy::keeps_committed(&self.options, &demand, is_next, own, parents)
+    }
+
+    #[inline]
+    fn close_write(&mut self, sequence: u64) -> Result<OpenWrite> {
+        let write = self.open_writes.remove(sequence, Ready).ok_or(not_found(sequence))?;
+        self.open_bytes -= u64::from(write.bytes);
+        Ok(write)
+    }
+}
