@@ -45,6 +45,7 @@ impl<S: Store> Cursor<S> {
         self.policy.is_caching = false;
         self.refused = None;
         self.evicted += 1;
+        self.paging_changes += 1;
         message.size_bytes.into()
     }
 
@@ -87,6 +88,7 @@ impl<S: Store> Cursor<S> {
         }
         self.memory.truncate(range.first);
         self.stored.push(range);
+        self.paging_changes += 1;
     }
 
     /// Gives evicted messages their new bodies. Others in the range that was read are not in the store any more.

@@ -114,6 +114,8 @@ pub struct Cursor<S: Store> {
     notifier: Shared<Notifier>,
     stats: Stats,
     evicted: u64,
+    /// Rises in each call that changes a read, the totals, or which messages are only in the store.
+    pub(crate) paging_changes: u64,
     pub(crate) last_wait: Option<Wait>,
     heap: Heap,
 }
@@ -154,6 +156,7 @@ impl<S: Store> Cursor<S> {
             notifier: Shared::new(Notifier::new(), &Heap::default())?,
             stats: Stats::default(),
             evicted: 0,
+            paging_changes: 0,
             last_wait: None,
             heap: heap.clone(),
         })
@@ -172,6 +175,7 @@ impl<S: Store> Cursor<S> {
         reserve(&mut self.stored, 1)?;
         self.stored.push(Stored { first, last, count: last - first + 1 });
         self.last = last;
+        self.paging_changes += 1;
         self.notify_if_ready();
         Ok(())
     }
@@ -251,7 +255,7 @@ impl<S: Store> Cursor<S> {
         if let Some(message) = ready.or_else(|| self.remove_held(sequence)) {
             self.account.release(message.size_bytes.into());
         }
-        self.memory.remove(sequence, Evicted);
+        self.paging_changes += u64::from(self.memory.remove(sequence, Evicted).is_some());
         self.read.iter_mut().for_each(|read| read.exclude(sequence));
         if self.refused.take_if(|message| message.sequence == sequence).is_some() {
             self.forget_sizes();
@@ -271,6 +275,7 @@ impl<S: Store> Cursor<S> {
             }
             sequence = self.memory.first_from(sequence + 1, Ready);
         }
+        self.paging_changes += u64::from(!self.stored.is_empty() || self.memory.len(Evicted) > 0);
         self.forget_evicted(0..u64::MAX);
         self.read.iter_mut().for_each(|read| read.is_stale = true);
         self.failure = None;
@@ -280,13 +285,6 @@ impl<S: Store> Cursor<S> {
         }
         self.account.release(freed);
         self.notify_if_ready();
-    }
-
-    /// Whether some messages are only in the store. Most statistics change only in calls that begin or end so.
-    #[cfg(all(feature = "capi", not(loom)))]
-    #[inline]
-    pub(crate) fn has_backlog(&self) -> bool {
-        self.stored.len() | self.memory.len(Evicted) != 0
     }
 
     /// Whether a call of `on_ready` is still to come.

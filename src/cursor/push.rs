@@ -88,6 +88,7 @@ impl<S: Store> Cursor<S> {
             self.add_stored(sequence)?;
             self.sizes = Sizes::with(self.sizes, &message);
             self.stats.not_kept += 1;
+            self.paging_changes += 1;
         }
         policy.is_caching = stays && (policy.is_caching || !is_beyond_marks);
         self.policy = policy;

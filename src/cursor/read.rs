@@ -100,6 +100,7 @@ impl<S: Store> Cursor<S> {
         page.resize(read.max_messages, Message::default());
 
         self.stats.fetches += 1;
+        self.paging_changes += 1;
         let count = self.store.fetch(&read.fetch, &mut page);
         if count == Ok(FETCH_STARTED) {
             self.read = Some(read);
@@ -161,6 +162,7 @@ impl<S: Store> Cursor<S> {
         rest.for_each(|message| self.store.discard(message));
         self.account.charge_page(messages.iter().map(|message| u64::from(message.size_bytes)).sum());
 
+        self.paging_changes += 1;
         self.stats.loaded += messages.len() as u64;
         self.stats.failed_fetches += u64::from(kept.is_err());
         self.max_fetch =

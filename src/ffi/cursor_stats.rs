@@ -2,14 +2,14 @@
 
 use super::cursor::{qc_cursor_stats, qc_store, qc_wait};
 use crate::cursor::{Cursor, Stats};
-use crate::sync::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use crate::sync::{AtomicU64, Ordering::Relaxed};
 
 #[derive(Default)]
 pub(super) struct Published {
     memory: [AtomicU64; 5],
-    /// These stay as they are while all messages are in memory and no read is pending.
+    /// Most calls leave these as they are.
     paging: [AtomicU64; 8],
-    was_paging: AtomicBool,
+    paging_changes: AtomicU64,
 }
 
 impl Published {
@@ -18,7 +18,7 @@ impl Published {
         let Stats { in_memory, held, bytes, .. } = cursor.stats();
         let last_wait = cursor.last_wait.map_or(qc_wait::QC_WAIT_NONE, qc_wait::from);
         store(&self.memory, [in_memory, held, bytes, cursor.first_open(), last_wait as u64]);
-        if cursor.has_backlog() || self.was_paging.load(Relaxed) {
+        if cursor.paging_changes != self.paging_changes.load(Relaxed) {
             self.update_paging(cursor);
         }
     }
@@ -30,7 +30,7 @@ impl Published {
         let (first, last) = stats.only_stored.unwrap_or(0..=0).into_inner();
         let read = stats.pending_read.unwrap_or(0);
         store(&self.paging, [not_kept, loaded, fetches, failed_fetches, stats.evicted, first, last, read]);
-        self.was_paging.store(first > 0 || read > 0, Relaxed);
+        self.paging_changes.store(cursor.paging_changes, Relaxed);
     }
 
     pub fn read(&self) -> qc_cursor_stats {
