@@ -65,6 +65,7 @@ impl<S: Store> Cursor<S> {
         let bytes = self.refused.map_or(guess, |message| message.size_bytes.into());
         let Marks { parent, budget } = self.account.marks_to_borrow(&demand);
         let may_borrow = parent.is_none() && budget.is_none();
+        // A message that was read and did not fit may exceed the budget, so it can also take the last free memory.
         let may_reserve =
             is_below(self.account.usage.parent(), READ_MARK) || (may_borrow && self.refused.is_some());
         if self.account.claim_exactly(bytes, may_reserve, may_borrow) {

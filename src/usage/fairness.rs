@@ -6,6 +6,7 @@
 //!    *stalled*: the request goes last, and nothing is held for a while.
 //! 4. Only a clock notices a stall, so without one, callbacks are held up only for a small request at a crowded tracker.
 //!
+//! `begin` has two exceptions to the half in rule 1: for a request that has stalled, and for one from another level.
 //! Reservations pass without the tracker's lock, by using up `Count::allowance`. Memory is held while none is left.
 
 use super::count::Count;
