@@ -142,6 +142,7 @@ mod real {
     /// Loom 0.7 remembers only the last access to an atomic. If a thread loads a value and then stores it, its own load
     /// hides the loads of other threads, and loom never tries the store before those. So each load first changes a
     /// second atomic, which makes loom try loads in every order.
+    #[derive(Default)]
     pub(crate) struct Watched<A> {
         loads: loom::sync::atomic::AtomicUsize,
         atomic: A,

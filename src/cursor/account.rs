@@ -9,13 +9,12 @@
 //!
 //! The exceptions are the host's `increase`, and the one message that a cursor without a hard limit may load unpaid.
 
-use super::policy::{ACTIVE_MARK, Demand, Marks, Parent, mark_for, queue_room, room};
+use super::policy::{ACTIVE_MARK, Demand, Parent, mark_for, queue_room, room};
 use super::store::Message;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::Ordering::Relaxed;
 use crate::usage::Usage;
-use std::mem::take;
 
 pub(super) struct Account {
     /// The queue's tracker.
@@ -32,18 +31,23 @@ pub(super) struct Account {
     pub claim: Claim,
 }
 
-/// Bytes that are reserved at a queue's parent, at the budget of that, and at the queue alone.
+/// Bytes that are reserved at a queue's parent, and at the budget of that.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Claim {
     pub free: u64,
     pub loan: u64,
-    pub queue: u64,
 }
 
 impl Claim {
     pub fn bytes(self) -> u64 {
         self.free + self.loan
     }
+}
+
+/// A tracker that has to fall below a percentage.
+pub(super) enum Obstacle {
+    Parent(u32),
+    Budget(u32),
 }
 
 impl Account {
@@ -60,29 +64,25 @@ impl Account {
         self.usage.path().skip(1).filter(|parent| parent.limit() > 0).map(|parent| (parent, rules(parent)))
     }
 
-    /// The mark that keeps the queue from borrowing now, if any.
-    pub fn marks_to_borrow(&self, demand: &Demand) -> Marks {
-        let marks =
-            || self.parents().filter(|_| demand.held_bytes > 0).map(|(_, it)| it.marks_to_borrow(demand));
-        let budget = marks().filter_map(|marks| marks.budget).min();
-        let budget = budget.filter(|mark| !is_below(self.budget.as_ref(), *mark));
-        let parent = marks().filter_map(|marks| marks.parent).min();
-        Marks {
-            parent: parent.filter(|mark| budget.is_none() && !is_below(self.usage.parent(), *mark)),
-            budget,
+    pub fn strictest(&self) -> Option<Parent> {
+        self.parents().map(|(_, parent)| parent).reduce(Parent::stricter)
+    }
+
+    /// What keeps the queue from borrowing now, if anything.
+    pub fn obstacle(&self, demand: &Demand) -> Option<Obstacle> {
+        let (parent, rules) = (self.usage.parent()?, self.strictest().filter(|_| demand.held_bytes > 0)?);
+        let (budget_mark, parent_mark) = rules.marks_to_borrow(demand);
+        if !is_below(self.budget.as_ref(), budget_mark) {
+            return Some(Obstacle::Budget(budget_mark));
         }
+        let is_full = parent.refuses(rules.least_read(demand));
+        parent_mark.filter(|mark| is_full || !is_below(Some(parent), *mark)).map(Obstacle::Parent)
     }
 
     /// Whether all parents let a new message stay in memory.
     #[inline(always)]
     pub fn may_cache(&self, demand: &Demand) -> bool {
         self.parents().all(|(usage, parent)| usage.is_below(parent.cache_mark(demand)))
-    }
-
-    /// Takes over bytes that are reserved at the queue's tracker.
-    #[inline]
-    pub fn adopt(&mut self, bytes: u64) {
-        self.charged += bytes;
     }
 
     /// Messages have left memory.
@@ -115,15 +115,16 @@ impl Account {
         let free = self.parents().map(|(usage, parent)| room(used(usage), parent.limit, ACTIVE_MARK)).min();
         let Some(free) = free else { return bytes };
         self.claim.free += parent.reserve_up_to(bytes.saturating_sub(self.claim.bytes()).min(free));
-        if self.claim.bytes() < bytes
-            && (self.claim.loan > 0 || self.marks_to_borrow(demand) == Marks::default())
-        {
-            let loans = parent.path().zip(budget.path()).map(|(usage, budget)| {
-                rules(usage).loan(used(usage), used(budget).saturating_sub(self.claim.loan), demand)
-            });
-            self.claim.loan +=
-                budget.reserve_up_to(loans.fold(bytes, u64::min).saturating_sub(self.claim.bytes()));
+        if self.claim.free >= bytes || self.claim.loan == 0 && self.obstacle(demand).is_some() {
+            return self.claim.free.min(bytes);
         }
+        let loans = parent.path().zip(budget.path()).map(|(level, budget)| {
+            // What is held for a producer is not free.
+            let usage = if level.refuses(1) { u64::MAX } else { used(level) };
+            rules(level).loan(usage, used(budget), self.claim.loan, demand)
+        });
+        let bytes = loans.fold(bytes, u64::min).max(self.claim.free);
+        self.claim.loan += budget.reserve_up_to(bytes.saturating_sub(self.claim.bytes()));
         self.claim.bytes().min(bytes)
     }
 
@@ -141,9 +142,9 @@ impl Account {
         true
     }
 
-    /// Claims the queue's own room for the first messages of a page that has arrived; for one at least, unless it can
-    /// wait for room. Producers may have used some during the read. Returns the number of messages and their size.
-    pub fn claim_at_queue(&mut self, page: &[Message], can_make_room: bool) -> (usize, u64) {
+    /// Counts the first messages of a page that has arrived, as far as the queue has room; one at least, unless it can wait
+    /// for room. Producers may have used some during the read. Returns the number of messages and their size.
+    pub fn charge_page(&mut self, page: &[Message], can_make_room: bool) -> (usize, u64) {
         loop {
             let (used, limit) = (used(&self.usage), self.usage.limit());
             let (room, mut count, mut bytes) = (queue_room(used, limit, can_make_room), 0, 0);
@@ -157,17 +158,17 @@ impl Account {
             }
             // There is no limit, or the rules permit this page to exceed it.
             if bytes == 0 || used + bytes > limit {
-                return (count, bytes);
+                self.usage.count_here(bytes as i64);
+            } else if !self.usage.reserve_here(bytes as i64) {
+                continue;
             }
-            if self.usage.reserve_here(bytes as i64) {
-                self.claim.queue = bytes;
-                return (count, bytes);
-            }
+            self.pay(bytes);
+            return (count, bytes);
         }
     }
 
-    /// Counts a page that has arrived, and pays for it from the claim. A message beyond the claim takes no loan.
-    pub fn charge_page(&mut self, bytes: u64) {
+    /// Counts a page at the parents, and pays for it from the claim. A message beyond the claim takes no loan.
+    fn pay(&mut self, bytes: u64) {
         let free = bytes.min(self.claim.free);
         let loan = if bytes <= self.claim.bytes() { bytes - free } else { 0 };
         self.claim.free -= free;
@@ -175,18 +176,14 @@ impl Account {
         self.charged += bytes;
         self.borrowed += loan;
         self.unpaid += bytes - free - loan;
-        self.usage.count_here(bytes as i64 - take(&mut self.claim.queue) as i64);
         self.usage.parent().inspect(|parent| parent.count((bytes - free) as i64));
     }
 
     /// Gives back what the claim has beyond another one, and the loans for messages that `release_to_claim` took.
     pub fn reduce_claim(&mut self, most: Claim) {
-        let (free, loan) =
-            (self.claim.free.saturating_sub(most.free), self.claim.loan.saturating_sub(most.loan));
-        self.claim.free -= free;
-        self.claim.loan -= loan;
-        give_back(self.usage.parent(), free);
-        give_back(self.budget.as_ref(), loan);
+        give_back(self.usage.parent(), self.claim.free.saturating_sub(most.free));
+        give_back(self.budget.as_ref(), self.claim.loan.saturating_sub(most.loan));
+        self.claim = Claim { free: self.claim.free.min(most.free), loan: self.claim.loan.min(most.loan) };
         self.repay((self.borrowed + self.unpaid).saturating_sub(self.charged + self.claim.free));
     }
 }

@@ -42,7 +42,6 @@ impl<S: Store> Cursor<S> {
         let Some(&mut message) = self.memory.set_state(sequence, Ready, Evicted) else { return 0 };
         self.store.discard(&message);
         self.sizes = Sizes::with(self.sizes, &message);
-        self.policy.is_caching = false;
         self.refused = None;
         self.evicted += 1;
         self.paging_changes += 1;

@@ -22,7 +22,6 @@ mod account;
 mod chunk_index;
 mod evict;
 pub mod policy;
-mod policy_of_0_2_1;
 mod pull;
 mod push;
 mod queue;
@@ -43,7 +42,7 @@ use crate::memory::{Heap, Shared};
 use crate::usage::Usage;
 use account::Account;
 use allocator_api2::vec::Vec;
-use policy::{Demand, Policy};
+use policy::Demand;
 use push::OpenWrite;
 use queue::State::{Evicted, Held, Ready};
 use queue::{Queue, reserve};
@@ -87,7 +86,8 @@ pub struct Cursor<S: Store> {
     has_hard_limit: bool,
     /// Somebody has pulled, and nothing says that they have left.
     has_consumers: bool,
-    policy: Policy,
+    /// The usage has reached the high mark, and has not been below 7/8 of it since.
+    is_full: bool,
     store: S,
     memory: Queue<Message>,
     /// The size of the messages that consumers hold.
@@ -136,7 +136,7 @@ impl<S: Store> Cursor<S> {
             options: options.check()?,
             has_hard_limit: false,
             has_consumers: false,
-            policy: Policy::default(),
+            is_full: false,
             store,
             memory: Queue::new(heap),
             held_bytes: 0,
@@ -153,7 +153,7 @@ impl<S: Store> Cursor<S> {
             account: Account::new(usage)?,
             requests: Requests::default(),
             // Other threads may have it when the cursor and its allocator are gone.
-            notifier: Shared::new(Notifier::new(), &Heap::default())?,
+            notifier: Shared::new(Notifier::default(), &Heap::default())?,
             stats: Stats::default(),
             evicted: 0,
             paging_changes: 0,

@@ -26,11 +26,9 @@ use crate::usage::BUDGETS;
 
 const IDLE_MARK: u32 = 70;
 pub(super) const ACTIVE_MARK: u32 = 90;
-pub(super) const LAST_MARK: u32 = 98;
+const LAST_MARK: u32 = 98;
 /// A read into free memory starts only below this percentage, so that single acknowledgements cause no short pages.
 pub(super) const READ_MARK: u32 = ACTIVE_MARK - 1;
-/// Up to this percentage of the budget, queues may borrow beyond their shares.
-const OPEN_BUDGET: u32 = 50;
 
 /// How a cursor uses memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -73,10 +71,17 @@ impl Options {
         Ok(Options { page_messages, page_bytes, ..self })
     }
 
-    /// A queue that was full gets memory again below this percentage. Without the distance, a queue whose usage stays at
-    /// the high mark would load one message at a time.
-    pub(super) fn resume_percent(&self) -> u32 {
-        self.high_percent - self.high_percent / 8
+    /// The percentage from which a queue is full. One that was full gets memory again only below 7/8 of the high mark.
+    /// Without the distance, a queue whose usage stays at the mark would load one message at a time.
+    #[inline]
+    pub(super) fn full_mark(&self, was_full: bool) -> u32 {
+        self.high_percent - if was_full { self.high_percent / 8 } else { 0 }
+    }
+
+    /// Whether a page may have more messages than consumers ask for. Where memory is short, the first one may not: after
+    /// a restart, thousands of queues would fill the rest with messages that nobody takes.
+    pub(super) fn prefetches(&self, queue: &Demand, is_parent_below: impl Fn(u32) -> bool) -> bool {
+        !self.lazy_dispatch && (queue.wanted_bytes.is_some() || is_parent_below(ACTIVE_MARK))
     }
 }
 
@@ -159,60 +164,86 @@ impl Parent {
             true if scaled <= self.limit || queue.cached_bytes < queue.page_bytes => ACTIVE_MARK,
             _ => IDLE_MARK,
         };
-        // No message takes the usage more than 1 % beyond the mark.
+        self.before_message(mark, queue)
+    }
+
+    /// Lowers a mark, so that the message takes the usage at most 1 % beyond it.
+    #[inline]
+    fn before_message(self, mark: u32, queue: &Demand) -> u32 {
         match queue.message_bytes.saturating_mul(100) {
             size if size <= self.limit => mark,
             size => u64::from(mark).saturating_sub(size / self.limit) as u32,
         }
     }
 
-    /// When a queue whose consumers hold messages may borrow.
-    pub(super) fn marks_to_borrow(self, queue: &Demand) -> Marks {
-        if queue.held_bytes <= self.share() / 2 {
-            // While the rest would let half of the queues hold as much. Shares shrink when queues are added, so the
-            // first few could take the whole budget otherwise.
-            let rest = queue.held_bytes * self.queues.div_ceil(2);
-            return Marks { parent: None, budget: mark_for(rest, self.budget()) };
+    /// For a broker with its own cursors: how many bytes a queue may read into the free memory, if `usage` bytes are in
+    /// use; 0: none. Whole pages up to 90 %, then what consumers ask for or a share. Our cursor borrows those instead.
+    pub fn read_from_free(self, usage: u64, queue: &Demand) -> u64 {
+        let room = |percent| room(usage, self.limit, percent);
+        let least = self.least_read(queue);
+        if room(100) < least {
+            return 0;
         }
-        // Consumers may wait for a whole batch, or for a reservation of their own. So only a small batch gets the last 2 %.
-        let parent = if queue.held_bytes < self.small_page(queue) { 100 } else { LAST_MARK };
-        let message = queue.message_bytes * 100 / self.budget().max(1);
-        Marks { parent: Some(parent), budget: Some(u64::from(OPEN_BUDGET).saturating_sub(message) as u32) }
+        let unknown = if room(ACTIVE_MARK) > 0 { 0 } else { room(LAST_MARK) };
+        let wanted = queue.wanted_bytes.map_or(unknown, |wanted| wanted.max(self.share()));
+        wanted.max(room(ACTIVE_MARK)).min(queue.page_bytes).max(least).min(room(100))
     }
 
-    /// The bytes of a borrowed page: a share of what is not `lent`, or while the budget is open, what consumers ask for.
-    pub(super) fn loan(self, usage: u64, lent: u64, queue: &Demand) -> u64 {
-        let open = room(lent, self.budget(), OPEN_BUDGET).min(room(usage, self.limit, 100) / 2);
-        (room(lent, self.budget(), 100) / self.queues.max(2)).max(queue.wanted_bytes.unwrap_or(0).min(open))
+    /// How many bytes a queue may read although no memory is free; 0: none. The caller keeps the sum of
+    /// what is borrowed within [`Parent::budget`]: shares shrink when queues are added, so they alone are no bound.
+    pub fn read_from_budget(self, queue: &Demand) -> u64 {
+        // Half a share at least, to avoid short pages.
+        if queue.held_bytes > self.share() / 2 {
+            return 0;
+        }
+        (self.share() - queue.held_bytes).min(queue.page_bytes)
+    }
+
+    /// A parent with the lower limit and the smaller share of the two.
+    pub(super) fn stricter(self, other: Parent) -> Parent {
+        let limit = self.limit.min(other.limit);
+        Parent::new(limit, limit / (self.limit / self.queues).min(other.limit / other.queues).max(1))
+    }
+
+    /// The percentages below which the budget, and perhaps the parent, must be for a queue to borrow.
+    pub(super) fn marks_to_borrow(self, queue: &Demand) -> (u32, Option<u32>) {
+        if queue.held_bytes <= self.share() / 2 {
+            // The rest must let each queue hold half as much. Shares shrink when queues are added, so the first few
+            // could take the whole budget otherwise.
+            let rest = queue.held_bytes * self.queues / 2 + self.least_read(queue);
+            return (mark_for(rest, self.budget()).unwrap_or(100), None);
+        }
+        // Consumers may wait for a whole batch, or for a reservation of their own. So only a small batch gets the last 2 %,
+        // and the budget keeps half a share for each other queue.
+        let is_small = queue.held_bytes < queue.page_bytes.min(self.limit / 100);
+        let mark = self.before_message(if is_small { 100 } else { LAST_MARK }, queue);
+        (50 + (50 / self.queues) as u32, Some(mark.max(READ_MARK)))
+    }
+
+    /// The bytes of a borrowed page: the rest of the share, or up to half of the free memory, a share or what consumers want.
+    /// Once half of the budget is `lent`, pages shrink with its rest; but not below an eighth of the queue's `claim`, since
+    /// the claims of hard limits can take all of it.
+    pub(super) fn loan(self, usage: u64, lent: u64, claim: u64, queue: &Demand) -> u64 {
+        let free = room(usage, self.limit, 100) / 2;
+        let share = self.read_from_budget(queue).max(self.share().min(free));
+        let of_rest = room(lent, self.budget(), 100) / self.queues.div_ceil(2).max(2);
+        let wanted = queue.wanted_bytes.unwrap_or(0).min(free).min(room(lent, self.budget(), 50));
+        share.min(of_rest.max(claim / 8)).max(wanted).max(self.least_read(queue))
+    }
+
+    /// The fewest bytes that are worth a read. Without the part of what consumers hold, each acknowledgement at a mark
+    /// would cause a read of one message.
+    pub(super) fn least_read(self, queue: &Demand) -> u64 {
+        (queue.held_bytes / 8).min(queue.page_bytes).max(queue.message_bytes).min(self.limit / 100).max(1)
     }
 
     /// The room without which no read starts. The store returns one message whatever its size, so a hard limit must expect
     /// a large one.
     pub(super) fn least_claim(self, queue: &Demand, has_hard_limit: bool) -> u64 {
-        let page = self.small_page(queue);
-        if has_hard_limit {
-            queue.message_bytes.min(self.budget()).max(page)
-        } else {
-            queue.message_bytes.clamp(1, page)
-        }
+        let page = queue.page_bytes.min(self.limit / 100).max(1);
+        let (least, most) = if has_hard_limit { (page, self.budget()) } else { (1, page) };
+        queue.message_bytes.min(most).max(least)
     }
-
-    fn small_page(self, queue: &Demand) -> u64 {
-        queue.page_bytes.min(self.limit / 100).max(1)
-    }
-
-    /// Whether a page may have more messages than consumers ask for. Where memory is short, the first one may not: after
-    /// a restart, thousands of queues would fill the rest with messages that nobody takes.
-    pub(super) fn may_read_ahead(self, usage: u64, queue: &Demand) -> bool {
-        queue.wanted_bytes.is_some() || room(usage, self.limit, ACTIVE_MARK) > 0
-    }
-}
-
-/// The percentages below which the parents or their budgets have to fall before a queue may borrow. Neither: it may.
-#[derive(Clone, Copy, Default, PartialEq)]
-pub(super) struct Marks {
-    pub parent: Option<u32>,
-    pub budget: Option<u32>,
 }
 
 /// Whether a message whose bytes are reserved stays in memory beyond the marks, at least until its commit. To drop it would
@@ -258,43 +289,6 @@ pub(super) fn queue_room(usage: u64, limit: u64, can_make_room: bool) -> u64 {
     }
 }
 
-/// What the rules remember of a queue.
-///
-/// ```text
-///                  a new message does not stay in memory, or one is evicted
-/// +---------+ ----------------------------------------------------------------> +------------+
-/// | caching |                                                                   | store only |
-/// +---------+ <---------------------------------------------------------------- +------------+
-///                    a push finds that the cursor has caught up with the store
-/// ```
-#[derive(Clone, Copy, Default, Debug)]
-pub(super) struct Policy {
-    /// The last new message stayed in memory.
-    pub is_caching: bool,
-    /// The usage has reached the high mark, and has not been below [`Options::resume_percent`] since.
-    is_full: bool,
-}
-
-impl Policy {
-    /// `is_below`: whether the queue's usage is below a percentage of its limit.
-    #[inline]
-    pub fn is_full(&mut self, options: &Options, is_below: impl Fn(u32) -> bool) -> bool {
-        self.is_full = !is_below(if self.is_full { options.resume_percent() } else { options.high_percent });
-        self.is_full
-    }
-
-    /// Whether the queue, its parents aside, lets a new message stay in memory.
-    #[inline]
-    pub fn keeps_new(
-        &mut self,
-        options: &Options,
-        is_below: impl Fn(u32) -> bool,
-        has_caught_up: impl Fn() -> bool,
-    ) -> bool {
-        !self.is_full(options, is_below) && !options.bypass_cache && (self.is_caching || has_caught_up())
-    }
-}
-
 #[cfg(all(test, not(loom)))]
 mod tests {
     use super::*;
@@ -307,22 +301,14 @@ mod tests {
     }
 
     #[test]
-    fn when_a_queue_keeps_new_messages() {
-        // caching before (if not, the queue was full), bypass_cache, percent of the queue, caught up -> keeps
-        let rows = [
-            (true, false, 69, false, true),
-            (true, false, 70, true, false),
-            (true, true, 0, true, false),
-            (false, false, 0, false, false),
-            (false, false, 61, true, true),
-            (false, false, 62, true, false),
-            (false, true, 0, true, false),
-        ];
-        for row @ (before, bypass_cache, percent, has_caught_up, keeps) in rows {
-            let mut policy = Policy { is_caching: before, is_full: !before };
-            let options = Options { bypass_cache, ..Options::default() };
-            assert_eq!(policy.keeps_new(&options, |mark| percent < mark, || has_caught_up), keeps, "{row:?}");
-        }
+    fn a_full_queue_resumes_below_its_high_mark() {
+        assert_eq!([false, true].map(|was_full| Options::default().full_mark(was_full)), [70, 62]);
+    }
+
+    #[test]
+    fn the_stricter_parent_has_the_lower_limit_and_the_smaller_share() {
+        let stricter = PARENT.stricter(Parent::new(1_000_000, 1_000));
+        assert_eq!((stricter.limit, stricter.share()), (100_000, 100));
     }
 
     #[test]

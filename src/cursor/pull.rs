@@ -27,7 +27,7 @@ impl<S: Store> Cursor<S> {
             }
             let pulled = self.take(max, &mut deliver);
             if pulled > 0 || max == 0 {
-                if self.has_requests() || self.account.claim.bytes() > 0 {
+                if self.wants_memory() {
                     self.end_pull();
                 }
                 return Ok(Pull::Messages(pulled));

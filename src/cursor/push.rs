@@ -66,12 +66,10 @@ impl<S: Store> Cursor<S> {
         if is_open {
             self.open_writes.reserve(0)?;
         }
-        // A copy, since a call that fails changes nothing.
-        let mut policy = self.policy;
         let usage = &self.account.usage;
         let demand = Demand { message_bytes: if is_counted { 0 } else { size }, ..self.demand() };
-        let mut stays = policy.keeps_new(&self.options, |mark| usage.is_below(mark), || self.has_caught_up())
-            && self.account.may_cache(&demand);
+        let is_full = !usage.is_below(self.options.full_mark(self.is_full));
+        let mut stays = !is_full && self.is_caching() && self.account.may_cache(&demand);
         let is_beyond_marks = !stays
             && is_counted
             && (is_open || self.has_consumers && self.held_bytes == 0)
@@ -83,15 +81,14 @@ impl<S: Store> Cursor<S> {
         }
         if stays {
             self.memory.push(message);
-            self.account.adopt(size);
+            self.account.charged += size;
         } else {
             self.add_stored(sequence)?;
             self.sizes = Sizes::with(self.sizes, &message);
             self.stats.not_kept += 1;
             self.paging_changes += 1;
         }
-        policy.is_caching = stays && (policy.is_caching || !is_beyond_marks);
-        self.policy = policy;
+        self.is_full = is_full;
         if is_open {
             let bytes = if stays { message.size_bytes } else { 0 };
             self.open_writes.push(OpenWrite { sequence, bytes, is_beyond_marks });
@@ -135,18 +132,22 @@ impl<S: Store> Cursor<S> {
         Ok(())
     }
 
-    /// Whether new messages can stay in memory again: no others are only in the store, or less than a page, behind an open
-    /// write or in the read that is in progress. If one of these is always open, there are always a few.
+    /// Whether the queue caches new messages while it has room: the last one has stayed, or the queue has caught up.
+    #[inline]
+    fn is_caching(&self) -> bool {
+        !self.options.bypass_cache
+            && self.memory.len(Evicted) == 0
+            && self.stored.last().is_none_or(|stored| stored.last < self.last || self.has_caught_up())
+    }
+
+    /// Whether less than a page is only in the store, behind an open write or in the read that is in progress. If one of
+    /// these is always open, there are always a few.
     #[inline(never)]
     fn has_caught_up(&self) -> bool {
-        if self.memory.len(Evicted) > 0 {
-            return false;
-        }
-        let Some(oldest) = self.stored.first() else { return true };
         let count: u64 = self.stored.iter().map(|stored| stored.count).sum();
         let is_being_read = |(read, sizes): (&Read, Sizes)| sizes.of(count) <= read.fetch.max_bytes;
         count < self.options.page_messages as u64
-            && (self.first_open() <= oldest.first
+            && (self.first_open() <= self.first_stored()
                 || self.read.as_ref().zip(self.sizes).is_some_and(is_being_read))
     }
 

@@ -17,13 +17,6 @@ pub(super) trait Sequenced: Copy {
     fn sequence(&self) -> u64;
 }
 
-#[cfg(test)]
-impl Sequenced for u64 {
-    fn sequence(&self) -> u64 {
-        *self
-    }
-}
-
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
     /// Consumers can have it.
@@ -96,7 +89,7 @@ impl<T: Sequenced> Queue<T> {
 
     #[inline(never)]
     fn search_from(&self, start: u64, state: State) -> u64 {
-        let (at, before) = self.split(start);
+        let (at, before) = if start == 0 { (0, 0) } else { self.split(start) };
         let first = |at: usize, mask: u64| {
             let chunk = &self.chunks[at];
             chunk.items.get((chunk.bits[state as usize] & mask).trailing_zeros() as usize)
@@ -110,7 +103,7 @@ impl<T: Sequenced> Queue<T> {
         if self.len(state) == 0 {
             return None;
         }
-        let (at, before) = self.split(end);
+        let (at, before) = if end == u64::MAX { (self.chunks.len() - 1, !0) } else { self.split(end) };
         let last = |at: usize, mask: u64| {
             let chunk = &self.chunks[at];
             Some(chunk.items[(chunk.bits[state as usize] & mask).checked_ilog2()? as usize])
@@ -196,6 +189,7 @@ impl<T: Sequenced> Queue<T> {
     }
 
     /// Changes the state of the item with this sequence, if it is `from`.
+    #[inline(always)]
     pub fn set_state(&mut self, sequence: u64, from: State, to: State) -> Option<&mut T> {
         let (at, place) = self.find(sequence, from)?;
         self.enter(at, place, to);
@@ -389,6 +383,12 @@ pub(super) fn reserve<T>(items: &mut Vec<T, Heap>, count: usize) -> Result<()> {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+
+    impl Sequenced for u64 {
+        fn sequence(&self) -> u64 {
+            *self
+        }
+    }
 
     #[test]
     fn does_what_two_sorted_sets_do() {

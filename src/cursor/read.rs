@@ -2,7 +2,7 @@
 //! one that answers later take the same path.
 
 use super::account::{Claim, is_below, used};
-use super::policy::{Demand, READ_MARK, Wait, queue_room};
+use super::policy::{READ_MARK, Wait, queue_room};
 use super::queue::State::{Evicted, Held, Ready};
 use super::queue::reserve;
 use super::store::{FETCH_STARTED, Fetch, Message, Store, check};
@@ -111,24 +111,19 @@ impl<S: Store> Cursor<S> {
         // The usage ends no lower than before the read: see `release_claim_after_pull`.
         let loaded = self.account.charged - charged;
         let loan = claim.loan.saturating_sub(self.account.borrowed - borrowed);
-        self.account.reduce_claim(Claim { free: claim.free.saturating_sub(loaded), loan, queue: 0 });
+        self.account.reduce_claim(Claim { free: claim.free.saturating_sub(loaded), loan });
         result
-    }
-
-    pub(super) fn read_demand(&self) -> Demand {
-        Demand { message_bytes: self.sizes.map_or(0, |sizes| sizes.smallest.into()), ..self.demand() }
     }
 
     /// Chooses the size of a page, and claims room for it.
     fn plan_read(&mut self, Stored { first, last, count }: Stored, wanted: usize) -> Read {
         let mut demand = self.demand();
         demand.wanted_bytes = self.sizes.map(|sizes| sizes.of(wanted as u64));
-        let reads_ahead = !self.options.lazy_dispatch
-            && self.account.parents().all(|(usage, parent)| parent.may_read_ahead(used(usage), &demand));
-        demand.wanted_bytes = demand.wanted_bytes.or((!reads_ahead).then_some(u64::MAX));
+        let prefetches = self.options.prefetches(&demand, |mark| is_below(self.account.usage.parent(), mark));
+        demand.wanted_bytes = demand.wanted_bytes.or((!prefetches).then_some(u64::MAX));
         let most = self.options.page_messages.min(self.max_fetch);
         // There are no more messages than sequences.
-        let messages = (last - first + 1).min(if reads_ahead { most } else { most.min(wanted) } as u64);
+        let messages = (last - first + 1).min(if prefetches { most } else { most.min(wanted) } as u64);
         // Twice the estimate, so that messages that grow do not make pages short.
         let likely = self.sizes.map_or(u64::MAX, |sizes| sizes.of(2 * messages.min(count)));
         let room = queue_room(used(&self.account.usage), self.account.usage.limit(), self.can_make_room());
@@ -160,7 +155,6 @@ impl<S: Store> Cursor<S> {
         let rest =
             page.iter().filter(|message| is_kept.next_if_eq(message).is_none() && message.sequence > 0);
         rest.for_each(|message| self.store.discard(message));
-        self.account.charge_page(messages.iter().map(|message| u64::from(message.size_bytes)).sum());
 
         self.paging_changes += 1;
         self.stats.loaded += messages.len() as u64;
@@ -184,35 +178,33 @@ impl<S: Store> Cursor<S> {
             false => read.removed.binary_search(&message.sequence).is_err(),
         }));
 
-        let fitting = self.claim_fitting(&kept, read.fetch.first);
+        let is_next_read = self.memory.first_from(0, Evicted) >= read.fetch.first;
+        // Consumers may have returned messages during the read. Then they have something to go on with.
+        let is_next = is_next_read && self.memory.first_from(0, Ready) >= read.fetch.first;
+        let has_room = self.claim_rest(&kept) || is_next && self.may_overdraw();
+        let (fitting, bytes) =
+            self.account.charge_page(if has_room { &kept } else { &[] }, self.can_make_room());
         let end_of_page = page.last().map_or(read.fetch.last, |message| message.sequence) + 1;
         let end = kept.get(fitting).map_or(end_of_page, |message| message.sequence);
-        let is_next_read = self.memory.first_from(0, Evicted) >= read.fetch.first;
         self.refused = kept.first().copied().filter(|_| fitting == 0 && is_next_read);
         self.sizes = page.iter().fold(None, Sizes::with).or(self.sizes);
         kept.truncate(fitting);
         if read.is_for_evicted {
             self.restore_evicted(&kept, read.fetch.first..end);
         } else {
-            self.memory.insert_page(&kept)?;
+            self.memory.insert_page(&kept).inspect_err(|_| self.account.release_to_claim(bytes))?;
             self.mark_loaded(end, kept.len());
         }
         Ok(kept)
     }
 
-    /// How many messages fit. The first one can be larger than the claim.
-    fn claim_fitting(&mut self, messages: &[Message], first: u64) -> usize {
-        let (count, bytes) = self.account.claim_at_queue(messages, self.can_make_room());
+    /// Whether the parents have room for a page. Only a single message can be larger than the claim.
+    fn claim_rest(&mut self, page: &[Message]) -> bool {
+        let bytes = page.first().map_or(0, |message| message.size_bytes.into());
         // Beyond the mark for pages the budget comes first, or large messages would take all free memory.
         let may_reserve = is_below(self.account.usage.parent(), READ_MARK);
-        if self.account.claim_exactly(bytes, may_reserve, !self.may_overdraw())
+        self.account.claim_exactly(bytes, may_reserve, !self.may_overdraw())
             || self.account.claim_exactly(bytes, true, false)
-        {
-            return count;
-        }
-        // Consumers may have returned messages during the read. Then they have something to go on with.
-        let is_next = [Ready, Evicted].into_iter().all(|state| self.memory.first_from(0, state) >= first);
-        usize::from(is_next && self.may_overdraw())
     }
 
     /// Takes the messages before `end` out of the first stored range.

@@ -9,19 +9,19 @@
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{
-    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, lock, next_number, thread_local, thread_number, wait,
+    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, lock, thread_local, thread_number, wait,
 };
 use crate::usage::call_host;
 use allocator_api2::boxed::Box;
+use futures_channel::oneshot;
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, replace, take};
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
 
 type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
 
+#[derive(Default)]
 pub(super) struct Notifier {
     /// The last pull returned nothing, and the callback was not called since.
     is_waiting: AtomicBool,
@@ -32,8 +32,8 @@ pub(super) struct Notifier {
 #[derive(Default)]
 struct Calls {
     callback: Option<Callback>,
-    /// The tasks that await `ready`, by the numbers of their futures. A future without an entry is complete.
-    wakers: BTreeMap<u64, Waker>,
+    /// Dropping a sender completes its future. That wakes a task, so it happens without the lock.
+    futures: Vec<oneshot::Sender<()>>,
     must_call: bool,
     /// The thread that runs the callback.
     running: Option<usize>,
@@ -95,41 +95,20 @@ impl Drop for DeferReady {
     }
 }
 
-pub(super) struct Ready {
-    notifier: Shared<Notifier>,
-    number: u64,
-}
-
-impl Future for Ready {
-    type Output = ();
-
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let new = context.waker().clone();
-        let old = lock(&self.notifier.calls).wakers.get_mut(&self.number).map(|waker| replace(waker, new));
-        if old.is_some() { Poll::Pending } else { Poll::Ready(()) }
-    }
-}
-
-impl Drop for Ready {
-    fn drop(&mut self) {
-        let _dropped_after_the_lock = lock(&self.notifier.calls).wakers.remove(&self.number);
-    }
-}
-
 impl Shared<Notifier> {
-    pub(super) fn future(&self) -> Ready {
-        // Under the lock, as in `notify`: the end of the wait is either seen here or finds the entry.
-        let (mut calls, number) = (lock(&self.calls), next_number());
-        if self.is_waiting() {
-            calls.wakers.insert(number, Waker::noop().clone());
-        }
-        Ready { notifier: self.clone(), number }
+    pub(super) fn future(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (sender, mut receiver) = oneshot::channel();
+        // Under the lock, as in `notify`: the end of the wait is either seen here or finds the sender.
+        let mut calls = lock(&self.calls);
+        calls.futures.retain(|sender| !sender.is_canceled());
+        calls.futures.extend(self.is_waiting().then_some(sender));
+        std::future::poll_fn(move |context| Pin::new(&mut receiver).poll(context).map(drop))
     }
 
     /// Calls the callback if a pull is waiting.
     pub(super) fn notify(&self) {
         let mut calls = lock(&self.calls);
-        if calls.callback.is_none() && calls.wakers.is_empty() || !self.is_waiting.swap(false, AcqRel) {
+        if calls.callback.is_none() && calls.futures.is_empty() || !self.is_waiting.swap(false, AcqRel) {
             return;
         }
         calls.must_call = true;
@@ -143,11 +122,6 @@ impl Shared<Notifier> {
 }
 
 impl Notifier {
-    pub fn new() -> Notifier {
-        let (is_waiting, calls) = (AtomicBool::new(false), Mutex::new(Calls::default()));
-        Notifier { is_waiting, calls, returned: Condvar::new() }
-    }
-
     #[inline]
     pub fn is_waiting(&self) -> bool {
         self.is_waiting.load(Relaxed)
@@ -160,8 +134,7 @@ impl Notifier {
     /// Another pull ends the wait: futures complete, but the callback is not called.
     pub fn cancel_wait(&self) {
         self.set_waiting(false);
-        let wakers = take(&mut lock(&self.calls).wakers);
-        wakers.into_values().for_each(Waker::wake);
+        let _dropped_after_the_lock = take(&mut lock(&self.calls).futures);
     }
 
     /// Makes the calls that are due.
@@ -171,9 +144,9 @@ impl Notifier {
         }
         calls.running = Some(thread_number());
         while take(&mut calls.must_call) {
-            let (callback, wakers) = (calls.callback.clone(), take(&mut calls.wakers));
+            let (callback, futures) = (calls.callback.clone(), take(&mut calls.futures));
             drop(calls);
-            call_host(|| wakers.into_values().for_each(Waker::wake));
+            call_host(|| drop(futures));
             callback.inspect(|callback| call_host(&***callback));
             calls = lock(&self.calls);
         }
@@ -222,7 +195,7 @@ mod loom_models {
 
     fn waiting() -> (Shared<Notifier>, Arc<Host>) {
         let (notifier, host) =
-            (Shared::new(Notifier::new(), &Heap::default()).expect("memory"), Arc::new(Host::default()));
+            (Shared::new(Notifier::default(), &Heap::default()).expect("memory"), Arc::new(Host::default()));
         let seen = host.clone();
         let on_ready = move || {
             assert!(!seen.is_running.swap(true, SeqCst), "two calls at once");
@@ -260,7 +233,7 @@ mod loom_models {
     fn a_future_sees_the_end_of_the_wait_or_is_woken() {
         loom::model(|| {
             let (notifier, task) = (waiting().0, std::sync::Arc::new(Host::default()));
-            let (future, waker) = (std::pin::pin!(notifier.future()), Waker::from(task.clone()));
+            let (future, waker) = (std::pin::pin!(notifier.future()), std::task::Waker::from(task.clone()));
             let thread = thread::spawn(move || notifier.notify());
             let poll = future.poll(&mut std::task::Context::from_waker(&waker));
             thread.join().expect("no panic");

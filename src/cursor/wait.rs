@@ -3,8 +3,8 @@
 //! Only two things end a wait: a call of this cursor, which ends with `notify_if_ready`, or the outcome of a request.
 
 use super::Cursor;
-use super::account::is_below;
-use super::policy::{Marks, READ_MARK, Wait, mark_for};
+use super::account::{Obstacle, is_below};
+use super::policy::{READ_MARK, Wait, mark_for};
 use super::store::Store;
 use crate::error::Result;
 use crate::usage::{Asker, Goal, Pending, tracker::full};
@@ -46,43 +46,45 @@ impl<S: Store> Cursor<S> {
     /// A full queue waits for its consumers, if they hold anything. So does one that has no room for its next message.
     fn queue_mark(&mut self) -> Option<u32> {
         let usage = &self.account.usage;
-        let fits_below = self
-            .refused
-            .and_then(|message| mark_for(message.size_bytes.into(), usage.limit()))
-            .unwrap_or(100);
-        let lacks_room = fits_below < 100 && !usage.is_below(fits_below) && self.can_make_room();
-        let is_full = self.policy.is_full(&self.options, |mark| !lacks_room && usage.is_below(mark));
-        (lacks_room || (is_full && self.held_bytes > 0))
-            .then(|| self.options.resume_percent().min(fits_below))
+        let fits_below = self.refused.and_then(|message| mark_for(message.size_bytes.into(), usage.limit()));
+        let lacks_room = fits_below.is_some_and(|mark| !usage.is_below(mark)) && self.can_make_room();
+        self.is_full = lacks_room || !usage.is_below(self.options.full_mark(self.is_full));
+        let mark = self.options.full_mark(true).min(fits_below.unwrap_or(100));
+        (lacks_room || (self.is_full && self.held_bytes > 0)).then_some(mark)
     }
 
     /// Returns no goals if the read can start.
     fn claim_at_parent(&mut self) -> Result<Goals> {
-        let demand = self.read_demand();
-        let guess =
-            self.account.parents().map(|(_, parent)| parent.least_claim(&demand, self.has_hard_limit)).min();
-        let Some(guess) = guess.filter(|_| !self.may_overdraw()) else { return Ok(Goals::default()) };
-        let bytes = self.refused.map_or(guess, |message| message.size_bytes.into());
-        let Marks { parent, budget } = self.account.marks_to_borrow(&demand);
-        let may_borrow = parent.is_none() && budget.is_none();
+        let Some(rules) = self.account.strictest().filter(|_| !self.may_overdraw()) else {
+            return Ok(Goals::default());
+        };
+        let mut demand = self.demand();
+        demand.message_bytes = self.sizes.map_or(0, |sizes| sizes.smallest.into());
+        let refused = self.refused.map(|message| message.size_bytes.into());
+        let least = refused.unwrap_or(rules.least_claim(&demand, self.has_hard_limit));
+        demand.message_bytes = demand.message_bytes.max(least);
+        let obstacle = self.account.obstacle(&demand);
         // A message that was read and did not fit may exceed the budget, so it can also take the last free memory.
-        let may_reserve =
-            is_below(self.account.usage.parent(), READ_MARK) || (may_borrow && self.refused.is_some());
-        if self.account.claim_exactly(bytes, may_reserve, may_borrow) {
+        let free_mark = if obstacle.is_none() && refused.is_some() { 100 } else { READ_MARK };
+        let may_reserve = is_below(self.account.usage.parent(), free_mark);
+        if self.account.claim_exactly(least, may_reserve, obstacle.is_none()) {
             return Ok(Goals::default());
         }
-        let mut limits = self.account.parents().map(|(usage, _)| usage.limit());
-        if let Some(limit) = limits.find(|limit| self.refused.is_some() && (1..bytes).contains(limit))
-            && self.held_bytes == 0
-        {
-            return Err(full(limit as i64));
+        if least > rules.limit && self.held_bytes == 0 {
+            return Err(full(rules.limit as i64));
         }
-        let in_line = Goal::Reserve(bytes as i64);
-        let below = |percent, bytes| Goal::Room { percent, bytes: bytes as i64 };
-        // With bytes, freed memory wakes only as many queues as it can serve.
-        let for_free = below(parent.unwrap_or(READ_MARK), if may_borrow { bytes } else { 0 });
-        let for_loan = if may_borrow { Some(in_line) } else { budget.map(|mark| below(mark, 0)) };
-        Ok([None, Some(if may_reserve { in_line } else { for_free }), for_loan])
+        let bytes = rules.least_read(&demand).max(least) as i64;
+        let goal = |usage, percent| match percent == 100 || is_below(usage, percent) {
+            true => Some(Goal::Reserve(least as i64)),
+            false => Some(Goal::Page { percent, bytes }),
+        };
+        let (parent, budget) = (self.account.usage.parent(), self.account.budget.as_ref());
+        Ok(match obstacle {
+            Some(Obstacle::Parent(100)) => [None, Some(Goal::Reserve(bytes)), None],
+            Some(Obstacle::Parent(mark)) => [None, goal(parent, mark), None],
+            Some(Obstacle::Budget(mark)) => [None, goal(parent, free_mark), goal(budget, mark)],
+            None => [None, goal(parent, free_mark), goal(budget, 100)],
+        })
     }
 
     /// Whether the queue may load one message for which there is no room: no acknowledgement of its own will make any.
@@ -90,9 +92,10 @@ impl<S: Store> Cursor<S> {
         self.held_bytes == 0 && !self.has_hard_limit
     }
 
+    /// Whether the cursor has a request or a claim.
     #[inline]
-    pub(super) fn has_requests(&self) -> bool {
-        self.requests.iter().any(Option::is_some)
+    pub(super) fn wants_memory(&self) -> bool {
+        self.requests.iter().any(Option::is_some) || self.account.claim.bytes() > 0
     }
 
     pub(super) fn has_answer(&self) -> bool {
@@ -102,13 +105,12 @@ impl<S: Store> Cursor<S> {
     /// Ends some requests. What they were granted goes to the claim.
     #[inline(never)]
     pub(super) fn end_requests(&mut self, is_chosen: impl Fn(usize, &Pending) -> bool) {
-        let [_, free, loan] = std::array::from_fn(|at| {
-            self.requests[at]
-                .take_if(|request| is_chosen(at, request))
-                .map_or(0, |mut request| request.take())
-        });
-        self.account.claim.free += free;
-        self.account.claim.loan += loan;
+        let claims = [&mut 0, &mut self.account.claim.free, &mut self.account.claim.loan];
+        for (at, (request, claim)) in self.requests.iter_mut().zip(claims).enumerate() {
+            if let Some(mut ended) = request.take_if(|request| is_chosen(at, request)) {
+                *claim += ended.take();
+            }
+        }
     }
 
     /// Ends all requests, and gives back the room that no read needs.
@@ -126,9 +128,7 @@ impl<S: Store> Cursor<S> {
     /// Calls `on_ready` if a pull is waiting and can go on now.
     #[inline(always)]
     pub(super) fn notify_if_ready(&mut self) {
-        if (self.notifier.is_waiting() || self.has_requests() || self.account.claim.bytes() > 0)
-            && self.can_go_on()
-        {
+        if (self.notifier.is_waiting() || self.wants_memory()) && self.can_go_on() {
             self.notifier.notify();
         }
     }

@@ -112,7 +112,7 @@ impl Shared<Usage> {
         self.end_all(|request| match request.asker {
             _ if request.ticket > changed_at => None,
             Asker::Host | Asker::Future => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
-            Asker::Cursor { .. } => Some(Outcome::LimitChanged),
+            Asker::Cursor { .. } => Some(Outcome::AskAgain),
         });
     }
 
@@ -172,7 +172,11 @@ impl Usage {
 
 /// Grants a request, or queues it at the level that refuses it. Returns what `end` does.
 pub(super) fn attempt(request: &Request, queued_at: Option<&Usage>) -> Option<Stage> {
-    let refusing = request.origin.charge(request.goal, Some(request));
+    let charge = |goal| request.origin.charge(goal, Some(request));
+    let refusing = match request.goal {
+        Goal::Page { percent, .. } => charge(Goal::Room { percent, bytes: 0 }),
+        goal => charge(goal),
+    };
     if let Some(level) = queued_at {
         if refusing.is_some_and(|refusing| std::ptr::eq(refusing, level)) {
             return None;
@@ -183,6 +187,9 @@ pub(super) fn attempt(request: &Request, queued_at: Option<&Usage>) -> Option<St
     if let Some(level) = refusing {
         level.enqueue(request);
         return None;
+    }
+    if matches!(request.goal, Goal::Page { .. }) && charge(request.goal).is_some() {
+        return end(request, Outcome::AskAgain);
     }
     // Whoever has marked it as stopped ends it.
     let stage = if request.is_stopped.load(Relaxed) { None } else { end(request, Outcome::Granted) };

@@ -479,6 +479,23 @@ fn a_dropped_request_keeps_no_bytes() {
     });
 }
 
+#[test]
+fn a_page_and_a_producer_do_not_take_the_same_room() {
+    model(2, || {
+        let usage = tracker(10, None);
+        usage.count(10);
+        let (goal, asker) = (Goal::Page { percent: 50, bytes: 8 }, Asker::Cursor { is_urgent: false });
+        let mut page = Pending::new(&usage, goal, asker, || ()).unwrap();
+        let other = spawn(1, &usage, |usage| usage.count(-10));
+        let reserved = usage.try_reserve(4).map_or(0, |()| 4);
+        let taken = page.take() as i64;
+        drop(page);
+        other.join().unwrap();
+        assert!(reserved + taken <= 10);
+        usage.check(reserved + taken);
+    });
+}
+
 /// Whatever a call on the root does with a request of the leaf, the host drops the last pointers: the bytes are gone.
 #[test]
 fn no_visitor_outlasts_a_closed_tracker() {

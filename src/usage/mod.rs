@@ -204,12 +204,15 @@ impl Shared<Usage> {
         self.finish_reservation(Goal::Reserve(bytes), self.reserve_quickly(bytes))
     }
 
+    /// Whether a reservation is sure to fail.
+    pub(crate) fn refuses(&self, bytes: u64) -> bool {
+        self.counts().any(|count| count.refuses(bytes as i64))
+    }
+
     /// Reserves the bytes, or at least half of what is there. Returns their number. It makes no attempt that is sure to
     /// fail, since that could begin a hold.
     pub(crate) fn reserve_up_to(&self, mut bytes: u64) -> u64 {
-        while bytes > 0
-            && (self.counts().any(|count| count.refuses(bytes as i64)) || self.try_reserve(bytes).is_err())
-        {
+        while bytes > 0 && (self.refuses(bytes) || self.try_reserve(bytes).is_err()) {
             bytes /= 2;
         }
         bytes

@@ -21,6 +21,9 @@ pub(crate) enum Goal {
     /// That all levels are below a percentage, and then to add bytes, even if they exceed the limit. Nothing is held from
     /// such a request, and nothing for it.
     Room { percent: u32, bytes: i64 },
+    /// That all levels are below a percentage, and then to reserve bytes: so freed memory wakes only as many cursors as it
+    /// can serve. Nothing is held for such a request. If the reservation fails, the outcome is `AskAgain`.
+    Page { percent: u32, bytes: i64 },
     /// That the tracker where the request was made is below a percentage.
     Below(i32),
 }
@@ -36,7 +39,10 @@ impl Goal {
     }
 
     pub fn bytes(self) -> i64 {
-        if let Goal::Reserve(bytes) | Goal::Room { bytes, .. } = self { bytes } else { 0 }
+        match self {
+            Goal::Reserve(bytes) | Goal::Room { bytes, .. } | Goal::Page { bytes, .. } => bytes,
+            Goal::Below(_) => 0,
+        }
     }
 }
 
@@ -61,8 +67,8 @@ pub(crate) enum Outcome {
     Stopped,
     /// The host wants more bytes than this limit.
     TooLarge(i64),
-    /// The cursor has to think again.
-    LimitChanged,
+    /// A limit has changed, or a page was refused: the cursor needs a new goal.
+    AskAgain,
 }
 
 impl Outcome {
@@ -73,7 +79,7 @@ impl Outcome {
             Outcome::TimedOut => Err(Error::Timeout),
             Outcome::Stopped => Err(Error::Stopped),
             Outcome::TooLarge(limit) => Err(full(limit)),
-            Outcome::Cancelled | Outcome::LimitChanged => Err(Error::Internal),
+            Outcome::Cancelled | Outcome::AskAgain => Err(Error::Internal),
         }
     }
 }

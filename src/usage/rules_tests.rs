@@ -123,6 +123,35 @@ fn without_a_clock_an_urgent_cursor_passes_a_hold() {
     }
 }
 
+fn page(usage: &Shared<Usage>, bytes: i64) -> Pending {
+    Pending::new(usage, Goal::Page { percent: 50, bytes }, Asker::Cursor { is_urgent: false }, || {}).unwrap()
+}
+
+#[test]
+fn pages_are_granted_in_order_while_the_usage_is_below_their_mark() {
+    let usage = with_free(LIMIT / 2);
+    let pages = [10, 10, 1].map(|bytes| page(&usage, bytes));
+    usage.decrease(20).unwrap();
+    assert_eq!(
+        pages.each_ref().map(Pending::outcome),
+        [Some(Outcome::Granted), Some(Outcome::Granted), None]
+    );
+}
+
+#[test]
+fn a_page_passes_neither_the_limit_nor_a_hold() {
+    for (first, bytes) in [(None, 1000), (Some(1200), 10)] {
+        let usage = with_free(0);
+        _ = first.map(|bytes| request(&usage, bytes));
+        assert!(usage.try_reserve(1).is_err(), "this begins the hold");
+        usage.tick();
+        let page = page(&usage, bytes);
+        usage.decrease(900).unwrap();
+        assert_eq!((page.outcome(), usage.bytes()), (Some(Outcome::AskAgain), 700));
+        usage.close();
+    }
+}
+
 #[test]
 fn nothing_is_held_for_a_cursor_that_wants_more_than_the_limit() {
     let usage = with_free(100);
@@ -130,7 +159,7 @@ fn nothing_is_held_for_a_cursor_that_wants_more_than_the_limit() {
     let pending = Pending::new(&usage, goal, Asker::Cursor { is_urgent: false }, || {}).unwrap();
     assert_eq!((passing_bytes(&usage), pending.outcome()), (10 * LIMIT, None));
     usage.set_limit(2 * LIMIT).unwrap();
-    assert_eq!(pending.outcome(), Some(Outcome::LimitChanged));
+    assert_eq!(pending.outcome(), Some(Outcome::AskAgain));
 }
 
 #[test]

@@ -202,7 +202,7 @@ impl Usage {
         let has_room = |level: &Usage| match goal {
             Goal::Below(_) => true,
             Goal::Room { percent, .. } => level.is_below(percent),
-            Goal::Reserve(_) => level.grants(bytes, request, |count, is_entitled| {
+            Goal::Reserve(_) | Goal::Page { .. } => level.grants(bytes, request, |count, is_entitled| {
                 count.has_room(count.total.load(Acquire), bytes, is_entitled)
             }),
         };

@@ -64,7 +64,7 @@ impl Waiters {
             keys[SLEEPER] = if request.is_sleeper() { -(request.ticket as i64) } else { NO_KEY };
             match request.goal {
                 Goal::Below(percent) => keys[PERCENT] = -i64::from(percent),
-                Goal::Room { percent, .. } => {
+                Goal::Room { percent, .. } | Goal::Page { percent, .. } => {
                     keys[PERCENT] = i64::from(percent_of(slice, limit)) - i64::from(percent)
                 }
                 // It waits for a new limit, in nobody's way.

@@ -49,7 +49,11 @@ fn a_consumer_gets_its_batch_while_the_broker_has_free_memory() {
             (0..100 / per_pull).for_each(|_| assert_eq!(queue.pull(per_pull), Ok(per_pull)));
             queue.ack(100);
         }
-        assert!(queue.fetches() <= 200, "{}", queue.fetches());
+        assert!(
+            queue.fetches() <= 1 + 4 * 50,
+            "one to learn the size, and four for a batch: {}",
+            queue.fetches()
+        );
     }
 }
 

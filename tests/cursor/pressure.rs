@@ -1,6 +1,6 @@
 //! What hosts may rely on at a broker that is short of memory.
 
-use crate::broker::{GIB, KIB, MIB, Queue, broker};
+use crate::broker::{GIB, KIB, MIB, Queue, broker, empty_queues};
 use crate::common::Random;
 use crate::store::TestStore;
 use crate::{bytes, tracker};
@@ -77,17 +77,96 @@ fn prefetching_consumers_can_reserve_their_results() {
 
 #[test]
 fn no_few_queues_take_the_whole_budget() {
-    for (count, size) in [(4, 64 * KIB), (4, KIB), (30, 64 * KIB), (4, 2 * MIB)] {
+    for (count, size, has_hard_limit) in [
+        (4, 64 * KIB, false),
+        (4, KIB, false),
+        (30, 64 * KIB, false),
+        (4, 2 * MIB, false),
+        (4, 64 * KIB, true),
+    ] {
         let broker = tracker(100 * MIB, None);
         broker.increase(100 * MIB).unwrap();
         let stall = |backlog, size| {
             let mut queue = Queue::new(&broker, backlog, size);
+            queue.cursor.set_hard_limit(has_hard_limit);
             queue.pull_all();
             queue
         };
         let _stalled: Vec<_> = (0..count).map(|_| stall(6_400 * KIB / size, size)).collect();
         assert_eq!(stall(10, KIB).held.len(), 10, "{count} {size}");
     }
+}
+
+#[test]
+fn a_hard_limit_claims_a_page_but_loads_only_its_share() {
+    let broker = broker(GIB);
+    let mut queues: Vec<_> =
+        (0..1_000).map(|_| Queue::new(&broker, 999, 8 * KIB).with_hard_limit()).collect();
+    for queue in &mut queues[..900] {
+        queue.pull_all();
+        assert!((1..=GIB / 10_000).contains(&bytes(&queue.usage)));
+    }
+}
+
+#[test]
+fn a_batch_may_borrow_what_no_other_queue_needs() {
+    let broker = tracker(100 * MIB, None);
+    broker.increase(85 * MIB).unwrap();
+    let mut queue = Queue::new(&broker, 1_000, 64 * KIB);
+    queue.pull_all();
+    assert_eq!(broker.percent(), 98);
+}
+
+/// Consumers take all that they get, and acknowledge one message at a time. Returns the numbers of wake-ups and reads.
+fn prefetch(queues: &mut [Queue], messages: u64) -> (u64, u64) {
+    let reads = |queues: &[Queue]| queues.iter().map(Queue::fetches).sum::<u64>();
+    while queues.iter_mut().filter_map(|queue| queue.pull(50).ok()).count() > 0 {}
+    let (mut random, mut wake_ups, before) = (Random::new(1), 0, reads(queues));
+    for _ in 0..messages {
+        queues[random.below(queues.len() as u64) as usize].ack(1);
+        while let Some(queue) = queues.iter_mut().find(|queue| queue.is_ready()) {
+            queue.pull_all();
+            wake_ups += 1;
+        }
+    }
+    (wake_ups, reads(queues) - before)
+}
+
+#[test]
+fn freed_memory_wakes_only_queues_that_can_read() {
+    for used in [0, 96 * MIB] {
+        let broker = tracker(100 * MIB, None);
+        broker.increase(used).unwrap();
+        let mut queues: Vec<_> = (0..300).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
+        let (wake_ups, reads) = prefetch(&mut queues, 20_000);
+        assert!(wake_ups <= reads, "{wake_ups} {reads}");
+    }
+}
+
+#[test]
+fn small_shares_do_not_shorten_the_pages_of_busy_queues() {
+    let broker = tracker(100 * MIB, None);
+    let _idle = empty_queues(&broker, 5_000, KIB);
+    let mut queues: Vec<_> = (0..5).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
+    let (_, reads) = prefetch(&mut queues, 20_000);
+    assert!(reads <= 2 * 20_000 / 200, "{reads}");
+}
+
+#[test]
+fn reads_beyond_the_shares_do_not_starve_a_producer() {
+    let broker = tracker(100 * MIB, None);
+    broker.increase(96 * MIB).unwrap();
+    let _idle = empty_queues(&broker, 1_000, KIB);
+    let mut queues: Vec<_> = (0..50).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
+    prefetch(&mut queues, 1_000);
+    broker.tick();
+    let (sender, results) = std::sync::mpsc::channel();
+    broker.reserve_async(MIB, move |result| _ = sender.send(result)).unwrap().expect("a full broker");
+    let result = (0..3_000).find_map(|_| {
+        prefetch(&mut queues, 1_000);
+        results.try_recv().ok()
+    });
+    assert_eq!(result, Some(Ok(())));
 }
 
 /// Keeps so many writes of reserved messages open, and commits them in groups. Each commit is followed by `consume`.
