@@ -192,7 +192,7 @@ test-dist: ## Install each package of dist/ into an empty place, and use it ther
 ##@ Change the code
 .PHONY: lint fmt
 lint: build ## Check format, clippy, API docs, shell scripts, the generated header, C, C++ and Java
-	@scripts/install-deps.sh cpp java bench lint
+	@scripts/install-deps.sh cpp java bench lint valgrind
 	@scripts/lint.sh
 
 fmt: ## Format the Rust code

@@ -150,7 +150,7 @@ class Usage {
         qc_usage_options options{};
         options.limit_bytes = limit_bytes;
         if (parent != nullptr) {
-            parent->stats(); // fails if the parent was moved to another object
+            if (parent->c_ptr() == nullptr) parent->stats(); // throws: the parent was moved to another object
             options.parent = parent->c_ptr();
         }
         return options;

@@ -44,17 +44,20 @@ const BROKEN: u32 = 2;
 const IN_USE: &str = "is in use by another thread, or by the caller of this callback";
 
 /// Creates an object, and returns the pointer for the caller.
+#[inline(always)]
 pub(super) fn create<O: Opaque>(value: O::Value, heap: &Heap) -> Result<*mut O> {
-    let published = O::Published::default();
-    O::publish(&value, &published);
+    // The memory comes first, so that the object is built in its place and not copied there.
+    let memory = Box::try_new_uninit_in(heap.clone()).map_err(|_| Error::NoMemory)?;
     let object = Object::<O> {
         tag: AtomicU32::new(O::TAG),
         state: AtomicU32::new(IDLE),
-        published,
+        published: O::Published::default(),
         value: UnsafeCell::new(value),
         heap: heap.clone(),
     };
-    let object = Box::try_new_in(object, heap.clone()).map_err(|_| Error::NoMemory)?;
+    let mut object = Box::write(memory, object);
+    let Object { value, published, .. } = &mut *object;
+    O::publish(value.get_mut(), published);
     Ok(Box::into_raw_with_allocator(object).0.cast())
 }
 

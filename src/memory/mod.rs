@@ -135,16 +135,26 @@ impl Clone for Heap {
 }
 
 impl Drop for Heap {
+    #[inline]
     fn drop(&mut self) {
         let Some(block) = self.0 else { return };
         // SAFETY: as in `source`. Only the count is borrowed: once it has dropped, another thread may free the rest.
         if crate::sync::drop_reference(unsafe { &(*block.as_ptr()).heaps }) {
-            // SAFETY: this was the last heap. The source moves out of its block, and then frees it.
-            let source = unsafe { block.read() };
-            // SAFETY: `over` allocated the block from this source with this layout.
-            unsafe { source.deallocate(block.cast(), Layout::new::<Source>()) };
+            // SAFETY: this was the last heap.
+            unsafe { free_source(block) };
         }
     }
+}
+
+/// # Safety
+/// `Heap::over` has allocated the block, and no heap points to it any more.
+#[cold]
+#[inline(never)]
+unsafe fn free_source(block: NonNull<Source>) {
+    // SAFETY: as the caller promises. The source moves out of its block, and then frees it.
+    let source = unsafe { block.read() };
+    // SAFETY: `over` allocated the block from this source with this layout.
+    unsafe { source.deallocate(block.cast(), Layout::new::<Source>()) };
 }
 
 // SAFETY: blocks stay valid until `deallocate`, whatever happens to the heap and its clones, which are one allocator.
