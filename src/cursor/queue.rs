@@ -39,7 +39,6 @@ pub(super) struct Queue<T> {
     next: usize,
     /// The number of items in each state.
     len: [usize; STATES],
-    heap: Heap,
 }
 
 struct Chunk<T> {
@@ -59,7 +58,6 @@ impl<T: Sequenced> Queue<T> {
             recent: 0,
             empty: 0,
             len: [0; STATES],
-            heap: heap.clone(),
         }
     }
 
@@ -129,7 +127,7 @@ impl<T: Sequenced> Queue<T> {
 
     #[cold]
     fn add_chunk(&mut self) -> Result<()> {
-        let mut chunk = Chunk::new(&self.heap);
+        let mut chunk = Chunk::new(self.chunks.allocator());
         // The first chunk grows step by step, since most queues are short.
         reserve(&mut chunk.items, if self.chunks.is_empty() { 1 } else { CHUNK })?;
         reserve(&mut self.chunks, 1)?;
@@ -150,10 +148,10 @@ impl<T: Sequenced> Queue<T> {
     /// Adds items in a gap.
     pub fn insert_page(&mut self, page: &[T]) -> Result<()> {
         let Some(first) = page.first().map(T::sequence) else { return Ok(()) };
-        let mut chunks = Vec::new_in(self.heap.clone());
+        let mut chunks = Vec::new_in(self.chunks.allocator().clone());
         reserve(&mut chunks, page.len().div_ceil(CHUNK))?;
         for items in page.chunks(CHUNK) {
-            let mut chunk = Chunk::new(&self.heap);
+            let mut chunk = Chunk::new(self.chunks.allocator());
             reserve(&mut chunk.items, items.len())?;
             items.iter().for_each(|item| chunk.push(*item, Ready));
             chunks.push(chunk);
@@ -161,9 +159,7 @@ impl<T: Sequenced> Queue<T> {
         reserve(&mut self.chunks, chunks.len())?;
         self.index.reserve(self.chunks.len() + chunks.len())?;
         let at = self.chunks.partition_point(|chunk| chunk.first < first);
-        for (place, chunk) in chunks.into_iter().enumerate() {
-            self.chunks.insert(at + place, chunk);
-        }
+        self.chunks.splice(at..at, chunks);
         self.len[Ready as usize] += page.len();
         self.reindex(at..self.chunks.len());
         Ok(())
@@ -247,7 +243,7 @@ impl<T: Sequenced> Queue<T> {
             }
             self.chunks.pop();
         }
-        *self = Queue::new(&self.heap);
+        *self = Queue::new(self.chunks.allocator());
     }
 
     /// The chunk of an item in this state, and its place there.
@@ -290,7 +286,7 @@ impl<T: Sequenced> Queue<T> {
             self.chunks[at].items.clear();
             return;
         }
-        self.chunks[at].items = Vec::new_in(self.heap.clone());
+        self.chunks[at].items = Vec::new_in(self.chunks.allocator().clone());
         self.empty += 1;
         if self.empty > self.chunks.len() / 2 {
             self.remove_empty();
@@ -313,7 +309,7 @@ impl<T: Sequenced> Queue<T> {
         if two.bits[Ready as usize] | two.bits[Evicted as usize] != 0 || one.len() + two.len() > CHUNK / 2 {
             return;
         }
-        let mut merged = Chunk::new(&self.heap);
+        let mut merged = Chunk::new(self.chunks.allocator());
         if reserve(&mut merged.items, CHUNK / 2).is_err() {
             return; // They stay as they are.
         }
