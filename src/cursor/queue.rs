@@ -127,9 +127,8 @@ impl<T: Sequenced> Queue<T> {
 
     #[cold]
     fn add_chunk(&mut self) -> Result<()> {
-        let mut chunk = Chunk::new(self.chunks.allocator());
         // The first chunk grows step by step, since most queues are short.
-        reserve(&mut chunk.items, if self.chunks.is_empty() { 1 } else { CHUNK })?;
+        let chunk = Chunk::new(if self.chunks.is_empty() { 1 } else { CHUNK }, self.chunks.allocator())?;
         reserve(&mut self.chunks, 1)?;
         self.index.reserve(self.chunks.len() + 1)?;
         self.chunks.push(chunk);
@@ -151,8 +150,7 @@ impl<T: Sequenced> Queue<T> {
         let mut chunks = Vec::new_in(self.chunks.allocator().clone());
         reserve(&mut chunks, page.len().div_ceil(CHUNK))?;
         for items in page.chunks(CHUNK) {
-            let mut chunk = Chunk::new(self.chunks.allocator());
-            reserve(&mut chunk.items, items.len())?;
+            let mut chunk = Chunk::new(items.len(), self.chunks.allocator())?;
             items.iter().for_each(|item| chunk.push(*item, Ready));
             chunks.push(chunk);
         }
@@ -309,10 +307,8 @@ impl<T: Sequenced> Queue<T> {
         if two.bits[Ready as usize] | two.bits[Evicted as usize] != 0 || one.len() + two.len() > CHUNK / 2 {
             return;
         }
-        let mut merged = Chunk::new(self.chunks.allocator());
-        if reserve(&mut merged.items, CHUNK / 2).is_err() {
-            return; // They stay as they are.
-        }
+        // Without memory, they stay as they are.
+        let Ok(mut merged) = Chunk::new(CHUNK / 2, self.chunks.allocator()) else { return };
         for chunk in [one, two] {
             for (place, item) in chunk.items.iter().enumerate() {
                 let states = [Ready, Held, Evicted].into_iter().filter(|state| chunk.is(place, *state));
@@ -328,8 +324,10 @@ impl<T: Sequenced> Queue<T> {
 }
 
 impl<T: Sequenced> Chunk<T> {
-    fn new(heap: &Heap) -> Chunk<T> {
-        Chunk { first: u64::MAX, items: Vec::new_in(heap.clone()), bits: [0; STATES] }
+    fn new(capacity: usize, heap: &Heap) -> Result<Chunk<T>> {
+        let mut items = Vec::new_in(heap.clone());
+        reserve(&mut items, capacity)?;
+        Ok(Chunk { first: u64::MAX, items, bits: [0; STATES] })
     }
 
     /// Whether `push` may add an item. There must be no gap between two items of a chunk.
