@@ -100,15 +100,17 @@ impl Shared<Notifier> {
         let (sender, mut receiver) = oneshot::channel();
         // Under the lock, as in `notify`: the end of the wait is either seen here or finds the sender.
         let mut calls = lock(&self.calls);
-        calls.futures.retain(|sender| !sender.is_canceled());
+        let _dropped_after_the_lock: Vec<_> = calls.futures.extract_if(.., |it| it.is_canceled()).collect();
         calls.futures.extend(self.is_waiting().then_some(sender));
+        drop(calls);
         std::future::poll_fn(move |context| Pin::new(&mut receiver).poll(context).map(drop))
     }
 
     /// Calls the callback if a pull is waiting.
     pub(super) fn notify(&self) {
         let mut calls = lock(&self.calls);
-        if calls.callback.is_none() && calls.futures.is_empty() || !self.is_waiting.swap(false, AcqRel) {
+        let is_unheard = calls.callback.is_none() && calls.futures.iter().all(oneshot::Sender::is_canceled);
+        if is_unheard || !self.is_waiting.swap(false, AcqRel) {
             return;
         }
         calls.must_call = true;
