@@ -9,7 +9,7 @@
 //!
 //! The exceptions are the host's `increase`, and the one message that a cursor without a hard limit may load unpaid.
 
-use super::policy::{ACTIVE_MARK, Demand, Parent, mark_for, queue_room, room};
+use super::policy::{Demand, Parent, mark_for, queue_room, read_mark, room};
 use super::store::Message;
 use crate::error::Result;
 use crate::memory::Shared;
@@ -75,8 +75,8 @@ impl Account {
         if !is_below(self.budget.as_ref(), budget_mark) {
             return Some(Obstacle::Budget(budget_mark));
         }
-        let is_full = parent.refuses(rules.least_read(demand));
-        parent_mark.filter(|mark| is_full || !is_below(Some(parent), *mark)).map(Obstacle::Parent)
+        let is_full = || parent.refuses(rules.least_read(demand));
+        parent_mark.filter(|mark| is_full() || !is_below(Some(parent), *mark)).map(Obstacle::Parent)
     }
 
     /// Whether all parents let a new message stay in memory.
@@ -112,10 +112,12 @@ impl Account {
     /// Raises the claim to so many bytes, as far as the rules allow. Returns the bytes that may be read.
     pub fn claim_page(&mut self, demand: &Demand, bytes: u64) -> u64 {
         let (Some(parent), Some(budget)) = (self.usage.parent(), &self.budget) else { return bytes };
-        let free = self.parents().map(|(usage, parent)| room(used(usage), parent.limit, ACTIVE_MARK)).min();
+        let may_borrow = self.claim.loan > 0 || self.obstacle(demand).is_none();
+        let mark = read_mark(may_borrow) + 1;
+        let free = self.parents().map(|(usage, parent)| room(used(usage), parent.limit, mark)).min();
         let Some(free) = free else { return bytes };
         self.claim.free += parent.reserve_up_to(bytes.saturating_sub(self.claim.bytes()).min(free));
-        if self.claim.free >= bytes || self.claim.loan == 0 && self.obstacle(demand).is_some() {
+        if self.claim.free >= bytes || !may_borrow {
             return self.claim.free.min(bytes);
         }
         let loans = parent.path().zip(budget.path()).map(|(level, budget)| {

@@ -63,7 +63,7 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Turns the evicted entries at the end into a stored range. Without memory for that, they stay.
-    fn drop_last_entries(&mut self) {
+    pub(super) fn drop_last_entries(&mut self) {
         let last_ready = self.memory.last_before(u64::MAX, Ready).map_or(0, |message| message.sequence);
         let last_read = self.read.as_ref().map_or(0, |read| read.fetch.last);
         let needed = self.last_delivered.max(last_ready).max(last_read);

@@ -280,9 +280,9 @@ impl<S: Store> Cursor<S> {
         self.read.iter_mut().for_each(|read| read.is_stale = true);
         self.failure = None;
         self.forget_sizes();
-        if self.open_writes.len(Ready) == 0 {
-            self.stored.clear();
-        }
+        let first_open = self.first_open();
+        self.stored.iter_mut().for_each(|stored| stored.first = stored.first.max(first_open));
+        self.stored.retain(|stored| stored.first <= stored.last);
         self.account.release(freed);
         self.notify_if_ready();
     }
@@ -360,7 +360,9 @@ impl<S: Store> std::fmt::Debug for Cursor<S> {
 impl<S: Store> Drop for Cursor<S> {
     fn drop(&mut self) {
         self.remove_on_ready();
-        self.end_wait();
+        if self.notifier.is_waiting() || self.wants_memory() {
+            self.end_wait();
+        }
         while let Some(message) = self.memory.take(u64::MAX) {
             self.store.discard(&message);
         }

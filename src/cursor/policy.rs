@@ -5,10 +5,11 @@
 //! |---|---|
 //! | 70 % | new messages of any queue |
 //! | 90 % | pages, and new messages of queues whose consumers are less than a page or a share behind |
+//! | 95 % | pages of queues that may not borrow |
 //! | 98 % | new messages of queues whose consumers are at most half a share behind |
 //! | 100 % | what producers reserve |
 //!
-//! Further pages are borrowed from the *budget*, a tenth of the limit. So reads leave room for producers at first, and all
+//! From 90 % on, pages are borrowed from the *budget*, a tenth of the limit. So reads leave room for producers at first, and all
 //! together stay within 110 %. A queue's *share* is the budget divided by the number of queues.
 //!
 //! ```
@@ -25,10 +26,9 @@ use crate::error::{Error, Result};
 use crate::usage::BUDGETS;
 
 const IDLE_MARK: u32 = 70;
-pub(super) const ACTIVE_MARK: u32 = 90;
+const ACTIVE_MARK: u32 = 90;
 const LAST_MARK: u32 = 98;
-/// A read into free memory starts only below this percentage, so that single acknowledgements cause no short pages.
-pub(super) const READ_MARK: u32 = ACTIVE_MARK - 1;
+const PAGE_MARK: u32 = 95;
 
 /// How a cursor uses memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -214,10 +214,10 @@ impl Parent {
             return (mark_for(rest, self.budget()).unwrap_or(100), None);
         }
         // Consumers may wait for a whole batch, or for a reservation of their own. So only a small batch gets the last 2 %,
-        // and the budget keeps half a share for each other queue.
+        // and the budget keeps half a share for each queue.
         let is_small = queue.held_bytes < queue.page_bytes.min(self.limit / 100);
         let mark = self.before_message(if is_small { 100 } else { LAST_MARK }, queue);
-        (50 + (50 / self.queues) as u32, Some(mark.max(READ_MARK)))
+        (50, Some(mark.max(read_mark(false))))
     }
 
     /// The bytes of a borrowed page: the rest of the share, or up to half of the free memory, a share or what consumers want.
@@ -246,14 +246,20 @@ impl Parent {
     }
 }
 
+/// A read into free memory starts below this percentage, and ends 1 % above it, so that single acknowledgements cause no short
+/// pages. The budget comes before the last of this memory: both together then stay below the limit.
+pub(super) fn read_mark(may_borrow: bool) -> u32 {
+    (if may_borrow { ACTIVE_MARK } else { PAGE_MARK }) - 1
+}
+
 /// Whether a message whose bytes are reserved stays in memory beyond the marks, at least until its commit. To drop it would
 /// free nothing, so it stays unless the queue has a backlog: more committed messages than open writes.
 pub(super) fn keeps_reserved(messages: u64, open_writes: u64) -> bool {
     messages <= 2 * open_writes
 }
 
-/// Whether such a message stays after its commit. The marks apply to the committed bytes of the queue and its parents. A
-/// message that `is_next` for a consumer stays at any fill, if it would be read back at once.
+/// Whether such a message stays after its commit. The marks apply to the committed bytes of the queue and its parents. At any
+/// fill, what would be read back at once stays: up to half a share, and the message that `is_next` for a consumer.
 pub(super) fn keeps_committed(
     options: &Options,
     queue: &Demand,
@@ -261,7 +267,8 @@ pub(super) fn keeps_committed(
     (committed, limit): (u64, u64),
     mut parents: impl Iterator<Item = (u64, Parent)>,
 ) -> bool {
-    let stays = |room, most_held| room > 0 || is_next && queue.held_bytes <= most_held;
+    let kept = queue.held_bytes + if is_next { 0 } else { queue.cached_bytes };
+    let stays = |room, most| room > 0 || queue.has_consumers && kept <= most;
     (limit == 0 || stays(room(committed, limit, options.high_percent), 0))
         && parents
             .all(|(committed, it)| stays(room(committed, it.limit, it.cache_mark(queue)), it.share() / 2))

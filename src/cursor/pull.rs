@@ -45,6 +45,7 @@ impl<S: Store> Cursor<S> {
     }
 
     /// A pull ends without a wait.
+    #[cold]
     fn end_pull(&mut self) {
         self.end_requests(|_, _| true);
         self.release_claim_after_pull();

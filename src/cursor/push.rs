@@ -104,6 +104,7 @@ impl<S: Store> Cursor<S> {
     pub fn committed(&mut self, sequence: u64) -> Result<()> {
         if self.close_write(sequence)?.is_beyond_marks && !self.keeps_committed(sequence) {
             let freed = self.evict_one(sequence);
+            self.drop_last_entries();
             self.account.release(freed);
         }
         self.notify_if_ready();
@@ -163,7 +164,7 @@ impl<S: Store> Cursor<S> {
         let committed = |usage: &Usage| used(usage).saturating_sub(self.open_bytes);
         let mut demand = self.demand();
         demand.cached_bytes = demand.cached_bytes.saturating_sub(self.open_bytes);
-        let is_next = self.has_consumers && self.memory.front().is_some_and(|next| next.sequence == sequence);
+        let is_next = self.memory.front().is_some_and(|next| next.sequence == sequence);
         let parents = self.account.parents().map(|(usage, parent)| (committed(usage), parent));
         let own = (committed(&self.account.usage), self.account.usage.limit());
         policy::keeps_committed(&self.options, &demand, is_next, own, parents)

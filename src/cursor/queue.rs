@@ -139,9 +139,15 @@ impl<T: Sequenced> Queue<T> {
     /// Adds an item after all others, when there is memory for it.
     #[inline(always)]
     pub fn push(&mut self, item: T) {
-        let at = self.chunks.len() - 1;
-        self.enter(at, self.chunks[at].items.len(), Ready);
-        self.chunks[at].push(item, Ready);
+        if let Some(last) = self.chunks.last_mut() {
+            let is_first = last.bits[Ready as usize] == 0;
+            last.push(item, Ready);
+            if is_first {
+                self.next = self.next.min(self.chunks.len() - 1);
+                self.index.set(self.chunks.len() - 1, Ready as usize, true);
+            }
+            self.len[Ready as usize] += 1;
+        }
     }
 
     /// Adds items in a gap.

@@ -2,7 +2,7 @@
 //! one that answers later take the same path.
 
 use super::account::{Claim, is_below, used};
-use super::policy::{READ_MARK, Wait, queue_room};
+use super::policy::{Wait, queue_room, read_mark};
 use super::queue::State::{Evicted, Held, Ready};
 use super::queue::reserve;
 use super::store::{FETCH_STARTED, Fetch, Message, Store, check};
@@ -15,8 +15,6 @@ use allocator_api2::vec::Vec;
 pub(super) struct Read {
     pub fetch: Fetch,
     max_messages: usize,
-    /// It is for messages that have an entry in memory, not for a stored range.
-    is_for_evicted: bool,
     /// Messages that were removed meanwhile. The store may have read them before.
     removed: Vec<u64, Heap>,
     /// Nothing of its result can be trusted to exist.
@@ -132,7 +130,6 @@ impl<S: Store> Cursor<S> {
             // Some stores take 0 for "no limit".
             fetch: Fetch { first, last, max_bytes: self.account.claim_page(&demand, bytes).max(1) },
             max_messages: messages as usize,
-            is_for_evicted: first < self.first_stored(),
             removed: Vec::new_in(self.heap.clone()),
             is_stale: false,
         }
@@ -171,8 +168,9 @@ impl<S: Store> Cursor<S> {
             return Ok(kept);
         }
         reserve(&mut kept, page.len())?;
+        let is_for_evicted = read.fetch.first < self.first_stored();
         read.removed.sort_unstable();
-        kept.extend(page.iter().filter(|message| match read.is_for_evicted {
+        kept.extend(page.iter().filter(|message| match is_for_evicted {
             // The others are acknowledged, and the store has not deleted them yet.
             true => self.memory.contains(message.sequence, Evicted),
             false => read.removed.binary_search(&message.sequence).is_err(),
@@ -181,15 +179,15 @@ impl<S: Store> Cursor<S> {
         let is_next_read = self.memory.first_from(0, Evicted) >= read.fetch.first;
         // Consumers may have returned messages during the read. Then they have something to go on with.
         let is_next = is_next_read && self.memory.first_from(0, Ready) >= read.fetch.first;
-        let has_room = self.claim_rest(&kept) || is_next && self.may_overdraw();
-        let (fitting, bytes) =
-            self.account.charge_page(if has_room { &kept } else { &[] }, self.can_make_room());
+        let paid =
+            if self.claim_rest(&kept) { kept.len() } else { usize::from(is_next && self.may_overdraw()) };
+        let (fitting, bytes) = self.account.charge_page(&kept[..paid], self.can_make_room());
         let end_of_page = page.last().map_or(read.fetch.last, |message| message.sequence) + 1;
         let end = kept.get(fitting).map_or(end_of_page, |message| message.sequence);
         self.refused = kept.first().copied().filter(|_| fitting == 0 && is_next_read);
         self.sizes = page.iter().fold(None, Sizes::with).or(self.sizes);
         kept.truncate(fitting);
-        if read.is_for_evicted {
+        if is_for_evicted {
             self.restore_evicted(&kept, read.fetch.first..end);
         } else {
             self.memory.insert_page(&kept).inspect_err(|_| self.account.release_to_claim(bytes))?;
@@ -198,11 +196,11 @@ impl<S: Store> Cursor<S> {
         Ok(kept)
     }
 
-    /// Whether the parents have room for a page. Only a single message can be larger than the claim.
+    /// Whether the parents have room for a page. It exceeds the claim if it is one large message, or a limit is new.
     fn claim_rest(&mut self, page: &[Message]) -> bool {
-        let bytes = page.first().map_or(0, |message| message.size_bytes.into());
+        let bytes = page.iter().map(|message| u64::from(message.size_bytes)).sum();
         // Beyond the mark for pages the budget comes first, or large messages would take all free memory.
-        let may_reserve = is_below(self.account.usage.parent(), READ_MARK);
+        let may_reserve = is_below(self.account.usage.parent(), read_mark(true));
         self.account.claim_exactly(bytes, may_reserve, !self.may_overdraw())
             || self.account.claim_exactly(bytes, true, false)
     }

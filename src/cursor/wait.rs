@@ -4,7 +4,7 @@
 
 use super::Cursor;
 use super::account::{Obstacle, is_below};
-use super::policy::{READ_MARK, Wait, mark_for};
+use super::policy::{Wait, mark_for, read_mark};
 use super::store::Store;
 use crate::error::Result;
 use crate::usage::{Asker, Goal, Pending, tracker::full};
@@ -65,7 +65,8 @@ impl<S: Store> Cursor<S> {
         demand.message_bytes = demand.message_bytes.max(least);
         let obstacle = self.account.obstacle(&demand);
         // A message that was read and did not fit may exceed the budget, so it can also take the last free memory.
-        let free_mark = if obstacle.is_none() && refused.is_some() { 100 } else { READ_MARK };
+        let free_mark =
+            if obstacle.is_none() && refused.is_some() { 100 } else { read_mark(obstacle.is_none()) };
         let may_reserve = is_below(self.account.usage.parent(), free_mark);
         if self.account.claim_exactly(least, may_reserve, obstacle.is_none()) {
             return Ok(Goals::default());
@@ -103,7 +104,7 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Ends some requests. What they were granted goes to the claim.
-    #[inline(never)]
+    #[inline]
     pub(super) fn end_requests(&mut self, is_chosen: impl Fn(usize, &Pending) -> bool) {
         let claims = [&mut 0, &mut self.account.claim.free, &mut self.account.claim.loan];
         for (at, (request, claim)) in self.requests.iter_mut().zip(claims).enumerate() {
@@ -139,13 +140,18 @@ impl<S: Store> Cursor<S> {
     fn can_go_on(&mut self) -> bool {
         self.release_claim();
         let has_next = self.has_next();
-        let must_read = !has_next && self.next_range().is_ok();
+        let for_store = if has_next { None } else { self.next_range().err() };
+        let must_read = !has_next && for_store.is_none();
+        self.last_wait = self.last_wait.map(|last| for_store.unwrap_or(last));
         if must_read && self.failure.is_none() && !self.can_evict() {
             if self.has_answer() && !self.may_overdraw() {
                 return true;
             }
             // If a tracker refuses a request, the next pull returns the error.
-            if self.notifier.is_waiting() && matches!(self.claim_or_wait(), Ok(Some(_))) {
+            if self.notifier.is_waiting()
+                && let Ok(Some(wait)) = self.claim_or_wait()
+            {
+                self.last_wait = Some(wait);
                 return false;
             }
         }

@@ -92,6 +92,32 @@ fn a_hard_limit_expects_a_page_after_a_small_message() {
     assert!((1_000..=1_126).contains(&reads), "{reads}");
 }
 
+#[test]
+fn a_limit_that_is_set_during_the_reads_holds() {
+    let broker = tracker(0, None);
+    let new = |_| Queue::new(&broker, 1_000, 4 * KIB).with_async_store().with_hard_limit();
+    let mut queues: Vec<_> = (0..100).map(new).collect();
+    queues.iter_mut().for_each(Queue::pull_all);
+    broker.set_limit(MIB).unwrap();
+    assert!(queues.iter_mut().all(Queue::finish_read));
+    assert!(bytes(&broker) <= MIB + MIB / 10);
+}
+
+#[test]
+fn a_queue_returns_to_memory_after_reserved_writes_were_evicted() {
+    let mut queue = Queue::new(&broker(GIB / 4 * 3), 0, KIB).with_async_store();
+    let usage = queue.usage.clone();
+    for sequence in 1..=10 {
+        queue
+            .cursor
+            .push_reserved(queue.disk.message(sequence), &mut usage.try_acquire(KIB).ok(), true)
+            .unwrap();
+    }
+    (1..=10).for_each(|sequence| queue.cursor.committed(sequence).unwrap());
+    assert_eq!(queue.pull(1), Err(Wait::Commit));
+    assert_eq!(queue.cursor.push(queue.disk.message(11), false), Ok(true));
+}
+
 /// The heap maps the large blocks that it counts.
 #[test]
 fn the_buffer_of_a_read_is_not_mapped() {

@@ -109,12 +109,20 @@ fn a_hard_limit_claims_a_page_but_loads_only_its_share() {
 }
 
 #[test]
-fn a_batch_may_borrow_what_no_other_queue_needs() {
-    let broker = tracker(100 * MIB, None);
-    broker.increase(85 * MIB).unwrap();
-    let mut queue = Queue::new(&broker, 1_000, 64 * KIB);
-    queue.pull_all();
-    assert_eq!(broker.percent(), 98);
+fn batches_that_fit_together_do_not_stop_each_other() {
+    for (count, batch) in [(100, 100), (1_000, 10)] {
+        let broker = broker(GIB / 100 * 85);
+        let mut queues: Vec<_> = (0..count).map(|_| Queue::new(&broker, 100_000, 8 * KIB)).collect();
+        let options = Options { lazy_dispatch: true, ..Options::default() };
+        queues.iter_mut().for_each(|queue| queue.cursor.configure(options).unwrap());
+        for step in 0..10 * count {
+            let queue = &mut queues[step % count];
+            queue.ack_all();
+            while queue.held.len() < batch {
+                queue.pull(batch - queue.held.len()).expect("the rest of the batch");
+            }
+        }
+    }
 }
 
 /// Consumers take all that they get, and acknowledge one message at a time. Returns the numbers of wake-ups and reads.
@@ -184,7 +192,9 @@ fn produce(queue: &mut Queue, open: u64, group: u64, consume: impl Fn(&mut Queue
 
 #[test]
 fn open_writes_cause_no_reads_while_consumers_keep_up() {
-    for (used, open, group, max) in [(0, 800, 1, 1), (0, 1_000, 500, 5_000), (GIB - MIB, 10, 1, 50)] {
+    for (used, open, group, max) in
+        [(0, 800, 1, 1), (0, 1_000, 500, 5_000), (GIB - MIB, 10, 1, 50), (GIB - MIB, 10, 5, 50)]
+    {
         let mut queue = Queue::new(&broker(used), 0, 100);
         queue.usage.set_limit(100_000).unwrap();
         queue.pull_all();

@@ -1,8 +1,10 @@
 //! A wait ends when it can, and queues that wait or borrow are fair to others.
 
 use crate::broker::{GIB, KIB, MIB, Queue, broker, empty_queues};
+use crate::store::TestStore;
 use crate::{bytes, tracker};
-use queuecore::cursor::Wait;
+use queuecore::Heap;
+use queuecore::cursor::{Cursor, Message, Options, Wait};
 
 /// A queue whose consumers hold all that it has loaded, and whose other messages are in the store.
 fn holding(mut queue: Queue, messages: usize) -> Queue {
@@ -112,4 +114,16 @@ fn a_higher_limit_wakes_a_queue_whose_message_exceeded_the_limit_or_the_budget()
         assert!(queue.is_ready());
         assert_eq!(queue.pull(1), Ok(1));
     }
+}
+
+#[test]
+fn a_dropped_future_leaves_the_wake_up_to_a_later_callback() {
+    let mut cursor =
+        Cursor::new(broker(0), TestStore::with([]), Options::default(), &Heap::default()).unwrap();
+    cursor.pull(1, drop).unwrap();
+    drop(cursor.ready());
+    cursor.push(Message { sequence: 1, ..Message::default() }, false).unwrap();
+    let (sender, calls) = std::sync::mpsc::channel();
+    cursor.on_ready(move || sender.send(()).unwrap()).unwrap();
+    assert_eq!(calls.try_iter().count(), 1);
 }
