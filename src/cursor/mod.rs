@@ -43,7 +43,6 @@ use crate::usage::Usage;
 use account::Account;
 use allocator_api2::vec::Vec;
 use policy::Demand;
-use push::OpenWrite;
 use queue::State::{Evicted, Held, Ready};
 use queue::{Queue, reserve};
 use read::{Read, Sizes};
@@ -89,12 +88,14 @@ pub struct Cursor<S: Store> {
     /// The usage has reached the high mark, and has not been below 7/8 of it since.
     is_full: bool,
     store: S,
-    memory: Queue<Message>,
+    memory: Queue,
     /// The size of the messages that consumers hold.
     held_bytes: u64,
-    /// The messages whose write is not committed yet, and the size of those that stayed in memory.
-    open_writes: Queue<OpenWrite>,
+    /// The messages whose write is not committed yet, and their bytes. One that did not stay in memory has none.
+    open_writes: Queue,
     open_bytes: u64,
+    /// The last message that stayed in memory only because its bytes were reserved.
+    last_beyond_marks: u64,
     /// The ranges that are only in the store, in order.
     stored: Vec<Stored, Heap>,
     /// The last sequence that was pushed.
@@ -141,6 +142,7 @@ impl<S: Store> Cursor<S> {
             memory: Queue::new(heap),
             held_bytes: 0,
             open_bytes: 0,
+            last_beyond_marks: 0,
             open_writes: Queue::new(heap),
             stored: Vec::new_in(heap.clone()),
             last: 0,

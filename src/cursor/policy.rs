@@ -78,6 +78,19 @@ impl Options {
         self.high_percent - if was_full { self.high_percent / 8 } else { 0 }
     }
 
+    /// Whether a message whose bytes are reserved stays in memory beyond the marks: an open write, since to drop it would
+    /// free nothing, or one that an idle consumer takes at once. Not behind a backlog: more committed messages than `open` ones.
+    pub(super) fn keeps_reserved(&self, queue: &Demand, is_open: bool, messages: u64, open: u64) -> bool {
+        !self.bypass_cache
+            && messages <= 2 * open
+            && (is_open || queue.has_consumers && queue.held_bytes == 0)
+    }
+
+    /// Whether such a message stays after its commit, as far as the queue's limit (0: none) goes. Only `committed` bytes count.
+    pub(super) fn keeps_committed(&self, committed: u64, limit: u64, queue: &Demand) -> bool {
+        limit == 0 || room(committed, limit, self.high_percent) > 0 || queue.keeps_up(0)
+    }
+
     /// Whether a page may have more messages than consumers ask for. Where memory is short, the first one may not: after
     /// a restart, thousands of queues would fill the rest with messages that nobody takes.
     pub(super) fn prefetches(&self, queue: &Demand, is_parent_below: impl Fn(u32) -> bool) -> bool {
@@ -130,6 +143,13 @@ impl Default for Demand {
     }
 }
 
+impl Demand {
+    /// Whether consumers are at most so many bytes behind. What they would read back at once stays in memory at any fill.
+    fn keeps_up(&self, bytes: u64) -> bool {
+        self.has_consumers && self.held_bytes + self.cached_bytes <= bytes
+    }
+}
+
 /// A limit that several queues share. Where a queue has more than one, the strictest answer counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Parent {
@@ -174,6 +194,11 @@ impl Parent {
             size if size <= self.limit => mark,
             size => u64::from(mark).saturating_sub(size / self.limit) as u32,
         }
+    }
+
+    /// Whether a reserved message stays after its commit. Only `committed` bytes count.
+    pub(super) fn keeps_committed(self, committed: u64, queue: &Demand) -> bool {
+        room(committed, self.limit, self.cache_mark(queue)) > 0 || queue.keeps_up(self.share() / 2)
     }
 
     /// For a broker with its own cursors: how many bytes a queue may read into the free memory, if `usage` bytes are in
@@ -250,28 +275,6 @@ impl Parent {
 /// pages. The budget comes before the last of this memory: both together then stay below the limit.
 pub(super) fn read_mark(may_borrow: bool) -> u32 {
     (if may_borrow { ACTIVE_MARK } else { PAGE_MARK }) - 1
-}
-
-/// Whether a message whose bytes are reserved stays in memory beyond the marks, at least until its commit. To drop it would
-/// free nothing, so it stays unless the queue has a backlog: more committed messages than open writes.
-pub(super) fn keeps_reserved(messages: u64, open_writes: u64) -> bool {
-    messages <= 2 * open_writes
-}
-
-/// Whether such a message stays after its commit. The marks apply to the committed bytes of the queue and its parents. At any
-/// fill, what would be read back at once stays: up to half a share, and the message that `is_next` for a consumer.
-pub(super) fn keeps_committed(
-    options: &Options,
-    queue: &Demand,
-    is_next: bool,
-    (committed, limit): (u64, u64),
-    mut parents: impl Iterator<Item = (u64, Parent)>,
-) -> bool {
-    let kept = queue.held_bytes + if is_next { 0 } else { queue.cached_bytes };
-    let stays = |room, most| room > 0 || queue.has_consumers && kept <= most;
-    (limit == 0 || stays(room(committed, limit, options.high_percent), 0))
-        && parents
-            .all(|(committed, it)| stays(room(committed, it.limit, it.cache_mark(queue)), it.share() / 2))
 }
 
 /// The bytes from a usage up to a percentage of a limit.

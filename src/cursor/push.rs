@@ -1,28 +1,14 @@
 //! How a new message enters a queue, from its push to its commit.
 
 use super::account::used;
-use super::policy::{self, Demand};
+use super::policy::Demand;
 use super::queue::State::{Evicted, Ready};
-use super::queue::{self, reserve};
+use super::queue::reserve;
 use super::read::{Read, Sizes};
 use super::{Cursor, Message, Store, Stored, not_found};
 use crate::error::{Error, Result};
 use crate::memory::Shared;
 use crate::usage::{Reservation, Usage};
-
-#[derive(Clone, Copy)]
-pub(super) struct OpenWrite {
-    pub sequence: u64,
-    bytes: u32,
-    /// It is in memory only because its bytes were reserved.
-    is_beyond_marks: bool,
-}
-
-impl queue::Sequenced for OpenWrite {
-    fn sequence(&self) -> u64 {
-        self.sequence
-    }
-}
 
 impl<S: Store> Cursor<S> {
     /// Adds a new message. Returns whether it stays in memory; if not, the host can free its body once it is written.
@@ -70,11 +56,9 @@ impl<S: Store> Cursor<S> {
         let demand = Demand { message_bytes: if is_counted { 0 } else { size }, ..self.demand() };
         let is_full = !usage.is_below(self.options.full_mark(self.is_full));
         let mut stays = !is_full && self.is_caching() && self.account.may_cache(&demand);
-        let is_beyond_marks = !stays
-            && is_counted
-            && (is_open || self.has_consumers && self.held_bytes == 0)
-            && self.keeps_reserved();
-        stays |= is_beyond_marks;
+        if !stays && is_counted && self.keeps_reserved(is_open) {
+            (stays, self.last_beyond_marks) = (true, sequence);
+        }
         if stays {
             self.memory.reserve(self.stored.last().map_or(0, |stored| stored.last))?;
             stays = is_counted || usage.try_reserve(size).is_ok();
@@ -90,19 +74,20 @@ impl<S: Store> Cursor<S> {
         }
         self.is_full = is_full;
         if is_open {
-            let bytes = if stays { message.size_bytes } else { 0 };
-            self.open_writes.push(OpenWrite { sequence, bytes, is_beyond_marks });
-            self.open_bytes += u64::from(bytes);
+            let size_bytes = if stays { message.size_bytes } else { 0 };
+            self.open_writes.push(Message { size_bytes, ..message });
+            self.open_bytes += u64::from(size_bytes);
         }
         self.last = sequence;
         self.notify_if_ready();
         Ok(stays)
     }
 
-    /// The write of a message is complete. If `push_reserved` has kept it beyond the high mark and consumers do not keep
-    /// up, it is evicted now.
+    /// The write of a message is complete. While `push_reserved` keeps open writes beyond the marks, the message is
+    /// evicted unless the committed messages are within them.
     pub fn committed(&mut self, sequence: u64) -> Result<()> {
-        if self.close_write(sequence)?.is_beyond_marks && !self.keeps_committed(sequence) {
+        self.close_write(sequence)?;
+        if sequence <= self.last_beyond_marks && !self.keeps_committed(sequence) {
             let freed = self.evict_one(sequence);
             self.drop_last_entries();
             self.account.release(freed);
@@ -153,27 +138,26 @@ impl<S: Store> Cursor<S> {
     }
 
     #[inline(never)]
-    fn keeps_reserved(&self) -> bool {
+    fn keeps_reserved(&self, is_open: bool) -> bool {
         let in_memory: usize = self.memory.len(Ready) + self.memory.len(Evicted);
         let messages = in_memory as u64 + self.stored.iter().map(|stored| stored.count).sum::<u64>();
-        !self.options.bypass_cache && policy::keeps_reserved(messages, self.open_writes.len(Ready) as u64)
+        self.options.keeps_reserved(&self.demand(), is_open, messages, self.open_writes.len(Ready) as u64)
     }
 
     #[inline(never)]
     fn keeps_committed(&self, sequence: u64) -> bool {
         let committed = |usage: &Usage| used(usage).saturating_sub(self.open_bytes);
-        let mut demand = self.demand();
-        demand.cached_bytes = demand.cached_bytes.saturating_sub(self.open_bytes);
+        let (mut demand, own) = (self.demand(), &self.account.usage);
         let is_next = self.memory.front().is_some_and(|next| next.sequence == sequence);
-        let parents = self.account.parents().map(|(usage, parent)| (committed(usage), parent));
-        let own = (committed(&self.account.usage), self.account.usage.limit());
-        policy::keeps_committed(&self.options, &demand, is_next, own, parents)
+        demand.cached_bytes = if is_next { 0 } else { demand.cached_bytes.saturating_sub(self.open_bytes) };
+        self.options.keeps_committed(committed(own), own.limit(), &demand)
+            && self.account.parents().all(|(usage, it)| it.keeps_committed(committed(usage), &demand))
     }
 
     #[inline]
-    fn close_write(&mut self, sequence: u64) -> Result<OpenWrite> {
+    fn close_write(&mut self, sequence: u64) -> Result<()> {
         let write = self.open_writes.remove(sequence, Ready).ok_or(not_found(sequence))?;
-        self.open_bytes -= u64::from(write.bytes);
-        Ok(write)
+        self.open_bytes -= u64::from(write.size_bytes);
+        Ok(())
     }
 }

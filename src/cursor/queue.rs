@@ -4,6 +4,7 @@
 //! Messages are stored in chunks: the queue never copies all of them to grow.
 
 use super::chunk_index::{ChunkIndex, STATES, below};
+use super::store::Message;
 use crate::error::{Error, Result};
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
@@ -11,11 +12,6 @@ use std::ops::Range;
 
 /// The most items of a chunk: one for each bit of a `u64`.
 const CHUNK: usize = 64;
-
-/// An item that knows its place in the queue.
-pub(super) trait Sequenced: Copy {
-    fn sequence(&self) -> u64;
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
@@ -28,8 +24,8 @@ pub(super) enum State {
 }
 use State::*;
 
-pub(super) struct Queue<T> {
-    chunks: Vec<Chunk<T>, Heap>,
+pub(super) struct Queue {
+    chunks: Vec<Chunk, Heap>,
     index: ChunkIndex,
     /// The number of empty chunks. They are removed together, when they are the majority.
     empty: usize,
@@ -41,16 +37,16 @@ pub(super) struct Queue<T> {
     len: [usize; STATES],
 }
 
-struct Chunk<T> {
+struct Chunk {
     /// The sequence of the first item; `u64::MAX` if the last chunk is empty. It never falls from one chunk to the next.
     first: u64,
-    items: Vec<T, Heap>,
+    items: Vec<Message, Heap>,
     /// For each state, a bit for each item. An item in none was removed.
     bits: [u64; STATES],
 }
 
-impl<T: Sequenced> Queue<T> {
-    pub fn new(heap: &Heap) -> Queue<T> {
+impl Queue {
+    pub fn new(heap: &Heap) -> Queue {
         Queue {
             chunks: Vec::new_in(heap.clone()),
             index: ChunkIndex::new(heap),
@@ -69,7 +65,7 @@ impl<T: Sequenced> Queue<T> {
 
     /// The first ready item.
     #[inline]
-    pub fn front(&self) -> Option<&T> {
+    pub fn front(&self) -> Option<&Message> {
         let chunk = self.chunks.get(self.next)?;
         Some(&chunk.items[chunk.bits[Ready as usize].trailing_zeros() as usize])
     }
@@ -93,11 +89,11 @@ impl<T: Sequenced> Queue<T> {
             chunk.items.get((chunk.bits[state as usize] & mask).trailing_zeros() as usize)
         };
         let item = first(at, !before).or_else(|| first(self.index.first_from(at + 1, state as usize)?, !0));
-        item.map_or(u64::MAX, T::sequence)
+        item.map_or(u64::MAX, |item| item.sequence)
     }
 
     /// The last item in this state whose sequence is below `end`.
-    pub fn last_before(&self, end: u64, state: State) -> Option<T> {
+    pub fn last_before(&self, end: u64, state: State) -> Option<Message> {
         if self.len(state) == 0 {
             return None;
         }
@@ -112,7 +108,7 @@ impl<T: Sequenced> Queue<T> {
     /// The chunk where a sequence belongs, and a bit for each of its items before that. There must be a chunk.
     fn split(&self, sequence: u64) -> (usize, u64) {
         let at = self.chunks.partition_point(|chunk| chunk.first < sequence).saturating_sub(1);
-        (at, below(self.chunks[at].items.partition_point(|item| item.sequence() < sequence)))
+        (at, below(self.chunks[at].items.partition_point(|item| item.sequence < sequence)))
     }
 
     /// Makes sure that the next `push` needs no memory. `gap` is the last sequence that `insert_page` may still have to
@@ -138,7 +134,7 @@ impl<T: Sequenced> Queue<T> {
 
     /// Adds an item after all others, when there is memory for it.
     #[inline(always)]
-    pub fn push(&mut self, item: T) {
+    pub fn push(&mut self, item: Message) {
         if let Some(last) = self.chunks.last_mut() {
             let is_first = last.bits[Ready as usize] == 0;
             last.push(item, Ready);
@@ -151,8 +147,8 @@ impl<T: Sequenced> Queue<T> {
     }
 
     /// Adds items in a gap.
-    pub fn insert_page(&mut self, page: &[T]) -> Result<()> {
-        let Some(first) = page.first().map(T::sequence) else { return Ok(()) };
+    pub fn insert_page(&mut self, page: &[Message]) -> Result<()> {
+        let Some(first) = page.first().map(|item| item.sequence) else { return Ok(()) };
         let mut chunks = Vec::new_in(self.chunks.allocator().clone());
         reserve(&mut chunks, page.len().div_ceil(CHUNK))?;
         for items in page.chunks(CHUNK) {
@@ -171,9 +167,9 @@ impl<T: Sequenced> Queue<T> {
 
     /// Gives the first ready item to a consumer, if its sequence is below `end`.
     #[inline(always)]
-    pub fn take(&mut self, end: u64) -> Option<T> {
+    pub fn take(&mut self, end: u64) -> Option<Message> {
         let item = *self.front()?;
-        if item.sequence() >= end {
+        if item.sequence >= end {
             return None;
         }
         let place = self.chunks[self.next].bits[Ready as usize].trailing_zeros();
@@ -184,7 +180,7 @@ impl<T: Sequenced> Queue<T> {
 
     /// Changes the state of the item with this sequence, if it is `from`.
     #[inline(always)]
-    pub fn set_state(&mut self, sequence: u64, from: State, to: State) -> Option<&mut T> {
+    pub fn set_state(&mut self, sequence: u64, from: State, to: State) -> Option<&mut Message> {
         let (at, place) = self.find(sequence, from)?;
         self.enter(at, place, to);
         self.leave(at, place, from);
@@ -220,7 +216,7 @@ impl<T: Sequenced> Queue<T> {
     /// Removes the item with this sequence if it is in this state.
     // Always inlined: an acknowledgement needs only the size of a message, not a copy.
     #[inline(always)]
-    pub fn remove(&mut self, sequence: u64, state: State) -> Option<T> {
+    pub fn remove(&mut self, sequence: u64, state: State) -> Option<Message> {
         let (at, place) = self.find(sequence, state)?;
         self.leave(at, place, state);
         let chunk = &self.chunks[at];
@@ -237,7 +233,7 @@ impl<T: Sequenced> Queue<T> {
     pub fn truncate(&mut self, start: u64) {
         let old_len = self.chunks.len();
         while let Some(chunk) = self.chunks.last_mut() {
-            let stay = chunk.items.partition_point(|item| item.sequence() < start);
+            let stay = chunk.items.partition_point(|item| item.sequence < start);
             self.empty = self.empty.saturating_sub(chunk.items.is_empty().into());
             self.len[Evicted as usize] -= (chunk.bits[Evicted as usize] & !below(stay)).count_ones() as usize;
             chunk.bits[Evicted as usize] &= below(stay);
@@ -253,7 +249,7 @@ impl<T: Sequenced> Queue<T> {
     /// The chunk of an item in this state, and its place there.
     #[inline(always)]
     fn find(&mut self, sequence: u64, state: State) -> Option<(usize, usize)> {
-        let begins_before = |chunk: &Chunk<T>| chunk.first <= sequence;
+        let begins_before = |chunk: &Chunk| chunk.first <= sequence;
         let [is_recent, is_later] =
             [0, 1].map(|offset| self.chunks.get(self.recent + offset).is_some_and(begins_before));
         if !is_recent || is_later {
@@ -262,8 +258,8 @@ impl<T: Sequenced> Queue<T> {
         let chunk = &self.chunks[self.recent];
         // Most sequences have no gaps.
         let mut place = (sequence - chunk.first) as usize;
-        if chunk.items.get(place).is_none_or(|item| item.sequence() != sequence) {
-            place = chunk.items.binary_search_by_key(&sequence, T::sequence).ok()?;
+        if chunk.items.get(place).is_none_or(|item| item.sequence != sequence) {
+            place = chunk.items.binary_search_by_key(&sequence, |item| item.sequence).ok()?;
         }
         chunk.is(place, state).then_some((self.recent, place))
     }
@@ -329,8 +325,8 @@ impl<T: Sequenced> Queue<T> {
     }
 }
 
-impl<T: Sequenced> Chunk<T> {
-    fn new(capacity: usize, heap: &Heap) -> Result<Chunk<T>> {
+impl Chunk {
+    fn new(capacity: usize, heap: &Heap) -> Result<Chunk> {
         let mut items = Vec::new_in(heap.clone());
         reserve(&mut items, capacity)?;
         Ok(Chunk { first: u64::MAX, items, bits: [0; STATES] })
@@ -339,14 +335,14 @@ impl<T: Sequenced> Chunk<T> {
     /// Whether `push` may add an item. There must be no gap between two items of a chunk.
     #[inline]
     fn has_room(&self, gap: u64) -> bool {
-        let is_after_gap = || self.items.last().is_none_or(|last| last.sequence() > gap);
+        let is_after_gap = || self.items.last().is_none_or(|last| last.sequence > gap);
         self.items.len() < CHUNK && (gap == 0 || is_after_gap())
     }
 
     #[inline(always)]
-    fn push(&mut self, item: T, state: State) {
+    fn push(&mut self, item: Message, state: State) {
         if self.items.is_empty() {
-            self.first = item.sequence();
+            self.first = item.sequence;
         }
         self.bits[state as usize] |= 1 << self.items.len();
         self.items.push(item);
@@ -378,10 +374,8 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    impl Sequenced for u64 {
-        fn sequence(&self) -> u64 {
-            *self
-        }
+    fn message(sequence: u64) -> Message {
+        Message { sequence, ..Message::default() }
     }
 
     #[test]
@@ -403,7 +397,10 @@ mod tests {
                         queue.first_from(at, Ready),
                         ready.range(at..).next().map_or(u64::MAX, |item| *item)
                     );
-                    assert_eq!(queue.last_before(at, Held), held.range(..at).next_back().copied());
+                    assert_eq!(
+                        queue.last_before(at, Held),
+                        held.range(..at).next_back().copied().map(message)
+                    );
                 }
                 // Consumers hold everything before a gap.
                 1..20 if gap.is_empty() => {
@@ -412,43 +409,43 @@ mod tests {
                     gap = last + 1..last + 1 + number % 300;
                     last = gap.end;
                     queue.reserve(gap.end - 1).expect("memory");
-                    queue.push(last);
+                    queue.push(message(last));
                     ready.insert(last);
                 }
                 20..40 if ready.first().is_none_or(|first| *first >= gap.end) => {
-                    let page: std::vec::Vec<_> = gap.by_ref().take(100).collect();
+                    let page: std::vec::Vec<_> = gap.by_ref().take(100).map(message).collect();
                     queue.insert_page(&page).expect("memory");
-                    ready.extend(page);
+                    ready.extend(page.iter().map(|item| item.sequence));
                 }
                 40..500 if is_growing => {
                     last += 1 + number % 8 / 7;
                     queue.reserve(if gap.is_empty() { 0 } else { gap.end - 1 }).expect("memory");
-                    queue.push(last);
+                    queue.push(message(last));
                     ready.insert(last);
                 }
                 40..700 => {
                     let end = if gap.is_empty() { u64::MAX } else { gap.start };
                     let first = ready.first().copied().filter(|first| *first < end);
                     held.extend(first.and_then(|first| ready.take(&first)));
-                    assert_eq!(queue.take(end), first);
+                    assert_eq!(queue.take(end), first.map(message));
                 }
                 700..720 => {
                     let item = held.take(&pick(&held));
                     ready.extend(item);
-                    assert_eq!(queue.set_state(item.unwrap_or(0), Held, Ready).copied(), item);
+                    assert_eq!(queue.set_state(item.unwrap_or(0), Held, Ready).copied(), item.map(message));
                 }
                 720..730 => {
                     let item = pick(&ready);
                     assert_eq!(queue.remove(item, Held), None);
-                    assert_eq!(queue.remove(item, Ready), ready.take(&item));
+                    assert_eq!(queue.remove(item, Ready), ready.take(&item).map(message));
                 }
                 _ => {
                     let item = pick(&held);
                     assert_eq!(queue.remove(item, Ready), None);
-                    assert_eq!(queue.remove(item, Held), held.take(&item));
+                    assert_eq!(queue.remove(item, Held), held.take(&item).map(message));
                 }
             }
-            assert_eq!(queue.front(), ready.first());
+            assert_eq!(queue.front().map(|item| &item.sequence), ready.first());
             assert_eq!(queue.contains(number % (last + 1), Ready), ready.contains(&(number % (last + 1))));
             assert_eq!((queue.len(Ready), queue.len(Held)), (ready.len(), held.len()));
         }
@@ -459,7 +456,7 @@ mod tests {
         let mut queue = Queue::new(&Heap::default());
         for item in 1..=100_000_u64 {
             queue.reserve(0).expect("memory");
-            queue.push(item);
+            queue.push(message(item));
             queue.take(u64::MAX);
             if item > 1_000 && item % 64 != 0 {
                 queue.remove(item - 1_000, Held);

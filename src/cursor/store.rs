@@ -1,6 +1,5 @@
 //! What a cursor knows of a message, and how it reads messages from the host's store.
 
-use super::queue::Sequenced;
 use crate::error::{Error, Result};
 
 /// A message, as the cursor knows it.
@@ -15,13 +14,6 @@ pub struct Message {
     pub size_bytes: u32,
     /// How often consumers returned it.
     pub redeliveries: u32,
-}
-
-impl Sequenced for Message {
-    #[inline]
-    fn sequence(&self) -> u64 {
-        self.sequence
-    }
 }
 
 /// Which messages a store should return.
