@@ -3,8 +3,8 @@
 //!
 //! There is a bit for each chunk and state, and above those a bit for each word that is not 0.
 
-use crate::error::{Error, Result};
-use crate::memory::Heap;
+use crate::error::Result;
+use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
 
 pub(super) const STATES: usize = 3;
@@ -23,7 +23,7 @@ impl ChunkIndex {
     pub fn reserve(&mut self, chunks: usize) -> Result<()> {
         for (bits, per_word) in [(&mut self.words, 64 * 64), (&mut self.chunks, 64)] {
             let len = chunks.div_ceil(per_word).max(bits.len());
-            bits.try_reserve(len - bits.len()).map_err(|_| Error::NoMemory)?;
+            reserve(bits, len - bits.len())?;
             bits.resize(len, [0; STATES]);
         }
         Ok(())

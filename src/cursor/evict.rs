@@ -4,10 +4,10 @@
 //! redelivery count, or that it is not acknowledged like its neighbours. The others become a stored range.
 
 use super::queue::State::{Evicted, Ready};
-use super::queue::reserve;
 use super::read::Sizes;
 use super::store::{Message, Store};
 use super::{Cursor, Stored};
+use crate::memory::reserve;
 use std::ops::Range;
 
 impl<S: Store> Cursor<S> {

@@ -38,13 +38,13 @@ pub use stats::{DetailedStats, Stats};
 pub use store::{FETCH_STARTED, Fetch, Message, Store};
 
 use crate::error::{Error, Result};
-use crate::memory::{Heap, Shared};
+use crate::memory::{Heap, Shared, reserve};
 use crate::usage::Usage;
 use account::Account;
 use allocator_api2::vec::Vec;
 use policy::Demand;
+use queue::Queue;
 use queue::State::{Evicted, Held, Ready};
-use queue::{Queue, reserve};
 use read::{Read, Sizes};
 use ready::Notifier;
 use wait::Requests;

@@ -184,12 +184,7 @@ impl Parent {
             true if scaled <= self.limit || queue.cached_bytes < queue.page_bytes => ACTIVE_MARK,
             _ => IDLE_MARK,
         };
-        self.before_message(mark, queue)
-    }
-
-    /// Lowers a mark, so that the message takes the usage at most 1 % beyond it.
-    #[inline]
-    fn before_message(self, mark: u32, queue: &Demand) -> u32 {
+        // No message takes the usage more than 1 % beyond the mark.
         match queue.message_bytes.saturating_mul(100) {
             size if size <= self.limit => mark,
             size => u64::from(mark).saturating_sub(size / self.limit) as u32,
@@ -241,8 +236,7 @@ impl Parent {
         // Consumers may wait for a whole batch, or for a reservation of their own. So only a small batch gets the last 2 %,
         // and the budget keeps half a share for each queue.
         let is_small = queue.held_bytes < queue.page_bytes.min(self.limit / 100);
-        let mark = self.before_message(if is_small { 100 } else { LAST_MARK }, queue);
-        (50, Some(mark.max(read_mark(false))))
+        (50, Some(if is_small { 100 } else { LAST_MARK }))
     }
 
     /// The bytes of a borrowed page: the rest of the share, or up to half of the free memory, a share or what consumers want.

@@ -3,11 +3,10 @@
 use super::account::used;
 use super::policy::Demand;
 use super::queue::State::{Evicted, Ready};
-use super::queue::reserve;
 use super::read::{Read, Sizes};
 use super::{Cursor, Message, Store, Stored, not_found};
 use crate::error::{Error, Result};
-use crate::memory::Shared;
+use crate::memory::{Shared, reserve};
 use crate::usage::{Reservation, Usage};
 
 impl<S: Store> Cursor<S> {

@@ -5,8 +5,8 @@
 
 use super::chunk_index::{ChunkIndex, STATES, below};
 use super::store::Message;
-use crate::error::{Error, Result};
-use crate::memory::Heap;
+use crate::error::Result;
+use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
 use std::ops::Range;
 
@@ -357,16 +357,6 @@ impl Chunk {
     fn len(&self) -> usize {
         (self.bits[0] | self.bits[1] | self.bits[2]).count_ones() as usize
     }
-}
-
-/// Makes room for more items.
-#[inline]
-pub(super) fn reserve<T>(items: &mut Vec<T, Heap>, count: usize) -> Result<()> {
-    #[cold]
-    fn grow<T>(items: &mut Vec<T, Heap>, count: usize) -> Result<()> {
-        items.try_reserve(count).map_err(|_| Error::NoMemory)
-    }
-    if items.capacity() - items.len() >= count { Ok(()) } else { grow(items, count) }
 }
 
 #[cfg(all(test, not(loom)))]

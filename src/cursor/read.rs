@@ -4,11 +4,10 @@
 use super::account::{Claim, is_below, used};
 use super::policy::{Wait, queue_room, read_mark};
 use super::queue::State::{Evicted, Held, Ready};
-use super::queue::reserve;
 use super::store::{FETCH_STARTED, Fetch, Message, Store, check};
 use super::{Cursor, Stored};
 use crate::error::{Error, Result};
-use crate::memory::Heap;
+use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
 
 /// A read that the store has not finished.
@@ -60,7 +59,8 @@ impl<S: Store> Cursor<S> {
     pub fn fetched(&mut self, page: std::result::Result<&[Message], i32>) -> Result<()> {
         let read = self.read.take().ok_or(Error::Misuse("cursor", "has no read in progress"))?;
         let is_stale = read.is_stale;
-        let result = self.finish_read(read, page.map(<[_]>::len), page.unwrap_or_default());
+        let result =
+            self.finish_read(read, page.map(<[_]>::len).map_err(Error::Store), page.unwrap_or_default());
         self.failure = result.err().filter(|_| !is_stale);
         self.notify_if_ready();
         Ok(())
@@ -75,11 +75,8 @@ impl<S: Store> Cursor<S> {
             let last = self.memory.last_before(end, Evicted).map_or(evicted, |message| message.sequence);
             Stored { first: evicted, last, count: last - evicted + 1 }
         } else {
-            *self.stored.first().ok_or(if self.memory.len(Ready) == 0 {
-                Wait::Messages
-            } else {
-                Wait::Commit
-            })?
+            let wait = if self.memory.len(Ready) == 0 { Wait::Messages } else { Wait::Commit };
+            *self.stored.first().ok_or(wait)?
         };
         let last = range.last.min(self.first_open() - 1);
         if last < range.first || self.read.is_some() {
@@ -99,7 +96,7 @@ impl<S: Store> Cursor<S> {
 
         self.stats.fetches += 1;
         self.paging_changes += 1;
-        let count = self.store.fetch(&read.fetch, &mut page);
+        let count = self.store.fetch(&read.fetch, &mut page).map_err(Error::Store);
         if count == Ok(FETCH_STARTED) {
             self.read = Some(read);
             return Ok(());
@@ -136,13 +133,8 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Keeps or discards each message of a page, of which the store says that it has `count`.
-    fn finish_read(
-        &mut self,
-        mut read: Read,
-        count: std::result::Result<usize, i32>,
-        page: &[Message],
-    ) -> Result<()> {
-        let kept = count.map_err(Error::Store).and_then(|count| {
+    fn finish_read(&mut self, mut read: Read, count: Result<usize>, page: &[Message]) -> Result<()> {
+        let kept = count.and_then(|count| {
             check(&read.fetch, read.max_messages, count, page)?;
             self.admit(&mut read, page)
         });

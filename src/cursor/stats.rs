@@ -57,15 +57,11 @@ impl<S: Store> Cursor<S> {
     pub fn detailed_stats(&self) -> DetailedStats {
         let first = self.first_stored().min(self.memory.first_from(0, Evicted));
         let last_evicted = self.memory.last_before(u64::MAX, Evicted).map(|message| message.sequence);
+        let last = self.stored.last().map(|stored| stored.last).max(last_evicted);
         DetailedStats {
             totals: self.stats(),
             evicted: self.evicted,
-            only_stored: self
-                .stored
-                .last()
-                .map(|stored| stored.last)
-                .max(last_evicted)
-                .map(|last| first..=last),
+            only_stored: last.map(|last| first..=last),
             pending_read: self.read.as_ref().map(|read| read.fetch.first),
             oldest_open_write: self.open_writes.front().map(|write| write.sequence),
             last_wait: self.last_wait,

@@ -1,7 +1,7 @@
 //! Elements with numbers, in segments that are freed when they are empty. Free numbers are used again.
 
 use crate::error::{Error, Result};
-use crate::memory::Heap;
+use crate::memory::{Heap, reserve};
 use allocator_api2::{boxed::Box, vec::Vec};
 use std::mem::replace;
 use std::ops::{Index, IndexMut};
@@ -79,7 +79,7 @@ impl<T: Element, const N: usize> Pool<T, N> {
             if (number + 1) * N as u32 > limit {
                 return Err(Error::Full { limit: "the largest number of chunks", value: limit.into() });
             }
-            self.segments.try_reserve(1).map_err(|_| Error::NoMemory)?;
+            reserve(&mut self.segments, 1)?;
             self.segments.push(Segment::Empty { next_free: END });
             self.first_free = number;
         }

@@ -13,6 +13,7 @@ pub use shared::Shared;
 use crate::error::{Error, Result};
 use crate::sync::{Count, Mutex, Ordering::*, lock};
 use allocator_api2::alloc::{AllocError, Allocator, Global};
+use allocator_api2::vec::Vec;
 use regions::{BLOCK_ALIGN, Regions};
 use std::alloc::Layout;
 use std::ffi::c_void;
@@ -119,6 +120,16 @@ impl Heap {
         // SAFETY: the block holds a `Source` until the last heap is dropped.
         self.0.map(|source| unsafe { source.as_ref() })
     }
+}
+
+/// Makes room for more items.
+#[inline]
+pub(crate) fn reserve<T>(items: &mut Vec<T, Heap>, count: usize) -> Result<()> {
+    #[cold]
+    fn grow<T>(items: &mut Vec<T, Heap>, count: usize) -> Result<()> {
+        items.try_reserve(count).map_err(|_| Error::NoMemory)
+    }
+    if items.capacity() - items.len() >= count { Ok(()) } else { grow(items, count) }
 }
 
 impl std::fmt::Debug for Heap {

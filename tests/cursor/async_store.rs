@@ -133,3 +133,20 @@ fn the_buffer_of_a_read_is_not_mapped() {
     cursor.open(1, 500).unwrap();
     assert_eq!(cursor.pull(1, drop), Ok(Pull::Nothing(Wait::Commit)));
 }
+
+#[test]
+fn hard_limits_that_claim_the_whole_budget_still_read_many_messages() {
+    let broker = broker(GIB);
+    let new = |_| Queue::new(&broker, 999, KIB).with_async_store().with_hard_limit();
+    let mut queues: Vec<_> = (0..200).map(new).collect();
+    for _ in 0..50 {
+        for queue in &mut queues {
+            queue.finish_read();
+            queue.pull_all();
+            queue.ack_all();
+        }
+    }
+    let reads: u64 = queues.iter().map(Queue::fetches).sum();
+    let loaded: u64 = queues.iter().map(|queue| queue.cursor.stats().loaded).sum();
+    assert!(loaded > 100 * reads, "{loaded} messages in {reads} reads");
+}

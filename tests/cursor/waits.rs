@@ -127,3 +127,27 @@ fn a_dropped_future_leaves_the_wake_up_to_a_later_callback() {
     cursor.on_ready(move || sender.send(()).unwrap()).unwrap();
     assert_eq!(calls.try_iter().count(), 1);
 }
+
+#[test]
+fn a_hard_limit_does_not_wait_for_the_size_of_a_later_message() {
+    let mut queue = Queue::new(&broker(GIB), 0, KIB).with_hard_limit();
+    let mut stalled = Queue::new(queue.usage.parent().unwrap(), 9, MIB);
+    stalled.pull_all();
+    queue.push(10);
+    queue.disk.message_bytes.set(100 * MIB);
+    queue.push(1);
+    queue.disk.message_bytes.set(KIB);
+    assert_eq!(queue.pull(10), Ok(10));
+}
+
+#[test]
+fn a_message_that_did_not_fit_may_take_the_last_free_memory() {
+    let broker = tracker(100 * MIB, None);
+    broker.increase(100 * MIB).unwrap();
+    let mut stalled = Queue::new(&broker, 1, 8 * MIB).with_hard_limit();
+    let mut queue = Queue::new(&broker, 1, 3 * MIB).with_hard_limit();
+    assert_eq!([stalled.pull(1), queue.pull(1)], [Ok(1), Err(Wait::Parent)]);
+    broker.decrease(12 * MIB).unwrap();
+    assert!(queue.is_ready());
+    assert_eq!(queue.pull(1), Ok(1));
+}
