@@ -9,7 +9,7 @@
 //!
 //! The exceptions are the host's `increase`, and the one message that a cursor without a hard limit may load unpaid.
 
-use super::policy::{Demand, Parent, mark_for, queue_room, read_mark, room};
+use super::policy::{Demand, FREE_MARK, PAGE_MARK, Parent, mark_for, queue_room, room};
 use super::store::Message;
 use crate::error::Result;
 use crate::memory::Shared;
@@ -44,10 +44,10 @@ impl Claim {
     }
 }
 
-/// A tracker that has to fall below a percentage.
-pub(super) enum Obstacle {
-    Parent(u32),
-    Budget(u32),
+/// The percentages below which the parent and its budget have yet to fall, before a queue may borrow.
+pub(super) struct Obstacle {
+    pub parent: Option<u32>,
+    pub budget: Option<u32>,
 }
 
 impl Account {
@@ -72,11 +72,10 @@ impl Account {
     pub fn obstacle(&self, demand: &Demand) -> Option<Obstacle> {
         let (parent, rules) = (self.usage.parent()?, self.strictest().filter(|_| demand.held_bytes > 0)?);
         let (budget_mark, parent_mark) = rules.marks_to_borrow(demand);
-        if !is_below(self.budget.as_ref(), budget_mark) {
-            return Some(Obstacle::Budget(budget_mark));
-        }
-        let is_full = || parent.refuses(rules.least_read(demand));
-        parent_mark.filter(|mark| is_full() || !is_below(Some(parent), *mark)).map(Obstacle::Parent)
+        let is_full = || parent.refuses(rules.least_read(demand).max(demand.message_bytes));
+        let parent = parent_mark.filter(|mark| is_full() || !is_below(Some(parent), *mark));
+        let budget = (!is_below(self.budget.as_ref(), budget_mark)).then_some(budget_mark);
+        parent.or(budget).map(|_| Obstacle { parent, budget })
     }
 
     /// Whether all parents let a new message stay in memory.
@@ -113,7 +112,7 @@ impl Account {
     pub fn claim_page(&mut self, demand: &Demand, bytes: u64) -> u64 {
         let (Some(parent), Some(budget)) = (self.usage.parent(), &self.budget) else { return bytes };
         let may_borrow = self.claim.loan > 0 || self.obstacle(demand).is_none();
-        let mark = read_mark(may_borrow) + 1;
+        let mark = 1 + if may_borrow { FREE_MARK } else { PAGE_MARK };
         let free = self.parents().map(|(usage, parent)| room(used(usage), parent.limit, mark)).min();
         let Some(free) = free else { return bytes };
         self.claim.free += parent.reserve_up_to(bytes.saturating_sub(self.claim.bytes()).min(free));
@@ -130,14 +129,17 @@ impl Account {
         self.claim.bytes().min(bytes)
     }
 
-    /// Raises the claim to so many bytes, if they are to be had at once.
-    pub fn claim_exactly(&mut self, bytes: u64, may_reserve: bool, may_borrow: bool) -> bool {
+    /// Raises the claim to so many bytes, if they are to be had at once. The last resort is free memory below a `mark`.
+    pub fn claim_exactly(&mut self, bytes: u64, may_borrow: bool, mark: u32) -> bool {
         let missing = bytes.saturating_sub(self.claim.bytes());
         let (Some(parent), Some(budget)) = (self.usage.parent(), &self.budget) else { return true };
-        if missing == 0 || may_reserve && parent.try_reserve(missing).is_ok() {
+        let has_free_memory = is_below(Some(parent), FREE_MARK);
+        if missing == 0 || has_free_memory && parent.try_reserve(missing).is_ok() {
             self.claim.free += missing;
         } else if may_borrow && budget.try_reserve(missing).is_ok() {
             self.claim.loan += missing;
+        } else if !has_free_memory && is_below(Some(parent), mark) && parent.try_reserve(missing).is_ok() {
+            self.claim.free += missing;
         } else {
             return false;
         }
@@ -178,7 +180,7 @@ impl Account {
         self.charged += bytes;
         self.borrowed += loan;
         self.unpaid += bytes - free - loan;
-        self.usage.parent().inspect(|parent| parent.count((bytes - free) as i64));
+        self.usage.parent().inspect(|parent| parent.count_loan((bytes - free) as i64));
     }
 
     /// Gives back what the claim has beyond another one, and the loans for messages that `release_to_claim` took.

@@ -28,7 +28,11 @@ use crate::usage::BUDGETS;
 const IDLE_MARK: u32 = 70;
 const ACTIVE_MARK: u32 = 90;
 const LAST_MARK: u32 = 98;
-const PAGE_MARK: u32 = 95;
+
+// A read takes free memory below the first mark, then a loan, then free memory below the second mark: in this order, loans seldom
+// fill the broker. It may end 1 % above its mark, so that single acknowledgements cause no short pages.
+pub(super) const FREE_MARK: u32 = 89;
+pub(super) const PAGE_MARK: u32 = 94;
 
 /// How a cursor uses memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -263,12 +267,6 @@ impl Parent {
         let (least, most) = if has_hard_limit { (page, self.budget()) } else { (1, page) };
         queue.message_bytes.min(most).max(least)
     }
-}
-
-/// A read into free memory starts below this percentage, and ends 1 % above it, so that single acknowledgements cause no short
-/// pages. The budget comes before the last of this memory: both together then stay below the limit.
-pub(super) fn read_mark(may_borrow: bool) -> u32 {
-    (if may_borrow { ACTIVE_MARK } else { PAGE_MARK }) - 1
 }
 
 /// The bytes from a usage up to a percentage of a limit.

@@ -96,7 +96,8 @@ impl<S: Store> Cursor<S> {
             None => self.start_read(range, wanted)?,
             // Later messages must not keep the memory that the next ones need.
             Some(_) if self.can_evict() => {
-                let freed = self.evict_newest(self.options.page_bytes.max(1));
+                let needed = self.sizes.map_or(u64::MAX, |sizes| sizes.of(range.count));
+                let freed = self.evict_newest(needed.min(self.options.page_bytes).max(1));
                 self.account.release_to_claim(freed);
             }
             wait => return Ok(wait),

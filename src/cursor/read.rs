@@ -2,7 +2,7 @@
 //! one that answers later take the same path.
 
 use super::account::{Claim, is_below, used};
-use super::policy::{Wait, queue_room, read_mark};
+use super::policy::{Wait, queue_room};
 use super::queue::State::{Evicted, Held, Ready};
 use super::store::{FETCH_STARTED, Fetch, Message, Store, check};
 use super::{Cursor, Stored};
@@ -191,10 +191,7 @@ impl<S: Store> Cursor<S> {
     /// Whether the parents have room for a page. It exceeds the claim if it is one large message, or a limit is new.
     fn claim_rest(&mut self, page: &[Message]) -> bool {
         let bytes = page.iter().map(|message| u64::from(message.size_bytes)).sum();
-        // Beyond the mark for pages the budget comes first, or large messages would take all free memory.
-        let may_reserve = is_below(self.account.usage.parent(), read_mark(true));
-        self.account.claim_exactly(bytes, may_reserve, !self.may_overdraw())
-            || self.account.claim_exactly(bytes, true, false)
+        self.account.claim_exactly(bytes, !self.may_overdraw(), 100)
     }
 
     /// Takes the messages before `end` out of the first stored range.

@@ -3,8 +3,8 @@
 //! Only two things end a wait: a call of this cursor, which ends with `notify_if_ready`, or the outcome of a request.
 
 use super::Cursor;
-use super::account::{Obstacle, is_below};
-use super::policy::{Wait, mark_for, read_mark};
+use super::account::is_below;
+use super::policy::{PAGE_MARK, Wait, mark_for};
 use super::store::Store;
 use crate::error::Result;
 use crate::usage::{Asker, Goal, Pending, tracker::full};
@@ -62,29 +62,30 @@ impl<S: Store> Cursor<S> {
         demand.message_bytes = self.sizes.map_or(0, |sizes| sizes.smallest.into());
         let refused = self.refused.map(|message| message.size_bytes.into());
         let least = refused.unwrap_or(rules.least_claim(&demand, self.has_hard_limit));
-        demand.message_bytes = demand.message_bytes.max(least);
+        demand.message_bytes = rules.least_read(&demand).max(least);
         let obstacle = self.account.obstacle(&demand);
         // A message that was read and did not fit may exceed the budget, so it can also take the last free memory.
-        let free_mark =
-            if obstacle.is_none() && refused.is_some() { 100 } else { read_mark(obstacle.is_none()) };
-        let may_reserve = is_below(self.account.usage.parent(), free_mark);
-        if self.account.claim_exactly(least, may_reserve, obstacle.is_none()) {
+        let free_mark = if obstacle.is_none() && refused.is_some() { 100 } else { PAGE_MARK };
+        if self.account.claim_exactly(least, obstacle.is_none(), free_mark) {
             return Ok(Goals::default());
         }
         if least > rules.limit && self.held_bytes == 0 {
             return Err(full(rules.limit as i64));
         }
-        let bytes = rules.least_read(&demand).max(least) as i64;
+        let bytes = demand.message_bytes as i64;
         let goal = |usage, percent| match percent == 100 || is_below(usage, percent) {
             true => Some(Goal::Reserve(least as i64)),
             false => Some(Goal::Page { percent, bytes }),
         };
         let (parent, budget) = (self.account.usage.parent(), self.account.budget.as_ref());
-        Ok(match obstacle {
-            Some(Obstacle::Parent(100)) => [None, Some(Goal::Reserve(bytes)), None],
-            Some(Obstacle::Parent(mark)) => [None, goal(parent, mark), None],
-            Some(Obstacle::Budget(mark)) => [None, goal(parent, free_mark), goal(budget, mark)],
-            None => [None, goal(parent, free_mark), goal(budget, 100)],
+        Ok(match obstacle.map_or((None, None), |it| (it.parent, it.budget)) {
+            (None, mark) => [None, goal(parent, free_mark), goal(budget, mark.unwrap_or(100))],
+            (Some(100), None) => [None, Some(Goal::Reserve(bytes)), None],
+            (Some(mark), None) => [None, goal(parent, mark), None],
+            // The budget must grant no bytes: the queue would read them although the parent is still an obstacle.
+            (Some(_), Some(percent)) => {
+                [None, goal(parent, free_mark), Some(Goal::Page { percent, bytes: 0 })]
+            }
         })
     }
 

@@ -10,6 +10,12 @@ use crate::sync::lock;
 pub(crate) const BUDGETS: u64 = 10;
 
 impl Shared<Usage> {
+    /// Counts a borrowed page. It passes the first request in line as a reservation does, or loans could starve that request.
+    pub(crate) fn count_loan(&self, bytes: i64) {
+        self.counts().for_each(|count| count.use_allowance(bytes));
+        self.count(bytes);
+    }
+
     /// The tracker that counts what cursors have borrowed beyond this one's limit. Its parent is the parent's budget.
     pub(crate) fn budget(&self) -> Result<Shared<Usage>> {
         if let Some(budget) = self.existing_budget() {

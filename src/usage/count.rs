@@ -83,7 +83,7 @@ pub(super) struct Count {
     pub(super) limit: AtomicI64,
     /// The limit, less the bytes of the first request in line.
     pub(super) reservable: AtomicI64,
-    /// Reservations between `reservable` and the limit use it up, and are refused once it is.
+    /// Reservations between `reservable` and the limit use it up, and are refused once it is. Loans of cursors use it too.
     pub(super) allowance: AtomicI64,
     /// Measured while a request is in line. `countdown` serves that then, and there is no review.
     pub(super) pauses: Pauses,
@@ -304,6 +304,12 @@ impl Count {
     #[inline]
     fn has_line(&self) -> bool {
         self.reservable.load(Relaxed) < self.limit()
+    }
+
+    pub(super) fn use_allowance(&self, bytes: i64) {
+        if self.has_line() {
+            self.allowance.fetch_sub(bytes, Relaxed);
+        }
     }
 
     /// Whether a reservation is sure to fail.

@@ -49,7 +49,7 @@ fn a_hard_limit_covers_the_reads_in_progress() {
     let mut queues: Vec<_> = (0..2_000).map(new).collect();
     queues.iter_mut().for_each(Queue::pull_all);
     let reads: u64 = queues.iter().map(Queue::fetches).sum();
-    assert_eq!(reads * MIB * 100 / GIB, 99, "the room for pages, and the budget");
+    assert_eq!(reads * MIB * 100 / GIB, 104, "95 % for pages, and the budget");
 }
 
 #[test]

@@ -162,19 +162,34 @@ fn small_shares_do_not_shorten_the_pages_of_busy_queues() {
 
 #[test]
 fn reads_beyond_the_shares_do_not_starve_a_producer() {
-    let broker = tracker(100 * MIB, None);
-    broker.increase(96 * MIB).unwrap();
-    let _idle = empty_queues(&broker, 1_000, KIB);
-    let mut queues: Vec<_> = (0..50).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
-    prefetch(&mut queues, 1_000);
-    broker.tick();
-    let (sender, results) = std::sync::mpsc::channel();
-    broker.reserve_async(MIB, move |result| _ = sender.send(result)).unwrap().expect("a full broker");
-    let result = (0..3_000).find_map(|_| {
+    for (used, wanted, count) in [(96, 1, 50), (92, 6, 50), (90, 6, 4)] {
+        let broker = tracker(100 * MIB, None);
+        broker.increase(used * MIB).unwrap();
+        let _idle = empty_queues(&broker, 1_000, KIB);
+        let mut queues: Vec<_> = (0..count).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
         prefetch(&mut queues, 1_000);
-        results.try_recv().ok()
-    });
-    assert_eq!(result, Some(Ok(())));
+        broker.tick();
+        let (sender, results) = std::sync::mpsc::channel();
+        let notify = move |result| _ = sender.send(result);
+        broker.reserve_async(wanted * MIB, notify).unwrap().expect("a full broker");
+        let result = (0..1_000).find_map(|_| {
+            prefetch(&mut queues, 1_000);
+            results.try_recv().ok()
+        });
+        assert_eq!(result, Some(Ok(())), "{used} {wanted} {count}");
+    }
+}
+
+#[test]
+fn queues_that_wait_for_the_budget_stop_borrowing_when_the_broker_fills() {
+    let broker = tracker(100 * MIB, None);
+    broker.increase(90 * MIB).unwrap();
+    let _idle = empty_queues(&broker, 100, KIB);
+    let mut queues: Vec<_> = (0..4).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
+    prefetch(&mut queues, 1_000);
+    broker.increase(10 * MIB).unwrap();
+    prefetch(&mut queues, 20_000);
+    assert!(queues.iter().all(|queue| bytes(&queue.usage) <= MIB / 10), "a share each");
 }
 
 /// Keeps so many writes of reserved messages open, and commits them in groups. Each commit is followed by `consume`.
@@ -216,4 +231,22 @@ fn with_a_stalled_consumer_committed_messages_keep_to_the_mark() {
         assert_eq!((queue.pull(1), queue.held[0].sequence), (Ok(1), sequence));
         queue.ack_all();
     }
+}
+
+#[test]
+fn commits_in_reverse_order_cost_few_more_reads_than_their_excess() {
+    let mut queue = Queue::new(&broker(0), 0, KIB);
+    let usage = queue.usage.clone();
+    usage.set_limit(1_000 * KIB).unwrap();
+    queue.pull_all();
+    for sequence in 1..=800 {
+        let mut room = usage.try_acquire(KIB).ok();
+        queue.cursor.push_reserved(queue.disk.message(sequence), &mut room, true).unwrap();
+    }
+    (1..=800).rev().for_each(|sequence| queue.cursor.committed(sequence).unwrap());
+    while queue.pull(1).is_ok() {
+        queue.pull_all();
+        queue.ack_all();
+    }
+    assert!(queue.cursor.stats().loaded <= 2 * 101, "{:?}", queue.cursor.stats());
 }

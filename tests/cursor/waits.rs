@@ -151,3 +151,32 @@ fn a_message_that_did_not_fit_may_take_the_last_free_memory() {
     assert!(queue.is_ready());
     assert_eq!(queue.pull(1), Ok(1));
 }
+
+#[test]
+fn a_batch_that_waits_for_a_large_message_loses_no_wake_up() {
+    for freed in 1..8 {
+        let broker = tracker(100 * MIB, None);
+        let _idle = empty_queues(&broker, 100, KIB);
+        let mut queue = Queue::new(&broker, 0, 200 * KIB).with_hard_limit();
+        queue.push(1);
+        assert_eq!(queue.pull(1), Ok(1));
+        broker.increase(100 * MIB).unwrap();
+        queue.disk.message_bytes.set(4 * MIB);
+        queue.push(1);
+        assert_eq!(queue.pull(1), Err(Wait::Parent));
+        broker.decrease(freed * MIB).unwrap();
+        assert_eq!(queue.is_ready(), queue.pull(1).is_ok(), "{freed}");
+    }
+}
+
+#[test]
+fn a_hard_limit_reads_into_free_memory_when_the_budget_is_spent() {
+    let broker = tracker(100 * MIB, None);
+    broker.increase(100 * MIB).unwrap();
+    let _stalled = holding(Queue::new(&broker, 1, 9_500 * KIB).with_hard_limit(), 1);
+    let mut queue = Queue::new(&broker, 1_000, KIB).with_hard_limit();
+    assert_eq!(queue.pull(1), Err(Wait::Parent));
+    broker.decrease(17 * MIB).unwrap();
+    assert!(queue.is_ready());
+    assert_eq!(queue.pull(1), Ok(1));
+}
