@@ -4,15 +4,18 @@ use super::percent::NEVER;
 use super::tracker::Usage;
 use crate::error::Result;
 use crate::memory::Shared;
-use crate::sync::lock;
+use crate::sync::{Ordering::Relaxed, lock};
 
 /// Cursors may borrow 1/10 of the limit.
 pub(crate) const BUDGETS: u64 = 10;
 
 impl Shared<Usage> {
     /// Counts a borrowed page. It passes the first request in line as a reservation does, or loans could starve that request.
+    /// Without a clock it does not, since nothing would end the hold.
     pub(crate) fn count_loan(&self, bytes: i64) {
-        self.counts().for_each(|count| count.use_allowance(bytes));
+        for level in self.path().filter(|level| level.count.has_line() && level.lock().waiters.has_clock()) {
+            level.count.allowance.fetch_sub(bytes, Relaxed);
+        }
         self.count(bytes);
     }
 

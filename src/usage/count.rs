@@ -302,14 +302,8 @@ impl Count {
     }
 
     #[inline]
-    fn has_line(&self) -> bool {
+    pub(super) fn has_line(&self) -> bool {
         self.reservable.load(Relaxed) < self.limit()
-    }
-
-    pub(super) fn use_allowance(&self, bytes: i64) {
-        if self.has_line() {
-            self.allowance.fetch_sub(bytes, Relaxed);
-        }
     }
 
     /// Whether a reservation is sure to fail.

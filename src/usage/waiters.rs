@@ -99,10 +99,14 @@ impl Waiters {
                 && self.exempt_key(limit).is_some_and(|key| key == NEED || request.is_urgent())
     }
 
+    /// Whether anything would notice that a hold has stalled.
+    pub fn has_clock(&self) -> bool {
+        self.has_ticks || self.futures > 0 || self.requests.smallest()[SLEEPER] != NO_KEY
+    }
+
     /// The key of the requests that pass a hold, since no clock would notice a stall for them.
     fn exempt_key(&self, limit: i64) -> Option<usize> {
-        let has_clock = self.has_ticks || self.futures > 0 || self.requests.smallest()[SLEEPER] != NO_KEY;
-        let first = self.fairness.first.as_ref().filter(|_| !has_clock)?;
+        let first = self.fairness.first.as_ref().filter(|_| !self.has_clock())?;
         Some(if first.holds_without_clock(limit) { URGENT } else { NEED })
     }
 

@@ -181,6 +181,18 @@ fn reads_beyond_the_shares_do_not_starve_a_producer() {
 }
 
 #[test]
+fn without_ticks_loans_begin_no_hold() {
+    let broker = tracker(100 * MIB, None);
+    broker.increase(90 * MIB).unwrap();
+    let _idle = empty_queues(&broker, 1_000, KIB);
+    let mut queues: Vec<_> = (0..50).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
+    broker.reserve_async(12 * MIB, |_| ()).unwrap().expect("never granted");
+    prefetch(&mut queues, 30_000);
+    assert_eq!(broker.reserve_async(MIB, |_| ()), Ok(None));
+    broker.stop();
+}
+
+#[test]
 fn queues_that_wait_for_the_budget_stop_borrowing_when_the_broker_fills() {
     let broker = tracker(100 * MIB, None);
     broker.increase(90 * MIB).unwrap();
