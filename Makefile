@@ -26,9 +26,9 @@ demo: ## Replay the three incidents; writes target/demo/index.html
 	@$(call cmake,cpp-example,demo-build)
 	@$(target)/demo-build/queuecore-demo $(target)/demo
 
-test: test-rust test-cpp test-docs test-java ## Run the quick tests
+test: test-rust test-cpp test-java ## Run the quick tests
 
-test-slow: test-loom test-portable test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
+test-slow: test-docs test-loom test-portable test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
 
 ##@ Build
 .PHONY: build header install clean deps
