@@ -320,7 +320,7 @@ typedef struct qc_usage_stats {
     // Requests that have waited for space until now, and how long all of them have waited together.
     uint64_t waits;
     uint64_t waited_ns;
-    // The bytes in use, as a percentage of the limit.
+    // The bytes in use, without borrowed ones, as a percentage of the limit.
     int32_t percent;
     // 1: this tracker or a parent has reached its limit.
     int32_t is_full;
@@ -331,6 +331,8 @@ typedef struct qc_usage_stats {
     uint64_t held_bytes;
     // Reservations that this tracker or a parent did not grant at once, of those that got as far as this tracker.
     uint64_t refusals;
+    // The part of bytes that the cursors of children have borrowed. It does not count against the limit.
+    uint64_t borrowed_bytes;
 } qc_usage_stats;
 
 // Creates a tracker.
@@ -404,6 +406,7 @@ qc_status qc_usage_tick(qc_usage *usage);
 qc_status qc_usage_cancel(qc_usage *usage, uint64_t ticket);
 
 // Returns the bytes in use; negative if more was subtracted than added. Exact while no other call is running. 0 for NULL.
+// They include what the cursors of children have borrowed, which limits, marks and percentages leave out.
 int64_t qc_usage_bytes(const qc_usage *usage);
 
 // Returns the bytes in use as a percentage of this tracker's own limit; may exceed 100. Exact while no other call is
@@ -592,8 +595,9 @@ qc_status qc_cursor_aborted(qc_cursor *cursor, uint64_t sequence);
 // QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
 // hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
 // wait, and a failed read is counted and makes the next page smaller.
-// max = 0 says that no consumer can take messages: it ends the wait. Memory that was reserved for the queue goes
-// back: at once with hard_limit or if consumers hold nothing, otherwise at the next other call. wait may be NULL.
+// max = 0 says that no consumer can take messages: it ends the wait. If consumers hold nothing either, it discards
+// what the queue has borrowed beyond half a share. Without hard_limit, memory that others wait for goes back only at the next
+// other call of a cursor with the same parent, or at qc_usage_tick(). wait may be NULL.
 qc_status qc_cursor_pull(qc_cursor *cursor,
                          size_t max,
                          qc_message *out,

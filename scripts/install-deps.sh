@@ -35,7 +35,11 @@ for part in "$@"; do
         command -v clang-tidy >/dev/null || missing+=(clang-tidy)
         ;;
     valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;
-    compat) command -v patch >/dev/null || missing+=(patch) ;;
+    compat)
+        command -v patch >/dev/null || missing+=(patch)
+        # Without optimisation, since compiling takes far longer than its checks.
+        command -v cargo-semver-checks >/dev/null || CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug cargo-semver-checks
+        ;;
     install)
         command -v git >/dev/null || missing+=(git)
         command -v ninja >/dev/null || missing+=(ninja-build)

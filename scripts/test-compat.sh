@@ -1,22 +1,29 @@
 #!/usr/bin/env bash
-# test-compat.sh [brokers] [abi] [headers] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
+# test-compat.sh [brokers] [abi] [headers] [api] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
 # working. Without arguments, it runs all checks. They need `make build` and scripts/build-java.sh.
-# RELEASES selects some of them by version.
+# RELEASES selects some of them by version. BROKERS is the number of random brokers of each kind, 2,000 by default.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 today=$PWD
-(($#)) || set -- brokers abi headers rust java
+(($#)) || set -- brokers abi headers api rust java
 
 # Each check runs in a copy of the release's sources.
+
+# play_brokers FOLDER OF A LIBRARY: prints the results of brokers with the calls of 0.2.0, and with all calls.
+play_brokers() {
+    local first
+    for first in 0 1000000; do LD_LIBRARY_PATH=$1 timeout 900 ../brokers $first $((first + ${BROKERS:-2000})); done
+}
 
 # Random brokers do no worse with today's library than with the release's.
 check_brokers() {
     quietly cargo build --release --locked --target-dir ../library
-    g++ -std=c++17 -O1 -Iinclude "$today/tests/compat/random_brokers.cpp" -L../library/release -lqueuecore -o ../brokers
-    LD_LIBRARY_PATH=../library/release timeout 600 ../brokers >../brokers-release.txt
-    LD_LIBRARY_PATH=$target/release timeout 600 ../brokers >../brokers-today.txt
-    "$today/tests/compat/compare_brokers.py" ../brokers-{release,today}.txt
+    g++ -std=c++17 -O2 -rdynamic -Iinclude "$today/tests/compat/random_brokers.cpp" -L../library/release -lqueuecore -o ../brokers
+    play_brokers ../library/release >../brokers-release.txt &
+    play_brokers "$target/release" >../brokers-today.txt
+    wait $!
+    "$today/tests/compat/compare_brokers.py" "$release" ../brokers-{release,today}.txt
 }
 
 # Its C and C++ tests, examples and demo, built with its headers, run with today's library.
@@ -41,13 +48,24 @@ check_headers() {
     find "${folders[@]}" -name '*.cpp' -print0 | xargs -0 -n 1 -P "$(nproc)" g++ -std=c++17 "${flags[@]}"
 }
 
-# Its Rust tests and benchmarks compile with today's crate: the old package becomes one that depends on it.
+# No public item of its crate has changed, and no struct or enum has grown.
+check_api() {
+    quietly cargo semver-checks --manifest-path "$today/Cargo.toml" --package queuecore --baseline-root "$PWD" \
+        --release-type minor --all-features
+}
+
+# Its Rust tests and benchmarks compile with today's crate: the old package becomes one that depends on it. If there is a file
+# VERSION-skipped.txt, the tests also run, except those that it names.
 check_rust() {
+    local skipped=$today/tests/compat/$release-skipped.txt skips
     rm -r src build.rs
     sed -i -e 's/^name = "queuecore"$/name = "old-programs"/' -e '/^members = /d' -e '/^\[lib\]$/,/^$/d' \
-        -e "/^\[dependencies\]$/a queuecore = { path = '$today' }" Cargo.toml
+        -e "/^\[dependencies\]$/a queuecore = { path = '$today', features = ['async'] }" Cargo.toml
     cp "$today/Cargo.lock" .
-    quietly cargo check --all-targets --target-dir "$target"
+    quietly cargo check --all-targets --all-features --target-dir "$target"
+    [[ -e $skipped ]] || return 0
+    mapfile -t skips < <(sed -n 's/^\([a-z][^ ]*\).*/--skip=\1/p' "$skipped")
+    quietly cargo test --tests --features async --target-dir "$target" -- --exact "${skips[@]}"
 }
 
 # Its Java tests, compiled with its classes, run with today's jars. They also compile with them.

@@ -253,6 +253,9 @@ pub(crate) type Count = std::sync::atomic::AtomicUsize;
 /// The same for a number that only decides when something is done.
 pub(crate) type Hint = std::sync::atomic::AtomicI32;
 
+/// A value that is set once. It is the real one under loom too, so a model sets it before it starts its threads.
+pub(crate) type OnceLock<T> = std::sync::OnceLock<T>;
+
 /// Counts one reference less, and returns whether it was the last. What the others did with the object happens before that.
 #[inline]
 pub(crate) fn drop_reference(references: &Count) -> bool {

@@ -3,59 +3,48 @@
 //! Before a read, the cursor claims room for the page: free memory of the parents, or a loan from their budgets. The
 //! queue's own tracker counts the page only when it has arrived, so a read never makes the queue look full.
 //!
-//! For each parent, `usage - borrowed <= limit` and `borrowed <= budget`:
-//! - A page is paid with bytes that were reserved below the limit, or below the budget.
-//! - A loan is repaid only with bytes that have left the usage.
-//!
-//! The exceptions are the host's `increase`, and the one message that a cursor without a hard limit may load unpaid.
+//! Each message is paid with reserved room, so no parent exceeds its limit or its budget. The exception is the one message
+//! that a cursor without a hard limit may load *unpaid*. Messages that leave settle that first, then loans, then free memory.
 
-use super::policy::{Demand, FREE_MARK, PAGE_MARK, Parent, mark_for, queue_room, room};
+use super::policy::{Demand, END_MARK, Parent, START_MARK, mark_for, queue_room, room};
 use super::store::Message;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::Ordering::Relaxed;
-use crate::usage::Usage;
+use crate::usage::Source::{FirstHalf, Free, Loan};
+use crate::usage::{Claim, Goal, Lender, Source, Usage};
+use std::mem::take;
+
+/// What a queue waits for at each [`Source`]. Any one of them is worth another try.
+pub(super) type Goals = [Option<Goal>; 3];
 
 pub(super) struct Account {
     /// The queue's tracker.
     pub usage: Shared<Usage>,
-    /// The budget of its parent.
-    pub budget: Option<Shared<Usage>>,
+    /// Its parent.
+    pub lender: Option<Lender>,
     /// The messages in memory, which `usage` counts.
     pub charged: u64,
-    /// The part of them that `budget` counts too.
-    pub borrowed: u64,
-    /// The part for which nothing was reserved. It leaves first, and repays no loan.
-    unpaid: u64,
-    /// Room for the page that is being read, or that a pull has left for the next call to give back.
+    /// The part of them that is not in the parents' free memory, and the loans that it was paid with.
+    borrowed: u64,
+    loans: Claim,
+    /// Room for the page that is being read, or the part of it that a waiting pull has.
     pub claim: Claim,
-}
-
-/// Bytes that are reserved at a queue's parent, and at the budget of that.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Claim {
-    pub free: u64,
-    pub loan: u64,
-}
-
-impl Claim {
-    pub fn bytes(self) -> u64 {
-        self.free + self.loan
-    }
-}
-
-/// The percentages below which the parent and its budget have yet to fall, before a queue may borrow.
-pub(super) struct Obstacle {
-    pub parent: Option<u32>,
-    pub budget: Option<u32>,
 }
 
 impl Account {
     pub fn new(usage: Shared<Usage>) -> Result<Account> {
-        let budget = usage.parent().map(Shared::budget).transpose()?;
+        let lender = usage.parent().map(Lender::new).transpose()?;
         usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_add(1, Relaxed));
         usage.add_dependent();
-        Ok(Account { usage, budget, charged: 0, borrowed: 0, unpaid: 0, claim: Claim::default() })
+        Ok(Account {
+            usage,
+            lender,
+            charged: 0,
+            borrowed: 0,
+            loans: Claim::default(),
+            claim: Claim::default(),
+        })
     }
 
     /// The trackers above the queue that have a limit, each with its rules.
@@ -68,89 +57,165 @@ impl Account {
         self.parents().map(|(_, parent)| parent).reduce(Parent::stricter)
     }
 
-    /// What keeps the queue from borrowing now, if anything.
-    pub fn obstacle(&self, demand: &Demand) -> Option<Obstacle> {
-        let (parent, rules) = (self.usage.parent()?, self.strictest().filter(|_| demand.held_bytes > 0)?);
-        let (budget_mark, parent_mark) = rules.marks_to_borrow(demand);
-        let is_full = || parent.refuses(rules.least_read(demand).max(demand.message_bytes));
-        let parent = parent_mark.filter(|mark| is_full() || !is_below(Some(parent), *mark));
-        let budget = (!is_below(self.budget.as_ref(), budget_mark)).then_some(budget_mark);
-        parent.or(budget).map(|_| Obstacle { parent, budget })
-    }
-
-    /// Whether all parents let a new message stay in memory.
-    #[inline(always)]
-    pub fn may_cache(&self, demand: &Demand) -> bool {
-        self.parents().all(|(usage, parent)| usage.is_below(parent.cache_mark(demand)))
+    /// The lowest answer of all parents. `ask` gets the rules of one, what it has lent, and how much of that from the first half.
+    fn lowest(&self, ask: impl Fn(Parent, u64, u64) -> u64) -> u64 {
+        let Some(lender) = &self.lender else { return u64::MAX };
+        let [parents, loans, halves] = Source::ALL.map(|source| lender.tracker(source).path());
+        let answers = parents.zip(loans).zip(halves);
+        answers
+            .map(|((parent, loans), half)| ask(rules(parent), loans.used(), half.used()))
+            .fold(u64::MAX, u64::min)
     }
 
     /// Messages have left memory.
     #[inline(always)]
     pub fn release(&mut self, bytes: u64) {
+        if self.borrowed > 0 {
+            let room = self.uncharge(bytes);
+            return self.give_back(room);
+        }
         self.charged -= bytes;
         self.usage.count(-(bytes as i64));
-        if self.borrowed + self.unpaid > 0 {
-            self.repay(bytes);
-        }
     }
 
-    fn repay(&mut self, bytes: u64) {
-        let repaid = bytes.saturating_sub(self.unpaid).min(self.borrowed);
-        self.unpaid = self.unpaid.saturating_sub(bytes);
-        self.borrowed -= repaid;
-        give_back(self.budget.as_ref(), repaid);
-    }
-
-    /// Messages have left memory to make room for a read. The parents go on counting their bytes, as a claim.
+    /// Messages have left memory during a pull. Their room becomes a claim.
     pub fn release_to_claim(&mut self, bytes: u64) {
+        let room = self.uncharge(bytes);
+        self.claim.add(room);
+    }
+
+    /// Returns the room that messages had at the parents, which is still reserved.
+    #[inline(never)]
+    fn uncharge(&mut self, bytes: u64) -> Claim {
+        let (returned, unpaid) = (bytes.min(self.borrowed), self.borrowed - self.loans[Loan]);
+        let mut room = self.loans.take(Claim::loan(returned.saturating_sub(unpaid)));
+        room[Free] = bytes - returned;
         self.charged -= bytes;
+        self.borrowed -= returned;
+        self.lender.iter().for_each(|lender| lender.count_borrowed(-(returned as i64)));
         self.usage.count_here(-(bytes as i64));
-        self.claim.free += bytes;
+        room
+    }
+
+    /// Takes the room that pulls of any queue have abandoned.
+    #[inline(never)]
+    pub fn abandoned(&self) -> Claim {
+        self.lender.as_ref().map(Lender::collect_abandoned).unwrap_or_default()
+    }
+
+    #[inline(never)]
+    pub fn give_back(&self, room: Claim) {
+        self.lender.iter().for_each(|lender| lender.give_back(room));
+    }
+
+    /// The consumers have left. The queue's loan leaves the first half, and the result is what it has to evict.
+    pub fn retire_loan(&mut self) -> u64 {
+        let excess = if self.borrowed > 0 { self.borrowed.saturating_sub(self.idle_loan()) } else { 0 };
+        self.claim[FirstHalf] += take(&mut self.loans[FirstHalf]);
+        excess
+    }
+
+    fn idle_loan(&self) -> u64 {
+        let own = self.loans[Loan] - self.loans[FirstHalf];
+        self.lowest(|rules, lent, first_half| rules.idle_loan(lent.saturating_sub(first_half + own)))
+    }
+
+    /// Raises the claim to so many bytes, or returns what that waits for.
+    pub fn claim_least(&mut self, rules: Parent, demand: &Demand, bytes: u64) -> Option<Goals> {
+        let missing = bytes.checked_sub(self.claim.bytes()).filter(|missing| *missing > 0)?;
+        let worth = missing.max(rules.least_read(demand)) as i64;
+        let free =
+            if rules.is_too_large_to_borrow(bytes) { Goal::Reserve(missing as i64) } else { page(worth) };
+        if self.try_claim(Free, free) {
+            return None;
+        }
+        let [loan, first_half] = self.borrow(rules, demand, missing, worth)?;
+        Some([Some(free), loan, first_half])
+    }
+
+    /// Raises the claim to so many bytes, if that needs only free memory.
+    pub fn claim_free(&mut self, bytes: u64) -> bool {
+        bytes <= self.claim.bytes() || self.try_claim(Free, page((bytes - self.claim.bytes()) as i64))
+    }
+
+    /// Adds a loan to the claim, or returns what that waits for at the budget and at its first half.
+    fn borrow(
+        &mut self,
+        rules: Parent,
+        demand: &Demand,
+        least: u64,
+        worth: i64,
+    ) -> Option<[Option<Goal>; 2]> {
+        let turn = Goal::Admit(worth);
+        let has_turn = self.claim[FirstHalf] > 0 || self.try_claim(FirstHalf, turn);
+        let start = mark_for(rules.rest_to_borrow(demand), rules.budget()).unwrap_or(0);
+        let (loan, turn) = match has_turn || demand.held_bytes == 0 {
+            true => (Goal::Reserve(least as i64), None),
+            false => (Goal::Page { bytes: worth, start, end: 100 }, Some(turn)),
+        };
+        (!self.try_claim(Loan, loan)).then_some([Some(loan), turn])
+    }
+
+    fn try_claim(&mut self, source: Source, goal: Goal) -> bool {
+        let is_reached = self.lender.as_ref().is_none_or(|lender| lender.tracker(source).try_goal(goal));
+        self.claim[source] += if is_reached { goal.bytes() as u64 } else { 0 };
+        is_reached
     }
 
     /// Raises the claim to so many bytes, as far as the rules allow. Returns the bytes that may be read.
-    pub fn claim_page(&mut self, demand: &Demand, bytes: u64) -> u64 {
-        let (Some(parent), Some(budget)) = (self.usage.parent(), &self.budget) else { return bytes };
-        let may_borrow = self.claim.loan > 0 || self.obstacle(demand).is_none();
-        let mark = 1 + if may_borrow { FREE_MARK } else { PAGE_MARK };
-        let free = self.parents().map(|(usage, parent)| room(used(usage), parent.limit, mark)).min();
-        let Some(free) = free else { return bytes };
-        self.claim.free += parent.reserve_up_to(bytes.saturating_sub(self.claim.bytes()).min(free));
-        if self.claim.free >= bytes || !may_borrow {
-            return self.claim.free.min(bytes);
+    pub fn claim_page(&mut self, demand: &Demand, bytes: u64, has_left: bool, has_hard_limit: bool) -> u64 {
+        let (Some(lender), Some(rules)) = (self.lender.clone(), self.strictest()) else { return bytes };
+        let free =
+            self.parents().map(|(usage, it)| room(usage.used(), it.limit, END_MARK)).fold(bytes, u64::min);
+        let missing = bytes.saturating_sub(self.claim.bytes());
+        self.claim[Free] += lender.tracker(Free).reserve_up_to(missing.min(free), END_MARK);
+        if self.claim[Free] >= bytes || self.claim[Loan] == 0 && self.borrow(rules, demand, 1, 1).is_some() {
+            return self.claim[Free].min(bytes);
         }
-        let loans = parent.path().zip(budget.path()).map(|(level, budget)| {
-            // What is held for a producer is not free.
-            let usage = if level.refuses(1) { u64::MAX } else { used(level) };
-            rules(level).loan(usage, used(budget), self.claim.loan, demand)
-        });
-        let bytes = loans.fold(bytes, u64::min).max(self.claim.free);
-        self.claim.loan += budget.reserve_up_to(bytes.saturating_sub(self.claim.bytes()));
+        let (claimed, turn) = (self.claim[Loan], self.claim[FirstHalf]);
+        let loan =
+            self.lowest(|rules, lent, first_half| rules.loan(lent, first_half.saturating_sub(turn), demand));
+        // A hard limit claims more than it is meant to read. But such claims can take the whole budget, and shrink all loans.
+        let loan = loan.max(if has_hard_limit { rules.share().min(claimed / 8) } else { self.claim.bytes() });
+        // Consumers that have left once will leave again, and more would be evicted then.
+        let loan =
+            if has_left { loan.min(self.idle_loan().max(demand.wanted_bytes.unwrap_or(0))) } else { loan };
+        let bytes = bytes.min(loan.max(self.claim[Free]));
+        self.claim[Loan] += lender.tracker(Loan).reserve_up_to(bytes.saturating_sub(self.claim.bytes()), 100);
+        self.extend_turn();
         self.claim.bytes().min(bytes)
     }
 
-    /// Raises the claim to so many bytes, if they are to be had at once. The last resort is free memory below a `mark`.
-    pub fn claim_exactly(&mut self, bytes: u64, may_borrow: bool, mark: u32) -> bool {
-        let missing = bytes.saturating_sub(self.claim.bytes());
-        let (Some(parent), Some(budget)) = (self.usage.parent(), &self.budget) else { return true };
-        let has_free_memory = is_below(Some(parent), FREE_MARK);
-        if missing == 0 || has_free_memory && parent.try_reserve(missing).is_ok() {
-            self.claim.free += missing;
-        } else if may_borrow && budget.try_reserve(missing).is_ok() {
-            self.claim.loan += missing;
-        } else if !has_free_memory && is_below(Some(parent), mark) && parent.try_reserve(missing).is_ok() {
-            self.claim.free += missing;
-        } else {
-            return false;
+    /// A loan that a queue gets on its turn counts in the first half as a whole.
+    fn extend_turn(&mut self) {
+        if let Some(lender) = &self.lender
+            && (1..self.claim[Loan]).contains(&self.claim[FirstHalf])
+        {
+            lender.tracker(FirstHalf).count((self.claim[Loan] - self.claim[FirstHalf]) as i64);
+            self.claim[FirstHalf] = self.claim[Loan];
         }
-        true
+    }
+
+    /// Counts a new message with a loan, if the rules and the queue's own limit allow that.
+    #[inline(never)]
+    pub fn borrow_for_push(&mut self, demand: &Demand) -> bool {
+        let Some(rules) = self.strictest().filter(|rules| rules.lends_to_cache(demand)) else { return false };
+        let (bytes, for_read) = (demand.message_bytes, take(&mut self.claim));
+        let has_room = self.borrow(rules, demand, bytes, bytes as i64).is_none()
+            && self.usage.reserve_here(bytes as i64);
+        if has_room {
+            self.pay(bytes);
+        }
+        let unused = std::mem::replace(&mut self.claim, for_read);
+        self.give_back(unused);
+        has_room
     }
 
     /// Counts the first messages of a page that has arrived, as far as the queue has room; one at least, unless it can wait
     /// for room. Producers may have used some during the read. Returns the number of messages and their size.
     pub fn charge_page(&mut self, page: &[Message], can_make_room: bool) -> (usize, u64) {
         loop {
-            let (used, limit) = (used(&self.usage), self.usage.limit());
+            let (used, limit) = (self.usage.used(), self.usage.limit());
             let (room, mut count, mut bytes) = (queue_room(used, limit, can_make_room), 0, 0);
             for message in page {
                 let size = u64::from(message.size_bytes);
@@ -171,53 +236,38 @@ impl Account {
         }
     }
 
-    /// Counts a page at the parents, and pays for it from the claim. A message beyond the claim takes no loan.
+    /// Pays for messages from the claim. One that exceeds the claim takes no loan.
     fn pay(&mut self, bytes: u64) {
-        let free = bytes.min(self.claim.free);
-        let loan = if bytes <= self.claim.bytes() { bytes - free } else { 0 };
-        self.claim.free -= free;
-        self.claim.loan -= loan;
         self.charged += bytes;
-        self.borrowed += loan;
-        self.unpaid += bytes - free - loan;
-        self.usage.parent().inspect(|parent| parent.count_loan((bytes - free) as i64));
-    }
-
-    /// Gives back what the claim has beyond another one, and the loans for messages that `release_to_claim` took.
-    pub fn reduce_claim(&mut self, most: Claim) {
-        give_back(self.usage.parent(), self.claim.free.saturating_sub(most.free));
-        give_back(self.budget.as_ref(), self.claim.loan.saturating_sub(most.loan));
-        self.claim = Claim { free: self.claim.free.min(most.free), loan: self.claim.loan.min(most.loan) };
-        self.repay((self.borrowed + self.unpaid).saturating_sub(self.charged + self.claim.free));
+        self.extend_turn();
+        let Some(lender) = &self.lender else { return };
+        let borrowed = bytes.saturating_sub(self.claim[Free]);
+        let loan = Claim::loan(if bytes <= self.claim.bytes() { borrowed } else { 0 });
+        self.claim[Free] -= bytes - borrowed;
+        self.loans.add(self.claim.take(loan));
+        self.borrowed += borrowed;
+        if borrowed > 0 {
+            lender.count_borrowed(borrowed as i64);
+        }
     }
 }
 
 impl Drop for Account {
     fn drop(&mut self) {
         self.usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_sub(1, Relaxed));
-        self.reduce_claim(Claim::default());
+        self.claim.add(self.abandoned());
+        self.give_back(self.claim);
         self.release(self.charged);
         self.usage.remove_dependent();
     }
 }
 
-/// Whether a tracker and all above it are below a percentage.
-pub(super) fn is_below(usage: Option<&Shared<Usage>>, percent: u32) -> bool {
-    usage.into_iter().flat_map(Shared::path).all(|level| level.is_below(percent))
-}
-
-/// The bytes in use. This may take the tracker's lock.
-pub(super) fn used(usage: &Usage) -> u64 {
-    usage.bytes().max(0) as u64
+/// The goal of rule 1.
+fn page(bytes: i64) -> Goal {
+    Goal::Page { bytes, start: START_MARK, end: END_MARK }
 }
 
 #[inline]
 fn rules(parent: &Usage) -> Parent {
     Parent::new(parent.limit(), parent.cursors.count.load(Relaxed).into())
-}
-
-fn give_back(usage: Option<&Shared<Usage>>, bytes: u64) {
-    if let Some(usage) = usage.filter(|_| bytes > 0) {
-        usage.count(-(bytes as i64));
-    }
 }

@@ -19,12 +19,23 @@ impl<S: Store> Cursor<S> {
         if bytes > 0 && self.has_answer() {
             self.stop_waiting();
         }
-        let freed = self.evict_newest(bytes);
+        let freed = self.evict_newest(bytes, 0);
         self.account.release(freed);
         // Until its next pull, the queue counts as idle, and so does not fill the memory again.
         self.has_consumers &= freed == 0;
         self.notify_if_ready();
         freed
+    }
+
+    /// The consumers have left, so the queue keeps only a small loan. The room of the rest becomes its claim.
+    pub(super) fn evict_idle_loan(&mut self) {
+        let excess = self.account.retire_loan();
+        // A consumer that polls an asynchronous store would never get a message, if the next one did not wait for it.
+        let next = self.memory.front().map(|next| next.sequence).filter(|next| *next > self.last_delivered);
+        if excess > 0 {
+            let freed = self.evict_newest(excess, next.unwrap_or(0));
+            self.account.release_to_claim(freed);
+        }
     }
 
     /// Whether an acknowledgement or an eviction can free memory of this queue.
@@ -48,10 +59,12 @@ impl<S: Store> Cursor<S> {
         message.size_bytes.into()
     }
 
-    pub(super) fn evict_newest(&mut self, bytes: u64) -> u64 {
+    /// Evicts only messages `after` a sequence.
+    pub(super) fn evict_newest(&mut self, bytes: u64, after: u64) -> u64 {
         let (mut freed, mut end) = (0, u64::MAX);
         while freed < bytes
             && let Some(message) = self.memory.last_before(end, Ready)
+            && message.sequence > after
         {
             end = message.sequence;
             if !self.open_writes.contains(message.sequence, Ready) {

@@ -85,6 +85,8 @@ pub struct Cursor<S: Store> {
     has_hard_limit: bool,
     /// Somebody has pulled, and nothing says that they have left.
     has_consumers: bool,
+    /// The last pull was one of 0 messages, while consumers held nothing.
+    has_left: bool,
     /// The usage has reached the high mark, and has not been below 7/8 of it since.
     is_full: bool,
     store: S,
@@ -137,6 +139,7 @@ impl<S: Store> Cursor<S> {
             options: options.check()?,
             has_hard_limit: false,
             has_consumers: false,
+            has_left: false,
             is_full: false,
             store,
             memory: Queue::new(heap),
@@ -216,7 +219,8 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Completes as soon as a pull may return something: at once, unless the last pull returned nothing. The future does not
-    /// borrow the cursor, may be dropped at any moment, and also completes at the next pull or when the cursor is dropped.
+    /// borrow the cursor, may be dropped at any moment, and also completes at the next pull that does not wait, or when the
+    /// cursor is dropped.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         let future = self.notifier.future();
         self.notify_if_ready();

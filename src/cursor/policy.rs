@@ -1,16 +1,14 @@
 //! The rules that decide what is in memory. They know no store, no tracker and no clock, so a broker that keeps its own
 //! cursors can use them too.
 //!
-//! | up to | of a parent's limit may be filled with |
-//! |---|---|
-//! | 70 % | new messages of any queue |
-//! | 90 % | pages, and new messages of queues whose consumers are less than a page or a share behind |
-//! | 95 % | pages of queues that may not borrow |
-//! | 98 % | new messages of queues whose consumers are at most half a share behind |
-//! | 100 % | what producers reserve |
+//! 1. New messages stay in memory while the parent is below 70 %. A queue with consumers may use free memory up to 95 %.
+//! 2. Beyond that it borrows from the *budget*, a tenth of the limit. A queue's *share* is the budget divided by the queues.
+//! 3. Queues take turns at the first half of the budget. Beyond that, a queue may borrow while enough is left for every queue
+//!    to borrow half as much as its consumers hold.
+//! 4. A queue whose consumers hold nothing always gets one message.
 //!
-//! From 90 % on, pages are borrowed from the *budget*, a tenth of the limit. So reads leave room for producers at first, and all
-//! together stay within 110 %. A queue's *share* is the budget divided by the number of queues.
+//! The public methods of [`Parent`] are for brokers in which borrowed bytes count against the limit. Their marks are 70 % for
+//! any queue, 90 % for consumers that are less than a page or a share behind, and 98 % for those within half a share.
 //!
 //! ```
 //! use queuecore::cursor::policy::{Demand, Parent};
@@ -29,10 +27,10 @@ const IDLE_MARK: u32 = 70;
 const ACTIVE_MARK: u32 = 90;
 const LAST_MARK: u32 = 98;
 
-// A read takes free memory below the first mark, then a loan, then free memory below the second mark: in this order, loans seldom
-// fill the broker. It may end 1 % above its mark, so that single acknowledgements cause no short pages.
-pub(super) const FREE_MARK: u32 = 89;
-pub(super) const PAGE_MARK: u32 = 94;
+// A queue takes free memory while its parent is below the first mark, and up to the second one. Without the distance, single
+// acknowledgements would cause short pages.
+pub(super) const START_MARK: u32 = 94;
+pub(super) const END_MARK: u32 = 95;
 
 /// How a cursor uses memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -181,11 +179,22 @@ impl Parent {
     /// A new message may be cached while the usage is below this percentage of the limit; 0: never.
     #[inline]
     pub fn cache_mark(self, queue: &Demand) -> u32 {
+        self.mark_by_lag(queue, LAST_MARK, ACTIVE_MARK)
+    }
+
+    /// The same by rule 1, for a message that no producer has reserved.
+    #[inline]
+    pub(super) fn free_mark(self, queue: &Demand) -> u32 {
+        self.mark_by_lag(queue, START_MARK, START_MARK)
+    }
+
+    #[inline]
+    fn mark_by_lag(self, queue: &Demand, within_half_a_share: u32, within_a_page: u32) -> u32 {
         // This runs for each message, so it compares with the share without a division.
         let scaled = queue.cached_bytes.saturating_mul(self.queues).saturating_mul(BUDGETS);
         let mark = match queue.has_consumers {
-            true if scaled <= self.limit / 2 => LAST_MARK,
-            true if scaled <= self.limit || queue.cached_bytes < queue.page_bytes => ACTIVE_MARK,
+            true if scaled <= self.limit / 2 => within_half_a_share,
+            true if scaled <= self.limit || queue.cached_bytes < queue.page_bytes => within_a_page,
             _ => IDLE_MARK,
         };
         // No message takes the usage more than 1 % beyond the mark.
@@ -201,7 +210,7 @@ impl Parent {
     }
 
     /// For a broker with its own cursors: how many bytes a queue may read into the free memory, if `usage` bytes are in
-    /// use; 0: none. Whole pages up to 90 %, then what consumers ask for or a share. Our cursor borrows those instead.
+    /// use; 0: none. Whole pages up to 90 %, then what consumers ask for or a share.
     pub fn read_from_free(self, usage: u64, queue: &Demand) -> u64 {
         let room = |percent| room(usage, self.limit, percent);
         let least = self.least_read(queue);
@@ -229,29 +238,38 @@ impl Parent {
         Parent::new(limit, limit / (self.limit / self.queues).min(other.limit / other.queues).max(1))
     }
 
-    /// The percentages below which the budget, and perhaps the parent, must be for a queue to borrow.
-    pub(super) fn marks_to_borrow(self, queue: &Demand) -> (u32, Option<u32>) {
-        if queue.held_bytes <= self.share() / 2 {
-            // The rest must let each queue hold half as much. Shares shrink when queues are added, so the first few
-            // could take the whole budget otherwise.
-            let rest = queue.held_bytes * self.queues / 2 + self.least_read(queue);
-            return (mark_for(rest, self.budget()).unwrap_or(100), None);
-        }
-        // Consumers may wait for a whole batch, or for a reservation of their own. So only a small batch gets the last 2 %,
-        // and the budget keeps half a share for each queue.
-        let is_small = queue.held_bytes < queue.page_bytes.min(self.limit / 100);
-        (50, Some(if is_small { 100 } else { LAST_MARK }))
+    /// Only such a message may take the last free memory.
+    pub(super) fn is_too_large_to_borrow(self, bytes: u64) -> bool {
+        bytes > self.budget() / 2
     }
 
-    /// The bytes of a borrowed page: the rest of the share, or up to half of the free memory, a share or what consumers want.
-    /// Once half of the budget is `lent`, pages shrink with its rest; but not below an eighth of the queue's `claim`, since
-    /// the claims of hard limits can take all of it.
-    pub(super) fn loan(self, usage: u64, lent: u64, claim: u64, queue: &Demand) -> u64 {
-        let free = room(usage, self.limit, 100) / 2;
-        let share = self.read_from_budget(queue).max(self.share().min(free));
-        let of_rest = room(lent, self.budget(), 100) / self.queues.div_ceil(2).max(2);
-        let wanted = queue.wanted_bytes.unwrap_or(0).min(free).min(room(lent, self.budget(), 50));
-        share.min(of_rest.max(claim / 8)).max(wanted).max(self.least_read(queue))
+    /// How much of the budget must be left for a queue to borrow out of turn. A fixed part of its share would not do: shares
+    /// shrink when queues are added, so the first few queues could take everything.
+    pub(super) fn rest_to_borrow(self, queue: &Demand) -> u64 {
+        queue.held_bytes.saturating_mul(self.queues) / 2 + self.least_read(queue)
+    }
+
+    /// Whether a new message is worth a loan, since consumers would soon read it back.
+    pub(super) fn lends_to_cache(self, queue: &Demand) -> bool {
+        queue.message_bytes <= queue.page_bytes
+            && queue.cached_bytes + queue.message_bytes <= self.share() / 2
+    }
+
+    /// The bytes of a borrowed page, if so many are `lent`, and so many of them from the `first_half`. There it is a share, or
+    /// what consumers want. Beyond it, pages shrink with the rest of the budget.
+    pub(super) fn loan(self, lent: u64, first_half: u64, queue: &Demand) -> u64 {
+        let on_turn =
+            queue.wanted_bytes.unwrap_or(0).max(self.share()).min(room(first_half, self.budget(), 50));
+        let rest = room(lent, self.budget(), 100);
+        let out_of_turn =
+            if rest >= self.rest_to_borrow(queue) { rest / self.queues.div_ceil(2).max(2) } else { 0 };
+        on_turn.max(out_of_turn.min(self.share())).max(self.least_read(queue))
+    }
+
+    /// What a queue may keep when its consumers leave, while `others` have so much of the second half of the budget. A tenth
+    /// of the budget stays free for the claim of a read.
+    pub(super) fn idle_loan(self, others: u64) -> u64 {
+        (self.share() / 2).min(room(others, self.budget(), 40))
     }
 
     /// The fewest bytes that are worth a read. Without the part of what consumers hold, each acknowledgement at a mark

@@ -17,29 +17,37 @@ pub enum Pull {
 
 impl<S: Store> Cursor<S> {
     /// Passes the next messages to `deliver`, at most `max`. Loads a page only if memory has none. After an error, the
-    /// host must call again by itself. A pull of 0 messages says that no consumer can take any: it ends a wait.
+    /// host must call again by itself.
+    ///
+    /// A pull of 0 messages says that no consumer can take any: it ends a wait. If consumers hold nothing either, it evicts
+    /// what the queue has borrowed beyond half a share.
     pub fn pull(&mut self, max: usize, mut deliver: impl FnMut(Message)) -> Result<Pull> {
         self.has_consumers = max > 0;
         self.last_wait = None;
+        let was_waiting = self.notifier.is_waiting();
+        if was_waiting {
+            self.notifier.set_waiting(false);
+        }
         loop {
-            if self.notifier.is_waiting() {
-                self.notifier.cancel_wait();
-            }
             let pulled = self.take(max, &mut deliver);
             if pulled > 0 || max == 0 {
-                if self.wants_memory() {
+                if was_waiting || max == 0 || self.wants_memory() {
                     self.end_pull();
                 }
+                self.has_left = max == 0 && self.held_bytes == 0;
                 return Ok(Pull::Messages(pulled));
             }
             if let Some(wait) = self.load(max).inspect_err(|_| self.end_pull())? {
-                self.release_claim_after_pull();
+                if wait != Wait::Parent {
+                    self.abandon_claim();
+                }
                 // Last of all, so that a pull never calls its own `on_ready`. An earlier answer has called nobody.
                 self.notifier.set_waiting(true);
                 if !self.has_answer() {
                     self.last_wait = Some(wait);
                     return Ok(Pull::Nothing(wait));
                 }
+                self.notifier.set_waiting(false);
             }
         }
     }
@@ -48,14 +56,21 @@ impl<S: Store> Cursor<S> {
     #[cold]
     fn end_pull(&mut self) {
         self.end_requests(|_, _| true);
-        self.release_claim_after_pull();
+        if !self.has_consumers && self.held_bytes == 0 {
+            self.evict_idle_loan();
+        }
+        self.abandon_claim();
+        self.notifier.complete_futures();
     }
 
-    /// To lower the usage could call the `on_ready` of another queue, under a lock that the host holds during pulls. So
-    /// unused room waits for the next other call, if one is sure to come. With a hard limit, others depend on that room.
-    fn release_claim_after_pull(&mut self) {
-        if self.has_hard_limit || self.held_bytes == 0 {
+    /// To give room back could call the `on_ready` of another queue, under a lock that the host holds during pulls. Only hosts
+    /// with a hard limit expect that, and their queues depend on the room.
+    fn abandon_claim(&mut self) {
+        if self.has_hard_limit {
             self.release_claim();
+        } else if self.read.is_none() {
+            let unused = std::mem::take(&mut self.account.claim);
+            self.account.lender.iter().for_each(|lender| lender.abandon(unused));
         }
     }
 
@@ -92,12 +107,16 @@ impl<S: Store> Cursor<S> {
         if let Some(error) = self.failure.take() {
             return Err(error);
         }
+        // A queue that waits must be told of new room first, or its `on_ready` would come late.
+        if !self.has_request() {
+            self.account.claim.add(self.account.abandoned());
+        }
         match self.claim_or_wait()? {
             None => self.start_read(range, wanted)?,
             // Later messages must not keep the memory that the next ones need.
             Some(_) if self.can_evict() => {
                 let needed = self.sizes.map_or(u64::MAX, |sizes| sizes.of(range.count));
-                let freed = self.evict_newest(needed.min(self.options.page_bytes).max(1));
+                let freed = self.evict_newest(needed.min(self.options.page_bytes).max(1), 0);
                 self.account.release_to_claim(freed);
             }
             wait => return Ok(wait),

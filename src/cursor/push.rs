@@ -1,6 +1,5 @@
 //! How a new message enters a queue, from its push to its commit.
 
-use super::account::used;
 use super::policy::Demand;
 use super::queue::State::{Evicted, Ready};
 use super::read::{Read, Sizes};
@@ -8,6 +7,9 @@ use super::{Cursor, Message, Store, Stored, not_found};
 use crate::error::{Error, Result};
 use crate::memory::{Shared, reserve};
 use crate::usage::{Reservation, Usage};
+
+/// Reserved messages stay between others that do not only up to so many gaps. Each gap costs a read of its own.
+const MOST_GAPS: usize = 64;
 
 impl<S: Store> Cursor<S> {
     /// Adds a new message. Returns whether it stays in memory; if not, the host can free its body once it is written.
@@ -54,17 +56,25 @@ impl<S: Store> Cursor<S> {
         let usage = &self.account.usage;
         let demand = Demand { message_bytes: if is_counted { 0 } else { size }, ..self.demand() };
         let is_full = !usage.is_below(self.options.full_mark(self.is_full));
-        let mut stays = !is_full && self.is_caching() && self.account.may_cache(&demand);
+        let is_caching = !is_full && self.is_caching();
+        let mut stays = is_caching
+            && self.account.parents().all(|(parent, rules)| {
+                parent.is_below(if is_counted { rules.cache_mark(&demand) } else { rules.free_mark(&demand) })
+            });
         if !stays && is_counted && self.keeps_reserved(is_open) {
             (stays, self.last_beyond_marks) = (true, sequence);
         }
-        if stays {
+        let may_borrow = is_caching && !is_counted && self.has_consumers;
+        if stays || may_borrow {
             self.memory.reserve(self.stored.last().map_or(0, |stored| stored.last))?;
-            stays = is_counted || usage.try_reserve(size).is_ok();
+        }
+        if stays && (is_counted || usage.try_reserve(size).is_ok()) {
+            self.account.charged += size;
+        } else {
+            stays = may_borrow && self.account.borrow_for_push(&demand);
         }
         if stays {
             self.memory.push(message);
-            self.account.charged += size;
         } else {
             self.add_stored(sequence)?;
             self.sizes = Sizes::with(self.sizes, &message);
@@ -129,7 +139,7 @@ impl<S: Store> Cursor<S> {
     /// these is always open, there are always a few.
     #[inline(never)]
     fn has_caught_up(&self) -> bool {
-        let count: u64 = self.stored.iter().map(|stored| stored.count).sum();
+        let Some(count) = self.stored_count() else { return false };
         let is_being_read = |(read, sizes): (&Read, Sizes)| sizes.of(count) <= read.fetch.max_bytes;
         count < self.options.page_messages as u64
             && (self.first_open() <= self.first_stored()
@@ -139,13 +149,20 @@ impl<S: Store> Cursor<S> {
     #[inline(never)]
     fn keeps_reserved(&self, is_open: bool) -> bool {
         let in_memory: usize = self.memory.len(Ready) + self.memory.len(Evicted);
-        let messages = in_memory as u64 + self.stored.iter().map(|stored| stored.count).sum::<u64>();
+        let Some(messages) = self.stored_count().map(|stored| stored + in_memory as u64) else {
+            return false;
+        };
         self.options.keeps_reserved(&self.demand(), is_open, messages, self.open_writes.len(Ready) as u64)
+    }
+
+    /// How many messages are only in the store, at most. `None`: they have so many gaps that no other may begin.
+    fn stored_count(&self) -> Option<u64> {
+        (self.stored.len() <= MOST_GAPS).then(|| self.stored.iter().map(|stored| stored.count).sum())
     }
 
     #[inline(never)]
     fn keeps_committed(&self, sequence: u64) -> bool {
-        let committed = |usage: &Usage| used(usage).saturating_sub(self.open_bytes);
+        let committed = |usage: &Usage| usage.used().saturating_sub(self.open_bytes);
         let (mut demand, own) = (self.demand(), &self.account.usage);
         let is_next = self.memory.front().is_some_and(|next| next.sequence == sequence);
         demand.cached_bytes = if is_next { 0 } else { demand.cached_bytes.saturating_sub(self.open_bytes) };

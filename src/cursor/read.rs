@@ -1,7 +1,6 @@
 //! How a page gets from the store into memory. A cursor has at most one read at a time. A store that answers at once and
 //! one that answers later take the same path.
 
-use super::account::{Claim, is_below, used};
 use super::policy::{Wait, queue_room};
 use super::queue::State::{Evicted, Held, Ready};
 use super::store::{FETCH_STARTED, Fetch, Message, Store, check};
@@ -62,6 +61,9 @@ impl<S: Store> Cursor<S> {
         let result =
             self.finish_read(read, page.map(<[_]>::len).map_err(Error::Store), page.unwrap_or_default());
         self.failure = result.err().filter(|_| !is_stale);
+        if self.has_left && !self.has_consumers {
+            self.evict_idle_loan();
+        }
         self.notify_if_ready();
         Ok(())
     }
@@ -88,8 +90,10 @@ impl<S: Store> Cursor<S> {
 
     /// Asks the store for a page, once the least room for it is claimed.
     pub(super) fn start_read(&mut self, range: Stored, wanted: usize) -> Result<()> {
-        let (claim, charged, borrowed) = (self.account.claim, self.account.charged, self.account.borrowed);
+        let before = self.account.claim;
         let read = self.plan_read(range, wanted);
+        let mut added = self.account.claim;
+        added.take(before);
         let mut page = Vec::new_in(self.heap.for_one_call());
         reserve(&mut page, read.max_messages)?;
         page.resize(read.max_messages, Message::default());
@@ -103,10 +107,9 @@ impl<S: Store> Cursor<S> {
         }
         page.truncate(count.unwrap_or(0));
         let result = self.finish_read(read, count, &page);
-        // The usage ends no lower than before the read: see `release_claim_after_pull`.
-        let loaded = self.account.charged - charged;
-        let loan = claim.loan.saturating_sub(self.account.borrowed - borrowed);
-        self.account.reduce_claim(Claim { free: claim.free.saturating_sub(loaded), loan });
+        // What this pull has reserved itself, nobody can have waited for. So it goes back without a callback.
+        let unused = self.account.claim.take(added);
+        self.account.give_back(unused);
         result
     }
 
@@ -114,18 +117,23 @@ impl<S: Store> Cursor<S> {
     fn plan_read(&mut self, Stored { first, last, count }: Stored, wanted: usize) -> Read {
         let mut demand = self.demand();
         demand.wanted_bytes = self.sizes.map(|sizes| sizes.of(wanted as u64));
-        let prefetches = self.options.prefetches(&demand, |mark| is_below(self.account.usage.parent(), mark));
+        let prefetches =
+            self.options.prefetches(&demand, |mark| self.account.parents().all(|(it, _)| it.is_below(mark)));
         demand.wanted_bytes = demand.wanted_bytes.or((!prefetches).then_some(u64::MAX));
         let most = self.options.page_messages.min(self.max_fetch);
         // There are no more messages than sequences.
         let messages = (last - first + 1).min(if prefetches { most } else { most.min(wanted) } as u64);
         // Twice the estimate, so that messages that grow do not make pages short.
         let likely = self.sizes.map_or(u64::MAX, |sizes| sizes.of(2 * messages.min(count)));
-        let room = queue_room(used(&self.account.usage), self.account.usage.limit(), self.can_make_room());
+        let room = queue_room(self.account.usage.used(), self.account.usage.limit(), self.can_make_room());
         let bytes = demand.page_bytes.min(likely).min(room);
         Read {
             // Some stores take 0 for "no limit".
-            fetch: Fetch { first, last, max_bytes: self.account.claim_page(&demand, bytes).max(1) },
+            fetch: Fetch {
+                first,
+                last,
+                max_bytes: self.account.claim_page(&demand, bytes, self.has_left, self.has_hard_limit).max(1),
+            },
             max_messages: messages as usize,
             removed: Vec::new_in(self.heap.clone()),
             is_stale: false,
@@ -191,7 +199,13 @@ impl<S: Store> Cursor<S> {
     /// Whether the parents have room for a page. It exceeds the claim if it is one large message, or a limit is new.
     fn claim_rest(&mut self, page: &[Message]) -> bool {
         let bytes = page.iter().map(|message| u64::from(message.size_bytes)).sum();
-        self.account.claim_exactly(bytes, !self.may_overdraw(), 100)
+        match self.account.strictest() {
+            Some(rules) if !self.may_overdraw() => {
+                self.account.claim_least(rules, &self.demand(), bytes).is_none()
+            }
+            // Single messages that may go unpaid take no loan, or they would leave nothing for the batches of others.
+            _ => self.account.claim_free(bytes),
+        }
     }
 
     /// Takes the messages before `end` out of the first stored range.

@@ -100,7 +100,13 @@ impl Shared<Notifier> {
         let (sender, mut receiver) = oneshot::channel();
         // Under the lock, as in `notify`: the end of the wait is either seen here or finds the sender.
         let mut calls = lock(&self.calls);
-        let _dropped_after_the_lock: Vec<_> = calls.futures.extract_if(.., |it| it.is_canceled()).collect();
+        let futures = &mut calls.futures;
+        let mut _dropped_after_the_lock = Vec::new();
+        // Only when the list has doubled, so that a future takes constant time on average.
+        if futures.len() == futures.capacity() {
+            _dropped_after_the_lock.extend(futures.extract_if(.., |it| it.is_canceled()));
+            futures.reserve(futures.len());
+        }
         calls.futures.extend(self.is_waiting().then_some(sender));
         drop(calls);
         std::future::poll_fn(move |context| Pin::new(&mut receiver).poll(context).map(drop))
@@ -109,8 +115,12 @@ impl Shared<Notifier> {
     /// Calls the callback if a pull is waiting.
     pub(super) fn notify(&self) {
         let mut calls = lock(&self.calls);
-        let is_unheard = calls.callback.is_none() && calls.futures.iter().all(oneshot::Sender::is_canceled);
-        if is_unheard || !self.is_waiting.swap(false, AcqRel) {
+        if calls.callback.is_none() && calls.futures.iter().all(oneshot::Sender::is_canceled) {
+            // Nobody listens, so the wait goes on for a later callback or future.
+            let _dropped_after_the_lock = take(&mut calls.futures);
+            return drop(calls);
+        }
+        if !self.is_waiting.swap(false, AcqRel) {
             return;
         }
         calls.must_call = true;
@@ -133,9 +143,8 @@ impl Notifier {
         self.is_waiting.swap(is_waiting, AcqRel);
     }
 
-    /// Another pull ends the wait: futures complete, but the callback is not called.
-    pub fn cancel_wait(&self) {
-        self.set_waiting(false);
+    /// Another pull has ended the wait: futures complete, but the callback is not called.
+    pub fn complete_futures(&self) {
         let _dropped_after_the_lock = take(&mut lock(&self.calls).futures);
     }
 

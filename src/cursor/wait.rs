@@ -3,14 +3,14 @@
 //! Only two things end a wait: a call of this cursor, which ends with `notify_if_ready`, or the outcome of a request.
 
 use super::Cursor;
-use super::account::is_below;
-use super::policy::{PAGE_MARK, Wait, mark_for};
+use super::account::Goals;
+use super::policy::{Wait, mark_for};
 use super::store::Store;
 use crate::error::Result;
-use crate::usage::{Asker, Goal, Pending, tracker::full};
+use crate::usage::{Asker, Goal, Lender, Pending, Source, tracker::full};
+use std::mem::take;
 
-/// What a cursor waits for at the queue's tracker, at its parent, and at the budget. Any one of them ends the wait.
-type Goals = [Option<Goal>; 3];
+/// One for each [`Source`]. A full queue waits for its own tracker in the place of the parent.
 pub(super) type Requests = [Option<Pending>; 3];
 
 impl<S: Store> Cursor<S> {
@@ -20,25 +20,24 @@ impl<S: Store> Cursor<S> {
             // A new limit ends the requests, but not one that is being computed from the old limit.
             let limit_changes = self.account.usage.limit_changes();
             self.end_requests(|_, request| request.outcome().is_some());
-            let goals = match self.queue_mark() {
-                Some(mark) => [Some(Goal::Below(mark as i32)), None, None],
-                None => self.claim_at_parent()?,
+            let (wait, goals) = match self.queue_mark() {
+                Some(mark) => (Wait::Memory, [Some(Goal::Below(mark as i32)), None, None]),
+                None => (Wait::Parent, self.claim_at_parent()?.unwrap_or_default()),
             };
             self.end_requests(|at, request| goals[at] != Some(request.goal()));
             if goals == Goals::default() {
                 return Ok(None);
             }
-            let trackers =
-                [Some(&self.account.usage), self.account.usage.parent(), self.account.budget.as_ref()];
-            for ((request, goal), usage) in self.requests.iter_mut().zip(goals).zip(trackers) {
-                if let (None, Some(goal), Some(usage)) = (&request, goal, usage) {
-                    let (asker, notifier) =
-                        (Asker::Cursor { is_urgent: self.held_bytes > 0 }, self.notifier.clone());
-                    *request = Some(Pending::new(usage, goal, asker, move || notifier.notify())?);
-                }
+            for ((request, goal), source) in self.requests.iter_mut().zip(goals).zip(Source::ALL) {
+                let (None, Some(goal)) = (&request, goal) else { continue };
+                let budget = self.account.lender.as_ref().filter(|_| source != Source::Free);
+                let usage = budget.map_or(&self.account.usage, |lender| lender.tracker(source));
+                let asker = Asker::Cursor { is_for_parent: wait == Wait::Parent && budget.is_none() };
+                let notifier = self.notifier.clone();
+                *request = Some(Pending::new(usage, goal, asker, move || notifier.notify())?);
             }
             if self.account.usage.limit_changes() == limit_changes && !self.has_answer() {
-                return Ok(Some(if goals[0].is_some() { Wait::Memory } else { Wait::Parent }));
+                return Ok(Some(wait));
             }
         }
     }
@@ -54,39 +53,17 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Returns no goals if the read can start.
-    fn claim_at_parent(&mut self) -> Result<Goals> {
-        let Some(rules) = self.account.strictest().filter(|_| !self.may_overdraw()) else {
-            return Ok(Goals::default());
-        };
+    fn claim_at_parent(&mut self) -> Result<Option<Goals>> {
+        let Some(rules) = self.account.strictest().filter(|_| !self.may_overdraw()) else { return Ok(None) };
         let mut demand = self.demand();
         demand.message_bytes = self.sizes.map_or(0, |sizes| sizes.smallest.into());
         let refused = self.refused.map(|message| message.size_bytes.into());
         let least = refused.unwrap_or(rules.least_claim(&demand, self.has_hard_limit));
-        demand.message_bytes = rules.least_read(&demand).max(least);
-        let obstacle = self.account.obstacle(&demand);
-        // A message that was read and did not fit may exceed the budget, so it can also take the last free memory.
-        let free_mark = if obstacle.is_none() && refused.is_some() { 100 } else { PAGE_MARK };
-        if self.account.claim_exactly(least, obstacle.is_none(), free_mark) {
-            return Ok(Goals::default());
+        demand.message_bytes = least;
+        match self.account.claim_least(rules, &demand, least) {
+            Some(_) if least > rules.limit && self.held_bytes == 0 => Err(full(rules.limit as i64)),
+            goals => Ok(goals),
         }
-        if least > rules.limit && self.held_bytes == 0 {
-            return Err(full(rules.limit as i64));
-        }
-        let bytes = demand.message_bytes as i64;
-        let goal = |usage, percent| match percent == 100 || is_below(usage, percent) {
-            true => Some(Goal::Reserve(least as i64)),
-            false => Some(Goal::Page { percent, bytes }),
-        };
-        let (parent, budget) = (self.account.usage.parent(), self.account.budget.as_ref());
-        Ok(match obstacle.map_or((None, None), |it| (it.parent, it.budget)) {
-            (None, mark) => [None, goal(parent, free_mark), goal(budget, mark.unwrap_or(100))],
-            (Some(100), None) => [None, Some(Goal::Reserve(bytes)), None],
-            (Some(mark), None) => [None, goal(parent, mark), None],
-            // The budget must grant no bytes: the queue would read them although the parent is still an obstacle.
-            (Some(_), Some(percent)) => {
-                [None, goal(parent, free_mark), Some(Goal::Page { percent, bytes: 0 })]
-            }
-        })
     }
 
     /// Whether the queue may load one message for which there is no room: no acknowledgement of its own will make any.
@@ -94,10 +71,15 @@ impl<S: Store> Cursor<S> {
         self.held_bytes == 0 && !self.has_hard_limit
     }
 
+    #[inline]
+    pub(super) fn has_request(&self) -> bool {
+        self.requests.iter().any(Option::is_some)
+    }
+
     /// Whether the cursor has a request or a claim.
     #[inline]
     pub(super) fn wants_memory(&self) -> bool {
-        self.requests.iter().any(Option::is_some) || self.account.claim.bytes() > 0
+        self.has_request() || !self.account.claim.is_empty()
     }
 
     pub(super) fn has_answer(&self) -> bool {
@@ -107,10 +89,9 @@ impl<S: Store> Cursor<S> {
     /// Ends some requests. What they were granted goes to the claim.
     #[inline]
     pub(super) fn end_requests(&mut self, is_chosen: impl Fn(usize, &Pending) -> bool) {
-        let claims = [&mut 0, &mut self.account.claim.free, &mut self.account.claim.loan];
-        for (at, (request, claim)) in self.requests.iter_mut().zip(claims).enumerate() {
-            if let Some(mut ended) = request.take_if(|request| is_chosen(at, request)) {
-                *claim += ended.take();
+        for (request, source) in self.requests.iter_mut().zip(Source::ALL) {
+            if let Some(mut ended) = request.take_if(|request| is_chosen(source as usize, request)) {
+                self.account.claim[source] += ended.take();
             }
         }
     }
@@ -119,17 +100,23 @@ impl<S: Store> Cursor<S> {
     pub(super) fn stop_waiting(&mut self) {
         self.end_requests(|_, _| true);
         self.release_claim();
+        self.account.give_back(self.account.abandoned());
     }
 
     pub(super) fn release_claim(&mut self) {
         if self.read.is_none() {
-            self.account.reduce_claim(Default::default());
+            let unused = take(&mut self.account.claim);
+            self.account.give_back(unused);
         }
     }
 
-    /// Calls `on_ready` if a pull is waiting and can go on now.
+    /// Ends each call but `pull`: gives back the room that pulls have abandoned, and calls `on_ready` if a pull is waiting and
+    /// can go on now.
     #[inline(always)]
     pub(super) fn notify_if_ready(&mut self) {
+        if self.account.lender.as_ref().is_some_and(Lender::has_abandoned) {
+            self.account.give_back(self.account.abandoned());
+        }
         if (self.notifier.is_waiting() || self.wants_memory()) && self.can_go_on() {
             self.notifier.notify();
         }
@@ -139,7 +126,10 @@ impl<S: Store> Cursor<S> {
     /// queue that has waited for it and still needs it: its consumers may be gone.
     #[inline(never)]
     fn can_go_on(&mut self) -> bool {
-        self.release_claim();
+        // The requests ask only for what the claim lacks, so both go together.
+        if !self.account.claim.is_empty() && !self.has_answer() {
+            self.stop_waiting();
+        }
         let has_next = self.has_next();
         let for_store = if has_next { None } else { self.next_range().err() };
         let must_read = !has_next && for_store.is_none();

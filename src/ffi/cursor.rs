@@ -309,8 +309,9 @@ impl From<Wait> for qc_wait {
 /// QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
 /// hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
 /// wait, and a failed read is counted and makes the next page smaller.
-/// max = 0 says that no consumer can take messages: it ends the wait. Memory that was reserved for the queue goes
-/// back: at once with hard_limit or if consumers hold nothing, otherwise at the next other call. wait may be NULL.
+/// max = 0 says that no consumer can take messages: it ends the wait. If consumers hold nothing either, it discards
+/// what the queue has borrowed beyond half a share. Without hard_limit, memory that others wait for goes back only at the next
+/// other call of a cursor with the same parent, or at qc_usage_tick(). wait may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_pull(
     cursor: *mut qc_cursor,

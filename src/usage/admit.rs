@@ -22,13 +22,13 @@ impl Shared<Usage> {
     #[inline]
     pub fn try_admit(&self, bytes: u64) -> Result<()> {
         let bytes = amount(bytes)?;
-        self.finish_reservation(Goal::admit(bytes), self.reserve_quickly(bytes))
+        self.finish_reservation(Goal::Admit(bytes), self.reserve_quickly(bytes))
     }
 
     /// Like `try_admit`, but waits until a byte is free; `None`: forever.
     pub fn admit(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
         match self.try_admit(bytes) {
-            Err(Error::Full { .. }) => self.wait(Goal::admit(bytes as i64), timeout),
+            Err(Error::Full { .. }) => self.wait(Goal::Admit(bytes as i64), timeout),
             result => result,
         }
     }
@@ -40,7 +40,7 @@ impl Shared<Usage> {
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Option<u64>> {
         match self.try_admit(bytes) {
-            Err(Error::Full { .. }) => self.call_back(Goal::admit(bytes as i64), callback, drop),
+            Err(Error::Full { .. }) => self.call_back(Goal::Admit(bytes as i64), callback, drop),
             result => result.map(|()| None),
         }
     }

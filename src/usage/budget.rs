@@ -1,51 +1,234 @@
-//! What the cursors below a tracker share.
+//! What the cursors below a tracker share: a *budget* of a tenth of the limit, which they may borrow when memory is short.
+//!
+//! A borrowed byte counts at the queue's own tracker and in the budget of each parent, but not against a parent's limit.
+//!
+//! # Invariants
+//! 1. `loans` is at least what cursors have borrowed, apart from the one message that a queue may load without room.
+//! 2. Each byte of a [`Claim`] has one owner, a cursor or `Budget::abandoned`. Only the owner gives it back.
 
 use super::percent::NEVER;
+use super::request::Goal;
 use super::tracker::Usage;
 use crate::error::Result;
 use crate::memory::Shared;
-use crate::sync::{Ordering::Relaxed, lock};
+use crate::sync::{AtomicI64, AtomicU64, Ordering::*};
+use std::ops::{Index, IndexMut};
 
 /// Cursors may borrow 1/10 of the limit.
 pub(crate) const BUDGETS: u64 = 10;
 
-impl Shared<Usage> {
-    /// Counts a borrowed page. It passes the first request in line as a reservation does, or loans could starve that request.
-    /// Without a clock it does not, since nothing would end the hold.
-    pub(crate) fn count_loan(&self, bytes: i64) {
-        for level in self.path().filter(|level| level.count.has_line() && level.lock().waiters.has_clock()) {
-            level.count.allowance.fetch_sub(bytes, Relaxed);
+pub(crate) struct Budget {
+    /// Its limit is the budget, and its parent the same tracker of the parent's budget.
+    loans: Shared<Usage>,
+    /// The same for half of the budget. Queues that borrow little may use the rest, and are not counted here then: their
+    /// traffic would keep the budget more than half full for ever, and starve a batch that waits for its turn.
+    first_half: Shared<Usage>,
+    /// The borrowed messages in memory.
+    borrowed: AtomicI64,
+    /// Room that pulls have not used, and could not give back because that would have run callbacks.
+    abandoned: [AtomicU64; 3],
+}
+
+/// Where a cursor reserves room.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Source {
+    /// The free memory of the parent.
+    Free,
+    /// The budget.
+    Loan,
+    /// No room by itself, but the right to borrow so much whatever the queue holds.
+    FirstHalf,
+}
+
+impl Source {
+    pub const ALL: [Source; 3] = [Source::Free, Source::Loan, Source::FirstHalf];
+}
+
+/// Bytes that are reserved at each source.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) struct Claim([u64; 3]);
+
+impl Claim {
+    /// A loan, all of which counts in the first half.
+    pub fn loan(bytes: u64) -> Claim {
+        Claim([0, bytes, bytes])
+    }
+
+    /// The room that it has for messages.
+    pub fn bytes(self) -> u64 {
+        self[Source::Free] + self[Source::Loan]
+    }
+
+    #[inline]
+    pub fn is_empty(self) -> bool {
+        self.0[0] | self.0[1] | self.0[2] == 0
+    }
+
+    pub fn add(&mut self, other: Claim) {
+        Source::ALL.into_iter().for_each(|source| self[source] += other[source]);
+    }
+
+    /// Takes out so many bytes of each source, or all that there are.
+    pub fn take(&mut self, most: Claim) -> Claim {
+        let taken = Claim(Source::ALL.map(|source| self[source].min(most[source])));
+        Source::ALL.into_iter().for_each(|source| self[source] -= taken[source]);
+        taken
+    }
+}
+
+impl Index<Source> for Claim {
+    type Output = u64;
+
+    fn index(&self, source: Source) -> &u64 {
+        &self.0[source as usize]
+    }
+}
+
+impl IndexMut<Source> for Claim {
+    fn index_mut(&mut self, source: Source) -> &mut u64 {
+        &mut self.0[source as usize]
+    }
+}
+
+/// A tracker with its budget, as the cursors of its children see it.
+#[derive(Clone)]
+pub(crate) struct Lender {
+    parent: Shared<Usage>,
+    budget: Shared<Budget>,
+}
+
+impl Lender {
+    /// Creates the budgets of this tracker and its parents, unless they exist.
+    pub fn new(parent: &Shared<Usage>) -> Result<Lender> {
+        // From the root down, since each budget needs the one above it.
+        while parent.budget().is_none() {
+            parent.path().take_while(|level| level.budget().is_none()).last().map_or(Ok(()), add_budget)?;
         }
-        self.count(bytes);
+        Lender::of(parent).ok_or(crate::Error::Internal)
     }
 
-    /// The tracker that counts what cursors have borrowed beyond this one's limit. Its parent is the parent's budget.
-    pub(crate) fn budget(&self) -> Result<Shared<Usage>> {
-        if let Some(budget) = self.existing_budget() {
-            return Ok(budget);
+    /// `None`: there has never been a cursor below this tracker.
+    pub fn of(parent: &Shared<Usage>) -> Option<Lender> {
+        Some(Lender { parent: parent.clone(), budget: parent.budget()?.clone() })
+    }
+
+    pub fn tracker(&self, source: Source) -> &Shared<Usage> {
+        match source {
+            Source::Free => &self.parent,
+            Source::Loan => &self.budget.loans,
+            Source::FirstHalf => &self.budget.first_half,
         }
-        // The allocator is the host's, so the new tracker is created, and perhaps dropped, without the lock.
-        let parent = self.parent.as_ref().map(Self::budget).transpose()?;
-        let new = Shared::new(Usage::with(NEVER, 1, parent, self.heap()), self.heap())?;
-        self.update_budget(&new);
-        let budget = lock(&self.cursors.budget).get_or_insert_with(|| new.clone()).clone();
-        // Again: until now, `set_limit` has not seen it.
-        self.update_budget(&budget);
-        Ok(budget)
     }
 
-    pub(super) fn existing_budget(&self) -> Option<Shared<Usage>> {
-        lock(&self.cursors.budget).clone()
+    /// Borrowed messages have entered or left memory.
+    pub fn count_borrowed(&self, change: i64) {
+        for budget in self.parent.path().filter_map(|level| level.budget()) {
+            budget.borrowed.fetch_add(change, Relaxed);
+        }
     }
 
-    /// Lets the budget follow the limit, also if other threads change that meanwhile.
-    pub(super) fn update_budget(&self, budget: &Shared<Usage>) {
+    pub fn give_back(&self, claim: Claim) {
+        for source in Source::ALL.into_iter().filter(|source| claim[*source] > 0) {
+            self.tracker(source).count(-(claim[source] as i64));
+        }
+    }
+
+    /// Gives room back without running a callback: if somebody waits for it, `collect_abandoned` has to follow.
+    pub fn abandon(&self, claim: Claim) {
+        for source in Source::ALL.into_iter().filter(|source| claim[*source] > 0) {
+            let tracker = self.tracker(source);
+            if tracker.path().any(|level| level.lock().waiters.has_queued()) {
+                self.budget.abandoned[source as usize].fetch_add(claim[source], Release);
+            } else {
+                tracker.count(-(claim[source] as i64));
+            }
+        }
+    }
+
+    #[inline]
+    pub fn has_abandoned(&self) -> bool {
+        !Claim(self.budget.abandoned.each_ref().map(|bytes| bytes.load(Relaxed))).is_empty()
+    }
+
+    /// The abandoned room, which is the caller's now.
+    pub fn collect_abandoned(&self) -> Claim {
+        if !self.has_abandoned() {
+            return Claim::default();
+        }
+        Claim(self.budget.abandoned.each_ref().map(|bytes| bytes.swap(0, Acquire)))
+    }
+}
+
+fn add_budget(level: &Shared<Usage>) -> Result<()> {
+    let (above, heap) = (level.parent.as_ref().and_then(|parent| parent.budget()), level.heap());
+    let tracker =
+        |parent: Option<&Shared<Usage>>| Shared::new(Usage::with(NEVER, 1, parent.cloned(), heap), heap);
+    let budget = Budget {
+        loans: tracker(above.map(|above| &above.loans))?,
+        first_half: tracker(above.map(|above| &above.first_half))?,
+        borrowed: AtomicI64::new(0),
+        abandoned: [0; 3].map(AtomicU64::new),
+    };
+    // Before another thread's cursor can find it, and borrow without a limit.
+    budget.follow_limit(level);
+    _ = level.cursors.budget.set(Shared::new(budget, heap)?);
+    // Again: a `set_limit` on another thread may not have seen it.
+    level.budget().inspect(|budget| budget.follow_limit(level));
+    Ok(())
+}
+
+impl Budget {
+    pub(super) fn trackers(&self) -> [&Shared<Usage>; 2] {
+        [&self.loans, &self.first_half]
+    }
+
+    /// Takes its limits from that of its owner, also if other threads change that meanwhile.
+    pub(super) fn follow_limit(&self, owner: &Usage) {
         loop {
-            let limit = self.count.limit();
-            budget.change_limit(if limit == NEVER { NEVER } else { (limit / BUDGETS as i64).max(1) });
-            if self.count.limit() == limit {
+            let limit = owner.count.limit();
+            let part = |parts: u64| if limit == NEVER { NEVER } else { (limit / parts as i64).max(1) };
+            self.loans.change_limit(part(BUDGETS));
+            self.first_half.change_limit(part(2 * BUDGETS));
+            if owner.count.limit() == limit {
                 return;
             }
         }
+    }
+}
+
+impl Usage {
+    pub(super) fn budget(&self) -> Option<&Shared<Budget>> {
+        self.cursors.budget.get()
+    }
+
+    /// What the cursors of children have borrowed.
+    pub(super) fn borrowed(&self) -> i64 {
+        self.budget().map_or(0, |budget| budget.borrowed.load(Relaxed))
+    }
+
+    /// The bytes that count against the limit. This may take the lock of the count.
+    pub(crate) fn used(&self) -> u64 {
+        self.count.usage().max(0) as u64
+    }
+}
+
+impl Shared<Usage> {
+    /// Reaches a goal at once, or changes nothing. Makes no attempt at a tracker that is above the goal's mark.
+    pub(crate) fn try_goal(&self, goal: Goal) -> bool {
+        self.counts().all(|count| count.is_below(goal.start_mark())) && self.reserve_exactly(goal).is_ok()
+    }
+
+    /// Reserves the bytes, or at least half of what is there below a mark. Returns their number. It makes no attempt that is
+    /// sure to fail, since that could begin a hold.
+    pub(crate) fn reserve_up_to(&self, mut bytes: u64, mark: u32) -> u64 {
+        while bytes > 0 {
+            let goal = Goal::Page { bytes: bytes as i64, start: mark, end: mark };
+            let is_hopeless = self.counts().any(|count| count.refuses(goal.need(count.limit())));
+            if !is_hopeless && self.reserve_exactly(goal).is_ok() {
+                break;
+            }
+            bytes /= 2;
+        }
+        bytes
     }
 }

@@ -83,7 +83,7 @@ pub(super) struct Count {
     pub(super) limit: AtomicI64,
     /// The limit, less the bytes of the first request in line.
     pub(super) reservable: AtomicI64,
-    /// Reservations between `reservable` and the limit use it up, and are refused once it is. Loans of cursors use it too.
+    /// Reservations between `reservable` and the limit use it up, and are refused once it is.
     pub(super) allowance: AtomicI64,
     /// Measured while a request is in line. `countdown` serves that then, and there is no review.
     pub(super) pauses: Pauses,
@@ -326,9 +326,9 @@ impl Count {
         (!self.contains(total + bytes) || self.is_review_due()).then_some(Rest::Check)
     }
 
-    /// Adds bytes to `total` if they fit, and returns what `add` does. `None`: they do not, or credit hides that they do.
-    pub(super) fn reserve_in_total(&self, bytes: i64, is_entitled: bool) -> Option<bool> {
-        let add = |total| self.has_room(total, bytes, is_entitled).then(|| total + bytes);
+    /// Adds bytes to `total` if there is room for `need`, and returns what `add` does. `None`: there is not, or credit hides it.
+    pub(super) fn reserve_in_total(&self, bytes: i64, need: i64, is_entitled: bool) -> Option<bool> {
+        let add = |total| self.has_room(total, need, is_entitled).then(|| total + bytes);
         let total = self.total.fetch_update(AcqRel, Relaxed, add).ok()? + bytes;
         tsan::acquire(self);
         let must_settle = self.after_change(total, bytes);

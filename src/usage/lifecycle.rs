@@ -172,13 +172,13 @@ impl Usage {
 
 /// Grants a request, or queues it at the level that refuses it. Returns what `end` does.
 pub(super) fn attempt(request: &Request, queued_at: Option<&Usage>) -> Option<Stage> {
-    let charge = |goal| request.origin.charge(goal, Some(request));
-    let refusing = match request.goal {
-        Goal::Page { percent, .. } => charge(Goal::Room { percent, bytes: 0 }),
-        goal => charge(goal),
-    };
+    let refusing = request.payer().charge(request.goal, Some(request));
     if let Some(level) = queued_at {
         if refusing.is_some_and(|refusing| std::ptr::eq(refusing, level)) {
+            // What a page needs follows the limit. With the key of an old limit, the worker would try it without end.
+            if let Goal::Page { .. } = request.goal {
+                level.enqueue(request);
+            }
             return None;
         }
         level.lock().waiters.dequeue(request.ticket);
@@ -188,13 +188,10 @@ pub(super) fn attempt(request: &Request, queued_at: Option<&Usage>) -> Option<St
         level.enqueue(request);
         return None;
     }
-    if matches!(request.goal, Goal::Page { .. }) && charge(request.goal).is_some() {
-        return end(request, Outcome::AskAgain);
-    }
     // Whoever has marked it as stopped ends it.
     let stage = if request.is_stopped.load(Relaxed) { None } else { end(request, Outcome::Granted) };
     if stage.is_none() {
-        request.origin.add(-request.bytes());
+        request.payer().add(-request.bytes());
     }
     stage
 }

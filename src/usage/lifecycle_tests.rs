@@ -85,8 +85,12 @@ fn a_request_that_loses_its_room_below_a_mark_gives_back_the_levels_below() {
     for _ in 0..5 {
         let broker = tracker(100, None);
         let queue = tracker(0, Some(&broker));
-        let ask =
-            || drop(Pending::new(&queue, Goal::Room { percent: 90, bytes: 10 }, Asker::Host, || {}).unwrap());
+        let ask = || {
+            drop(
+                Pending::new(&queue, Goal::Page { bytes: 10, start: 90, end: 100 }, Asker::Host, || {})
+                    .unwrap(),
+            )
+        };
         thread::scope(|scope| {
             queue.count.while_exact(|| {
                 scope.spawn(ask);

@@ -151,21 +151,6 @@ fn the_ticket_is_stored_before_the_callback_runs() {
     });
 }
 
-#[test]
-fn an_urgent_request_takes_what_is_held_back() {
-    model(1, || {
-        let usage = tracker(640, None);
-        usage.count(640);
-        let ticket = usage.reserve_async(10, |_| {}).unwrap().unwrap();
-        let other = spawn(1, &usage, |usage| usage.count(-5));
-        usage.ask(Goal::Reserve(3), Asker::Cursor { is_urgent: true }, |_| {}, drop).unwrap();
-        other.join().unwrap();
-        assert_eq!(usage.bytes(), 638);
-        usage.cancel(ticket).unwrap();
-        usage.check(638);
-    });
-}
-
 /// The older request never fits. Only the alarm of the sleeping thread can notice the stall.
 #[test]
 fn a_sleeper_goes_on_after_a_stall() {
@@ -484,7 +469,8 @@ fn a_page_and_a_producer_do_not_take_the_same_room() {
     model(2, || {
         let usage = tracker(10, None);
         usage.count(10);
-        let (goal, asker) = (Goal::Page { percent: 50, bytes: 8 }, Asker::Cursor { is_urgent: false });
+        let (goal, asker) =
+            (Goal::Page { bytes: 8, start: 50, end: 100 }, Asker::Cursor { is_for_parent: false });
         let mut page = Pending::new(&usage, goal, asker, || ()).unwrap();
         let other = spawn(1, &usage, |usage| usage.count(-10));
         let reserved = usage.try_reserve(4).map_or(0, |()| 4);
@@ -493,6 +479,39 @@ fn a_page_and_a_producer_do_not_take_the_same_room() {
         other.join().unwrap();
         assert!(reserved + taken <= 10);
         usage.check(reserved + taken);
+    });
+}
+
+#[test]
+fn two_pages_leave_the_last_memory() {
+    model(2, || {
+        let usage = tracker(100, None);
+        usage.count(90);
+        let other = spawn(1, &usage, |usage| _ = usage.reserve_up_to(4, 95));
+        usage.reserve_up_to(4, 95);
+        other.join().unwrap();
+        usage.check(95);
+    });
+}
+
+/// One thread abandons room while the request that waits for it is cancelled, and both threads collect.
+#[test]
+fn abandoned_room_goes_back_once() {
+    model(1, || {
+        let usage = tracker(10, None);
+        let lender = Lender::new(&usage).unwrap();
+        usage.count(10);
+        let ticket = usage.reserve_async(10, |_| {}).unwrap().unwrap();
+        let other = spawn(1, &usage, move |usage| {
+            usage.cancel(ticket).unwrap();
+            usage.tick();
+        });
+        let mut room = Claim::default();
+        room[Source::Free] = 4;
+        lender.abandon(room);
+        lender.give_back(lender.collect_abandoned());
+        other.join().unwrap();
+        usage.check(6);
     });
 }
 

@@ -47,7 +47,7 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         if let bytes @ 1.. = self.take() {
-            self.request.origin.add(-(bytes as i64));
+            self.request.payer().add(-(bytes as i64));
         }
         self.request.origin.serve();
     }

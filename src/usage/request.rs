@@ -6,6 +6,7 @@
 //! 3. No other lock is taken inside that of a request.
 
 use super::fairness::SHORTEST_STALL;
+use super::percent::{NEVER, first_of};
 use super::tracker::{Usage, full};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
@@ -18,29 +19,44 @@ pub(super) type Callback = Box<dyn Fn(Outcome) + Send + Sync, Heap>;
 pub(crate) enum Goal {
     /// To add so many bytes on all levels.
     Reserve(i64),
-    /// That all levels are below a percentage, and then to add bytes, even if they exceed the limit. Nothing is held from
-    /// such a request, and nothing for it.
-    Room { percent: u32, bytes: i64 },
-    /// That all levels are below a percentage, and then to reserve bytes: so freed memory wakes only as many cursors as it
-    /// can serve. Nothing is held for such a request. If the reservation fails, the outcome is `AskAgain`.
-    Page { percent: u32, bytes: i64 },
+    /// That no level is full, and then to add bytes, even if they exceed the limit. Nothing is held from such a request, and
+    /// nothing for it.
+    Admit(i64),
+    /// To reserve bytes while all levels are below the percentage `start`, and stay within `end` with them. It respects a
+    /// hold, but nothing is held for it.
+    Page { bytes: i64, start: u32, end: u32 },
     /// That the tracker where the request was made is below a percentage.
     Below(i32),
 }
 
 impl Goal {
-    pub fn admit(bytes: i64) -> Goal {
-        Goal::Room { percent: 100, bytes }
-    }
-
     /// Whether it can never be reached with this limit.
     pub fn exceeds(self, limit: i64) -> bool {
         matches!(self, Goal::Reserve(bytes) if bytes > limit)
     }
 
+    /// How much of a limit must be free for a reservation.
+    pub fn need(self, limit: i64) -> i64 {
+        match self {
+            Goal::Page { bytes, start, end } if limit != NEVER => {
+                (limit - first_of(start, limit) + 1).max(limit - limit * i64::from(end) / 100 + bytes)
+            }
+            _ => self.bytes(),
+        }
+    }
+
+    /// The percentage from which it is out of reach.
+    pub fn start_mark(self) -> u32 {
+        match self {
+            Goal::Page { start, .. } => start,
+            Goal::Admit(_) => 100,
+            Goal::Reserve(_) | Goal::Below(_) => u32::MAX,
+        }
+    }
+
     pub fn bytes(self) -> i64 {
         match self {
-            Goal::Reserve(bytes) | Goal::Room { bytes, .. } | Goal::Page { bytes, .. } => bytes,
+            Goal::Reserve(bytes) | Goal::Admit(bytes) | Goal::Page { bytes, .. } => bytes,
             Goal::Below(_) => 0,
         }
     }
@@ -53,8 +69,8 @@ pub(crate) enum Asker {
     Future,
     /// A cursor computes its goal from the limits. So a new limit ends its request, and one that is too low does not.
     Cursor {
-        /// Its consumers hold memory, and may free none before they get more. Without a clock, they pass any request.
-        is_urgent: bool,
+        /// The goal is for the parent. The request is made at the queue's tracker all the same, so that `stop` finds it there.
+        is_for_parent: bool,
     },
 }
 
@@ -67,7 +83,7 @@ pub(crate) enum Outcome {
     Stopped,
     /// The host wants more bytes than this limit.
     TooLarge(i64),
-    /// A limit has changed, or a page was refused: the cursor needs a new goal.
+    /// A limit has changed: the cursor needs a new goal.
     AskAgain,
 }
 
@@ -146,8 +162,12 @@ impl Request {
         self.callback.is_none()
     }
 
-    pub fn is_urgent(&self) -> bool {
-        self.asker == Asker::Cursor { is_urgent: true }
+    /// The first level that counts the bytes.
+    pub fn payer(&self) -> &Usage {
+        match (self.asker, &self.origin.parent) {
+            (Asker::Cursor { is_for_parent: true }, Some(parent)) => parent,
+            _ => &self.origin,
+        }
     }
 
     pub fn outcome(&self) -> Option<Outcome> {

@@ -111,20 +111,10 @@ fn without_a_clock_requests_that_fit_begin_no_hold() {
     usage.close();
 }
 
-#[test]
-fn without_a_clock_an_urgent_cursor_passes_a_hold() {
-    for is_urgent in [false, true] {
-        let usage = with_free(0);
-        _ = request(&usage, 100);
-        let pending = Pending::new(&usage, Goal::Reserve(10), Asker::Cursor { is_urgent }, || {}).unwrap();
-        usage.decrease(10).unwrap();
-        assert_eq!(pending.is_granted(), is_urgent);
-        usage.close();
-    }
-}
+const CURSOR: Asker = Asker::Cursor { is_for_parent: false };
 
 fn page(usage: &Shared<Usage>, bytes: i64) -> Pending {
-    Pending::new(usage, Goal::Page { percent: 50, bytes }, Asker::Cursor { is_urgent: false }, || {}).unwrap()
+    Pending::new(usage, Goal::Page { bytes, start: 50, end: 100 }, CURSOR, || {}).unwrap()
 }
 
 #[test]
@@ -147,7 +137,7 @@ fn a_page_passes_neither_the_limit_nor_a_hold() {
         usage.tick();
         let page = page(&usage, bytes);
         usage.decrease(900).unwrap();
-        assert_eq!((page.outcome(), usage.bytes()), (Some(Outcome::AskAgain), 700));
+        assert_eq!((page.outcome(), usage.bytes()), (None, 700));
         usage.close();
     }
 }
@@ -156,7 +146,7 @@ fn a_page_passes_neither_the_limit_nor_a_hold() {
 fn nothing_is_held_for_a_cursor_that_wants_more_than_the_limit() {
     let usage = with_free(100);
     let goal = Goal::Reserve(LIMIT as i64 + 1);
-    let pending = Pending::new(&usage, goal, Asker::Cursor { is_urgent: false }, || {}).unwrap();
+    let pending = Pending::new(&usage, goal, CURSOR, || {}).unwrap();
     assert_eq!((passing_bytes(&usage), pending.outcome()), (10 * LIMIT, None));
     usage.set_limit(2 * LIMIT).unwrap();
     assert_eq!(pending.outcome(), Some(Outcome::AskAgain));
@@ -207,4 +197,12 @@ fn each_of_many_short_pauses_is_timed() {
     }
     assert_eq!(usage.count.pauses.longest(), Duration::from_millis(5));
     usage.close();
+}
+
+#[test]
+fn a_higher_limit_ends_a_page_that_still_does_not_fit() {
+    let usage = with_free(0);
+    let page = page(&usage, 10);
+    usage.set_limit(2 * LIMIT - 10).unwrap();
+    assert_eq!(page.outcome(), Some(Outcome::AskAgain));
 }

@@ -40,7 +40,7 @@ impl Shared<Usage> {
 
     /// Counts bytes at this level alone if they fit below its limit, even those that are held for a request.
     pub(crate) fn reserve_here(&self, bytes: i64) -> bool {
-        let fits = self.grants(bytes, None, |count, _| count.reserve_in_total(bytes, true).is_some());
+        let fits = self.grants(bytes, None, |count, _| count.reserve_in_total(bytes, bytes, true).is_some());
         self.serve();
         fits
     }
@@ -53,8 +53,15 @@ impl Shared<Usage> {
 
     #[inline(never)]
     fn reserve_slowly(&self, goal: Goal, result: Reserved) -> Result<()> {
-        let refusing =
-            if result == Reserved::MustServe || goal.bytes() == 0 { None } else { self.charge(goal, None) };
+        if result == Reserved::MustServe || goal.bytes() == 0 {
+            return Ok(self.serve());
+        }
+        self.reserve_exactly(goal)
+    }
+
+    /// Reaches a goal at once, also if credit hides the room, or counts a refusal.
+    pub(super) fn reserve_exactly(&self, goal: Goal) -> Result<()> {
+        let refusing = self.charge(goal, None);
         self.serve();
         let Some(refusing) = refusing else { return Ok(()) };
         // Not above it: full queues would contend for their parent.

@@ -11,7 +11,7 @@ use super::*;
 use std::thread;
 
 const LIMIT: u64 = 6400;
-const SPACE: Goal = Goal::Room { percent: 100, bytes: 0 };
+const SPACE: Goal = Goal::Admit(0);
 
 /// A request without a callback, whose thread has not fallen asleep yet.
 struct Sleeper(Shared<Request>);

@@ -82,7 +82,9 @@ impl Shared<Usage> {
             return;
         }
         drop(locked);
-        for tracker in [self].into_iter().chain(&self.existing_budget()) {
+        for tracker in
+            [self].into_iter().chain(self.budget().into_iter().flat_map(|budget| budget.trackers()))
+        {
             // SAFETY: the list has only visits that are on this thread's stack, since each removes itself when it is dropped.
             let resolve = |visit: *const Visit| unsafe { visit.as_ref() };
             let visits =

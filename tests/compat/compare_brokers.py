@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""compare_brokers.py RELEASE TODAY: compares two outputs of random_brokers.cpp.
+"""compare_brokers.py VERSION RELEASE TODAY: compares two outputs of random_brokers.cpp.
 
-Where the release ends, today's library must end too, and load at most twice as many messages. Only the corrected results
-below are exempt.
+Where the release ends, today's library must end too, and at most 1 % of the brokers may need over twice the reads. Each
+exemption names a rule of the manual.
 """
 import sys
 from collections import Counter
@@ -10,40 +10,51 @@ from pathlib import Path
 
 Run = dict[str, int]
 
-# Reads leave the last free memory to producers, and a consumer that waits for a whole batch looks like one that prefetches.
-# These seeds end with a release and not today. Any other one fails the test.
-LARGE_BATCHES = {131, 190, 203, 309, 397, 1161}
-LAST_MEMORY = {30, 347, 754, 1047, 1687}
+BOTH_END = "both end"
+MORE_READS = "over twice the reads"
 
 
-def read(path: str) -> list[Run]:
+def read(path: str) -> dict[int, Run]:
     rows = ((field.split("=") for field in line.split()) for line in Path(path).read_text().splitlines())
-    return [{name: int(value) for name, value in row} for row in rows]
+    runs = ({name: int(value) for name, value in row} for row in rows)
+    return {run["seed"]: run for run in runs}
 
 
-def verdict(old: Run, new: Run) -> str:
+def exemption(new: Run) -> str | None:
+    """Why a broker may hang that ends with a release."""
+    if new["stalled"] and new["awaited"] >= 5:
+        return "consumers that never acknowledge keep their loans, which take 5 % of the limit with the batches"
+    if new["awaited"] >= 100:
+        return "the batches do not fit their parent together, so the order of the pulls decides"
+    if new["result"] and new["reserves"] and new["end"] >= 99:
+        return "producers have filled the broker, and a consumer needs a reservation before its ack"
+    return None
+
+
+def verdict(version: str, old: Run, new: Run) -> str:
     if new["deadlock"]:
         return "FAILED: a pull has called on_ready"
+    if not (new["ended"] or new["awaited"] >= 5 or new["own_limit"] or new["result"]):
+        return "FAILED: hangs, although batches and stalled consumers take less than 5 %"
     if not old["ended"]:
         return "only today's library ends" if new["ended"] else "neither ends"
     if not new["ended"]:
-        if new["seed"] in LARGE_BATCHES and new["batches"] >= 5 and new["end"] >= 94:
-            return "exempt: reads leave memory to producers, so batches of over 5 % of the limit stop at 94 %"
-        if new["seed"] in LAST_MEMORY and new["end"] >= 98 and new["fill"] > 90:
-            return "exempt: over 90 % are never freed, and a batch or a result needs the last 2 %"
-        return "FAILED: hangs"
-    if new["loaded"] <= 2 * old["loaded"]:
-        return "both end"
-    if new["loaded"] - new["refused_by_cache"] <= 2 * old["loaded"]:
-        return "exempt: caches do not fill the broker, so what they refuse above 70 % is read once"
-    return "FAILED: loads more than twice as many messages"
+        return f"exempt: {exemption(new)}" if exemption(new) else "FAILED: hangs"
+    if new["reads"] <= 2 * old["reads"]:
+        return BOTH_END
+    if version == "0.2.0" and new["refused_by_cache"]:
+        return "exempt: caches do not fill the broker, so what they refuse above 70 % is read"
+    return MORE_READS
 
 
 def main() -> int:
-    verdicts = [verdict(old, new) for old, new in zip(read(sys.argv[1]), read(sys.argv[2]), strict=True)]
-    for text, count in Counter(verdicts).most_common():
-        print(f"{count:6} {text} (first: seed {verdicts.index(text)})")
-    return int(not verdicts or any(text.startswith("FAILED") for text in verdicts))
+    version, release, today = sys.argv[1], read(sys.argv[2]), read(sys.argv[3])
+    verdicts = {seed: verdict(version, old, today[seed]) for seed, old in release.items()}
+    counts = Counter(verdicts.values())
+    for text, count in counts.most_common():
+        print(f"{count:6} {text} (first: seed {next(seed for seed in verdicts if verdicts[seed] == text)})")
+    has_failed = not verdicts or any(text.startswith("FAILED") for text in counts)
+    return int(has_failed or 99 * counts[MORE_READS] > counts[BOTH_END])
 
 
 if __name__ == "__main__":

@@ -104,6 +104,12 @@ impl Queue {
         self.ack(self.held.len());
     }
 
+    /// What the manual says for the last consumer.
+    pub fn leave(&mut self) {
+        self.held.drain(..).for_each(|message| self.cursor.requeue(message.sequence).unwrap());
+        self.pull(0).unwrap();
+    }
+
     /// Returns whether a read was in progress.
     pub fn finish_read(&mut self) -> bool {
         self.disk.started.take().map(|page| self.cursor.fetched(Ok(&page)).unwrap()).is_some()
@@ -127,4 +133,17 @@ pub fn broker(used: u64) -> Shared<Usage> {
 
 pub fn empty_queues(broker: &Shared<Usage>, count: usize, message_bytes: u64) -> Vec<Queue> {
     (0..count).map(|_| Queue::new(broker, 0, message_bytes)).collect()
+}
+
+/// A queue whose consumers have stalled with the first half of the budget. The broker must be full.
+pub fn take_first_half(broker: &Shared<Usage>) -> Queue {
+    let mut queue = Queue::new(broker, 1_000_000, 4 * KIB);
+    queue.usage.set_limit(0).unwrap();
+    queue.pull_all();
+    assert!(borrowed(broker) >= broker.limit() / 20);
+    queue
+}
+
+pub fn borrowed(broker: &Shared<Usage>) -> u64 {
+    broker.detailed_stats().borrowed_bytes
 }

@@ -86,7 +86,7 @@ fn with_a_hard_limit_queues_are_served_in_turn() {
         let broker = broker(used);
         let mut queues: Vec<_> = (0..10_000).map(|_| Queue::new(&broker, 9, MIB).with_hard_limit()).collect();
         let served = queues.iter_mut().filter_map(|queue| queue.pull(1).ok()).count();
-        assert_eq!(broker.percent(), if used == 0 { 99 } else { 109 });
+        assert_eq!(bytes(&broker) * 100 / GIB, if used == 0 { 104 } else { 109 });
         let mut next = served;
         for oldest in 0..10_000 {
             // It asks for more at once, but the others have waited for longer.
@@ -236,10 +236,7 @@ fn messages_that_leaving_consumers_return_do_not_keep_the_broker_full() {
     let broker = broker(0);
     let mut queues: Vec<_> = (0..30).map(|_| Queue::new(&broker, 1_000, 64 * KIB)).collect();
     queues.iter_mut().for_each(Queue::pull_all);
-    for queue in &mut queues {
-        queue.held.drain(..).for_each(|message| queue.cursor.requeue(message.sequence).unwrap());
-        queue.pull(0).unwrap();
-    }
+    queues.iter_mut().for_each(Queue::leave);
     assert!(broker.percent() < 98);
     queues[0].pull(1).unwrap();
     assert_eq!((queues[0].held[0].sequence, queues[0].held[0].redeliveries), (1, 1));

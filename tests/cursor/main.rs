@@ -4,12 +4,14 @@
 
 mod async_store;
 mod broker;
+mod budget;
 #[path = "../common/mod.rs"]
 mod common;
 mod eviction;
 mod field_cases;
 mod limits;
 mod pressure;
+mod promises;
 mod random;
 mod stalls;
 mod store;

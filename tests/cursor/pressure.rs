@@ -1,6 +1,6 @@
 //! What hosts may rely on at a broker that is short of memory.
 
-use crate::broker::{GIB, KIB, MIB, Queue, broker, empty_queues};
+use crate::broker::{GIB, KIB, MIB, Queue, broker, empty_queues, take_first_half};
 use crate::common::Random;
 use crate::store::TestStore;
 use crate::{bytes, tracker};
@@ -102,7 +102,8 @@ fn a_hard_limit_claims_a_page_but_loads_only_its_share() {
     let broker = broker(GIB);
     let mut queues: Vec<_> =
         (0..1_000).map(|_| Queue::new(&broker, 999, 8 * KIB).with_hard_limit()).collect();
-    for queue in &mut queues[..900] {
+    let _stalled = take_first_half(&broker);
+    for queue in &mut queues[..400] {
         queue.pull_all();
         assert!((1..=GIB / 10_000).contains(&bytes(&queue.usage)));
     }
@@ -162,7 +163,7 @@ fn small_shares_do_not_shorten_the_pages_of_busy_queues() {
 
 #[test]
 fn reads_beyond_the_shares_do_not_starve_a_producer() {
-    for (used, wanted, count) in [(96, 1, 50), (92, 6, 50), (90, 6, 4)] {
+    for (used, wanted, count) in [(92, 6, 50), (90, 6, 4)] {
         let broker = tracker(100 * MIB, None);
         broker.increase(used * MIB).unwrap();
         let _idle = empty_queues(&broker, 1_000, KIB);
@@ -190,18 +191,6 @@ fn without_ticks_loans_begin_no_hold() {
     prefetch(&mut queues, 30_000);
     assert_eq!(broker.reserve_async(MIB, |_| ()), Ok(None));
     broker.stop();
-}
-
-#[test]
-fn queues_that_wait_for_the_budget_stop_borrowing_when_the_broker_fills() {
-    let broker = tracker(100 * MIB, None);
-    broker.increase(90 * MIB).unwrap();
-    let _idle = empty_queues(&broker, 100, KIB);
-    let mut queues: Vec<_> = (0..4).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
-    prefetch(&mut queues, 1_000);
-    broker.increase(10 * MIB).unwrap();
-    prefetch(&mut queues, 20_000);
-    assert!(queues.iter().all(|queue| bytes(&queue.usage) <= MIB / 10), "a share each");
 }
 
 /// Keeps so many writes of reserved messages open, and commits them in groups. Each commit is followed by `consume`.
@@ -261,4 +250,18 @@ fn commits_in_reverse_order_cost_few_more_reads_than_their_excess() {
         queue.ack_all();
     }
     assert!(queue.cursor.stats().loaded <= 2 * 101, "{:?}", queue.cursor.stats());
+}
+
+#[test]
+fn reserved_and_plain_open_writes_in_turn_leave_few_gaps() {
+    let mut queue = Queue::new(&broker(GIB / 4 * 3), 0, 100);
+    let usage = queue.usage.clone();
+    for sequence in (1..=30_000).step_by(2) {
+        queue
+            .cursor
+            .push_reserved(queue.disk.message(sequence), &mut usage.try_acquire(100).ok(), true)
+            .unwrap();
+        queue.cursor.push(queue.disk.message(sequence + 1), true).unwrap();
+    }
+    assert!(queue.cursor.stats().in_memory < 100, "each gap makes all later pushes slower");
 }

@@ -1,10 +1,11 @@
 //! A wait ends when it can, and queues that wait or borrow are fair to others.
 
-use crate::broker::{GIB, KIB, MIB, Queue, broker, empty_queues};
+use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues, take_first_half};
 use crate::store::TestStore;
 use crate::{bytes, tracker};
-use queuecore::Heap;
-use queuecore::cursor::{Cursor, Message, Options, Wait};
+use queuecore::cursor::{Cursor, Message, Options, Pull, Wait};
+use queuecore::{Error, Heap};
+use std::task::{Context, Poll, Waker};
 
 /// A queue whose consumers hold all that it has loaded, and whose other messages are in the store.
 fn holding(mut queue: Queue, messages: usize) -> Queue {
@@ -21,11 +22,12 @@ fn without_ticks_no_memory_is_held_back_from_a_batch() {
         let [mut large, mut batch] =
             [2_048, 99].map(|held| holding(Queue::new(&broker, 9_000, 4 * KIB), held));
         broker.increase(GIB - bytes(&broker)).unwrap();
+        let _stalled = take_first_half(&broker);
         if is_behind_producer {
-            broker.reserve_async(MIB, |_| ()).unwrap();
+            broker.reserve_async(500 * MIB, |_| ()).unwrap();
         }
         assert_eq!([large.pull(1), batch.pull(1)], [Err(Wait::Parent); 2]);
-        broker.decrease(500 * KIB).unwrap();
+        broker.decrease(70 * MIB).unwrap();
         assert!(batch.is_ready());
         assert_eq!(batch.pull(1), Ok(1));
         broker.stop();
@@ -38,9 +40,9 @@ fn a_queue_waits_for_less_when_its_consumers_hold_less() {
     let _others = empty_queues(&broker, 999, KIB);
     let mut queue = holding(Queue::new(&broker, 9_000, 4 * KIB), 2_048);
     broker.increase(GIB).unwrap();
+    let _stalled = take_first_half(&broker);
     assert_eq!(queue.pull(1), Err(Wait::Parent));
-    queue.ack(2_000);
-    broker.decrease(500 * KIB).unwrap();
+    queue.ack(2_040);
     assert!(queue.is_ready());
 }
 
@@ -75,7 +77,7 @@ fn with_ticks_a_large_message_gets_its_turn_at_the_budget() {
 }
 
 #[test]
-fn reads_take_only_their_shares_from_a_waiting_producer() {
+fn reads_take_nothing_from_a_waiting_producer() {
     let broker = broker(600 * MIB);
     let mut queues: Vec<_> = (0..1_000).map(|_| Queue::new(&broker, 999, 8 * KIB)).collect();
     broker.reserve_async(816 * MIB, |_| ()).unwrap();
@@ -85,7 +87,7 @@ fn reads_take_only_their_shares_from_a_waiting_producer() {
         queue.push(1);
         assert!(queue.pull(100).is_ok());
     });
-    assert!(bytes(&broker) - 800 * MIB <= GIB / 100);
+    assert_eq!(bytes(&broker) - borrowed(&broker), 800 * MIB);
     broker.stop();
 }
 
@@ -154,13 +156,14 @@ fn a_message_that_did_not_fit_may_take_the_last_free_memory() {
 
 #[test]
 fn a_batch_that_waits_for_a_large_message_loses_no_wake_up() {
-    for freed in 1..8 {
+    for freed in 1..12 {
         let broker = tracker(100 * MIB, None);
         let _idle = empty_queues(&broker, 100, KIB);
         let mut queue = Queue::new(&broker, 0, 200 * KIB).with_hard_limit();
         queue.push(1);
         assert_eq!(queue.pull(1), Ok(1));
         broker.increase(100 * MIB).unwrap();
+        let _stalled = take_first_half(&broker);
         queue.disk.message_bytes.set(4 * MIB);
         queue.push(1);
         assert_eq!(queue.pull(1), Err(Wait::Parent));
@@ -179,4 +182,44 @@ fn a_hard_limit_reads_into_free_memory_when_the_budget_is_spent() {
     broker.decrease(17 * MIB).unwrap();
     assert!(queue.is_ready());
     assert_eq!(queue.pull(1), Ok(1));
+}
+
+#[test]
+fn a_waiting_pull_asks_only_for_what_its_claim_lacks() {
+    let broker = tracker(1_000, None);
+    let message = |(sequence, size_bytes)| Message { sequence, size_bytes, ..Message::default() };
+    let store = TestStore::with([(1, 52), (2, 29), (3, 418)].map(message));
+    let options = Options { page_messages: 1, ..Options::default() };
+    let mut cursor = Cursor::new(tracker(0, Some(&broker)), store, options, &Heap::default()).unwrap();
+    let (sender, calls) = std::sync::mpsc::channel();
+    cursor.on_ready(move || _ = sender.send(())).unwrap();
+    cursor.open(1, 3).unwrap();
+    broker.increase(544).unwrap();
+    while let Pull::Messages(_) = cursor.pull(3, drop).unwrap() {}
+    broker.decrease(43).unwrap();
+    assert_eq!(calls.try_iter().count(), 1, "501 + 52 + 29 + 418 bytes fit");
+    assert_eq!(cursor.pull(3, drop), Ok(Pull::Messages(1)));
+}
+
+#[test]
+fn stopping_the_queue_ends_its_wait_for_the_parent() {
+    let mut queue = take_first_half(&broker(GIB));
+    assert_eq!(queue.pull(1), Err(Wait::Parent));
+    queue.usage.stop();
+    assert!(queue.is_ready());
+    assert_eq!(queue.cursor.pull(1, drop), Err(Error::Stopped));
+}
+
+#[test]
+fn a_pull_that_waits_completes_no_future_of_another_task() {
+    let mut cursor =
+        Cursor::new(broker(0), TestStore::with([]), Options::default(), &Heap::default()).unwrap();
+    let mut futures = [(); 2].map(|()| {
+        assert_eq!(cursor.pull(1, drop), Ok(Pull::Nothing(Wait::Messages)));
+        Box::pin(cursor.ready())
+    });
+    let mut poll = || futures.each_mut().map(|it| it.as_mut().poll(&mut Context::from_waker(Waker::noop())));
+    assert_eq!(poll(), [Poll::Pending; 2]);
+    cursor.push(Message { sequence: 1, ..Message::default() }, false).unwrap();
+    assert_eq!(poll(), [Poll::Ready(()); 2]);
 }

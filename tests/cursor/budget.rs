@@ -1,0 +1,141 @@
+//! Borrowed pages block no producer, and go back when the consumers leave.
+
+use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues, take_first_half};
+use crate::{bytes, tracker};
+use queuecore::cursor::Wait;
+
+#[test]
+fn borrowed_bytes_are_shown_but_do_not_count_against_the_limit() {
+    let root = tracker(100 * MIB, None);
+    let tenant = tracker(100 * MIB, Some(&root));
+    tenant.increase(96 * MIB).unwrap();
+    let queue = take_first_half(&tenant);
+    for level in [&root, &tenant] {
+        let stats = level.detailed_stats();
+        assert_eq!(
+            (stats.borrowed_bytes, bytes(level)),
+            (bytes(&queue.usage), 96 * MIB + bytes(&queue.usage))
+        );
+        assert_eq!((stats.totals.bytes, stats.totals.percent), (level.bytes(), 96));
+        assert!(level.percent() == 96 && level.is_below(97) && !level.is_full());
+        drop(level.try_acquire(4 * MIB).unwrap());
+        level.try_admit(1).and_then(|()| level.decrease(1)).unwrap();
+    }
+    drop(queue);
+    assert_eq!([&root, &tenant].map(|level| (bytes(level), borrowed(level))), [(96 * MIB, 0); 2]);
+}
+
+#[test]
+fn consumers_that_prefetch_and_leave_block_no_producer() {
+    let broker = broker(0);
+    let mut queues: Vec<_> = (0..200).map(|_| Queue::new(&broker, 1_000, 64 * KIB)).collect();
+    queues.iter_mut().for_each(Queue::pull_all);
+    queues.iter_mut().for_each(Queue::leave);
+    assert_eq!(broker.try_reserve(GIB / 20), Ok(()));
+}
+
+#[test]
+fn transactions_that_fit_together_all_end() {
+    let broker = broker(GIB / 100 * 70);
+    let mut queues: Vec<_> = (0..42).map(|_| Queue::new(&broker, 300, 64 * KIB)).collect();
+    while queues.iter_mut().filter_map(|queue| queue.pull(1).ok()).count() > 0 {
+        queues.iter_mut().filter(|queue| queue.held.len() == 100).for_each(Queue::ack_all);
+    }
+    assert!(queues.iter_mut().all(|queue| queue.pull(1) == Err(Wait::Messages)));
+}
+
+#[test]
+fn new_messages_for_consumers_that_keep_up_are_not_read_back_at_a_full_broker() {
+    let broker = broker(GIB);
+    let mut queue = Queue::new(&broker, 0, KIB);
+    for _ in 0..100 {
+        queue.pull_all();
+        queue.ack_all();
+        queue.push(10);
+        assert_eq!(borrowed(&broker), 10 * KIB);
+    }
+    assert_eq!(queue.fetches(), 0);
+}
+
+#[test]
+fn consumers_that_leave_free_half_of_the_budget() {
+    for (size, is_created_first) in [(KIB, true), (KIB, false), (64 * KIB, true), (MIB, false)] {
+        let broker = broker(GIB);
+        let mut queues = Vec::new();
+        for _ in 0..1_000 {
+            queues.push(Queue::new(&broker, 100_000, size));
+            queues.last_mut().filter(|_| !is_created_first).map(Queue::pull_all);
+        }
+        queues.iter_mut().for_each(Queue::pull_all);
+        queues.iter_mut().for_each(Queue::leave);
+        assert!(borrowed(&broker) <= GIB / 20, "{size} {is_created_first}");
+        take_first_half(&broker);
+    }
+}
+
+#[test]
+fn leaving_calls_no_on_ready_but_the_next_call_of_any_cursor_does() {
+    let broker = broker(GIB);
+    let mut others = empty_queues(&broker, 100, KIB);
+    let mut leaving = take_first_half(&broker);
+    let mut batch = Queue::new(&broker, 100_000, 4 * KIB);
+    batch.pull_all();
+    leaving.leave();
+    assert!(!batch.is_ready());
+    others[0].push(1);
+    assert!(batch.is_ready());
+    batch.pull_all();
+    assert!(bytes(&batch.usage) > GIB / 25);
+}
+
+#[test]
+fn a_consumer_that_returns_finds_the_room_that_it_has_left() {
+    let broker = broker(GIB);
+    let _others = empty_queues(&broker, 100, KIB);
+    let mut leaving = take_first_half(&broker);
+    let mut waiting = Queue::new(&broker, 100_000, 4 * KIB);
+    waiting.pull_all();
+    leaving.leave();
+    leaving.pull_all();
+    assert!(bytes(&leaving.usage) > GIB / 25);
+}
+
+#[test]
+fn consumers_that_come_for_one_message_load_it_about_once() {
+    let broker = broker(GIB);
+    let mut queues: Vec<_> = (0..1_000).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
+    for _ in 0..300 {
+        for queue in &mut queues {
+            assert_eq!(queue.pull(1), Ok(1));
+            queue.ack_all();
+            queue.leave();
+        }
+    }
+    let loaded: u64 = queues.iter().map(|queue| queue.cursor.stats().loaded).sum();
+    let reads: u64 = queues.iter().map(Queue::fetches).sum();
+    assert!(loaded <= 330_000 && reads <= 60_000, "{loaded} messages in {reads} reads");
+}
+
+#[test]
+fn a_consumer_that_polls_an_asynchronous_store_gets_its_message() {
+    let broker = broker(GIB);
+    let _others = empty_queues(&broker, 1_000, KIB);
+    let mut queue = Queue::new(&broker, 10, MIB).with_async_store();
+    assert_eq!(queue.pull(1), Err(Wait::Commit));
+    queue.leave();
+    queue.finish_read();
+    queue.leave();
+    assert_eq!(queue.pull(1), Ok(1));
+}
+
+#[test]
+fn a_page_that_arrives_after_the_consumers_have_left_is_no_obstacle() {
+    let broker = tracker(10 * MIB, None);
+    broker.increase(10 * MIB).unwrap();
+    let mut left = Queue::new(&broker, 1_000, 4 * KIB).with_async_store();
+    left.pull_all();
+    left.leave();
+    left.finish_read();
+    let _others = empty_queues(&broker, 100, KIB);
+    assert!(bytes(&take_first_half(&broker).usage) >= 10 * MIB / 20);
+}
