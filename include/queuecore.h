@@ -292,7 +292,8 @@ typedef struct qc_usage qc_usage;
 // Options of a tracker. 0 is the default of all of them.
 typedef struct qc_usage_options {
     size_t struct_size;
-    // Counts everything that the new tracker counts, too. You may destroy it before its children.
+    // Counts everything that the new tracker counts, too. You may destroy it before its children. There may be
+    // 1,000 levels at most.
     qc_usage *parent;
     // 0: unlimited.
     uint64_t limit_bytes;
@@ -382,7 +383,8 @@ qc_status qc_usage_try_admit(qc_usage *usage,
 // Same, but waits until a byte is free: up to timeout_ns, forever if negative.
 qc_status qc_usage_admit(qc_usage *usage, uint64_t bytes, int64_t timeout_ns);
 
-// Same, with a callback as for qc_usage_reserve_async(). Needs no qc_usage_tick().
+// Same, with a callback as for qc_usage_reserve_async(). Needs no qc_usage_tick(). Requests that wait are granted in the order
+// of asking, among those that their own levels allow.
 qc_status qc_usage_admit_async(qc_usage *usage,
                                uint64_t bytes,
                                qc_notify_fn notify,
@@ -429,6 +431,11 @@ qc_status qc_usage_listen(qc_usage *usage,
 
 // Changes the limit. 0: unlimited. Requests that exceed it end with QC_ERR_FULL.
 qc_status qc_usage_set_limit(qc_usage *usage, uint64_t limit_bytes);
+
+// Lets a hold at this tracker wait at least so long for memory to be freed. If no consumer pauses longer, a request that can
+// fit is always served. With 0, the default, the tracker guesses from the pauses that it has seen.
+qc_status qc_usage_set_stall_timeout(qc_usage *usage,
+                                     uint64_t timeout_ns);
 
 // Percentages are rounded down to a multiple of percent from now on. 0: 1.
 qc_status qc_usage_set_percent_step(qc_usage *usage, uint32_t percent);

@@ -1,14 +1,22 @@
 #!/usr/bin/env bash
-# test-compat.sh [brokers] [abi] [headers] [api] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
+# test-compat.sh [waits] [brokers] [abi] [headers] [api] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
 # working. Without arguments, it runs all checks. They need `make build` and scripts/build-java.sh.
 # RELEASES selects some of them by version. BROKERS is the number of random brokers of each kind, 2,000 by default.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 today=$PWD
-(($#)) || set -- brokers abi headers api rust java
+(($#)) || set -- waits brokers abi headers api rust java
 
-# Each check runs in a copy of the release's sources.
+# Large requests starve no more than the manual says. This needs no release.
+if [[ " $* " == *" waits "* ]]; then
+    mkdir -p "$target/compat"
+    g++ -std=c++17 -O2 -rdynamic -Iinclude tests/compat/random_waits.cpp -L"$target/release" -lqueuecore -o "$target/compat/waits"
+    LD_LIBRARY_PATH=$target/release "$target/compat/waits"
+    pass "random waits"
+fi
+
+# Each other check runs in a copy of the release's sources.
 
 # play_brokers FOLDER OF A LIBRARY: prints the results of brokers with the calls of 0.2.0, and with all calls.
 play_brokers() {
@@ -105,6 +113,7 @@ while read -r -u 3 release commit; do
     done
     cd "$sources"
     for check in "$@"; do
+        [[ $check != waits ]] || continue
         "check_$check"
         pass "programs of $release: $check"
     done

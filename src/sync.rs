@@ -250,6 +250,9 @@ pub(crate) use std::thread_local;
 /// For counts of references and bytes. They are the real ones under loom too, since the models would only take longer.
 pub(crate) type Count = std::sync::atomic::AtomicUsize;
 
+/// The same with two halves, for two kinds of references.
+pub(crate) type References = std::sync::atomic::AtomicU64;
+
 /// The same for a number that only decides when something is done.
 pub(crate) type Hint = std::sync::atomic::AtomicI32;
 

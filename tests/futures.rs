@@ -1,6 +1,6 @@
 //! The futures of trackers and cursors.
 #![cfg(feature = "async")]
-#![allow(clippy::unwrap_used, reason = "these are tests")]
+#![allow(clippy::unwrap_used, clippy::disallowed_types, reason = "these are tests")]
 
 mod common;
 
@@ -9,7 +9,10 @@ use queuecore::cursor::{self, Cursor, Fetch, Message, Pull, Store};
 use queuecore::usage::{AcquireError, Options, Usage};
 use queuecore::{Error, Heap, Shared};
 use std::pin::{Pin, pin};
-use std::task::{Context, Waker};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 use tokio::task::{JoinSet, yield_now};
 
 fn tracker(limit: u64, parent: Option<&Shared<Usage>>) -> Shared<Usage> {
@@ -47,8 +50,6 @@ async fn waits_that_are_cancelled_at_random_moments_leave_nothing() {
         });
     }
     assert!(tasks.join_all().await.iter().sum::<u64>() > 2_000);
-    // The timer's thread may still be undoing a grant that came too late.
-    drop(broker.acquire_owned(1_000).await.unwrap());
     assert_eq!([&broker, &queues[0], &queues[1]].map(|usage| usage.bytes()), [0; 3]);
 }
 
@@ -97,6 +98,91 @@ async fn the_timer_ends_a_hold_that_has_stalled() {
     assert_eq!(hopeless.await.unwrap_err(), AcquireError::TooLarge { limit: 70 });
     usage.stop();
     assert_eq!(usage.acquire_owned(70).await.unwrap_err(), AcquireError::Other(Error::Stopped));
+}
+
+/// Counts how often a task is woken.
+#[derive(Default)]
+struct Task(AtomicU32);
+
+impl Wake for Task {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, SeqCst);
+    }
+}
+
+fn poll_as<T>(task: &Arc<Task>, future: Pin<&mut impl Future<Output = T>>) -> Poll<T> {
+    future.poll(&mut Context::from_waker(&Waker::from(task.clone())))
+}
+
+#[test]
+fn a_dropped_future_wakes_the_latest_task_of_the_next_one() {
+    for is_granted in [false, true] {
+        let (usage, tasks) = (tracker(100, None), [(); 2].map(|()| Arc::new(Task::default())));
+        usage.set_stall_timeout(Duration::MAX);
+        usage.increase(100).unwrap();
+        let (mut large, mut small) = (Box::pin(usage.acquire_owned(80)), pin!(usage.acquire_owned(10)));
+        assert!(waits(large.as_mut()));
+        assert!(tasks.iter().all(|task| poll_as(task, small.as_mut()).is_pending()));
+        usage.decrease(if is_granted { 80 } else { 50 }).unwrap();
+        drop(large);
+        assert_eq!(usage.stats().waiting, 0);
+        // The timer may have taken the waker, and not called it yet.
+        while tasks[1].0.load(SeqCst) == 0 {
+            std::thread::yield_now();
+        }
+        assert!(tasks[0].0.load(SeqCst) == 0 && !waits(small));
+    }
+}
+
+#[test]
+fn a_waiting_future_of_admit_needs_only_one_free_byte_and_keeps_its_place() {
+    let usage = tracker(100, None);
+    usage.increase(100).unwrap();
+    let mut future = pin!(usage.admit_owned(500));
+    assert!(waits(future.as_mut()));
+    usage.decrease(1).unwrap();
+    assert!(usage.bytes() == 599 && !waits(future));
+}
+
+/// The hold outlasts many periods of the timer, and the futures that it rings first are never polled again.
+#[tokio::test]
+async fn futures_that_nobody_polls_do_not_keep_a_hold_alive() {
+    let usage = tracker(1_000, None);
+    usage.set_stall_timeout(Duration::from_millis(100));
+    for _ in 0..2 {
+        usage.set_bytes(1_000).unwrap();
+        let mut forgotten: Vec<_> = (0..50).map(|_| Box::pin(usage.acquire_owned(800))).collect();
+        let mut small = pin!(usage.acquire_owned(10));
+        assert!(forgotten.iter_mut().all(|future| waits(future.as_mut())) && waits(small.as_mut()));
+        usage.decrease(500).unwrap();
+        assert_eq!(small.await.unwrap().bytes(), 10);
+    }
+}
+
+#[test]
+fn nothing_outlives_the_last_future() {
+    let (broker, heap) = (tracker(0, None), Heap::system().unwrap());
+    let queue = Usage::new(Options { limit: 100, parent: Some(broker.clone()), ..Options::default() }, &heap)
+        .unwrap();
+    queue.increase(100).unwrap();
+    let mut futures = [80, 10].map(|bytes| Box::pin(queue.acquire_owned(bytes)));
+    assert!(futures.iter_mut().all(|future| waits(future.as_mut())));
+    queue.decrease(50).unwrap();
+    drop((queue, futures));
+    assert_eq!((heap.bytes(), broker.bytes()), (0, 0));
+}
+
+#[test]
+fn a_future_that_waits_at_a_child_is_no_clock_for_the_parent() {
+    let broker = tracker(100, None);
+    let full = tracker(1, Some(&broker));
+    full.increase(1).unwrap();
+    let mut future = pin!(full.acquire_owned(1));
+    assert!(waits(future.as_mut()));
+    broker.increase(99).unwrap();
+    [80, 10].into_iter().for_each(|bytes| _ = broker.reserve_async(bytes, drop).unwrap());
+    broker.decrease(50).unwrap();
+    assert_eq!(broker.bytes(), 60);
 }
 
 struct Backlog;

@@ -130,6 +130,10 @@ class Usage {
     }
 
     void set_limit(std::uint64_t bytes) { detail::check(qc_usage_set_limit(usage_.get(), bytes)); }
+    // A hold waits at least so long for memory to be freed. See qc_usage_set_stall_timeout().
+    void set_stall_timeout(Timeout timeout) {
+        detail::check(qc_usage_set_stall_timeout(usage_.get(), static_cast<std::uint64_t>(nanoseconds(timeout))));
+    }
     void set_percent_step(std::uint32_t percent) { detail::check(qc_usage_set_percent_step(usage_.get(), percent)); }
     void set_bytes(std::int64_t bytes) { detail::check(qc_usage_set_bytes(usage_.get(), bytes)); }
     // Ends all waits here and below with QC_ERR_STOPPED, and refuses new ones until start(). Counting goes on, and so do

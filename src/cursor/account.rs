@@ -97,12 +97,6 @@ impl Account {
         room
     }
 
-    /// Takes the room that pulls of any queue have abandoned.
-    #[inline(never)]
-    pub fn abandoned(&self) -> Claim {
-        self.lender.as_ref().map(Lender::collect_abandoned).unwrap_or_default()
-    }
-
     #[inline(never)]
     pub fn give_back(&self, room: Claim) {
         self.lender.iter().for_each(|lender| lender.give_back(room));
@@ -128,6 +122,9 @@ impl Account {
             if rules.is_too_large_to_borrow(bytes) { Goal::Reserve(missing as i64) } else { page(worth) };
         if self.try_claim(Free, free) {
             return None;
+        }
+        if missing > rules.budget() {
+            return Some([Some(free), None, None]);
         }
         let [loan, first_half] = self.borrow(rules, demand, missing, worth)?;
         Some([Some(free), loan, first_half])
@@ -175,7 +172,8 @@ impl Account {
         let (claimed, turn) = (self.claim[Loan], self.claim[FirstHalf]);
         let loan =
             self.lowest(|rules, lent, first_half| rules.loan(lent, first_half.saturating_sub(turn), demand));
-        // A hard limit claims more than it is meant to read. But such claims can take the whole budget, and shrink all loans.
+        // A claim may be read whole, but that of a hard limit only guards against a large message. Such claims can fill the
+        // budget, which makes each loan tiny: an eighth of the claim keeps the pages long then.
         let loan = loan.max(if has_hard_limit { rules.share().min(claimed / 8) } else { self.claim.bytes() });
         // Consumers that have left once will leave again, and more would be evicted then.
         let loan =
@@ -255,14 +253,14 @@ impl Account {
 impl Drop for Account {
     fn drop(&mut self) {
         self.usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_sub(1, Relaxed));
-        self.claim.add(self.abandoned());
+        self.lender.iter().for_each(Lender::return_abandoned);
         self.give_back(self.claim);
         self.release(self.charged);
         self.usage.remove_dependent();
     }
 }
 
-/// The goal of rule 1.
+/// The goal of rule 1 in `policy.rs`.
 fn page(bytes: i64) -> Goal {
     Goal::Page { bytes, start: START_MARK, end: END_MARK }
 }

@@ -32,9 +32,11 @@ impl<S: Store> Cursor<S> {
         let excess = self.account.retire_loan();
         // A consumer that polls an asynchronous store would never get a message, if the next one did not wait for it.
         let next = self.memory.front().map(|next| next.sequence).filter(|next| *next > self.last_delivered);
+        let newest = self.memory.last_before(u64::MAX, Ready).map_or(0, |message| message.sequence);
         if excess > 0 {
-            let freed = self.evict_newest(excess, next.unwrap_or(0));
+            let freed = self.evict_newest(excess, next.unwrap_or(0).max(self.last_evicted_idle));
             self.account.release_to_claim(freed);
+            self.last_evicted_idle = self.last_evicted_idle.max(newest);
         }
     }
 

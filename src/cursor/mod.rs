@@ -39,7 +39,7 @@ pub use store::{FETCH_STARTED, Fetch, Message, Store};
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared, reserve};
-use crate::usage::Usage;
+use crate::usage::{Lender, Usage};
 use account::Account;
 use allocator_api2::vec::Vec;
 use policy::Demand;
@@ -85,8 +85,10 @@ pub struct Cursor<S: Store> {
     has_hard_limit: bool,
     /// Somebody has pulled, and nothing says that they have left.
     has_consumers: bool,
-    /// The last pull was one of 0 messages, while consumers held nothing.
+    /// All consumers have left, with a pull of 0 messages, and none has got a message since.
     has_left: bool,
+    /// Messages up to this sequence were evicted when consumers left. That happens to each of them only once.
+    last_evicted_idle: u64,
     /// The usage has reached the high mark, and has not been below 7/8 of it since.
     is_full: bool,
     store: S,
@@ -140,6 +142,7 @@ impl<S: Store> Cursor<S> {
             has_hard_limit: false,
             has_consumers: false,
             has_left: false,
+            last_evicted_idle: 0,
             is_full: false,
             store,
             memory: Queue::new(heap),
@@ -308,6 +311,7 @@ impl<S: Store> Cursor<S> {
     /// The rules have changed, so a waiting pull should try again.
     fn end_wait(&mut self) {
         self.stop_waiting();
+        self.account.lender.iter().for_each(Lender::return_abandoned);
         self.notifier.notify();
     }
 

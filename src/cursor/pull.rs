@@ -107,9 +107,9 @@ impl<S: Store> Cursor<S> {
         if let Some(error) = self.failure.take() {
             return Err(error);
         }
-        // A queue that waits must be told of new room first, or its `on_ready` would come late.
-        if !self.has_request() {
-            self.account.claim.add(self.account.abandoned());
+        // Consumers that return may need the room that they have left. A queue that waits gets it in its turn.
+        if let Some(lender) = self.account.lender.as_ref().filter(|_| !self.has_request()) {
+            self.account.claim.add(lender.take_abandoned());
         }
         match self.claim_or_wait()? {
             None => self.start_read(range, wanted)?,

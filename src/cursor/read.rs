@@ -203,7 +203,7 @@ impl<S: Store> Cursor<S> {
             Some(rules) if !self.may_overdraw() => {
                 self.account.claim_least(rules, &self.demand(), bytes).is_none()
             }
-            // Single messages that may go unpaid take no loan, or they would leave nothing for the batches of others.
+            // This queue gets its message anyway. If many such messages took loans, no budget would be left for batches.
             _ => self.account.claim_free(bytes),
         }
     }

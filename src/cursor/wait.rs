@@ -22,7 +22,7 @@ impl<S: Store> Cursor<S> {
             self.end_requests(|_, request| request.outcome().is_some());
             let (wait, goals) = match self.queue_mark() {
                 Some(mark) => (Wait::Memory, [Some(Goal::Below(mark as i32)), None, None]),
-                None => (Wait::Parent, self.claim_at_parent()?.unwrap_or_default()),
+                None => (Wait::Parent, self.claim_at_parent()?),
             };
             self.end_requests(|at, request| goals[at] != Some(request.goal()));
             if goals == Goals::default() {
@@ -53,8 +53,10 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Returns no goals if the read can start.
-    fn claim_at_parent(&mut self) -> Result<Option<Goals>> {
-        let Some(rules) = self.account.strictest().filter(|_| !self.may_overdraw()) else { return Ok(None) };
+    fn claim_at_parent(&mut self) -> Result<Goals> {
+        let Some(rules) = self.account.strictest().filter(|_| !self.may_overdraw()) else {
+            return Ok(Goals::default());
+        };
         let mut demand = self.demand();
         demand.message_bytes = self.sizes.map_or(0, |sizes| sizes.smallest.into());
         let refused = self.refused.map(|message| message.size_bytes.into());
@@ -62,7 +64,7 @@ impl<S: Store> Cursor<S> {
         demand.message_bytes = least;
         match self.account.claim_least(rules, &demand, least) {
             Some(_) if least > rules.limit && self.held_bytes == 0 => Err(full(rules.limit as i64)),
-            goals => Ok(goals),
+            goals => Ok(goals.unwrap_or_default()),
         }
     }
 
@@ -100,7 +102,6 @@ impl<S: Store> Cursor<S> {
     pub(super) fn stop_waiting(&mut self) {
         self.end_requests(|_, _| true);
         self.release_claim();
-        self.account.give_back(self.account.abandoned());
     }
 
     pub(super) fn release_claim(&mut self) {
@@ -114,9 +115,7 @@ impl<S: Store> Cursor<S> {
     /// can go on now.
     #[inline(always)]
     pub(super) fn notify_if_ready(&mut self) {
-        if self.account.lender.as_ref().is_some_and(Lender::has_abandoned) {
-            self.account.give_back(self.account.abandoned());
-        }
+        self.account.lender.iter().for_each(Lender::return_abandoned);
         if (self.notifier.is_waiting() || self.wants_memory()) && self.can_go_on() {
             self.notifier.notify();
         }
@@ -126,10 +125,6 @@ impl<S: Store> Cursor<S> {
     /// queue that has waited for it and still needs it: its consumers may be gone.
     #[inline(never)]
     fn can_go_on(&mut self) -> bool {
-        // The requests ask only for what the claim lacks, so both go together.
-        if !self.account.claim.is_empty() && !self.has_answer() {
-            self.stop_waiting();
-        }
         let has_next = self.has_next();
         let for_store = if has_next { None } else { self.next_range().err() };
         let must_read = !has_next && for_store.is_none();
@@ -142,6 +137,10 @@ impl<S: Store> Cursor<S> {
             if self.notifier.is_waiting()
                 && let Ok(Some(wait)) = self.claim_or_wait()
             {
+                // Requests at the parent ask only for what the claim lacks.
+                if wait != Wait::Parent {
+                    self.release_claim();
+                }
                 self.last_wait = Some(wait);
                 return false;
             }

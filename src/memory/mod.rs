@@ -8,6 +8,7 @@ mod regions;
 mod shared;
 
 pub use regions::HUGE_PAGE;
+pub(crate) use shared::Keeper;
 pub use shared::Shared;
 
 use crate::error::{Error, Result};

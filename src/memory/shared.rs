@@ -2,21 +2,31 @@
 
 use super::Heap;
 use crate::error::{Error, Result};
-use crate::sync::{Count, Ordering::*, drop_reference};
+use crate::sync::{Ordering::*, References, tsan};
 use allocator_api2::alloc::Allocator;
 use std::alloc::Layout;
 use std::marker::PhantomData;
+use std::mem::ManuallyDrop;
 use std::ops::Deref;
 use std::ptr::NonNull;
 
 /// A reference-counted pointer like `std::sync::Arc`, but a full heap is an error and does not end the process.
 pub struct Shared<T>(NonNull<Counted<T>>, PhantomData<Counted<T>>);
 
+/// Keeps a value alive like a [`Shared`], but does not prevent its last call. The value itself may own such a pointer, if that
+/// call breaks the cycle.
+pub(crate) struct Keeper<T>(ManuallyDrop<Shared<T>>);
+
 struct Counted<T> {
-    pointers: Count,
+    /// The lower half counts each `Shared`. The upper half counts each `Keeper`, and all `Shared` together as one more.
+    references: References,
+    /// Runs when the last `Shared` is dropped and a `Keeper` is left.
+    last_call: fn(&Shared<T>),
     heap: Heap,
     value: T,
 }
+
+const KEEPER: u64 = 1 << 32;
 
 // SAFETY: as for `Arc`: all threads get `&T`, and the last one drops the value.
 unsafe impl<T: Send + Sync> Send for Shared<T> {}
@@ -26,8 +36,14 @@ unsafe impl<T: Send + Sync> Sync for Shared<T> {}
 impl<T> Shared<T> {
     /// Moves a value into memory from a heap.
     pub fn new(value: T, heap: &Heap) -> Result<Shared<T>> {
+        Shared::with_last_call(value, |_| (), heap)
+    }
+
+    #[inline]
+    pub(crate) fn with_last_call(value: T, last_call: fn(&Shared<T>), heap: &Heap) -> Result<Shared<T>> {
         let block = heap.allocate(Layout::new::<Counted<T>>()).map_err(|_| Error::NoMemory)?.cast();
-        let counted = Counted { pointers: Count::new(1), heap: heap.clone(), value };
+        let counted =
+            Counted { references: References::new(KEEPER + 1), last_call, heap: heap.clone(), value };
         // SAFETY: the block is new and has the layout of a `Counted<T>`.
         unsafe { block.write(counted) };
         Ok(Shared(block, PhantomData))
@@ -58,16 +74,48 @@ impl<T> Shared<T> {
         Shared(unsafe { NonNull::new_unchecked(counted.cast_mut().cast()) }, PhantomData)
     }
 
-    /// Drops this pointer if that frees nothing, and returns it otherwise.
+    /// Drops this pointer if another `Shared` is left, and returns it otherwise.
     pub(crate) fn drop_unless_last(self) -> Option<Shared<T>> {
-        // SAFETY: as in `deref`. Only the count is borrowed: once it has dropped, another thread may free the rest.
-        let pointers = unsafe { &(*self.0.as_ptr()).pointers };
-        if drop_reference(pointers) {
-            pointers.store(1, Relaxed);
+        tsan::release(self.references());
+        let one_less = |references| (references % KEEPER > 1).then(|| references - 1);
+        if self.references().fetch_update(AcqRel, Relaxed, one_less).is_err() {
             return Some(self);
         }
         std::mem::forget(self);
         None
+    }
+
+    #[inline]
+    fn references(&self) -> &References {
+        // SAFETY: as in `deref`. Only the count is borrowed: once it has dropped, another thread may free the rest.
+        unsafe { &(*self.0.as_ptr()).references }
+    }
+
+    /// Takes an amount from the references, and returns the rest.
+    #[inline]
+    fn release(&self, amount: u64) -> u64 {
+        tsan::release(self.references());
+        self.references().fetch_sub(amount, AcqRel) - amount
+    }
+
+    /// # Safety
+    /// No other pointer is left, and this one is not used again.
+    #[inline(never)]
+    unsafe fn free(&self) {
+        tsan::acquire(self.references());
+        // SAFETY: as the caller promises. The value moves out of the block, which is then freed.
+        let Counted { heap, value, .. } = unsafe { self.0.read() };
+        drop(value);
+        // SAFETY: `new` allocated the block from this heap with this layout.
+        unsafe { heap.deallocate(self.0.cast(), Layout::new::<Counted<T>>()) };
+    }
+
+    /// The last `Shared` is gone, and leaves the reference that all of them had together.
+    #[cold]
+    fn drop_before_keepers(&self) {
+        let keeper = Keeper(ManuallyDrop::new(Shared(self.0, PhantomData)));
+        // SAFETY: that reference keeps the block.
+        (unsafe { self.0.as_ref() }.last_call)(&keeper);
     }
 
     /// Whether two pointers refer to the same value.
@@ -94,21 +142,46 @@ impl<T: std::fmt::Debug> std::fmt::Debug for Shared<T> {
 
 impl<T> Clone for Shared<T> {
     fn clone(&self) -> Shared<T> {
-        // SAFETY: as in `deref`.
-        unsafe { self.0.as_ref() }.pointers.fetch_add(1, Relaxed);
+        // The first one again, cloned from a `Keeper`.
+        if self.references().fetch_add(1, Relaxed).is_multiple_of(KEEPER) {
+            self.references().fetch_add(KEEPER, Relaxed);
+        }
         Shared(self.0, PhantomData)
     }
 }
 
 impl<T> Drop for Shared<T> {
+    #[inline]
     fn drop(&mut self) {
-        // SAFETY: as in `deref`.
-        if drop_reference(unsafe { &self.0.as_ref().pointers }) {
-            // SAFETY: this was the last pointer. The value moves out of the block, which is then freed.
-            let Counted { heap, value, .. } = unsafe { self.0.read() };
-            drop(value);
-            // SAFETY: `new` allocated the block from this heap with this layout.
-            unsafe { heap.deallocate(self.0.cast(), Layout::new::<Counted<T>>()) };
+        match self.release(1) {
+            // SAFETY: only the reference of all `Shared` together is left, and this was the last of them.
+            KEEPER => unsafe { self.free() },
+            rest if rest.is_multiple_of(KEEPER) => self.drop_before_keepers(),
+            _ => {}
+        }
+    }
+}
+
+impl<T> Keeper<T> {
+    pub fn new(shared: &Shared<T>) -> Keeper<T> {
+        shared.references().fetch_add(KEEPER, Relaxed);
+        Keeper(ManuallyDrop::new(Shared(shared.0, PhantomData)))
+    }
+}
+
+impl<T> Deref for Keeper<T> {
+    type Target = Shared<T>;
+
+    fn deref(&self) -> &Shared<T> {
+        &self.0
+    }
+}
+
+impl<T> Drop for Keeper<T> {
+    fn drop(&mut self) {
+        if self.0.release(KEEPER) == 0 {
+            // SAFETY: this was the last reference.
+            unsafe { self.0.free() };
         }
     }
 }

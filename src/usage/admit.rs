@@ -1,9 +1,10 @@
 //! The rule of Kafka and Pulsar: a request of any size is admitted while at least one byte is free.
 
-use super::tracker::Usage;
+use super::tracker::{Usage, full};
 use super::{Goal, amount};
 use crate::error::{Error, Result};
 use crate::memory::Shared;
+use crate::sync::Ordering::Relaxed;
 use std::time::Duration;
 
 impl Shared<Usage> {
@@ -25,6 +26,15 @@ impl Shared<Usage> {
         self.finish_reservation(Goal::Admit(bytes), self.reserve_quickly(bytes))
     }
 
+    /// Like `try_admit`, but passes no request that waits. A producer that does not block may have an earlier one.
+    pub(super) fn try_admit_in_turn(&self, bytes: u64) -> Result<()> {
+        if self.must_queue(Goal::Admit(amount(bytes)?)) {
+            Err(full(self.count.limit()))
+        } else {
+            self.try_admit(bytes)
+        }
+    }
+
     /// Like `try_admit`, but waits until a byte is free; `None`: forever.
     pub fn admit(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
         match self.try_admit(bytes) {
@@ -39,9 +49,17 @@ impl Shared<Usage> {
         bytes: u64,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Option<u64>> {
-        match self.try_admit(bytes) {
+        match self.try_admit_in_turn(bytes) {
             Err(Error::Full { .. }) => self.call_back(Goal::Admit(bytes as i64), callback, drop),
             result => result.map(|()| None),
         }
+    }
+}
+
+impl Usage {
+    /// Whether an asynchronous request has to go behind others, although there may be room.
+    #[inline]
+    pub(crate) fn must_queue(&self, goal: Goal) -> bool {
+        matches!(goal, Goal::Admit(1..)) && self.levels().any(|level| level.has_admits.load(Relaxed))
     }
 }

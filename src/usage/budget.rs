@@ -6,6 +6,7 @@
 //! 1. `loans` is at least what cursors have borrowed, apart from the one message that a queue may load without room.
 //! 2. Each byte of a [`Claim`] has one owner, a cursor or `Budget::abandoned`. Only the owner gives it back.
 
+use super::keys::QUEUED;
 use super::percent::NEVER;
 use super::request::Goal;
 use super::tracker::Usage;
@@ -36,7 +37,7 @@ pub(crate) enum Source {
     Free,
     /// The budget.
     Loan,
-    /// No room by itself, but the right to borrow so much whatever the queue holds.
+    /// A turn. It is no room by itself: it lets the queue take a `Loan`, however much its consumers hold.
     FirstHalf,
 }
 
@@ -127,17 +128,18 @@ impl Lender {
         }
     }
 
+    #[inline(never)]
     pub fn give_back(&self, claim: Claim) {
         for source in Source::ALL.into_iter().filter(|source| claim[*source] > 0) {
             self.tracker(source).count(-(claim[source] as i64));
         }
     }
 
-    /// Gives room back without running a callback: if somebody waits for it, `collect_abandoned` has to follow.
+    /// Gives room back without running a callback: if somebody waits for it, `return_abandoned` has to follow.
     pub fn abandon(&self, claim: Claim) {
         for source in Source::ALL.into_iter().filter(|source| claim[*source] > 0) {
             let tracker = self.tracker(source);
-            if tracker.path().any(|level| level.lock().waiters.has_queued()) {
+            if tracker.path().any(|level| level.lock().waiters.has(QUEUED)) {
                 self.budget.abandoned[source as usize].fetch_add(claim[source], Release);
             } else {
                 tracker.count(-(claim[source] as i64));
@@ -146,12 +148,19 @@ impl Lender {
     }
 
     #[inline]
-    pub fn has_abandoned(&self) -> bool {
+    pub fn return_abandoned(&self) {
+        if self.has_abandoned() {
+            self.give_back(self.take_abandoned());
+        }
+    }
+
+    #[inline]
+    fn has_abandoned(&self) -> bool {
         !Claim(self.budget.abandoned.each_ref().map(|bytes| bytes.load(Relaxed))).is_empty()
     }
 
     /// The abandoned room, which is the caller's now.
-    pub fn collect_abandoned(&self) -> Claim {
+    pub fn take_abandoned(&self) -> Claim {
         if !self.has_abandoned() {
             return Claim::default();
         }
@@ -170,10 +179,10 @@ fn add_budget(level: &Shared<Usage>) -> Result<()> {
         abandoned: [0; 3].map(AtomicU64::new),
     };
     // Before another thread's cursor can find it, and borrow without a limit.
-    budget.follow_limit(level);
+    budget.follow(level);
     _ = level.cursors.budget.set(Shared::new(budget, heap)?);
     // Again: a `set_limit` on another thread may not have seen it.
-    level.budget().inspect(|budget| budget.follow_limit(level));
+    level.budget().inspect(|budget| budget.follow(level));
     Ok(())
 }
 
@@ -182,14 +191,15 @@ impl Budget {
         [&self.loans, &self.first_half]
     }
 
-    /// Takes its limits from that of its owner, also if other threads change that meanwhile.
-    pub(super) fn follow_limit(&self, owner: &Usage) {
+    /// Takes its limits and its stall timeout from its owner, also if other threads change those meanwhile.
+    pub(super) fn follow(&self, owner: &Usage) {
         loop {
-            let limit = owner.count.limit();
+            let (limit, timeout) = (owner.count.limit(), owner.lock().waiters.fairness.stall_timeout);
+            self.loans.lock().waiters.fairness.stall_timeout = timeout;
             let part = |parts: u64| if limit == NEVER { NEVER } else { (limit / parts as i64).max(1) };
             self.loans.change_limit(part(BUDGETS));
             self.first_half.change_limit(part(2 * BUDGETS));
-            if owner.count.limit() == limit {
+            if owner.count.limit() == limit && owner.lock().waiters.fairness.stall_timeout == timeout {
                 return;
             }
         }

@@ -9,7 +9,8 @@
 
 use super::callback::call_host;
 use super::fairness::SHORTEST_STALL;
-use super::request::{Asker, Callback, Goal, Outcome, Request, Stage};
+use super::keys::{FOR_SPACE, Keys, QUEUED};
+use super::request::{Asker, Doom, Goal, Outcome, Request, Stage};
 use super::tracker::{Usage, full};
 use super::tree::Node;
 use crate::error::{Error, Result};
@@ -22,7 +23,7 @@ use std::time::Duration;
 impl Shared<Usage> {
     /// Makes a request, and lets the thread sleep until it has ended or the time is over.
     pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
-        let request = self.submit(goal, Asker::Host, None)?;
+        let request = self.submit(Request::new(self, goal, Asker::Host, None))?;
         let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
         loop {
             if let Some(outcome) = request.sleep(deadline) {
@@ -31,9 +32,10 @@ impl Shared<Usage> {
                 return outcome.result();
             }
             for level in self.path() {
+                let sender = request.origin.sender(level, goal);
                 let waiters = &mut level.lock().waiters;
                 if waiters.is_queued(request.ticket) {
-                    waiters.queue(&request, level.count.limit(), false);
+                    waiters.queue(&request, level.count.limit(), false, sender);
                     level.count.invalidate();
                 }
             }
@@ -54,7 +56,15 @@ impl Shared<Usage> {
         store_ticket: impl FnOnce(u64),
     ) -> Result<(Shared<Request>, Option<Outcome>)> {
         let callback = Box::try_new_in(callback, self.heap().clone()).map_err(|_| Error::NoMemory)?;
-        let request = self.submit(goal, asker, Some(unsize_box!(callback)))?;
+        self.submit_and_publish(Request::new(self, goal, asker, Some(unsize_box!(callback))), store_ticket)
+    }
+
+    pub(super) fn submit_and_publish(
+        &self,
+        request: Request,
+        store_ticket: impl FnOnce(u64),
+    ) -> Result<(Shared<Request>, Option<Outcome>)> {
+        let request = self.submit(request)?;
         let outcome = request.publish(store_ticket);
         if outcome.is_some() {
             unlist(&request);
@@ -63,12 +73,15 @@ impl Shared<Usage> {
         Ok((request, outcome))
     }
 
-    fn submit(&self, goal: Goal, asker: Asker, callback: Option<Callback>) -> Result<Shared<Request>> {
-        let request = Shared::new(Request::new(self.clone(), goal, asker, callback), self.heap())?;
+    fn submit(&self, request: Request) -> Result<Shared<Request>> {
+        let request = Shared::new(request, self.heap())?;
         self.path()
             .try_for_each(|level| level.list(&request))
             .inspect_err(|_| self.unlist(&request, None))?;
-        match goal {
+        if let Asker::Cursor { .. } = request.asker {
+            request.payer().refusals.fetch_add(1, Relaxed);
+        }
+        match request.goal {
             Goal::Below(_) => self.enqueue(&request),
             _ => _ = attempt(&request, None),
         }
@@ -78,7 +91,8 @@ impl Shared<Usage> {
 
     fn list(&self, request: &Shared<Request>) -> Result<()> {
         // Declared before the lock, and so dropped after it.
-        let node = Node::new(request.ticket, request.clone(), request.heap())?;
+        let keys = Keys { kinds: if request.is_for_space() { FOR_SPACE } else { 0 }, ..Keys::NONE };
+        let node = Node::new(request.ticket, keys, request.clone(), request.heap())?;
         let mut locked = self.lock();
         let is_for_host = !matches!(request.asker, Asker::Cursor { .. });
         if locked.is_stopped || is_for_host && request.origin.is_destroyed.load(Relaxed) {
@@ -90,8 +104,11 @@ impl Shared<Usage> {
         if request.is_sleeper() && locked.worker == Some(sync::thread_number()) {
             return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
         }
-        locked.waiters.waiting += u64::from(!matches!(request.goal, Goal::Below(_)));
-        locked.waiters.futures += u32::from(request.asker == Asker::Future);
+        locked.waiters.waiting += u64::from(request.is_for_space());
+        #[cfg(feature = "async")]
+        if request.asker == Asker::Future {
+            locked.waiters.timer.futures += 1;
+        }
         locked.waiters.requests.insert(node);
         Ok(())
     }
@@ -109,24 +126,29 @@ impl Shared<Usage> {
         let changed_at = sync::next_number();
         drop(locked);
         self.serve();
-        self.end_all(|request| match request.asker {
+        self.end_all(Doom::NewLimit, |request| match request.asker {
             _ if request.ticket > changed_at => None,
             Asker::Host | Asker::Future => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
             Asker::Cursor { .. } => Some(Outcome::AskAgain),
         });
     }
 
-    /// Stops listed requests. All are marked first, since the end of one can make room for the next.
-    pub(super) fn stop_requests(&self, is_chosen: impl Fn(&Request) -> bool) {
-        for request in self.lock().waiters.listed_from(0).filter(|request| is_chosen(request)) {
-            request.is_stopped.store(true, Relaxed);
-        }
-        self.end_all(|request| {
-            (is_chosen(request) && request.is_stopped.load(Relaxed)).then_some(Outcome::Stopped)
-        });
+    /// Ends the requests that were made at this tracker.
+    pub(super) fn end_own_requests(&self) {
+        self.end_all(Doom::Close, |request| request.origin.is_same(self).then_some(Outcome::Stopped));
     }
 
-    fn end_all(&self, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
+    /// Ends the listed requests for which there is an outcome. All are doomed first, since the end of one can make room for
+    /// the next. If another call has doomed them all, it ends them too: so a callback may repeat that call without recursion.
+    pub(super) fn end_all(&self, doom: Doom, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
+        let mut has_doomed = false;
+        for request in self.lock().waiters.listed_from(0).filter(|request| outcome_of(request).is_some()) {
+            has_doomed |= request.doom(doom);
+        }
+        if !has_doomed {
+            return self.serve();
+        }
+        let outcome_of = |request: &Request| outcome_of(request).filter(|_| request.is_doomed(doom));
         let mut next = 0;
         loop {
             let locked = self.lock();
@@ -142,27 +164,37 @@ impl Shared<Usage> {
 impl Usage {
     /// Does nothing to a request that has been unlisted.
     fn enqueue(&self, request: &Request) {
+        let sender = request.payer().sender(self, request.goal);
         let mut locked = self.lock();
         // Under the lock: if the thread is new now, its alarm finds it queued.
-        let is_new_sleeper = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
-        locked.waiters.queue(request, self.count.limit(), is_new_sleeper);
+        let is_drowsy = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
+        locked.waiters.queue(request, self.count.limit(), is_drowsy, sender);
         self.count.invalidate();
     }
 
     fn unlist(&self, request: &Request, waited: Option<Duration>) {
         let mut locked = self.lock();
         let (waiters, ticket) = (&mut locked.waiters, request.ticket);
-        if waiters.dequeue(ticket) | waiters.waking.take_if(|waking| *waking == ticket).is_some() {
+        let node = waiters.requests.remove(ticket);
+        let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
+        if was_queued | waiters.waking.take_if(|waking| *waking == ticket).is_some() {
             self.count.invalidate();
         }
-        let node = waiters.requests.remove(ticket);
-        if node.is_some() && !matches!(request.goal, Goal::Below(_)) {
+        if node.is_some() && request.is_for_space() {
             waiters.waiting -= 1;
-            waiters.futures -= u32::from(request.asker == Asker::Future);
             waiters.waits += u64::from(waited.is_some());
             waiters.waited += waited.unwrap_or_default();
         }
+        #[cfg(feature = "async")]
+        let is_last_future = node.is_some() && request.asker == Asker::Future && {
+            waiters.timer.futures -= 1;
+            waiters.timer.futures == 0 && waiters.timer.is_active
+        };
         drop(locked);
+        #[cfg(feature = "async")]
+        if is_last_future {
+            super::timer::unsubscribe(self);
+        }
         self.changed.notify_all();
         self.parent.as_ref().inspect(|parent| parent.unlist(request, waited));
         // Last, since the allocator is code of the host.
@@ -175,21 +207,19 @@ pub(super) fn attempt(request: &Request, queued_at: Option<&Usage>) -> Option<St
     let refusing = request.payer().charge(request.goal, Some(request));
     if let Some(level) = queued_at {
         if refusing.is_some_and(|refusing| std::ptr::eq(refusing, level)) {
-            // What a page needs follows the limit. With the key of an old limit, the worker would try it without end.
-            if let Goal::Page { .. } = request.goal {
-                level.enqueue(request);
-            }
+            // The limit has changed, or its queue is no longer light. With the old keys, the worker would try it without end.
+            level.enqueue(request);
             return None;
         }
         level.lock().waiters.dequeue(request.ticket);
-        request.has_moved.store(true, Relaxed);
+        request.moved_from.store(level.address(), Relaxed);
     }
     if let Some(level) = refusing {
         level.enqueue(request);
         return None;
     }
-    // Whoever has marked it as stopped ends it.
-    let stage = if request.is_stopped.load(Relaxed) { None } else { end(request, Outcome::Granted) };
+    // Whoever has doomed it ends it.
+    let stage = if request.is_doomed(Doom::NewLimit) { None } else { end(request, Outcome::Granted) };
     if stage.is_none() {
         request.payer().add(-request.bytes());
     }
@@ -205,6 +235,9 @@ pub(super) fn end(request: &Request, outcome: Outcome) -> Option<Stage> {
             call_host(|| callback(outcome));
         }
         unlist(request);
+        if request.asker == Asker::Future && outcome != Outcome::Cancelled {
+            call_host(|| request.take_waker().into_iter().for_each(std::task::Waker::wake));
+        }
     }
     Some(stage)
 }

@@ -509,7 +509,7 @@ fn abandoned_room_goes_back_once() {
         let mut room = Claim::default();
         room[Source::Free] = 4;
         lender.abandon(room);
-        lender.give_back(lender.collect_abandoned());
+        lender.return_abandoned();
         other.join().unwrap();
         usage.check(6);
     });

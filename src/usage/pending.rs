@@ -25,6 +25,19 @@ impl Pending {
         Ok(Pending { bytes: request.bytes() as u64, request })
     }
 
+    /// The request of a future. The waker is woken when there is an outcome, unless there is one at once.
+    #[cfg(feature = "async")]
+    pub(super) fn with_waker(usage: &Shared<Usage>, goal: Goal, waker: std::task::Waker) -> Result<Pending> {
+        let request = Request::new(usage, goal, Asker::Future, None).with_waker(waker);
+        let (request, _) = usage.submit_and_publish(request, drop)?;
+        Ok(Pending { bytes: request.bytes() as u64, request })
+    }
+
+    #[cfg(feature = "async")]
+    pub(super) fn request(&self) -> &Request {
+        &self.request
+    }
+
     pub fn goal(&self) -> Goal {
         self.request.goal
     }

@@ -9,9 +9,10 @@ use super::fairness::SHORTEST_STALL;
 use super::percent::{NEVER, first_of};
 use super::tracker::{Usage, full};
 use crate::error::{Error, Result};
-use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, Condvar, Instant, Mutex};
+use crate::memory::{Heap, Keeper, Shared};
+use crate::sync::{self, AtomicU8, AtomicUsize, Condvar, Instant, Mutex, Ordering::Relaxed};
 use allocator_api2::boxed::Box;
+use std::task::Waker;
 
 pub(super) type Callback = Box<dyn Fn(Outcome) + Send + Sync, Heap>;
 
@@ -100,19 +101,27 @@ impl Outcome {
     }
 }
 
+/// Which kind of call is about to end a request, from the weakest to the strongest.
+#[derive(Clone, Copy)]
+pub(super) enum Doom {
+    NewLimit = 1,
+    Stop,
+    Close,
+}
+
 pub(super) struct Request {
     /// Where the request was made.
-    pub origin: Shared<Usage>,
+    pub origin: Keeper<Usage>,
     /// Rises with every request.
     pub ticket: u64,
     pub since: Instant,
     pub goal: Goal,
     pub asker: Asker,
-    /// It is about to be stopped, and must not be granted meanwhile.
-    pub is_stopped: AtomicBool,
-    /// It has waited at more than one level.
-    pub has_moved: AtomicBool,
-    /// `None`: a thread sleeps until the request has ended.
+    /// The strongest [`Doom`] that it has, or 0. It must not be granted any more.
+    doom: AtomicU8,
+    /// The address of the level where it has waited before the present one, or 0.
+    pub moved_from: AtomicUsize,
+    /// `None`: it is a future, or a thread sleeps until the request has ended.
     pub callback: Option<Callback>,
     state: Mutex<State>,
     changed: Condvar,
@@ -123,6 +132,10 @@ struct State {
     stage: Stage,
     /// When the sleeping thread is to look at its trackers.
     alarm: Option<Instant>,
+    /// That of a future, until it is woken.
+    waker: Option<Waker>,
+    /// The timer has asked the future to look at the clock.
+    is_rung: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -137,17 +150,23 @@ pub(super) enum Stage {
 }
 
 impl Request {
-    pub fn new(origin: Shared<Usage>, goal: Goal, asker: Asker, callback: Option<Callback>) -> Request {
+    pub fn new(origin: &Shared<Usage>, goal: Goal, asker: Asker, callback: Option<Callback>) -> Request {
         let since = sync::now();
-        let state = State { outcome: None, stage: Stage::Running, alarm: Some(since + SHORTEST_STALL) };
+        let state = State {
+            outcome: None,
+            stage: Stage::Running,
+            alarm: Some(since + SHORTEST_STALL),
+            waker: None,
+            is_rung: false,
+        };
         Request {
-            origin,
+            origin: Keeper::new(origin),
             ticket: sync::next_number(),
             since,
             goal,
             asker,
-            is_stopped: AtomicBool::new(false),
-            has_moved: AtomicBool::new(false),
+            doom: AtomicU8::new(0),
+            moved_from: AtomicUsize::new(0),
             callback,
             state: Mutex::new(state),
             changed: Condvar::new(),
@@ -159,7 +178,21 @@ impl Request {
     }
 
     pub fn is_sleeper(&self) -> bool {
-        self.callback.is_none()
+        self.callback.is_none() && self.asker != Asker::Future
+    }
+
+    /// Whether the statistics show it: all requests but those of `notify_below`.
+    pub fn is_for_space(&self) -> bool {
+        !matches!((self.goal, self.asker), (Goal::Below(_), Asker::Host))
+    }
+
+    /// Returns false if a call of this kind or a stronger one has doomed it before.
+    pub fn doom(&self, doom: Doom) -> bool {
+        self.doom.fetch_max(doom as u8, Relaxed) < doom as u8
+    }
+
+    pub fn is_doomed(&self, at_least: Doom) -> bool {
+        self.doom.load(Relaxed) >= at_least as u8
     }
 
     /// The first level that counts the bytes.
@@ -223,5 +256,41 @@ impl Request {
         drop(state);
         self.changed.notify_all();
         Some(stage)
+    }
+}
+
+/// The waker of a future. It is the host's code, so it is cloned, woken and dropped without the lock.
+#[cfg_attr(not(feature = "async"), allow(dead_code, reason = "only futures have a waker"))]
+impl Request {
+    pub fn with_waker(self, waker: Waker) -> Request {
+        sync::lock(&self.state).waker = Some(waker);
+        self
+    }
+
+    pub fn take_waker(&self) -> Option<Waker> {
+        sync::lock(&self.state).waker.take()
+    }
+
+    /// Asks the future to look at the clock. The caller wakes it.
+    pub fn ring(&self) -> Option<Waker> {
+        let mut state = sync::lock(&self.state);
+        state.is_rung = true;
+        state.waker.take()
+    }
+
+    /// Lets the outcome or the timer wake this task. Returns whether the future has been rung since the last call.
+    pub fn listen(&self, waker: &Waker) -> bool {
+        let mut state = sync::lock(&self.state);
+        let mut other = None;
+        if state.outcome.is_none() && state.waker.as_ref().is_none_or(|old| !old.will_wake(waker)) {
+            drop(state);
+            other = Some(waker.clone());
+            state = sync::lock(&self.state);
+            std::mem::swap(&mut state.waker, &mut other);
+        }
+        let is_rung = std::mem::take(&mut state.is_rung);
+        drop(state);
+        drop(other);
+        is_rung
     }
 }

@@ -40,7 +40,8 @@ impl Shared<Usage> {
 
     /// Counts bytes at this level alone if they fit below its limit, even those that are held for a request.
     pub(crate) fn reserve_here(&self, bytes: i64) -> bool {
-        let fits = self.grants(bytes, None, |count, _| count.reserve_in_total(bytes, bytes, true).is_some());
+        let fits =
+            self.grants(bytes, None, None, |count, _| count.reserve_in_total(bytes, bytes, true).is_some());
         self.serve();
         fits
     }
@@ -111,9 +112,9 @@ impl Shared<Usage> {
             locked.worker = None;
             if is_done {
                 #[cfg(feature = "async")]
-                if locked.waiters.claim_timer(count.limit() - usage) {
+                if locked.waiters.lacks_timer() {
                     drop(locked);
-                    self.start_timer();
+                    super::timer::subscribe(self);
                 }
                 return;
             }

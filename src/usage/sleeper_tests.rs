@@ -22,13 +22,12 @@ impl Sleeper {
     }
 
     fn queued_after(milliseconds: u64, usage: &Shared<Usage>, goal: Goal) -> Sleeper {
-        let request =
-            Shared::new(Request::new(usage.clone(), goal, Asker::Host, None), usage.heap()).unwrap();
+        let request = Shared::new(Request::new(usage, goal, Asker::Host, None), usage.heap()).unwrap();
         usage
             .lock()
             .waiters
             .requests
-            .insert(Node::new(request.ticket, request.clone(), usage.heap()).unwrap());
+            .insert(Node::new(request.ticket, keys::Keys::NONE, request.clone(), usage.heap()).unwrap());
         pass_time(milliseconds);
         lifecycle::attempt(&request, None);
         usage.serve();
@@ -108,7 +107,7 @@ fn a_request_that_ends_while_it_is_being_woken_lets_the_next_one_go_on() {
 #[test]
 fn a_thread_does_not_wake_before_its_alarm() {
     let usage = Usage::new(Options::default(), &Heap::default()).unwrap();
-    let request = Request::new(usage, SPACE, Asker::Host, None);
+    let request = Request::new(&usage, SPACE, Asker::Host, None);
     assert_eq!(request.sleep(None), None);
     assert!(request.since.elapsed() >= SHORTEST_STALL);
     let set_at = sync::now();

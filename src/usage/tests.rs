@@ -2,7 +2,8 @@
 
 #![allow(clippy::unwrap_used)]
 
-use super::tree::{NO_KEY, NO_KEYS, Node, Tree};
+use super::keys::{Keys, NO_NEED};
+use super::tree::{Node, Tree};
 use super::*;
 use crate::sync::{AtomicI64, Mutex, PLAYED};
 use std::collections::BTreeMap;
@@ -259,23 +260,29 @@ fn the_tree_finds_what_a_scan_finds() {
         let (mut random, mut tree, mut model) = (Random(seed), Tree::EMPTY, BTreeMap::new());
         for _ in 0..5000 {
             let ticket = random.below(300) as u64;
-            let keys = NO_KEYS.map(|_| if random.below(2) == 0 { NO_KEY } else { random.below(1000) });
+            let [need, light_need, place] =
+                [(); 3].map(|()| if random.below(2) == 0 { NO_NEED } else { random.below(1000) });
+            let (below, kinds) = (random.below(1000) as i32, 1 << random.below(8));
+            let keys = Keys { need, light_need, place: place as u64, below, kinds };
             if random.below(3) == 0 {
-                tree.change_keys(ticket, |old| *old = NO_KEYS);
                 assert_eq!(tree.remove(ticket).is_some(), model.remove(&ticket).is_some());
+            } else if let Some(old) = model.insert(ticket, keys) {
+                assert_eq!(tree.change_keys(ticket, |old| *old = keys), Some(old));
             } else {
-                if !model.contains_key(&ticket) {
-                    tree.insert(Node::new(ticket, (), &Heap::default()).unwrap());
-                }
-                assert_eq!(
-                    tree.change_keys(ticket, |old| *old = keys),
-                    model.insert(ticket, keys).or(Some(NO_KEYS))
-                );
+                tree.insert(Node::new(ticket, keys, (), &Heap::default()).unwrap());
             }
             let (key, at_most) = (random.below(5) as usize, random.below(100));
-            let oldest = model.iter().find(|(_, keys)| keys[key] <= at_most).map(|(ticket, _)| *ticket);
-            assert_eq!(tree.oldest(key, at_most).map(|node| node.ticket), oldest);
-            assert_eq!(tree.smallest()[key], model.values().map(|keys| keys[key]).min().unwrap_or(NO_KEY));
+            let condition = |keys: &Keys| {
+                let numbers =
+                    [keys.need <= at_most, keys.light_need <= at_most, keys.place <= at_most as u64];
+                [numbers[0], numbers[1], numbers[2], keys.below > 900 + at_most as i32, keys.has(kinds)][key]
+            };
+            let scan =
+                |from| model.range(from..).filter(|(_, keys)| condition(keys)).map(|(ticket, _)| *ticket);
+            assert_eq!(tree.oldest(condition).map(|node| node.ticket), scan(0).next());
+            assert_eq!(tree.oldest_from(ticket, condition).map(|node| node.ticket), scan(ticket).next());
+            assert_eq!(tree.newest(condition).map(|node| node.ticket), scan(0).next_back());
+            assert_eq!(tree.merged(), model.values().copied().fold(Keys::NONE, Keys::merge));
             assert_eq!(
                 tree.first_from(ticket).map(|node| node.ticket),
                 model.range(ticket..).next().map(|(at, _)| *at)
@@ -288,8 +295,9 @@ fn the_tree_finds_what_a_scan_finds() {
 fn the_tree_stays_shallow() {
     for stride in [1, 1024, 10_946] {
         let mut tree = Tree::EMPTY;
-        (0..100_000)
-            .for_each(|number| tree.insert(Node::new(number * stride, (), &Heap::default()).unwrap()));
+        (0..100_000).for_each(|number| {
+            tree.insert(Node::new(number * stride, Keys::NONE, (), &Heap::default()).unwrap())
+        });
         assert!(tree.depth() < 60, "{}", tree.depth());
     }
 }

@@ -1,18 +1,13 @@
-//! Values in the order of their tickets, which finds the oldest one whose key is small enough in O(log n).
+//! Values in the order of their tickets, which finds the oldest one whose [`Keys`] meet a condition in O(log n).
 //!
-//! It is a treap in which each node knows the smallest keys below it. Callers allocate and free the nodes, so the host's
+//! It is a treap in which each node has the merged keys of its subtree. Callers allocate and free the nodes, so the host's
 //! allocator never runs under the lock of a tree.
 
+use super::keys::Keys;
 use crate::error::{Error, Result};
 use crate::memory::Heap;
 use allocator_api2::boxed::Box;
 use std::hash::BuildHasher;
-
-/// A value has one key for each way to search for it.
-pub(super) type Keys = [i64; 5];
-/// A key that no search finds.
-pub(super) const NO_KEY: i64 = i64::MAX;
-pub(super) const NO_KEYS: Keys = [NO_KEY; 5];
 
 pub(super) struct Tree<T>(Option<Box<Node<T>, Heap>>);
 
@@ -21,15 +16,14 @@ pub(super) struct Node<T> {
     pub(super) ticket: u64,
     older: Tree<T>,
     newer: Tree<T>,
-    smallest: Keys,
+    merged: Keys,
     pub(super) keys: Keys,
     pub(super) value: T,
 }
 
 impl<T> Node<T> {
-    pub(super) fn new(ticket: u64, value: T, heap: &Heap) -> Result<Box<Node<T>, Heap>> {
-        let node =
-            Node { ticket, older: Tree::EMPTY, newer: Tree::EMPTY, smallest: NO_KEYS, keys: NO_KEYS, value };
+    pub(super) fn new(ticket: u64, keys: Keys, value: T, heap: &Heap) -> Result<Box<Node<T>, Heap>> {
+        let node = Node { ticket, older: Tree::EMPTY, newer: Tree::EMPTY, merged: keys, keys, value };
         Box::try_new_in(node, heap.clone()).map_err(|_| Error::NoMemory)
     }
 
@@ -42,9 +36,8 @@ impl<T> Node<T> {
         if ticket < self.ticket { &mut self.older } else { &mut self.newer }
     }
 
-    fn update_smallest(&mut self) {
-        let (older, newer) = (self.older.smallest(), self.newer.smallest());
-        self.smallest = std::array::from_fn(|key| self.keys[key].min(older[key]).min(newer[key]));
+    fn merge_keys(&mut self) {
+        self.merged = self.keys.merge(self.older.merged()).merge(self.newer.merged());
     }
 }
 
@@ -57,15 +50,38 @@ impl<T> Default for Tree<T> {
 impl<T> Tree<T> {
     pub(super) const EMPTY: Tree<T> = Tree(None);
 
-    pub(super) fn smallest(&self) -> Keys {
-        self.0.as_ref().map_or(NO_KEYS, |node| node.smallest)
+    /// The merged keys of all nodes.
+    pub(super) fn merged(&self) -> Keys {
+        self.0.as_ref().map_or(Keys::NONE, |node| node.merged)
     }
 
-    /// The oldest node that has at most this value for a key.
-    pub(super) fn oldest(&self, key: usize, at_most: i64) -> Option<&Node<T>> {
-        let node = self.0.as_deref().filter(|node| node.smallest[key] <= at_most)?;
-        let own = || (node.keys[key] <= at_most).then_some(node);
-        node.older.oldest(key, at_most).or_else(own).or_else(|| node.newer.oldest(key, at_most))
+    /// The oldest node whose keys meet a condition. Merged keys must meet it if one of their nodes does.
+    pub(super) fn oldest(&self, condition: impl Fn(&Keys) -> bool + Copy) -> Option<&Node<T>> {
+        self.oldest_from(0, condition)
+    }
+
+    /// The same among the nodes from a ticket on.
+    pub(super) fn oldest_from(
+        &self,
+        ticket: u64,
+        condition: impl Fn(&Keys) -> bool + Copy,
+    ) -> Option<&Node<T>> {
+        let node = self.0.as_deref().filter(|node| condition(&node.merged))?;
+        if node.ticket >= ticket {
+            if let Some(older) = node.older.oldest_from(ticket, condition) {
+                return Some(older);
+            }
+            if condition(&node.keys) {
+                return Some(node);
+            }
+        }
+        node.newer.oldest_from(ticket, condition)
+    }
+
+    pub(super) fn newest(&self, condition: impl Fn(&Keys) -> bool + Copy) -> Option<&Node<T>> {
+        let node = self.0.as_deref().filter(|node| condition(&node.merged))?;
+        let own = || condition(&node.keys).then_some(node);
+        node.newer.newest(condition).or_else(own).or_else(|| node.older.newest(condition))
     }
 
     /// The node with this ticket, or else the next newer one.
@@ -82,13 +98,15 @@ impl<T> Tree<T> {
         self.first_from(ticket).filter(|node| node.ticket == ticket)
     }
 
-    /// Adds a new node, which has no keys yet.
     pub(super) fn insert(&mut self, mut new: Box<Node<T>, Heap>) {
         match &mut self.0 {
-            Some(node) if node.priority() > new.priority() => node.side(new.ticket).insert(new),
+            Some(node) if node.priority() > new.priority() => {
+                node.merged = node.merged.merge(new.keys);
+                node.side(new.ticket).insert(new);
+            }
             root => {
                 (new.older, new.newer) = Tree(root.take()).split(new.ticket);
-                new.update_smallest();
+                new.merge_keys();
                 *root = Some(new);
             }
         }
@@ -96,31 +114,35 @@ impl<T> Tree<T> {
 
     /// Changes the keys of a node, and returns the old ones.
     pub(super) fn change_keys(&mut self, ticket: u64, change: impl FnOnce(&mut Keys)) -> Option<Keys> {
-        let node = self.0.as_deref_mut()?;
-        let old = if node.ticket == ticket {
+        self.at(ticket, |subtree| {
+            let node = subtree.0.as_deref_mut()?;
             let old = node.keys;
             change(&mut node.keys);
-            old
-        } else {
-            let side = node.side(ticket);
-            let smallest = side.smallest();
-            let old = side.change_keys(ticket, change)?;
-            if side.smallest().iter().eq(&smallest) {
-                return Some(old);
-            }
-            old
-        };
-        node.update_smallest();
-        Some(old)
+            node.merge_keys();
+            Some(old)
+        })
     }
 
-    /// Takes out a node that has no keys any more.
     pub(super) fn remove(&mut self, ticket: u64) -> Option<Box<Node<T>, Heap>> {
-        let Some(mut node) = self.0.take_if(|node| node.ticket == ticket) else {
-            return self.0.as_mut()?.side(ticket).remove(ticket);
+        self.at(ticket, |subtree| {
+            let mut node = subtree.0.take()?;
+            *subtree = node.older.take().join(node.newer.take());
+            Some(node)
+        })
+    }
+
+    /// Changes the subtree whose root has a ticket, which is empty if there is none. Then merges the keys above it again.
+    fn at<R>(&mut self, ticket: u64, change: impl FnOnce(&mut Tree<T>) -> R) -> R {
+        let Some(node) = self.0.as_deref_mut().filter(|node| node.ticket != ticket) else {
+            return change(self);
         };
-        *self = node.older.take().join(node.newer.take());
-        Some(node)
+        let side = node.side(ticket);
+        let before = side.merged();
+        let result = side.at(ticket, change);
+        if side.merged() != before {
+            node.merge_keys();
+        }
+        result
     }
 
     fn take(&mut self) -> Tree<T> {
@@ -128,7 +150,7 @@ impl<T> Tree<T> {
     }
 
     fn with_root(mut node: Box<Node<T>, Heap>) -> Tree<T> {
-        node.update_smallest();
+        node.merge_keys();
         Tree(Some(node))
     }
 

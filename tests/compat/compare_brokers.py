@@ -20,8 +20,10 @@ def read(path: str) -> dict[int, Run]:
     return {run["seed"]: run for run in runs}
 
 
-def exemption(new: Run) -> str | None:
+def exemption(version: str, new: Run) -> str | None:
     """Why a broker may hang that ends with a release."""
+    if version in ("0.2.0", "0.2.1") and new["awaited"] >= 5 and new["end"] >= 94:
+        return "cursors leave the last memory to producers, and batches beyond 5 % of the limit need free memory"
     if new["stalled"] and new["awaited"] >= 5:
         return "consumers that never acknowledge keep their loans, which take 5 % of the limit with the batches"
     if new["awaited"] >= 100:
@@ -39,7 +41,8 @@ def verdict(version: str, old: Run, new: Run) -> str:
     if not old["ended"]:
         return "only today's library ends" if new["ended"] else "neither ends"
     if not new["ended"]:
-        return f"exempt: {exemption(new)}" if exemption(new) else "FAILED: hangs"
+        rule = exemption(version, new)
+        return f"exempt: {rule}" if rule else "FAILED: hangs"
     if new["reads"] <= 2 * old["reads"]:
         return BOTH_END
     if version == "0.2.0" and new["refused_by_cache"]:

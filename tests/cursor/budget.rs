@@ -139,3 +139,49 @@ fn a_page_that_arrives_after_the_consumers_have_left_is_no_obstacle() {
     let _others = empty_queues(&broker, 100, KIB);
     assert!(bytes(&take_first_half(&broker).usage) >= 10 * MIB / 20);
 }
+
+#[test]
+fn consumers_that_return_most_of_their_prefetch_load_each_message_twice_at_most() {
+    let broker = tracker(10 * MIB, None);
+    broker.increase(10 * MIB).unwrap();
+    let mut queues: Vec<_> = (0..100).map(|_| Queue::new(&broker, 500, KIB)).collect();
+    for _ in 0..500 {
+        for queue in &mut queues {
+            while queue.held.len() < 100 && queue.pull(100 - queue.held.len()).is_ok() {}
+            queue.ack(1);
+            queue.leave();
+        }
+    }
+    assert!(queues.iter().all(|queue| queue.cursor.stats().loaded <= 2 * 500));
+}
+
+/// Two queues that hold a message each, and whose next one the rest of the budget is too small for.
+fn waiting_for_large_messages(sizes: [u64; 2]) -> [Queue; 2] {
+    let broker = tracker(100 * MIB, None);
+    broker.increase(100 * MIB).unwrap();
+    let mut queues = sizes.map(|_| Queue::new(&broker, 1, KIB));
+    queues.iter_mut().for_each(Queue::pull_all);
+    for (queue, size) in queues.iter_mut().zip(sizes) {
+        queue.disk.message_bytes.set(size);
+        queue.push(1);
+        assert_eq!(queue.pull(1), Err(Wait::Parent));
+    }
+    queues
+}
+
+#[test]
+fn calls_of_waiting_queues_do_not_wake_each_other() {
+    let mut queues = waiting_for_large_messages([10 * MIB; 2]);
+    for at in [0, 1, 0] {
+        queues[at].push(1);
+        assert!(!queues.iter().any(Queue::is_ready));
+    }
+}
+
+#[test]
+fn a_message_beyond_the_budget_takes_no_turn() {
+    let queues = waiting_for_large_messages([20 * MIB; 2]);
+    let broker = queues[0].usage.parent().unwrap();
+    let _others = empty_queues(broker, 100, KIB);
+    take_first_half(broker);
+}

@@ -1,11 +1,13 @@
 //! Requests end once and leave nothing behind, whatever else runs meanwhile.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::disallowed_types, reason = "these are tests")]
 
+mod admit;
 mod allocator;
 #[path = "../common/mod.rs"]
 mod common;
 mod cursors;
 mod endings;
+mod lifetimes;
 mod stress;
 mod threads;
 

@@ -4,8 +4,8 @@ package org.queuecore;
 final class Native {
     /** The version of {@code layout} that {@link UsageTracker} follows. */
     private static final int LAYOUT_VERSION = 2;
-    /** The first library that has all of these methods: 0.2.2. */
-    private static final int OLDEST_LIBRARY = 2 << 8 | 2;
+    /** The first library that has all of these methods: 0.2.3. */
+    private static final int OLDEST_LIBRARY = 2 << 8 | 3;
 
     static {
         NativeLibrary.load();
@@ -46,7 +46,7 @@ final class Native {
 
     static native boolean tryReserve(long tracker, long bytes);
 
-    /** Returns a ticket, and calls {@link Waiter#end} later; or returns one of the constants of {@link Waiter}. */
+    /** Returns a ticket, and calls {@link Request#end} later; or returns one of the constants of {@link Request}. */
     static native long reserveAsync(long tracker, long bytes, Waiter waiter);
 
     static native boolean tryAdmit(long tracker, long bytes);
@@ -55,7 +55,7 @@ final class Native {
 
     static native long notifyBelow(long tracker, long percent, Notice notice);
 
-    /** Returns false if {@link Waiter#end} has been called. */
+    /** Returns false if {@link Request#end} has been called. */
     static native boolean cancel(long tracker, long ticket);
 
     static native void tick(long tracker);
@@ -69,6 +69,8 @@ final class Native {
     static native int percent(long tracker);
 
     static native void setLimit(long tracker, long limit);
+
+    static native void setStallTimeout(long tracker, long nanoseconds);
 
     static native void setPercentStep(long tracker, int percent);
 

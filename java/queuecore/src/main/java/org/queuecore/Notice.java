@@ -3,12 +3,31 @@ package org.queuecore;
 import java.util.concurrent.CompletableFuture;
 
 /** A request that completes a future when a tracker is below a percentage. */
-final class Notice {
+final class Notice extends Request implements Runnable {
     final CompletableFuture<Void> future = new CompletableFuture<>();
+    private final UsageTracker tracker;
+    private final int percent;
+    /** The next one that has ended. {@link Notices} guards it. */
+    Notice next;
 
-    /** The native tracker calls this, on the thread that has freed memory. Java stops no tracker, so it is always granted. */
-    void end(boolean isGranted) {
-        // The tracker serves nobody else until this returns, and the host's code may take locks or wait for memory.
-        future.completeAsync(() -> null);
+    Notice(UsageTracker tracker, int percent) {
+        this.tracker = tracker;
+        this.percent = percent;
+    }
+
+    @Override
+    void wakeOwner() {
+        Notices.ended(this);
+    }
+
+    /** Also true if a thread has freed the memory, and had no stack left to tell the native tracker. */
+    boolean isDue() {
+        return hasEnded || tracker.isBelow(percent);
+    }
+
+    /** Java stops no tracker, so a notice is always granted. */
+    @Override
+    public void run() {
+        future.complete(null);
     }
 }

@@ -2,6 +2,7 @@ package org.queuecore;
 
 import java.lang.ref.Cleaner;
 import java.lang.ref.Reference;
+import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
@@ -39,11 +40,14 @@ public final class UsageTracker {
     private static final int EPOCH = Native.layout(15);
     private static final int MARKS = Native.layout(16);
 
+    private static final int MOST_LEVELS = 1000;
+
     private static final Cleaner CLEANER = Cleaner.create();
     private static final AtomicLong COUNT = new AtomicLong();
 
     private final long address;
     private final UsageTracker parent;
+    private final int depth;
     private volatile int percentStep = 1;
 
     /**
@@ -62,9 +66,14 @@ public final class UsageTracker {
      *
      * @param limit see {@link #setLimit}
      * @param parent counts everything that the new tracker counts, too; may be null
+     * @throws IllegalArgumentException if there would be more than 1,000 levels
      * @throws OutOfMemoryError if there is no native memory
      */
     public UsageTracker(long limit, UsageTracker parent) {
+        depth = parent == null ? 1 : parent.depth + 1;
+        if (depth > MOST_LEVELS) {
+            throw new IllegalArgumentException("the number of levels is " + depth + "; it must be at most " + MOST_LEVELS);
+        }
         long tracker = parent == null ? Native.create() : Native.createChild(parent.address);
         Reference.reachabilityFence(parent);
         this.parent = parent;
@@ -98,9 +107,13 @@ public final class UsageTracker {
      * @throws IllegalArgumentException if the number is out of range
      */
     public boolean increase(long bytes) {
-        boolean hasChanged = increaseLevel(address, bytes);
+        boolean hasChanged = false;
+        // No recursion: a stack overflow between two levels would leave their counts apart.
+        for (UsageTracker level = this; level != null; level = level.parent) {
+            hasChanged |= increaseLevel(level.address, bytes);
+        }
         Reference.reachabilityFence(this);
-        return parent == null ? hasChanged : parent.increase(bytes) | hasChanged;
+        return hasChanged;
     }
 
     /**
@@ -124,7 +137,11 @@ public final class UsageTracker {
             long credit = old - bytes;
             if (credit >= 0 && credit <= unit * CAPACITY && Memory.compareAndSetLong(shard, old, credit)) {
                 // Otherwise the library may have emptied the shard just before.
-                return Memory.getLong(tracker + UNIT) != unit && Native.checkWords(tracker);
+                try {
+                    return Memory.getLong(tracker + UNIT) != unit && Native.checkWords(tracker);
+                } catch (VirtualMachineError e) {
+                    return false;
+                }
             }
         }
         return increaseTotal(tracker, bytes, suitsShard);
@@ -140,18 +157,24 @@ public final class UsageTracker {
             throw new IllegalArgumentException("bytes is " + bytes + "; it must be at most 2^56");
         }
         long total = Memory.getAndAddLong(tracker + TOTAL, bytes) + bytes;
-        // `high` first, since it changes last.
-        long high = Memory.getLong(tracker + HIGH);
-        long low = Memory.getLong(tracker + LOW);
-        int countdown = Memory.getInt(tracker + COUNTDOWN);
-        if (total >= low && total < high && !suitsShard && countdown > 0) {
-            Memory.setInt(tracker + COUNTDOWN, countdown - 1);
+        try {
+            // `high` first, since it changes last.
+            long high = Memory.getLong(tracker + HIGH);
+            long low = Memory.getLong(tracker + LOW);
+            int countdown = Memory.getInt(tracker + COUNTDOWN);
+            if (total >= low && total < high && !suitsShard && countdown > 0) {
+                Memory.setInt(tracker + COUNTDOWN, countdown - 1);
+                return false;
+            }
+            int processor = Native.follow(tracker, total, bytes, false);
+            boolean hasChanged = processor < 0;
+            Processors.setCurrent(hasChanged ? ~processor : processor);
+            return hasChanged;
+        } catch (VirtualMachineError e) {
+            // The bytes are counted here, so the parents must count them too. The total stays out of its bounds: the next
+            // call serves the tracker, or else a waiting thread or the sweep of the notices does.
             return false;
         }
-        int processor = Native.follow(tracker, total, bytes, false);
-        boolean hasChanged = processor < 0;
-        Processors.setCurrent(hasChanged ? ~processor : processor);
-        return hasChanged;
     }
 
     /**
@@ -216,8 +239,9 @@ public final class UsageTracker {
     }
 
     /**
-     * Tells once when {@link #isBelow} holds: {@code whenBelow(50).thenRun(socket::resume)}. The future's default executor
-     * completes it, so the callback may block. The tracker is not garbage-collected before the future is done.
+     * Tells once when {@link #isBelow} holds: {@code whenBelow(50).thenRun(socket::resume)}. A pool of up to 64 threads
+     * for the process completes it. So a callback may block, but 64 that do hold up all others: give such callbacks an executor
+     * of your own, with {@code thenRunAsync}. The tracker is not garbage-collected before the future is done.
      *
      * @param percent the mark, at least 1
      * @return a future that is complete already if the tracker is below the mark; to end the request, cancel this
@@ -228,12 +252,17 @@ public final class UsageTracker {
         if (percent < 1) {
             throw new IllegalArgumentException("percent is " + percent + "; it must be at least 1");
         }
-        Notice notice = new Notice();
-        long ticket = isBelow(percent) ? Waiter.RESERVED : Waiter.checked(Native.notifyBelow(address, percent, notice));
-        if (ticket == Waiter.RESERVED) {
-            notice.future.complete(null);
+        if (isBelow(percent)) {
+            return CompletableFuture.completedFuture(null);
+        }
+        Notice notice = new Notice(this, percent);
+        Notices.add(notice);
+        long ticket = Request.checked(Native.notifyBelow(address, percent, notice));
+        if (ticket == Request.GRANTED) {
+            notice.run();
         }
         notice.future.whenComplete((result, cancellation) -> {
+            Notices.remove(notice);
             Native.cancel(address, ticket);
             Reference.reachabilityFence(this);
         });
@@ -362,6 +391,21 @@ public final class UsageTracker {
         if (limit != limit()) {
             Native.setLimit(address, limit);
         }
+    }
+
+    /**
+     * Lets a hold at this tracker wait at least so long for memory to be freed. If no consumer pauses longer, a
+     * {@link #reserve} that can fit is always served.
+     *
+     * @param timeout zero, the default, lets the tracker guess from the pauses that it has seen
+     * @throws IllegalArgumentException if it is negative
+     */
+    public void setStallTimeout(Duration timeout) {
+        if (timeout.isNegative()) {
+            throw new IllegalArgumentException("timeout is " + timeout + "; it must not be negative");
+        }
+        Native.setStallTimeout(address, TimeUnit.NANOSECONDS.convert(timeout));
+        Reference.reachabilityFence(this);
     }
 
     /**

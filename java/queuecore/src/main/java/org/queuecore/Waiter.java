@@ -4,29 +4,20 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
 /** A thread that waits in Java, while its request is queued in the native tracker. */
-final class Waiter {
-    /** What {@link Native#reserveAsync} returns in place of a ticket. */
-    static final long RESERVED = 0;
-    private static final long REFUSED = -1;
-    private static final long NO_MEMORY = -2;
-
+final class Waiter extends Request {
     /** The thread watches the clock for the tracker: often at first, then seldom. */
     private static final long FIRST_TICK = TimeUnit.MILLISECONDS.toNanos(10);
     private static final long LONGEST_TICK = TimeUnit.SECONDS.toNanos(1);
 
     private final Thread thread = Thread.currentThread();
-    private volatile boolean isReserved;
-    private volatile boolean hasEnded;
 
     static {
         // Loading a class can fail for lack of memory, which must not happen in end().
         LockSupport.unpark(null);
     }
 
-    /** The native tracker calls this, on the thread that has freed memory or lowered a limit. */
-    void end(boolean isGranted) {
-        isReserved = isGranted;
-        hasEnded = true;
+    @Override
+    void wakeOwner() {
         LockSupport.unpark(thread);
     }
 
@@ -34,11 +25,11 @@ final class Waiter {
     boolean reserve(UsageTracker owner, long tracker, long bytes, boolean admits, long nanoseconds) throws InterruptedException {
         long deadline = System.nanoTime() + nanoseconds;
         // No request has this ticket. The first call of a native method needs memory, which the real one may not get.
-        Native.cancel(tracker, RESERVED);
+        Native.cancel(tracker, GRANTED);
         Native.tick(tracker);
         long ticket = checked(admits ? Native.admitAsync(tracker, bytes, this) : Native.reserveAsync(tracker, bytes, this));
-        if (ticket == RESERVED || ticket == REFUSED) {
-            return ticket == RESERVED;
+        if (ticket == GRANTED || ticket == REFUSED) {
+            return ticket == GRANTED;
         }
         try {
             sleep(tracker, deadline);
@@ -53,13 +44,6 @@ final class Waiter {
             throw new InterruptedException();
         }
         return isReserved;
-    }
-
-    static long checked(long ticket) {
-        if (ticket == NO_MEMORY) {
-            throw new OutOfMemoryError("no native memory to wait for a UsageTracker");
-        }
-        return ticket;
     }
 
     private void sleep(long tracker, long deadline) {

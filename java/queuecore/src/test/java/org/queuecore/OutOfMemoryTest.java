@@ -9,6 +9,7 @@ import java.io.File;
 import java.net.URISyntaxException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.concurrent.Future;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -60,17 +61,49 @@ class OutOfMemoryTest {
         }
     }
 
+    /** Runs in a JVM of its own. The usage falls below a mark while the heap is full. */
+    static final class NoticeOnFullHeap {
+        public static void main(String[] arguments) throws Exception {
+            UsageTracker broker = new UsageTracker(1000);
+            UsageTracker queue = new UsageTracker(1000, broker);
+            for (boolean isFull : new boolean[] {false, true}) {
+                queue.increase(1000);
+                Future<Void> below = queue.whenBelow(50);
+                if (isFull) {
+                    FullHeap.fill();
+                }
+                queue.decrease(1000);
+                while (FullHeap.objects > 0) {
+                    FullHeap.BALLAST[--FullHeap.objects] = null;
+                }
+                below.get();
+                if (broker.usage() != 0) {
+                    throw new AssertionError("the parent has kept " + broker.usage() + " bytes");
+                }
+            }
+        }
+    }
+
     private static Path locationOf(Class<?> type) throws URISyntaxException {
         return Path.of(type.getProtectionDomain().getCodeSource().getLocation().toURI());
     }
 
     @Test
     void aWaitThatRunsOutOfMemoryLeavesNoRequest(@TempDir Path folder) throws Exception {
+        runWithSmallHeap(FullHeap.class, folder);
+    }
+
+    @Test
+    void aDecreaseOnAFullHeapReachesTheParentAndTheNotice(@TempDir Path folder) throws Exception {
+        runWithSmallHeap(NoticeOnFullHeap.class, folder);
+    }
+
+    private static void runWithSmallHeap(Class<?> main, Path folder) throws Exception {
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
         String classes = locationOf(UsageTracker.class) + File.pathSeparator + locationOf(FullHeap.class);
         Path log = folder.resolve("log");
         Process process = new ProcessBuilder(java, "-Xmx8m", "-XX:+UseSerialGC", "-XX:-UseTLAB", "-cp", classes,
-                FullHeap.class.getName()).redirectErrorStream(true).redirectOutput(log.toFile()).start();
+                main.getName()).redirectErrorStream(true).redirectOutput(log.toFile()).start();
         try {
             assertTrue(process.waitFor(2, MINUTES), "the JVM hangs");
             assertEquals(0, process.exitValue(), Files.readString(log));

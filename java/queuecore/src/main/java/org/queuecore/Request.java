@@ -1,0 +1,32 @@
+package org.queuecore;
+
+/**
+ * A request in a native tracker. The thread that frees memory ends it, and may have no heap or stack to spare. So the native
+ * library sets the two fields itself if {@link #end} throws, and the owner of the request looks at them once a second.
+ */
+abstract class Request {
+    /** What the native methods return in place of a ticket. */
+    static final long GRANTED = 0;
+    static final long REFUSED = -1;
+    private static final long NO_MEMORY = -2;
+
+    volatile boolean isReserved;
+    volatile boolean hasEnded;
+
+    /** The native tracker calls this, on the thread that has freed memory or lowered a limit. */
+    final void end(boolean isGranted) {
+        isReserved = isGranted;
+        hasEnded = true;
+        wakeOwner();
+    }
+
+    /** Must not allocate. */
+    abstract void wakeOwner();
+
+    static long checked(long ticket) {
+        if (ticket == NO_MEMORY) {
+            throw new OutOfMemoryError("no native memory to wait for a UsageTracker");
+        }
+        return ticket;
+    }
+}

@@ -1,0 +1,87 @@
+//! Trackers that are dropped, stopped from their callbacks, or nested deeply.
+
+use super::{EndlessStore, tracker};
+use queuecore::cursor::{self, Cursor, Pull};
+use queuecore::usage::{Options, Usage};
+use queuecore::{Error, Heap, Shared};
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+use std::sync::{Arc, mpsc};
+
+#[test]
+fn a_dropped_child_ends_its_requests_and_takes_its_bytes_along() {
+    let (broker, (sender, results)) = (tracker(1000, None), mpsc::channel());
+    let child = tracker(100, Some(&broker));
+    let grandchild = tracker(0, Some(&child));
+    let callback = move |result| sender.send(result).unwrap();
+    child.increase(100).unwrap();
+    child.notify_below(50, callback.clone()).unwrap();
+    child.reserve_async(50, callback).unwrap();
+    drop(child);
+    assert_eq!((broker.bytes(), results.try_iter().count()), (100, 0));
+    drop(grandchild);
+    assert_eq!((broker.bytes(), results.iter().collect()), (0, vec![Err(Error::Stopped); 2]));
+}
+
+#[test]
+fn callbacks_that_end_all_requests_do_not_nest() {
+    let endings: [fn(&Shared<Usage>); 5] = [
+        |queue| queue.stop(),
+        |queue| queue.parent().unwrap().stop(),
+        |queue| queue.close(),
+        |queue| queue.set_limit(1 + u64::from(queue.limit() == 1)).unwrap(),
+        |queue| {
+            queue.start();
+            queue.stop();
+        },
+    ];
+    for (first, second) in endings.into_iter().flat_map(|first| endings.map(|second| (first, second))) {
+        let queue = tracker(100, Some(&tracker(0, None)));
+        let counts = Arc::new([(); 3].map(|()| AtomicU32::new(0)));
+        queue.increase(100).unwrap();
+        for _ in 0..200 {
+            let (same_queue, counts) = (queue.clone(), counts.clone());
+            let callback = move |_| {
+                let [calls, depth, deepest] = &*counts;
+                calls.fetch_add(1, SeqCst);
+                deepest.fetch_max(depth.fetch_add(1, SeqCst) + 1, SeqCst);
+                second(&same_queue);
+                depth.fetch_sub(1, SeqCst);
+            };
+            queue.reserve_async(10, callback).unwrap();
+        }
+        first(&queue);
+        assert!(counts[0].load(SeqCst) == 200 && counts[2].load(SeqCst) <= 2, "{counts:?}");
+    }
+}
+
+#[test]
+fn a_thousand_levels_work_and_more_are_an_error() {
+    let root = tracker(100, None);
+    let leaf = (1..1000).fold(root.clone(), |parent, _| tracker(0, Some(&parent)));
+    let error = Usage::new(Options { parent: Some(leaf.clone()), ..Options::default() }, &Heap::default());
+    assert_eq!(error.unwrap_err().to_string(), "the number of levels is 1001; it must be at most 1000");
+    leaf.increase(100).unwrap();
+    leaf.reserve_async(10, drop).unwrap();
+    let cursor = Cursor::new(leaf.clone(), EndlessStore(|_| 1), cursor::Options::default(), &Heap::default());
+    root.decrease(10).unwrap();
+    assert_eq!(leaf.bytes(), 110);
+    drop((cursor, leaf));
+    assert_eq!(root.bytes(), -10);
+}
+
+#[test]
+fn a_cursor_at_its_high_water_mark_counts_like_a_producer() {
+    let broker = tracker(0, None);
+    let queue = tracker(100, Some(&broker));
+    let mut cursor =
+        Cursor::new(queue.clone(), EndlessStore(|_| 10), cursor::Options::default(), &Heap::default())
+            .unwrap();
+    cursor.open(1, 100).unwrap();
+    while let Pull::Messages(_) = cursor.pull(1, drop).unwrap() {}
+    queue.notify_below(1, drop).unwrap();
+    std::thread::sleep(std::time::Duration::from_millis(1));
+    for stats in [queue.detailed_stats(), broker.detailed_stats()] {
+        assert!(stats.totals.waiting == 1 && !stats.oldest_age.is_zero());
+    }
+    assert_eq!(queue.detailed_stats().refusals, 1);
+}
