@@ -121,7 +121,7 @@ test-random: ## A billion random operations, compared with simple models
 
 test-tsan: nightly ## ThreadSanitizer: usage
 	@RUSTFLAGS=-Zsanitizer=thread cargo +nightly test --locked --quiet -Zbuild-std --target $(host) \
-		--target-dir $(target)/tsan --lib --test usage_field_cases
+		--target-dir $(target)/tsan --lib --test usage -- usage:: field_cases::
 
 test-asan: nightly ## AddressSanitizer and leaks: history, cursor, and the C and C++ tests
 	@scripts/install-deps.sh cpp

@@ -54,12 +54,30 @@ mod real {
     impl<T> Drop for MutexGuard<'_, T> {
         fn drop(&mut self) {
             tsan::release(&*self.0);
+            if cfg!(debug_assertions) {
+                LOCKS.set(LOCKS.get() - 1);
+            }
         }
     }
 
     fn held<T>(guard: parking_lot::MutexGuard<'_, T>) -> MutexGuard<'_, T> {
         tsan::acquire(&*guard);
+        if cfg!(debug_assertions) {
+            LOCKS.set(LOCKS.get() + 1);
+        }
         MutexGuard(guard)
+    }
+
+    thread_local! {
+        /// How many locks this thread holds. Only debug builds count them.
+        static LOCKS: std::cell::Cell<u32> = const { std::cell::Cell::new(0) };
+    }
+
+    /// In debug builds, checks how many locks of the library this thread holds.
+    #[inline]
+    #[track_caller]
+    pub(crate) fn assert_locks(expected: u32) {
+        debug_assert_eq!(LOCKS.get(), expected, "the number of locks that this thread holds");
     }
 
     pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -225,6 +243,8 @@ mod real {
 
     pub(crate) fn prepare_processor() {}
 
+    pub(crate) fn assert_locks(_expected: u32) {}
+
     pub(crate) fn processors_in_use() -> usize {
         2
     }
@@ -248,7 +268,7 @@ pub(crate) use real::*;
 pub(crate) use std::thread_local;
 
 /// For counts of references and bytes. They are the real ones under loom too, since the models would only take longer.
-pub(crate) type Count = std::sync::atomic::AtomicUsize;
+pub(crate) type Tally = std::sync::atomic::AtomicUsize;
 
 /// The same with two halves, for two kinds of references.
 pub(crate) type References = std::sync::atomic::AtomicU64;
@@ -261,7 +281,7 @@ pub(crate) type OnceLock<T> = std::sync::OnceLock<T>;
 
 /// Counts one reference less, and returns whether it was the last. What the others did with the object happens before that.
 #[inline]
-pub(crate) fn drop_reference(references: &Count) -> bool {
+pub(crate) fn drop_reference(references: &Tally) -> bool {
     tsan::release(references);
     let is_last = references.fetch_sub(1, Ordering::AcqRel) == 1;
     if is_last {

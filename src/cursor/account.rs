@@ -35,7 +35,7 @@ pub(super) struct Account {
 impl Account {
     pub fn new(usage: Shared<Usage>) -> Result<Account> {
         let lender = usage.parent().map(Lender::new).transpose()?;
-        usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_add(1, Relaxed));
+        usage.path().skip(1).for_each(|parent| _ = parent.cursors.number.fetch_add(1, Relaxed));
         usage.add_dependent();
         Ok(Account {
             usage,
@@ -75,7 +75,7 @@ impl Account {
             return self.give_back(room);
         }
         self.charged -= bytes;
-        self.usage.count(-(bytes as i64));
+        self.usage.change(-(bytes as i64));
     }
 
     /// Messages have left memory during a pull. Their room becomes a claim.
@@ -93,7 +93,7 @@ impl Account {
         self.charged -= bytes;
         self.borrowed -= returned;
         self.lender.iter().for_each(|lender| lender.count_borrowed(-(returned as i64)));
-        self.usage.count_here(-(bytes as i64));
+        self.usage.change_here(-(bytes as i64));
         room
     }
 
@@ -189,7 +189,7 @@ impl Account {
         if let Some(lender) = &self.lender
             && (1..self.claim[Loan]).contains(&self.claim[FirstHalf])
         {
-            lender.tracker(FirstHalf).count((self.claim[Loan] - self.claim[FirstHalf]) as i64);
+            lender.tracker(FirstHalf).change((self.claim[Loan] - self.claim[FirstHalf]) as i64);
             self.claim[FirstHalf] = self.claim[Loan];
         }
     }
@@ -225,7 +225,7 @@ impl Account {
             }
             // There is no limit, or the rules permit this page to exceed it.
             if bytes == 0 || used + bytes > limit {
-                self.usage.count_here(bytes as i64);
+                self.usage.change_here(bytes as i64);
             } else if !self.usage.reserve_here(bytes as i64) {
                 continue;
             }
@@ -252,7 +252,7 @@ impl Account {
 
 impl Drop for Account {
     fn drop(&mut self) {
-        self.usage.path().skip(1).for_each(|parent| _ = parent.cursors.count.fetch_sub(1, Relaxed));
+        self.usage.path().skip(1).for_each(|parent| _ = parent.cursors.number.fetch_sub(1, Relaxed));
         self.lender.iter().for_each(Lender::return_abandoned);
         self.give_back(self.claim);
         self.release(self.charged);
@@ -267,5 +267,5 @@ fn page(bytes: i64) -> Goal {
 
 #[inline]
 fn rules(parent: &Usage) -> Parent {
-    Parent::new(parent.limit(), parent.cursors.count.load(Relaxed).into())
+    Parent::new(parent.limit(), parent.cursors.number.load(Relaxed).into())
 }

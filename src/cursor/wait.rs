@@ -7,7 +7,7 @@ use super::account::Goals;
 use super::policy::{Wait, mark_for};
 use super::store::Store;
 use crate::error::Result;
-use crate::usage::{Asker, Goal, Lender, Pending, Source, tracker::full};
+use crate::usage::{Asker, Goal, Lender, Pending, Source, full};
 use std::mem::take;
 
 /// One for each [`Source`]. A full queue waits for its own tracker in the place of the parent.

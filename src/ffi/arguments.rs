@@ -64,8 +64,27 @@ pub(super) unsafe fn output_array<'a, T>(
 /// A struct that begins with `struct_size`, the size that the caller was compiled with, and may grow at its end.
 ///
 /// # Safety
-/// The type is `repr(C)`, its first field is a `usize`, it has no padding at its end, and all fields may be 0.
-pub(super) unsafe trait Growing: Copy {}
+/// The type is `repr(C)`, its first field is a `usize`, and all fields may be 0.
+pub(super) unsafe trait Growing: Copy {
+    /// Where its last field ends: use `end_of!`.
+    const END: usize;
+
+    /// An older caller's `struct_size` would cover padding at the end, and a later field there would be read from garbage.
+    const HAS_NO_PADDING_AT_END: () =
+        assert!(Self::END == size_of::<Self>(), "the last field must end the struct");
+}
+
+/// Where a field of `Self` ends.
+macro_rules! end_of {
+    ($field:ident) => {
+        std::mem::offset_of!(Self, $field) + $crate::ffi::arguments::size_of_field(|it: &Self| &it.$field)
+    };
+}
+pub(super) use end_of;
+
+pub(super) const fn size_of_field<T, F>(_: fn(&T) -> &F) -> usize {
+    size_of::<F>()
+}
 
 /// Reads options. NULL means 0 in all fields, and so do fields that the caller does not know.
 ///
@@ -126,6 +145,7 @@ impl<T: Growing> GrowingOutput<T> {
 }
 
 fn struct_size<T: Growing>(pointer: *const T) -> Result<usize> {
+    let () = T::HAS_NO_PADDING_AT_END;
     // SAFETY: the callers' callers promise a struct that begins with its size.
     let size = unsafe { pointer.cast::<usize>().read() };
     // No struct will ever be that large: what is there was not initialised.

@@ -1,6 +1,6 @@
 //! The C functions of `cursor`.
 
-use super::arguments::{Growing, GrowingOutput, Output, array, input, options};
+use super::arguments::{Growing, GrowingOutput, Output, array, end_of, input, options};
 use super::common::{qc_allocator, qc_status};
 use super::cursor_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, shared};
@@ -94,8 +94,10 @@ pub struct qc_store {
     pub discard: Option<unsafe extern "C" fn(ctx: *mut c_void, message: *const qc_message)>,
 }
 
-// SAFETY: `repr(C)`, the size first, no padding, and all fields may be 0.
-unsafe impl Growing for qc_store {}
+// SAFETY: `repr(C)`, the size first, and all fields may be 0.
+unsafe impl Growing for qc_store {
+    const END: usize = end_of!(discard);
+}
 
 impl Store for qc_store {
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> std::result::Result<usize, i32> {
@@ -140,8 +142,10 @@ pub struct qc_cursor_options {
     pub hard_limit: u64,
 }
 
-// SAFETY: `repr(C)`, the size first, no padding, and all fields may be 0.
-unsafe impl Growing for qc_cursor_options {}
+// SAFETY: `repr(C)`, the size first, and all fields may be 0.
+unsafe impl Growing for qc_cursor_options {
+    const END: usize = end_of!(hard_limit);
+}
 
 impl From<qc_cursor_options> for Options {
     fn from(given: qc_cursor_options) -> Options {
@@ -482,8 +486,10 @@ pub struct qc_cursor_stats {
     pub last_wait: u64,
 }
 
-// SAFETY: `repr(C)`, the size first, no padding, and all fields may be 0.
-unsafe impl Growing for qc_cursor_stats {}
+// SAFETY: `repr(C)`, the size first, and all fields may be 0.
+unsafe impl Growing for qc_cursor_stats {
+    const END: usize = end_of!(last_wait);
+}
 
 /// Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
 #[unsafe(no_mangle)]

@@ -1,6 +1,6 @@
 //! `qc_history`: the C functions of `crate::history`.
 
-use super::arguments::{Growing, GrowingOutput, Output, array, input, options, output_array};
+use super::arguments::{Growing, GrowingOutput, Output, array, end_of, input, options, output_array};
 use super::common::{fail, qc_allocator, qc_status};
 use super::object::{Opaque, bytes, call, call_alone, create, destroy, published, read_alone};
 use crate::error::{Error, Result};
@@ -38,8 +38,10 @@ pub struct qc_history_options {
     pub remember_values: u64,
 }
 
-// SAFETY: the struct begins with its size, has no padding, and 0 is valid for all fields.
-unsafe impl Growing for qc_history_options {}
+// SAFETY: the struct begins with its size, has and 0 is valid for all fields.
+unsafe impl Growing for qc_history_options {
+    const END: usize = end_of!(remember_values);
+}
 
 /// What a history knows of a key.
 #[repr(C)]
@@ -98,7 +100,9 @@ pub struct qc_history_stats {
 }
 
 // SAFETY: as for `qc_history_options`.
-unsafe impl Growing for qc_history_stats {}
+unsafe impl Growing for qc_history_stats {
+    const END: usize = end_of!(duplicates);
+}
 
 #[derive(Default)]
 pub(super) struct Published {

@@ -12,7 +12,7 @@ pub(crate) use shared::Keeper;
 pub use shared::Shared;
 
 use crate::error::{Error, Result};
-use crate::sync::{Count, Mutex, Ordering::*, lock};
+use crate::sync::{Mutex, Ordering::*, Tally, lock};
 use allocator_api2::alloc::{AllocError, Allocator, Global};
 use allocator_api2::vec::Vec;
 use regions::{BLOCK_ALIGN, Regions};
@@ -39,8 +39,8 @@ pub struct Heap(Option<NonNull<Source>>);
 
 /// Where a heap gets its memory.
 struct Source {
-    heaps: Count,
-    bytes: Count,
+    heaps: Tally,
+    bytes: Tally,
     backend: Backend,
 }
 
@@ -103,7 +103,7 @@ impl Heap {
     }
 
     fn over(backend: Backend) -> Result<Heap> {
-        let source = Source { heaps: Count::new(1), bytes: Count::new(0), backend };
+        let source = Source { heaps: Tally::new(1), bytes: Tally::new(0), backend };
         let layout = Layout::new::<Source>();
         let block = source.allocate(layout).ok_or(Error::NoMemory)?.cast();
         // SAFETY: the block is new and has the layout of a `Source`.
@@ -207,6 +207,7 @@ impl Source {
     fn allocate(&self, layout: Layout) -> Option<NonNull<u8>> {
         match &self.backend {
             Backend::Host(host) => {
+                crate::sync::assert_locks(0);
                 // SAFETY: the host promises that `alloc` can be called with any size and alignment.
                 let block = unsafe { (host.alloc)(host.ctx, layout.size(), layout.align()) };
                 NonNull::new(block.cast())
@@ -228,6 +229,7 @@ impl Source {
         match &self.backend {
             // SAFETY: as the caller promises.
             Backend::Host(host) => unsafe {
+                crate::sync::assert_locks(0);
                 (host.free)(host.ctx, block.as_ptr().cast(), layout.size(), layout.align())
             },
             // SAFETY: as the caller promises.

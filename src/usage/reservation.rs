@@ -1,10 +1,12 @@
 //! Reserved bytes that give themselves back.
 
+use super::amount;
 use super::tracker::Usage;
-use crate::error::Error;
+use crate::error::{Error, Result};
 use crate::memory::Shared;
 use std::borrow::Cow;
 use std::fmt;
+use std::time::Duration;
 
 /// Bytes that a tracker counts until this is dropped.
 ///
@@ -88,7 +90,7 @@ impl Drop for Reservation<'_> {
     #[inline]
     fn drop(&mut self) {
         if self.bytes > 0 {
-            self.usage.count(-(self.bytes as i64));
+            self.usage.change(-(self.bytes as i64));
         }
     }
 }
@@ -100,6 +102,22 @@ impl fmt::Debug for Reservation<'_> {
 }
 
 impl Shared<Usage> {
+    /// Like `try_reserve`, with a guard that gives the bytes back.
+    #[inline]
+    pub fn try_acquire(&self, bytes: u64) -> Result<Reservation<'_>> {
+        self.try_reserve(bytes).map(|()| Reservation::new(self, bytes))
+    }
+
+    /// Like `reserve`, with a guard that gives the bytes back.
+    pub fn acquire(&self, bytes: u64, timeout: Option<Duration>) -> Result<Reservation<'_>> {
+        self.reserve(bytes, timeout).map(|()| Reservation::new(self, bytes))
+    }
+
+    /// A guard for bytes that are counted already, by `increase` or `reserve_async`.
+    pub fn adopt(&self, bytes: u64) -> Result<Reservation<'_>> {
+        amount(bytes).map(|_| Reservation::new(self, bytes))
+    }
+
     /// Like `try_acquire`, with a guard that can move to another task, and an error that says whether waiting would help.
     ///
     /// ```
@@ -111,7 +129,7 @@ impl Shared<Usage> {
     /// # queuecore::Result::Ok(())
     /// ```
     #[inline]
-    pub fn try_acquire_owned(&self, bytes: u64) -> Result<Reservation<'static>, AcquireError> {
+    pub fn try_acquire_owned(&self, bytes: u64) -> std::result::Result<Reservation<'static>, AcquireError> {
         self.try_acquire(bytes).map(Reservation::into_owned).map_err(|error| {
             match (self.path().map(|level| level.limit()).find(|limit| (1..bytes).contains(limit)), error) {
                 (Some(limit), _) => AcquireError::TooLarge { limit },

@@ -16,15 +16,12 @@ mod random;
 mod stalls;
 mod store;
 mod threads;
+#[path = "../common/trackers.rs"]
+mod trackers;
 mod waits;
 
-use queuecore::usage::{Options, Usage};
-use queuecore::{Heap, Shared};
-
-fn tracker(limit: u64, parent: Option<&Shared<Usage>>) -> Shared<Usage> {
-    let options = Options { limit, parent: parent.cloned(), ..Options::default() };
-    Usage::new(options, &Heap::default()).unwrap()
-}
+use queuecore::usage::Usage;
+use trackers::tracker;
 
 fn bytes(usage: &Usage) -> u64 {
     usage.bytes().try_into().expect("a usage below 0")

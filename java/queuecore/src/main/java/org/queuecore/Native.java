@@ -9,7 +9,7 @@ final class Native {
 
     static {
         NativeLibrary.load();
-        if (layout(0) != LAYOUT_VERSION || version() < OLDEST_LIBRARY) {
+        if (layout(Slots.Layout.VERSION) != LAYOUT_VERSION || version() < OLDEST_LIBRARY) {
             throw new UnsatisfiedLinkError("queuecore " + NativeLibrary.version() + " does not fit this jar. Use the library of the"
                     + " same version");
         }
@@ -27,8 +27,8 @@ final class Native {
 
     static native void free(long tracker);
 
-    /** Returns a field of the layout, which the Rust module {@code queuecore::usage::layout} explains. */
-    static native int layout(int field);
+    /** Returns a field of the layout, by one of {@link Slots.Layout}. */
+    static native int layout(int slot);
 
     /**
      * Must follow a change of {@code total}.

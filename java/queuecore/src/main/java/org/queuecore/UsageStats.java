@@ -25,16 +25,16 @@ public final class UsageStats {
     public final long refusals;
 
     UsageStats(long tracker) {
-        long[] numbers = new long[9];
+        long[] numbers = new long[Slots.Stats.LENGTH];
         Native.stats(tracker, numbers);
-        usage = numbers[0];
-        limit = numbers[1];
-        waiting = numbers[2];
-        waits = numbers[3];
-        waited = Duration.of(numbers[4], ChronoUnit.MICROS);
-        oldestBytes = numbers[5];
-        oldestAge = Duration.of(numbers[6], ChronoUnit.MICROS);
-        heldBytes = numbers[7];
-        refusals = numbers[8];
+        usage = numbers[Slots.Stats.USAGE];
+        limit = numbers[Slots.Stats.LIMIT];
+        waiting = numbers[Slots.Stats.WAITING];
+        waits = numbers[Slots.Stats.WAITS];
+        waited = Duration.of(numbers[Slots.Stats.WAITED_MICROSECONDS], ChronoUnit.MICROS);
+        oldestBytes = numbers[Slots.Stats.OLDEST_BYTES];
+        oldestAge = Duration.of(numbers[Slots.Stats.OLDEST_AGE_MICROSECONDS], ChronoUnit.MICROS);
+        heldBytes = numbers[Slots.Stats.HELD_BYTES];
+        refusals = numbers[Slots.Stats.REFUSALS];
     }
 }

@@ -23,22 +23,22 @@ public final class UsageTracker {
     /** The largest limit, and the largest change: 64 PiB. */
     public static final long MAX_BYTES = 1L << 56;
 
-    private static final int SHARDS = Native.layout(1);
-    private static final int MASK = Native.layout(2);
-    private static final int SHARD_STRIDE = Native.layout(3);
-    private static final int TOTAL = Native.layout(5);
-    private static final int HIGH = Native.layout(6);
-    private static final int LOW = Native.layout(7);
-    private static final int UNIT = Native.layout(8);
-    private static final int LIMIT = Native.layout(9);
-    private static final int PERCENT = Native.layout(10);
+    private static final int SHARDS = Native.layout(Slots.Layout.SHARDS);
+    private static final int MASK = Native.layout(Slots.Layout.MASK);
+    private static final int SHARD_STRIDE = Native.layout(Slots.Layout.SHARD_STRIDE);
+    private static final int TOTAL = Native.layout(Slots.Layout.TOTAL);
+    private static final int HIGH = Native.layout(Slots.Layout.HIGH);
+    private static final int LOW = Native.layout(Slots.Layout.LOW);
+    private static final int UNIT = Native.layout(Slots.Layout.UNIT);
+    private static final int LIMIT = Native.layout(Slots.Layout.LIMIT);
+    private static final int PERCENT = Native.layout(Slots.Layout.PERCENT);
     /** In units. */
-    private static final int CAPACITY = Native.layout(11);
-    private static final int LARGEST_CHANGE = Native.layout(12);
-    private static final int COUNTDOWN = Native.layout(13);
-    private static final int PERCENTS = Native.layout(14);
-    private static final int EPOCH = Native.layout(15);
-    private static final int MARKS = Native.layout(16);
+    private static final int CAPACITY = Native.layout(Slots.Layout.CAPACITY);
+    private static final int LARGEST_CHANGE = Native.layout(Slots.Layout.LARGEST_CHANGE);
+    private static final int COUNTDOWN = Native.layout(Slots.Layout.COUNTDOWN);
+    private static final int PERCENTS = Native.layout(Slots.Layout.PERCENTS);
+    private static final int EPOCH = Native.layout(Slots.Layout.EPOCH);
+    private static final int MARKS = Native.layout(Slots.Layout.MARKS);
 
     private static final int MOST_LEVELS = 1000;
 

@@ -1,0 +1,69 @@
+//! The numbers by which Java asks for a value. `Slots.java` has the same names. A number never changes its meaning.
+
+use queuecore::usage::DetailedStats;
+use queuecore::usage::layout::{LAYOUT, SHORTCUTS};
+
+pub fn layout(slot: i32) -> Option<u32> {
+    const VERSION: i32 = 0;
+    const SHARDS: i32 = 1;
+    const MASK: i32 = 2;
+    const SHARD_STRIDE: i32 = 3;
+    const SINGLE_WORD: i32 = 4;
+    const TOTAL: i32 = 5;
+    const HIGH: i32 = 6;
+    const LOW: i32 = 7;
+    const UNIT: i32 = 8;
+    const LIMIT: i32 = 9;
+    const PERCENT: i32 = 10;
+    const CAPACITY: i32 = 11;
+    const LARGEST_CHANGE: i32 = 12;
+    const COUNTDOWN: i32 = 13;
+    const PERCENTS: i32 = 14;
+    const EPOCH: i32 = 15;
+    const MARKS: i32 = 16;
+    Some(match slot {
+        VERSION => LAYOUT.version,
+        SHARDS => LAYOUT.words_offset,
+        MASK => LAYOUT.mask_offset,
+        SHARD_STRIDE => LAYOUT.word_stride,
+        SINGLE_WORD => LAYOUT.single_word_offset,
+        TOTAL => LAYOUT.total_offset,
+        HIGH => LAYOUT.high_offset,
+        LOW => LAYOUT.low_offset,
+        UNIT => LAYOUT.unit_offset,
+        LIMIT => LAYOUT.limit_offset,
+        PERCENT => LAYOUT.percent_offset,
+        CAPACITY => LAYOUT.word_size,
+        LARGEST_CHANGE => SHORTCUTS.largest_change,
+        COUNTDOWN => SHORTCUTS.countdown_offset,
+        PERCENTS => SHORTCUTS.percents_offset,
+        EPOCH => SHORTCUTS.epoch_offset,
+        MARKS => SHORTCUTS.marks_offset,
+        _ => return None,
+    })
+}
+
+pub fn statistic(slot: usize, stats: &DetailedStats) -> Option<u64> {
+    const USAGE: usize = 0;
+    const LIMIT: usize = 1;
+    const WAITING: usize = 2;
+    const WAITS: usize = 3;
+    const WAITED_MICROSECONDS: usize = 4;
+    const OLDEST_BYTES: usize = 5;
+    const OLDEST_AGE_MICROSECONDS: usize = 6;
+    const HELD_BYTES: usize = 7;
+    const REFUSALS: usize = 8;
+    let totals = &stats.totals;
+    Some(match slot {
+        USAGE => totals.bytes as u64,
+        LIMIT => totals.limit,
+        WAITING => totals.waiting,
+        WAITS => totals.waits,
+        WAITED_MICROSECONDS => totals.waited.as_micros() as u64,
+        OLDEST_BYTES => stats.oldest_bytes,
+        OLDEST_AGE_MICROSECONDS => stats.oldest_age.as_micros() as u64,
+        HELD_BYTES => stats.held_bytes,
+        REFUSALS => stats.refusals,
+        _ => return None,
+    })
+}

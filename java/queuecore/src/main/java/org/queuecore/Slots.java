@@ -1,0 +1,48 @@
+package org.queuecore;
+
+/** The numbers by which Java asks the native library for a value. {@code slots.rs} has the same names. */
+final class Slots {
+    private Slots() {
+    }
+
+    /** For {@link Native#layout}. The Rust module {@code queuecore::usage::layout} explains the values. */
+    static final class Layout {
+        static final int VERSION = 0;
+        static final int SHARDS = 1;
+        static final int MASK = 2;
+        static final int SHARD_STRIDE = 3;
+        static final int SINGLE_WORD = 4;
+        static final int TOTAL = 5;
+        static final int HIGH = 6;
+        static final int LOW = 7;
+        static final int UNIT = 8;
+        static final int LIMIT = 9;
+        static final int PERCENT = 10;
+        static final int CAPACITY = 11;
+        static final int LARGEST_CHANGE = 12;
+        static final int COUNTDOWN = 13;
+        static final int PERCENTS = 14;
+        static final int EPOCH = 15;
+        static final int MARKS = 16;
+
+        private Layout() {
+        }
+    }
+
+    /** In the array of {@link Native#stats}. */
+    static final class Stats {
+        static final int USAGE = 0;
+        static final int LIMIT = 1;
+        static final int WAITING = 2;
+        static final int WAITS = 3;
+        static final int WAITED_MICROSECONDS = 4;
+        static final int OLDEST_BYTES = 5;
+        static final int OLDEST_AGE_MICROSECONDS = 6;
+        static final int HELD_BYTES = 7;
+        static final int REFUSALS = 8;
+        static final int LENGTH = 9;
+
+        private Stats() {
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! How a change goes through the levels, from a tracker up to the root.
+//!
+//! The methods of `Usage` here run no code of the host, and return the [`Service`] that they have made necessary. So a caller
+//! from C needs a pointer of its own, whose reference count all threads would share, only if there is something to serve.
+
+use super::counter::{Attempt, Counter, Service, SlowPath};
+use super::tracker::{Usage, full};
+use super::waiting::fairness::Sender;
+use super::waiting::{Goal, Request};
+use crate::error::Result;
+use crate::memory::Shared;
+use crate::sync::{self, Ordering::*, tsan};
+use std::ptr;
+
+/// How far `reserve_quickly` has come.
+#[must_use = "pass it to `finish_reservation`"]
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Reserved {
+    Done,
+    NeedsService,
+    /// Maybe only because credit hides the room. The levels that had counted the bytes need service.
+    Refused,
+}
+
+pub(super) enum Charge<'a> {
+    /// All levels count the bytes.
+    Counted,
+    /// No level counts them.
+    RefusedBy(&'a Usage),
+}
+
+impl Shared<Usage> {
+    /// Counts a change on all levels, and serves them.
+    #[inline(always)]
+    pub(crate) fn change(&self, bytes: i64) {
+        self.serve(self.add(bytes));
+    }
+
+    /// Goes on with the result of `reserve_quickly`.
+    #[inline(always)]
+    pub(crate) fn finish_reservation(&self, goal: Goal, result: Reserved) -> Result<()> {
+        if result == Reserved::Done { Ok(()) } else { self.reserve_slowly(goal, result) }
+    }
+
+    #[inline(never)]
+    fn reserve_slowly(&self, goal: Goal, result: Reserved) -> Result<()> {
+        if result == Reserved::NeedsService || goal.bytes() == 0 {
+            return Ok(self.serve(Service::Needed));
+        }
+        self.reserve_exactly(goal)
+    }
+
+    /// Reaches a goal at once, also if credit hides the room, or counts a refusal.
+    pub(super) fn reserve_exactly(&self, goal: Goal) -> Result<()> {
+        let (charge, service) = self.charge(goal, None);
+        self.serve(service);
+        let Charge::RefusedBy(refusing) = charge else { return Ok(()) };
+        // Only up to the level that has refused. Otherwise producers that poll different full children would all write to one
+        // number in the root.
+        for level in self.levels() {
+            level.refusals.fetch_add(1, Relaxed);
+            if ptr::eq(level, refusing) {
+                break;
+            }
+        }
+        Err(full(refusing.counter.limit()))
+    }
+}
+
+impl Usage {
+    /// Counts a change on all levels. The loop calls no function that returns to it, so it need not save registers.
+    #[inline(always)]
+    pub(crate) fn add(&self, change: i64) -> Service {
+        if tsan::is_active() {
+            return self.add_with_calls(change);
+        }
+        let mut level = self;
+        loop {
+            let slow_path = match level.counter.unit_for(change).map(|unit| (unit, sync::known_processor())) {
+                None => level.counter.add_to_total(change),
+                Some((unit, Some(processor))) => level.counter.add_on_credit(change, unit, processor),
+                Some((_, None)) => return level.add_with_calls(change),
+            };
+            match (slow_path, &level.parent) {
+                (Some(slow_path), _) => return level.finish_adding(change, slow_path),
+                (None, Some(parent)) => level = parent,
+                (None, None) => return Service::NotNeeded,
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn add_with_calls(&self, change: i64) -> Service {
+        let (processor, mut service) = (sync::processor(), Service::NotNeeded);
+        for counter in self.counters() {
+            tsan::release(counter);
+            service |= counter.add(change, processor);
+        }
+        service
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn finish_adding(&self, change: i64, slow_path: SlowPath) -> Service {
+        let service = self.counter.finish(change, slow_path);
+        self.parent.as_ref().map_or(service, |parent| service | parent.add(change))
+    }
+
+    /// Reserves bytes on all levels, without a lock.
+    #[inline(always)]
+    pub(crate) fn reserve_quickly(&self, bytes: i64) -> Reserved {
+        if tsan::is_active() {
+            return self.reserve_from(0, None, bytes);
+        }
+        let processor = sync::processor();
+        for (level, counter) in self.counters().enumerate() {
+            if let Some(slow_path) = counter.reserve_quickly(bytes, processor) {
+                return self.reserve_from(level, Some(slow_path), bytes);
+            }
+        }
+        Reserved::Done
+    }
+
+    /// Goes on at a level, with the slow path that it has left, if it was tried.
+    #[inline(never)]
+    fn reserve_from(&self, first: usize, mut slow_path: Option<SlowPath>, bytes: i64) -> Reserved {
+        let (processor, mut service) = (sync::processor(), Service::NotNeeded);
+        for (level, counter) in self.counters().enumerate().skip(first) {
+            let attempt = match slow_path.take().or_else(|| counter.reserve_quickly(bytes, processor)) {
+                None => Attempt::Counted(Service::NotNeeded),
+                // An allowance is not given back, so the parents are asked before a level may use its own.
+                Some(SlowPath::NotCounted)
+                    if self.counters().skip(level + 1).any(|parent| parent.refuses(bytes)) =>
+                {
+                    Attempt::Refused
+                }
+                Some(SlowPath::NotCounted) => counter.reserve_in_total(bytes, bytes, false),
+                Some(slow_path) => Attempt::Counted(counter.finish(bytes, slow_path)),
+            };
+            let Attempt::Counted(more) = attempt else {
+                self.take_back(bytes, level);
+                return Reserved::Refused;
+            };
+            tsan::acquire(counter);
+            service |= more;
+        }
+        if service == Service::Needed { Reserved::NeedsService } else { Reserved::Done }
+    }
+
+    /// Adds the bytes of a goal on all levels, or on none. `request`: `None` for a call that has not waited.
+    ///
+    /// Even a refusal may have reclaimed credit, begun a hold or ended one. So service is always needed.
+    pub(super) fn charge(&self, goal: Goal, request: Option<&Request>) -> (Charge<'_>, Service) {
+        // Before the bytes are added here.
+        let parent = self.levels().skip(1).find(|parent| parent.counter.keeps_room());
+        let sender = parent.and_then(|parent| self.sender(parent, goal));
+        let sender_at = |level: &Usage| sender.filter(|_| !ptr::eq(level, self));
+
+        // A first look, so that a level below a full one seldom counts bytes which it has to give back.
+        for level in self.levels() {
+            if !level.has_room_for(goal, request, sender_at(level)) {
+                return (Charge::RefusedBy(level), Service::Needed);
+            }
+        }
+        if goal.bytes() > 0 {
+            for (charged, level) in self.levels().enumerate() {
+                if !level.add_for(goal, request, sender_at(level)) {
+                    self.take_back(goal.bytes(), charged);
+                    return (Charge::RefusedBy(level), Service::Needed);
+                }
+            }
+        }
+        (Charge::Counted, Service::Needed)
+    }
+
+    #[inline]
+    fn has_room_for(&self, goal: Goal, request: Option<&Request>, sender: Option<Sender>) -> bool {
+        let need = goal.need(self.counter.limit());
+        match goal {
+            Goal::Below(_) => true,
+            // A child is served before its parent, so its requests would pass older ones that wait there.
+            Goal::Admit(_) => {
+                self.is_below(100)
+                    && request.is_none_or(|it| !self.lock().waiters.has_admit_before(it.ticket))
+            }
+            Goal::Reserve(_) | Goal::Page { .. } => {
+                self.grants(need, request, sender, |counter, is_entitled| {
+                    counter.has_room(counter.total.load(Acquire), need, is_entitled)
+                })
+            }
+        }
+    }
+
+    #[inline]
+    fn add_for(&self, goal: Goal, request: Option<&Request>, sender: Option<Sender>) -> bool {
+        let (bytes, need) = (goal.bytes(), goal.need(self.counter.limit()));
+        match goal {
+            Goal::Admit(_) => self.counter.admit(bytes) != Attempt::Refused,
+            _ => self.grants(need, request, sender, |counter, is_entitled| {
+                counter.reserve_in_total(bytes, need, is_entitled) != Attempt::Refused
+            }),
+        }
+    }
+
+    /// Counts bytes at this level alone if they fit below its limit, even those that are held for a request.
+    pub(super) fn charge_here(&self, bytes: i64) -> (Charge<'_>, Service) {
+        let reserve = |counter: &Counter, _| counter.reserve_in_total(bytes, bytes, true) != Attempt::Refused;
+        let charge =
+            if self.grants(bytes, None, None, reserve) { Charge::Counted } else { Charge::RefusedBy(self) };
+        (charge, Service::Needed)
+    }
+
+    /// This tracker as the sender of a reservation that a level has refused, if that is a parent.
+    pub(super) fn sender(&self, level: &Usage, goal: Goal) -> Option<Sender<'_>> {
+        let is_from_child = matches!(goal, Goal::Reserve(_)) && !ptr::eq(self, level);
+        is_from_child.then(|| Sender { child: self, bytes: self.used() as i64 + goal.bytes() })
+    }
+
+    /// Makes an attempt at this level. If credit or a hold may be why it fails, repeats it with what the waiters know. The
+    /// two callers above ask for service in any case.
+    fn grants(
+        &self,
+        need: i64,
+        request: Option<&Request>,
+        sender: Option<Sender>,
+        attempt: impl Fn(&Counter, bool) -> bool,
+    ) -> bool {
+        let (counter, limit) = (&self.counter, self.counter.limit());
+        if attempt(counter, false) {
+            return true;
+        }
+        let mut locked = self.lock();
+        if let Some(sender) = sender
+            && counter.is_holding()
+            && locked.waiters.fairness.is_light(sender, limit)
+        {
+            // Light children may be the only callers, so they watch the clock for the hold.
+            let (settled, _) = self.refresh(&mut locked, None);
+            if counter.has_room(settled.usage, need, true) && locked.waiters.fairness.let_pass(sender, limit)
+            {
+                return counter.while_exact(|| attempt(counter, true));
+            }
+        }
+        if request.is_none() && locked.waiters.first_bytes() > 0 {
+            _ = self.refresh(&mut locked, Some(need));
+        }
+        let is_entitled = request.is_some_and(|request| locked.waiters.is_entitled(request, counter.limit()));
+        counter.while_exact(|| attempt(counter, is_entitled))
+    }
+
+    /// Undoes a reservation on the first levels. Both callers ask for service in any case.
+    #[cold]
+    fn take_back(&self, bytes: i64, levels: usize) {
+        self.counters().take(levels).for_each(|counter| _ = counter.add(-bytes, sync::processor()));
+    }
+}

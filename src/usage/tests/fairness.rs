@@ -1,0 +1,231 @@
+//! Brokers on a played clock: the tracker against a plain model of the rules in `fairness.rs`.
+
+use super::played::{now, pass_time, played_tracker};
+use super::*;
+use crate::sync::{AtomicU64, PLAYED_MILLISECONDS};
+use std::sync::Arc;
+
+const KIB: u64 = 1024;
+const MIB: u64 = 1024 * KIB;
+const LIMIT: u64 = 64 * MIB;
+
+fn using(used: u64) -> Shared<Usage> {
+    let usage = played_tracker(LIMIT, None);
+    usage.increase(used).unwrap();
+    usage
+}
+
+/// The time at which a request was granted, or `u64::MAX`.
+type Grant = Arc<AtomicU64>;
+
+trait Engine {
+    fn request(&mut self, bytes: u64) -> Grant;
+    fn release(&mut self, bytes: u64);
+    fn on_timer(&mut self);
+}
+
+impl Engine for Shared<Usage> {
+    fn request(&mut self, bytes: u64) -> Grant {
+        let grant = Arc::new(AtomicU64::new(u64::MAX));
+        let shared = grant.clone();
+        if self.reserve_async(bytes, move |_| shared.store(now(), Relaxed)).unwrap().is_none() {
+            grant.store(now(), Relaxed);
+        }
+        grant
+    }
+
+    fn release(&mut self, bytes: u64) {
+        self.decrease(bytes).unwrap();
+    }
+
+    fn on_timer(&mut self) {
+        self.tick();
+    }
+}
+
+#[derive(Default)]
+struct Model {
+    free: u64,
+    line: Vec<(u64, Grant)>,
+    passed: u64,
+    is_holding: bool,
+    last_change: u64,
+    longest_pause: u64,
+    cooldown_until: u64,
+}
+
+impl Model {
+    fn serve(&mut self) {
+        let mut at = 0;
+        while let Some(&(bytes, _)) = self.line.get(at) {
+            let is_crowded = bytes > self.free && bytes < self.line[0].0;
+            self.is_holding |= now() >= self.cooldown_until && (is_crowded || self.passed >= LIMIT / 2);
+            if bytes > self.free || (self.is_holding && at > 0) {
+                at += 1;
+                continue;
+            }
+            self.passed = if at == 0 { 0 } else { self.passed + bytes };
+            (self.free, self.last_change, self.is_holding) = (self.free - bytes, now(), false);
+            self.line.remove(at).1.store(now(), Relaxed);
+        }
+        if self.line.is_empty() {
+            self.longest_pause = 0;
+        }
+    }
+}
+
+impl Engine for Model {
+    fn request(&mut self, bytes: u64) -> Grant {
+        let grant = Arc::new(AtomicU64::new(u64::MAX));
+        self.line.push((bytes, grant.clone()));
+        self.serve();
+        grant
+    }
+
+    fn release(&mut self, bytes: u64) {
+        self.longest_pause = self.longest_pause.max(now() - self.last_change);
+        (self.free, self.last_change) = (self.free + bytes, now());
+        self.serve();
+    }
+
+    fn on_timer(&mut self) {
+        let timeout = (4 * self.longest_pause).clamp(10, 10_000);
+        let is_in_the_way = self.is_holding && self.line.iter().any(|(bytes, _)| *bytes <= self.free);
+        if is_in_the_way && now() - self.last_change >= timeout {
+            (self.is_holding, self.passed, self.longest_pause) = (false, 0, 0);
+            self.cooldown_until = now() + 20 * timeout;
+            self.line.rotate_left(1);
+            self.serve();
+        }
+    }
+}
+
+/// A producer with one request at a time, and a consumer that frees a batch after each pause. Times are milliseconds.
+#[derive(Clone, Default, Debug)]
+struct Flow {
+    bytes: u64,
+    send_gap: u64,
+    pause: u64,
+    batch: u64,
+    most_held: u64,
+    held: u64,
+    next_send: u64,
+    waiting: Option<(u64, Grant)>,
+    longest_wait: u64,
+}
+
+impl Flow {
+    fn produce(&mut self, engine: &mut impl Engine) {
+        loop {
+            if let Some((since, grant)) = &self.waiting {
+                let granted = grant.load(Relaxed);
+                self.longest_wait = self.longest_wait.max(granted.min(now()) - since);
+                if granted == u64::MAX {
+                    return;
+                }
+                (self.waiting, self.held, self.next_send) = (None, self.held + 1, granted + self.send_gap);
+            }
+            if now() < self.next_send || self.held == self.most_held {
+                return;
+            }
+            self.waiting = Some((now(), engine.request(self.bytes)));
+        }
+    }
+}
+
+fn small(pause: u64, batch: u64) -> Flow {
+    Flow { bytes: 10 * KIB, pause, batch, most_held: u64::MAX, ..Flow::default() }
+}
+
+fn large(bytes: u64) -> Flow {
+    Flow { bytes, send_gap: 5000, next_send: 5000, ..small(100, 1) }
+}
+
+fn fast() -> Flow {
+    Flow { send_gap: 1, ..small(1, 100) }
+}
+
+/// Plays 200 s, and returns the longest wait of each flow.
+fn play(engine: &mut impl Engine, flows: &[Flow], has_timer: bool) -> Vec<u64> {
+    let mut flows = flows.to_vec();
+    for time in 0..200_000 {
+        PLAYED_MILLISECONDS.set(Some(time));
+        if has_timer && time % 10 == 0 {
+            engine.on_timer();
+        }
+        for flow in &mut flows {
+            flow.produce(engine);
+            for _ in 0..if time % flow.pause == 0 { flow.batch.min(flow.held) } else { 0 } {
+                flow.held -= 1;
+                engine.release(flow.bytes);
+                flow.produce(engine);
+            }
+        }
+    }
+    flows.iter().map(|flow| flow.longest_wait).collect()
+}
+
+fn assert_as_good_as_the_model(never_freed: u64, flows: &[Flow], has_timer: bool) {
+    let mut usage = using(never_freed);
+    let waits = play(&mut usage, flows, has_timer);
+    usage.close();
+    let model = play(&mut Model { free: LIMIT - never_freed, ..Model::default() }, flows, true);
+    let is_as_good = waits.iter().zip(&model).all(|(wait, model)| *wait <= model * 3 / 2 + 50);
+    assert!(is_as_good, "{waits:?} against {model:?} for {flows:?}");
+}
+
+#[test]
+fn a_full_tracker_serves_large_requests() {
+    for (pause, batch) in [(1, 1), (10, 1), (50, 1), (1000, 100), (5000, 100)] {
+        for (bytes, has_timer) in [(256 * KIB, true), (4 * MIB, false), (8 * MIB, true)] {
+            assert_as_good_as_the_model(0, &[large(bytes), small(pause, batch)], has_timer);
+            assert_as_good_as_the_model(0, &[large(bytes), small(pause, batch), fast()], has_timer);
+        }
+    }
+}
+
+#[test]
+fn memory_that_is_never_freed_stops_nobody_else() {
+    for has_timer in [false, true] {
+        for (never_freed, bytes) in [(40 * MIB, 30 * MIB), (62 * MIB, 3 * MIB), (LIMIT - MIB / 2, MIB)] {
+            assert_as_good_as_the_model(never_freed, &[large(bytes), fast()], has_timer);
+        }
+        assert_as_good_as_the_model(40 * MIB, &[large(30 * MIB), small(1, 1)], has_timer);
+    }
+    let hopeless = Flow { next_send: 0, ..large(30 * MIB) };
+    assert_as_good_as_the_model(40 * MIB, &[large(3 * MIB), hopeless, small(1, 1)], true);
+}
+
+#[test]
+fn memory_that_turns_over_slowly_is_waited_for() {
+    for (pause, batch) in [(1, 1), (5, 1), (40, 1), (1000, 100), (3000, 800)] {
+        let slow = Flow { most_held: 4096, ..small(pause, batch) };
+        assert_as_good_as_the_model(0, &[large(30 * MIB), slow], true);
+    }
+}
+
+#[test]
+fn a_paced_poll_is_seldom_refused_beside_a_request_that_cannot_fit() {
+    for pace in [1, 5, 100] {
+        let mut usage = using(14 * MIB);
+        usage.request(60 * MIB);
+        let refusals =
+            (0..12_000).inspect(|_| pass_time(pace)).filter(|_| usage.try_acquire(16 * KIB).is_err());
+        assert!((1..=11).contains(&refusals.count()), "{pace}");
+        usage.close();
+    }
+}
+
+#[test]
+fn bytes_that_come_and_go_do_not_prolong_a_hold() {
+    let mut usage = using(LIMIT);
+    let (_hopeless, small) = (usage.request(30 * MIB), usage.request(KIB));
+    for _ in 0..20 {
+        usage.tick();
+        usage.release(MIB);
+        pass_time(1);
+        usage.increase(MIB).unwrap();
+    }
+    assert_eq!(small.load(Relaxed), 10);
+    usage.close();
+}

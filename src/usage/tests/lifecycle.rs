@@ -1,0 +1,103 @@
+//! Steps of a request that the public interface cannot reach on purpose, or only with a played clock.
+
+use super::played::{pass_time, played_tracker};
+use super::traffic::request;
+use super::*;
+use std::thread;
+
+/// The lock of the broker stops the thread after it has seen room in the group, and before it counts anything.
+#[test]
+fn a_reservation_that_loses_its_room_at_a_parent_gives_back_the_levels_below() {
+    for _ in 0..5 {
+        let broker = played_tracker(100, None);
+        let group = played_tracker(100, Some(&broker));
+        let queue = played_tracker(0, Some(&group));
+        broker.increase(100).unwrap();
+        thread::scope(|scope| {
+            let _locked = broker.lock();
+            scope.spawn(|| assert!(queue.try_reserve(10).is_err()));
+            // A thread that needs longer is refused earlier, with the same result.
+            thread::sleep(Duration::from_millis(2));
+            _ = group.counter.add(100, sync::processor());
+            _ = broker.counter.add(-100, sync::processor());
+        });
+        assert_eq!((queue.bytes(), group.bytes(), broker.bytes()), (0, 100, 0));
+    }
+}
+
+#[test]
+fn a_request_is_served_by_the_last_byte_that_it_needs() {
+    let usage = played_tracker(2000, None);
+    usage.increase(2000).unwrap();
+    let before_new_limit = request(&usage, 1000);
+    usage.set_limit(1000).unwrap();
+    let after_new_limit = request(&usage, 1000);
+    for is_served in [before_new_limit, after_new_limit] {
+        usage.set_bytes(1).unwrap();
+        assert!(!is_served());
+        usage.decrease(1).unwrap();
+        assert!(is_served());
+    }
+    let below = Pending::new(&usage, Goal::Below(50), Asker::Host, || {}).unwrap();
+    usage.set_bytes(500).unwrap();
+    assert!(!below.is_granted());
+    usage.decrease(1).unwrap();
+    assert!(below.is_granted());
+}
+
+#[test]
+fn each_level_counts_the_waits_for_space_and_their_time() {
+    let broker = played_tracker(100, None);
+    let queue = played_tracker(100, Some(&broker));
+    queue.increase(100).unwrap();
+    _ = (request(&queue, 10), request(&queue, 10), queue.notify_below(50, drop).unwrap());
+    pass_time(7);
+    queue.decrease(100).unwrap();
+    broker.stop();
+    assert_eq!(queue.reserve(100, None), Err(Error::Stopped));
+    for stats in [queue.stats(), broker.stats()] {
+        assert_eq!((stats.waiting, stats.waits, stats.waited), (0, 2, Duration::from_millis(14)));
+    }
+}
+
+#[test]
+fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
+    let endings: [fn(&Shared<Usage>); 2] = [|usage| usage.stop(), |usage| usage.set_limit(1).unwrap()];
+    for end_request in endings {
+        let usage = played_tracker(100, None);
+        usage.increase(100).unwrap();
+        let same_usage = usage.clone();
+        let callback = move |_| {
+            same_usage.start();
+            same_usage.set_limit(100).unwrap();
+            _ = request(&same_usage, 20);
+        };
+        usage.reserve_async(10, callback).unwrap();
+        end_request(&usage);
+        usage.decrease(100).unwrap();
+        assert_eq!(usage.bytes(), 20);
+    }
+}
+
+/// The lock of the queue's count stops the thread after it has seen room on both levels.
+#[test]
+fn a_request_that_loses_its_room_below_a_mark_gives_back_the_levels_below() {
+    for _ in 0..5 {
+        let broker = played_tracker(100, None);
+        let queue = played_tracker(0, Some(&broker));
+        let ask = || {
+            drop(
+                Pending::new(&queue, Goal::Page { bytes: 10, start: 90, end: 100 }, Asker::Host, || {})
+                    .unwrap(),
+            )
+        };
+        thread::scope(|scope| {
+            queue.counter.while_exact(|| {
+                scope.spawn(ask);
+                thread::sleep(Duration::from_millis(2));
+                broker.increase(100).is_ok()
+            })
+        });
+        assert_eq!((queue.bytes(), broker.bytes()), (0, 100));
+    }
+}

@@ -1,0 +1,116 @@
+//! Light children and the host's stall timeout, on a played clock.
+
+use super::played::{pass_time, played_tracker};
+use super::traffic::request;
+use super::*;
+
+/// A queue is light up to 100 bytes, and all of them together take 1,600.
+const LIMIT: u64 = 25_600;
+
+/// A broker that holds its free memory for a request.
+fn holding(free: u64, wanted: u64) -> (Shared<Usage>, impl Fn() -> bool) {
+    let broker = played_tracker(LIMIT, None);
+    broker.tick();
+    broker.increase(LIMIT).unwrap();
+    let is_served = request(&broker, wanted);
+    assert!(broker.try_reserve(1).is_err(), "this begins the hold");
+    broker.decrease(free).unwrap();
+    (broker, is_served)
+}
+
+fn child(broker: &Shared<Usage>) -> Shared<Usage> {
+    Usage::new(Options { parent: Some(broker.clone()), ..Options::default() }, &Heap::default()).unwrap()
+}
+
+fn wait(broker: &Shared<Usage>, milliseconds: u64) {
+    for _ in 0..milliseconds {
+        pass_time(1);
+        broker.tick();
+    }
+}
+
+#[test]
+fn a_queue_passes_a_hold_while_it_uses_next_to_nothing() {
+    let (broker, _) = holding(10_000, 20_000);
+    let queue = child(&broker);
+    (0..1_000).for_each(|_| drop(queue.try_acquire(100).unwrap()));
+    let _first = queue.try_acquire(60).unwrap();
+    assert!(
+        queue.try_acquire(41).is_err() && queue.try_acquire(40).is_ok() && broker.try_acquire(1).is_err()
+    );
+}
+
+#[test]
+fn a_light_request_that_is_queued_passes_too() {
+    let (broker, _) = holding(0, 20_000);
+    let queues = [child(&broker), child(&broker)];
+    let (heavy, light) = (request(&queues[0], 101), request(&queues[1], 100));
+    broker.decrease(1_000).unwrap();
+    assert!(light() && !heavy());
+}
+
+#[test]
+fn all_light_children_together_take_a_sixteenth() {
+    let (broker, _) = holding(0, 20_000);
+    let queues: Vec<_> = (0..1_000).map(|_| child(&broker)).collect();
+    let requests: Vec<_> = queues.iter().map(|queue| request(queue, 50)).collect();
+    broker.decrease(10_000).unwrap();
+    assert_eq!(50 * requests.iter().filter(|is_served| is_served()).count() as u64, LIMIT / 16);
+}
+
+#[test]
+fn light_children_do_not_starve_a_request_that_needs_their_memory() {
+    let (broker, is_served) = holding(LIMIT - 1, LIMIT);
+    let queue = child(&broker);
+    let mut message = queue.try_acquire(10).ok();
+    broker.decrease(1).unwrap();
+    for _ in 0..100 {
+        // The next one comes before the last one goes.
+        message = queue.try_acquire(10).ok();
+        wait(&broker, 1);
+    }
+    assert!(is_served() && message.is_none());
+}
+
+#[test]
+fn a_hold_lasts_for_the_stall_timeout_after_each_decrease() {
+    let (broker, is_served) = holding(1_000, 20_000);
+    broker.set_stall_timeout(Duration::from_secs(20));
+    let small = request(&broker, 10);
+    for _ in 0..3 {
+        wait(&broker, 19_999);
+        broker.decrease(1).unwrap();
+    }
+    wait(&broker, 19_999);
+    assert!(!small());
+    wait(&broker, 1);
+    assert!(small() && !is_served());
+}
+
+#[test]
+fn light_children_hide_no_progress_from_the_stall_timeout() {
+    let (broker, is_served) = holding(1_000, 3_000);
+    broker.set_stall_timeout(Duration::from_millis(100));
+    let (queues, _small) = ([(); 16].map(|()| child(&broker)), request(&broker, 200));
+    for step in 0..400 {
+        wait(&broker, 50);
+        _ = queues[step % 16].try_reserve(10);
+        broker.decrease(10).unwrap();
+    }
+    assert!(is_served());
+}
+
+/// The fast queue frees memory each millisecond, so only the progress shows how slow the other consumer is.
+#[test]
+fn a_fast_queue_does_not_hide_a_slow_consumer() {
+    let (broker, is_served) = holding(1_000, 3_000);
+    let _small = request(&broker, 200);
+    for pause in [5, 15].into_iter().chain([50; 18]) {
+        for _ in 0..pause {
+            wait(&broker, 1);
+            broker.increase(10).and_then(|()| broker.decrease(10)).unwrap();
+        }
+        broker.decrease(100).unwrap();
+    }
+    assert!(is_served());
+}

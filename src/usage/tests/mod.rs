@@ -1,0 +1,61 @@
+//! The tests that need the inside of a tracker or a played clock. The others are in the repository's `tests/usage`.
+#![allow(clippy::unwrap_used, reason = "these are tests")]
+
+#[cfg(not(loom))]
+mod fairness;
+#[cfg(not(loom))]
+mod lifecycle;
+#[cfg(not(loom))]
+mod light;
+#[cfg(loom)]
+mod loom_models;
+#[cfg(not(loom))]
+mod random;
+#[cfg(not(loom))]
+mod rules;
+#[cfg(not(loom))]
+mod sleeper;
+#[cfg(not(loom))]
+mod traffic;
+
+use super::*;
+
+/// The limit has either sign in the tests' arithmetic.
+fn tracker(limit: impl TryInto<u64>, parent: Option<&Shared<Usage>>) -> Shared<Usage> {
+    let options =
+        Options { limit: limit.try_into().ok().unwrap(), parent: parent.cloned(), ..Options::default() };
+    Usage::new(options, &Heap::default()).unwrap()
+}
+
+#[cfg(not(loom))]
+mod played {
+    use super::*;
+    use crate::sync::PLAYED_MILLISECONDS;
+
+    /// A tracker, for which this thread's played clock starts at 0.
+    pub fn played_tracker(limit: u64, parent: Option<&Shared<Usage>>) -> Shared<Usage> {
+        PLAYED_MILLISECONDS.set(Some(0));
+        tracker(limit, parent)
+    }
+
+    pub fn now() -> u64 {
+        PLAYED_MILLISECONDS.get().unwrap()
+    }
+
+    pub fn pass_time(milliseconds: u64) {
+        PLAYED_MILLISECONDS.set(Some(now() + milliseconds));
+    }
+}
+
+impl Shared<Usage> {
+    /// Checks what must hold while no call runs and no request waits.
+    fn check(&self, bytes: i64) {
+        self.counter.check(bytes);
+        assert_eq!(self.counter.usage(), bytes);
+        assert_eq!(self.counter.is_full(), bytes >= self.counter.limit());
+        assert_eq!(self.counter.reservable.load(Relaxed), self.counter.limit());
+        let locked = self.lock();
+        assert_eq!((locked.waiters.registered_from(0).count(), locked.waiters.waiting), (0, 0));
+        assert_eq!((locked.worker, locked.waiters.waking), (None, None));
+    }
+}

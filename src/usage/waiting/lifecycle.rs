@@ -1,0 +1,339 @@
+//! The way of a request through the levels. Each request ends in `end`, with an [`Outcome`].
+//!
+//! ```text
+//! submit --> register --> attempt -------------------> end --> callback, or the asker wakes --> unregister
+//!                          |   ^                        ^
+//!               queued where it was refused             cancel, timeout, stop, close, set_limit
+//! ```
+//! A request has no timer. A thread that sleeps ends its own request when its deadline has come, and a request with a callback
+//! or a waker ends only inside some call.
+
+use super::callback::call_host;
+use super::fairness::SHORTEST_STALL;
+use super::goal::Goal;
+use super::keys::{FOR_SPACE, Keys, QUEUED};
+use super::request::{Asker, Doom, Outcome, Request, Stage};
+use super::timer;
+use super::treap::Node;
+use super::visit::{Access, OwnRequest};
+use crate::error::{Error, Result};
+use crate::memory::Shared;
+use crate::sync::{self, Ordering::*};
+use crate::usage::charge::Charge;
+use crate::usage::counter::Service;
+use crate::usage::tracker::{Usage, full};
+use allocator_api2::boxed::Box;
+use allocator_api2::unsize_box;
+use std::task::Waker;
+use std::time::Duration;
+
+/// What a call has done to a request.
+#[derive(Clone, Copy, PartialEq)]
+pub(in crate::usage) enum Ending {
+    /// It still waits, or another call was first.
+    NotEnded,
+    Ended,
+    /// It has ended, and its thread was asleep.
+    WokeThread,
+}
+
+/// When the asker gets the outcome.
+pub(super) enum Answer {
+    /// At once, and there is no callback.
+    Now(Outcome),
+    Later,
+}
+
+/// The asker's side.
+impl Shared<Usage> {
+    /// Makes a request, and lets the thread sleep until it has ended or the time is over.
+    pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
+        let request = self.submit(Request::new(self, goal, Asker::Host, None))?;
+        let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
+        loop {
+            if let Some(outcome) = request.sleep(deadline) {
+                self.serve(request.access().unregister());
+                return outcome.result();
+            }
+            // The alarm or the deadline. From now on the thread is not drowsy, and its level looks at the clock.
+            let mut service = Service::NotNeeded;
+            for level in self.path() {
+                let sender = self.sender(level, goal);
+                let waiters = &mut level.lock().waiters;
+                if waiters.is_queued(request.ticket) {
+                    waiters.queue(&request, level.counter.limit(), false, sender);
+                    service |= level.counter.request_service();
+                }
+            }
+            self.serve(service);
+            if deadline.is_some_and(|deadline| sync::now() >= deadline) {
+                let (_, service) = request.access().end(Outcome::TimedOut);
+                self.serve(service);
+            }
+        }
+    }
+
+    /// Makes a request with a callback, and returns its ticket. `None`: it was granted at once, and there is no call.
+    /// `store_ticket` gets the ticket before the callback can run.
+    pub(crate) fn call_back(
+        &self,
+        goal: Goal,
+        callback: impl Fn(Result<()>) + Send + Sync + 'static,
+        store_ticket: impl FnOnce(u64),
+    ) -> Result<Option<u64>> {
+        let request = self.with_callback(goal, Asker::Host, move |outcome| callback(outcome.result()))?;
+        match self.ask(request, store_ticket)? {
+            (request, Answer::Later) => Ok(Some(request.ticket)),
+            (_, Answer::Now(outcome)) => outcome.result().map(|()| None),
+        }
+    }
+
+    pub(super) fn with_callback(
+        &self,
+        goal: Goal,
+        asker: Asker,
+        callback: impl Fn(Outcome) + Send + Sync + 'static,
+    ) -> Result<Request> {
+        let callback = Box::try_new_in(callback, self.heap().clone()).map_err(|_| Error::NoMemory)?;
+        Ok(Request::new(self, goal, asker, Some(unsize_box!(callback))))
+    }
+
+    /// Submits a request whose asker does not sleep.
+    pub(super) fn ask(
+        &self,
+        request: Request,
+        store_ticket: impl FnOnce(u64),
+    ) -> Result<(OwnRequest, Answer)> {
+        let request = self.submit(request)?;
+        let Some(outcome) = request.publish(store_ticket) else { return Ok((request, Answer::Later)) };
+        self.serve(request.access().unregister());
+        Ok((request, Answer::Now(outcome)))
+    }
+
+    fn submit(&self, request: Request) -> Result<OwnRequest> {
+        let request = OwnRequest::new(request)?;
+        for level in self.path() {
+            if let Err(error) = level.register(request.share()) {
+                self.serve(self.unregister(&request, None));
+                return Err(error);
+            }
+        }
+        if let Asker::Cursor { .. } = request.asker {
+            request.payer().refusals.fetch_add(1, Relaxed);
+        }
+        let service = match request.goal {
+            Goal::Below(_) => self.enqueue(&request),
+            _ => request.access().attempt(None).1,
+        };
+        self.serve(service);
+        Ok(request)
+    }
+
+    /// Cancels the request of a callback. See [`cancel`](Self::cancel).
+    pub(in crate::usage) fn cancel_request(&self, ticket: u64) -> Result<()> {
+        let locked = self.lock();
+        let (ending, service) = match locked.waiters.get(ticket).filter(|it| it.asker == Asker::Host).cloned()
+        {
+            Some(request) => self.visit(locked, request, |request| request.end(Outcome::Cancelled)),
+            None => {
+                drop(locked);
+                (Ending::NotEnded, Service::Needed)
+            }
+        };
+        self.serve(service);
+        if ending != Ending::NotEnded {
+            return Ok(());
+        }
+        self.wait_while(|waiters| {
+            waiters.get(ticket).is_some_and(|request| request.is_ending_on_another_thread())
+        });
+        Err(Error::NotFound { argument: "ticket", value: ticket })
+    }
+}
+
+/// Calls that end many requests.
+impl Shared<Usage> {
+    /// Changes the limit, and ends the requests that it makes impossible or outdated.
+    pub(in crate::usage) fn change_limit(&self, limit: i64) {
+        let mut locked = self.lock();
+        if self.counter.limit() == limit {
+            return;
+        }
+        let mut service = self.counter.configure(|counter| counter.limit.store(limit, Relaxed));
+        self.counter.allowance.fetch_min(limit / 2, Relaxed);
+        service |= self.refresh(&mut locked, None).1;
+        self.cursors.note_new_limit();
+        let changed_at = sync::next_number();
+        drop(locked);
+        self.serve(service);
+        self.end_all(Doom::NewLimit, |request| match request.asker {
+            _ if request.ticket > changed_at => None,
+            Asker::Host | Asker::Future => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
+            Asker::Cursor { .. } => Some(Outcome::AskAgain),
+        });
+    }
+
+    /// Ends the requests that were made at this tracker.
+    pub(in crate::usage) fn end_own_requests(&self) {
+        self.end_all(Doom::Close, |request| request.origin.is_same(self).then_some(Outcome::Stopped));
+    }
+
+    /// Ends the registered requests for which there is an outcome. All are doomed first, since the end of one can make room
+    /// for the next. If another call has doomed them all, it ends them too: so a callback may repeat that call without recursion.
+    pub(in crate::usage) fn end_all(&self, doom: Doom, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
+        let mut has_doomed = false;
+        for request in self.lock().waiters.registered_from(0).filter(|request| outcome_of(request).is_some())
+        {
+            has_doomed |= request.doom(doom);
+        }
+        if !has_doomed {
+            return;
+        }
+        let (mut next, mut service) = (0, Service::NotNeeded);
+        loop {
+            let locked = self.lock();
+            let mut doomed = locked.waiters.registered_from(next).filter(|request| request.is_doomed(doom));
+            let Some((outcome, request)) = doomed.find_map(|it| Some((outcome_of(it)?, it.clone()))) else {
+                break;
+            };
+            drop(doomed);
+            next = request.ticket + 1;
+            service |= self.visit(locked, request, |request| request.end(outcome)).1;
+        }
+        self.serve(service);
+    }
+
+    /// Waits until no other thread runs the callback of a request that `end_own_requests` has doomed.
+    pub(in crate::usage) fn join_own_callbacks(&self) {
+        let is_own = |request: &Request| request.origin.is_same(self) && request.is_doomed(Doom::Close);
+        let mut from = 0;
+        self.wait_while(|waiters| {
+            let Some(ending) =
+                waiters.registered_from(from).find(|it| is_own(it) && it.is_ending_on_another_thread())
+            else {
+                return false;
+            };
+            from = ending.ticket;
+            true
+        });
+    }
+}
+
+/// One level's side.
+impl Usage {
+    fn register(&self, request: Shared<Request>) -> Result<()> {
+        let keys = Keys { kinds: if request.is_for_space() { FOR_SPACE } else { 0 }, ..Keys::NONE };
+        let heap = request.heap().clone();
+        // Declared before the lock, and so freed after it.
+        let node = Node::new(request.ticket, keys, request, &heap)?;
+        let (mut locked, request) = (self.lock(), &node.value);
+        let is_for_host = !matches!(request.asker, Asker::Cursor { .. });
+        if locked.is_stopped || is_for_host && request.origin.is_destroyed.load(Relaxed) {
+            return Err(Error::Stopped);
+        }
+        if is_for_host && request.goal.exceeds(self.counter.limit()) {
+            return Err(full(self.counter.limit()));
+        }
+        if request.is_sleeper() && locked.worker == Some(sync::thread_number()) {
+            return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
+        }
+        locked.waiters.waiting += u64::from(request.is_for_space());
+        locked.waiters.timer.futures += u32::from(request.asker == Asker::Future);
+        locked.waiters.requests.insert(node);
+        Ok(())
+    }
+
+    /// Does nothing to a request that has been unregistered.
+    fn enqueue(&self, request: &Request) -> Service {
+        let sender = request.payer().sender(self, request.goal);
+        let mut locked = self.lock();
+        // Under the lock. Otherwise the asker's alarm could pass between this check and the queueing by a worker, and the
+        // asker would stay drowsy for ever.
+        let is_drowsy = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
+        locked.waiters.queue(request, self.counter.limit(), is_drowsy, sender);
+        self.counter.request_service()
+    }
+
+    /// Unregisters a request here and at all parents. `waited`: `None` if it has not begun to wait.
+    fn unregister(&self, request: &Request, waited: Option<Duration>) -> Service {
+        let mut locked = self.lock();
+        let (waiters, ticket) = (&mut locked.waiters, request.ticket);
+        let node = waiters.requests.remove(ticket);
+        let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
+        let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
+        let mut service =
+            if was_queued || was_waking { self.counter.request_service() } else { Service::NotNeeded };
+        if node.is_some() && request.is_for_space() {
+            waiters.waiting -= 1;
+            waiters.waits += u64::from(waited.is_some());
+            waiters.waited += waited.unwrap_or_default();
+        }
+        let needs_no_timer =
+            node.is_some() && request.asker == Asker::Future && waiters.timer.remove_future();
+        drop(locked);
+        if needs_no_timer {
+            timer::unsubscribe(self);
+        }
+        self.changed.notify_all();
+        if let Some(parent) = &self.parent {
+            service |= parent.unregister(request, waited);
+        }
+        // Last: the allocator is code of the host, and may call any level.
+        drop(node);
+        service
+    }
+}
+
+/// These run no callback but the request's own.
+impl Access<'_> {
+    /// Grants the request, or queues it at the level that refuses it.
+    pub(in crate::usage) fn attempt(self, queued_at: Option<&Usage>) -> (Ending, Service) {
+        let (charge, mut service) = self.payer().charge(self.goal, Some(&self));
+        if let Some(level) = queued_at
+            && !matches!(charge, Charge::RefusedBy(refusing) if std::ptr::eq(refusing, level))
+        {
+            level.lock().waiters.dequeue(self.ticket);
+            self.moved_from.store(level.address(), Relaxed);
+        }
+        if let Charge::RefusedBy(level) = charge {
+            // Also where it is queued already. Its keys may be outdated, and the worker would try it without end.
+            return (Ending::NotEnded, service | level.enqueue(&self));
+        }
+        // The bytes are charged, but this thread may have lost a race: another one has cancelled the request, or has doomed it
+        // and is about to end it. Nobody would own the bytes then, so they go back.
+        if !self.is_doomed(Doom::NewLimit) {
+            let (ending, more) = self.end(Outcome::Granted);
+            service |= more;
+            if ending != Ending::NotEnded {
+                return (ending, service);
+            }
+        }
+        (Ending::NotEnded, service | self.payer().add(-self.bytes()))
+    }
+
+    /// Gives the request its outcome, unless it has one: wakes its thread or its task, or runs its callback.
+    pub(super) fn end(self, outcome: Outcome) -> (Ending, Service) {
+        match self.decide(outcome) {
+            None => return (Ending::NotEnded, Service::NotNeeded),
+            // The asker will see the outcome, and unregister the request.
+            Some(Stage::Sleeping) => return (Ending::WokeThread, Service::NotNeeded),
+            Some(Stage::Running) => return (Ending::Ended, Service::NotNeeded),
+            Some(stage) => debug_assert!(stage == Stage::Published, "a request gets one outcome"),
+        }
+        let tells_asker = outcome != Outcome::Cancelled;
+        let mut service = Service::NotNeeded;
+        if tells_asker && let Some(callback) = &self.callback {
+            service |= self.origin.before_callback();
+            call_host(|| callback(outcome));
+        }
+        service |= self.unregister();
+        if tells_asker && self.asker == Asker::Future {
+            call_host(|| self.take_waker().into_iter().for_each(Waker::wake));
+        }
+        (Ending::Ended, service)
+    }
+
+    fn unregister(self) -> Service {
+        self.origin.unregister(&self, Some(sync::now() - self.since))
+    }
+}

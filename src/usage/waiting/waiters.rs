@@ -1,0 +1,199 @@
+//! The requests at one tracker, and which of them is next. The tracker's lock guards them.
+//!
+//! A request is *registered* at the tracker where it was made and at all parents, so that each of them can end it. It is
+//! *queued* only at the one that has refused it. Queued reservations are *in line*: see `fairness.rs`.
+//!
+//! # Invariants
+//! 1. After `update`, there is a next request, or a woken thread is on its way, or no request can go on before the usage
+//!    falls below the floor or the hold stalls.
+//! 2. If a queued request waits for a stall, the newest thread that sleeps here has an alarm, and `wants_alarm` is set.
+
+use super::fairness::{Fairness, Sender};
+use super::goal::Goal;
+use super::keys::{ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, QUEUED, SLEEPER};
+use super::request::{Asker, Request};
+use super::timer::Subscription;
+use super::treap::{Node, Treap};
+use crate::memory::Shared;
+use crate::sync;
+use crate::usage::counter::Counter;
+use crate::usage::counter::percent::{NEVER, first_of, percent_of};
+use std::time::Duration;
+
+/// A context switch costs more than a message. So at first a thread is woken only for 1/64 of the limit.
+const SLICES: i64 = 64;
+
+/// The result of an update.
+pub(super) struct Plan {
+    /// Below this usage, there has to be another update.
+    pub floor: i64,
+    /// The ticket of the next request to try.
+    pub next: Option<u64>,
+}
+
+#[derive(Default)]
+pub(in crate::usage) struct Waiters {
+    pub requests: Treap<Shared<Request>>,
+    pub fairness: Fairness,
+    /// The ticket of a thread that has been woken and does not run yet. It wakes the next one, if it leaves room.
+    pub waking: Option<u64>,
+    /// The host calls `tick`.
+    pub has_ticks: bool,
+    /// A request fits and has to wait for the clock.
+    pub wants_alarm: bool,
+    pub timer: Subscription,
+    /// Requests for space: how many are registered, how many have ended, and how long these have waited.
+    pub waiting: u64,
+    pub waits: u64,
+    pub waited: Duration,
+}
+
+impl Waiters {
+    pub fn get(&self, ticket: u64) -> Option<&Shared<Request>> {
+        self.requests.get(ticket).map(|node| &node.value)
+    }
+
+    /// The registered requests from this ticket on, the oldest first.
+    pub fn registered_from(&self, ticket: u64) -> impl Iterator<Item = &Shared<Request>> {
+        let next = |node: &&Node<_>| self.requests.first_from(node.ticket + 1);
+        std::iter::successors(self.requests.first_from(ticket), next).map(|node| &node.value)
+    }
+
+    pub fn oldest_for_space(&self) -> Option<&Shared<Request>> {
+        self.requests.oldest(|keys| keys.has(FOR_SPACE)).map(|node| &node.value)
+    }
+
+    /// Queues a registered request, or brings its keys up to date.
+    pub fn queue(&mut self, request: &Request, limit: i64, is_drowsy: bool, sender: Option<Sender>) {
+        let mut new = Keys { kinds: QUEUED, ..Keys::NONE };
+        new.kinds |= if request.is_sleeper() { SLEEPER } else { 0 } | if is_drowsy { DROWSY } else { 0 };
+        if request.asker == Asker::Future {
+            new.kinds |= FUTURE;
+            self.timer.include(request.ticket);
+        }
+        match request.goal {
+            Goal::Below(percent) => new.below = percent,
+            Goal::Page { .. } => new.need = request.goal.need(limit),
+            Goal::Admit(_) => new.kinds |= ADMIT,
+            // It waits for a new limit, in nobody's way.
+            Goal::Reserve(bytes) if bytes > limit => {}
+            Goal::Reserve(bytes) => {
+                new.need = if is_drowsy { bytes.max(limit / SLICES) } else { bytes };
+                new.place = request.ticket;
+                if sender.is_some_and(|sender| self.fairness.is_light(sender, limit)) {
+                    new.light_need = new.need;
+                }
+            }
+        }
+        self.requests.change_keys(request.ticket, |keys| {
+            // One that has gone last stays there.
+            let place = if keys.place == NO_PLACE { new.place } else { keys.place };
+            *keys = Keys { place, ..new.merge(keys.dequeued()) };
+        });
+    }
+
+    /// Whether any request is queued here that has one of these kinds.
+    pub fn has(&self, kinds: u8) -> bool {
+        self.requests.merged().has(kinds)
+    }
+
+    pub fn has_admit_before(&self, ticket: u64) -> bool {
+        self.oldest_admit().is_some_and(|oldest| oldest.ticket < ticket)
+    }
+
+    fn oldest_admit(&self) -> Option<&Node<Shared<Request>>> {
+        self.requests.oldest(|keys| keys.has(ADMIT))
+    }
+
+    pub fn is_queued(&self, ticket: u64) -> bool {
+        self.requests.get(ticket).is_some_and(|node| node.keys.has(QUEUED))
+    }
+
+    pub fn dequeue(&mut self, ticket: u64) {
+        self.requests.change_keys(ticket, |keys| *keys = keys.dequeued());
+    }
+
+    /// The bytes of the first request in line, or 0.
+    pub fn first_bytes(&self) -> i64 {
+        self.fairness.first.as_ref().map_or(0, |first| first.bytes)
+    }
+
+    /// Whether a request may take memory that is held.
+    pub fn is_entitled(&self, request: &Request, limit: i64) -> bool {
+        self.fairness.first.as_ref().is_none_or(|first| request.ticket <= first.place)
+            || !request.is_sleeper() && !self.holds_callbacks(limit)
+    }
+
+    /// Whether a hold applies to requests with a callback. Only a clock would notice a stall for them.
+    fn holds_callbacks(&self, limit: i64) -> bool {
+        self.has_ticks
+            || self.has(SLEEPER | FUTURE)
+            || self.fairness.first.as_ref().is_some_and(|first| first.holds_without_clock(limit))
+    }
+
+    /// Applies the rules at this usage. `refused`: the bytes of a reservation that has just failed.
+    pub(super) fn update(&mut self, usage: i64, counter: &Counter, refused: Option<i64>) -> Plan {
+        let (limit, merged) = (counter.limit(), self.requests.merged());
+        let free = limit - usage.max(0);
+        self.find_first(counter);
+        while let Some(stalled) =
+            self.fairness.update(free, refused.unwrap_or(merged.need), self.holds_callbacks(limit), counter)
+        {
+            self.requests.change_keys(stalled, |keys| keys.place = sync::next_number());
+            self.find_first(counter);
+        }
+        let percent = if merged.below > 0 { percent_of(usage, limit) as i32 } else { 0 };
+        let below = self.requests.oldest(|keys| keys.below > percent);
+        let admit = self.oldest_admit();
+        let admit_needs = match admit {
+            Some(oldest) if oldest.keys.has(DROWSY) => (limit / SLICES).max(1),
+            Some(_) => 1,
+            None => NO_NEED,
+        };
+        let candidates = [below, admit.filter(|_| admit_needs <= free), self.next_in_line(free, counter)];
+        if let Some(next) = candidates.into_iter().flatten().min_by_key(|node| node.ticket) {
+            let next = (!next.keys.has(SLEEPER) || self.waking.is_none()).then_some(next.ticket);
+            self.wants_alarm = false;
+            return Plan { floor: (-NEVER).min(usage), next };
+        }
+        self.wants_alarm = merged.need <= free;
+        if self.wants_alarm {
+            self.set_alarm();
+        }
+        let enough = merged.need.min(admit_needs).min(self.fairness.next_progress());
+        debug_assert!(
+            merged.need > free || counter.is_holding(),
+            "invariant 1: only a hold stops a request that fits"
+        );
+        Plan { floor: first_of(merged.below as u32, limit).max(limit - enough + 1).min(usage), next: None }
+    }
+
+    pub fn set_alarm(&self) {
+        if let Some(node) = self.requests.newest(|keys| keys.has(SLEEPER)) {
+            node.value.set_alarm();
+        }
+    }
+
+    fn find_first(&mut self, counter: &Counter) {
+        let place = self.requests.merged().place;
+        if place == NO_PLACE {
+            self.fairness.first = None;
+        } else if self.fairness.first.as_ref().is_none_or(|first| first.place != place)
+            && let Some(node) = self.requests.oldest(|keys| keys.place <= place)
+        {
+            self.fairness.begin(&node.value, place, counter);
+        }
+    }
+
+    /// The first request if it fits, or else the oldest one that may pass it.
+    fn next_in_line(&self, free: i64, counter: &Counter) -> Option<&Node<Shared<Request>>> {
+        if self.requests.merged().need > free {
+            return None;
+        }
+        let first = self.fairness.first.as_ref().and_then(|first| self.requests.get(first.ticket));
+        let is_held = counter.is_holding() && self.holds_callbacks(counter.limit());
+        let not_held = free - if is_held { self.first_bytes() } else { 0 };
+        let first = first.filter(|node| node.keys.need <= free);
+        first.or_else(|| self.requests.oldest(|keys| keys.need <= not_held || keys.light_need <= free))
+    }
+}
