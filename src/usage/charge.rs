@@ -154,7 +154,9 @@ impl Usage {
         // Before the bytes are added here.
         let parent = self.levels().skip(1).find(|parent| parent.counter.keeps_room());
         let sender = parent.and_then(|parent| self.sender(parent, goal));
-        let sender_at = |level: &Usage| sender.filter(|_| !ptr::eq(level, self));
+        let sender_at = |level: &Usage| {
+            sender.filter(|_| !ptr::eq(level, self)).map(|it| Sender { depth: level.depth, ..it })
+        };
 
         // A first look, so that a level below a full one seldom counts bytes which it has to give back.
         for level in self.levels() {
@@ -213,7 +215,11 @@ impl Usage {
     /// This tracker as the sender of a reservation that a level has refused, if that is a parent.
     pub(super) fn sender(&self, level: &Usage, goal: Goal) -> Option<Sender<'_>> {
         let is_from_child = matches!(goal, Goal::Reserve(_)) && !ptr::eq(self, level);
-        is_from_child.then(|| Sender { child: self, bytes: self.used() as i64 + goal.bytes() })
+        is_from_child.then(|| Sender {
+            child: self,
+            bytes: self.used() as i64 + goal.bytes(),
+            depth: level.depth,
+        })
     }
 
     /// Makes an attempt at this level. If credit or a hold may be why it fails, repeats it with what the waiters know. The

@@ -114,3 +114,35 @@ fn a_fast_queue_does_not_hide_a_slow_consumer() {
     }
     assert!(is_served());
 }
+
+#[test]
+fn a_light_child_passes_the_holds_of_two_parents() {
+    let (broker, _) = holding(10_000, 20_000);
+    let tenant = child(&broker);
+    tenant.set_limit(LIMIT).unwrap();
+    tenant.increase(1).unwrap();
+    let _large = request(&tenant, LIMIT);
+    assert!(tenant.detailed_stats().totals.waiting == 1);
+    tenant.increase(LIMIT - 1).unwrap();
+    assert!(tenant.try_reserve(1).is_err(), "this begins the second hold");
+    tenant.decrease(LIMIT - 1).unwrap();
+    let queue = child(&tenant);
+    assert!((0..1_000).all(|_| queue.try_acquire(100).is_ok()));
+}
+
+#[test]
+fn a_hopeless_request_that_is_repeated_seldom_stops_the_others() {
+    let broker = played_tracker(LIMIT, None);
+    broker.set_stall_timeout(Duration::from_secs(2));
+    broker.increase(LIMIT / 2).unwrap();
+    let mut refusals = 0;
+    for _ in 0..60 {
+        let ticket = broker.reserve_async(LIMIT, drop).unwrap().unwrap();
+        for _ in 0..1_000 {
+            wait(&broker, 1);
+            refusals += u32::from(broker.try_acquire(1_000).is_err());
+        }
+        broker.cancel(ticket).unwrap();
+    }
+    assert!((1..6_000).contains(&refusals), "{refusals} of 60,000");
+}

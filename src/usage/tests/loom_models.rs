@@ -646,6 +646,31 @@ fn the_timer_keeps_no_tracker_without_futures() {
     });
 }
 
+/// Another thread takes the free bytes for a moment, while the future answers.
+#[test]
+fn a_future_that_has_answered_is_rung_again() {
+    model(1, || {
+        let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
+        usage.change(10);
+        let ticket = usage.reserve_async(8, |_| {}).unwrap().unwrap();
+        let future = Pending::with_waker(&usage, Goal::Reserve(2), task.clone().into()).unwrap();
+        usage.change(-4);
+        waiting::timer::ring_all();
+        let other = spawn(1, &usage, |usage| {
+            usage.change(4);
+            usage.tick();
+            usage.change(-4);
+            usage.tick();
+        });
+        assert_eq!(future.poll(&task.clone().into()), None);
+        other.join().unwrap();
+        waiting::timer::ring_all();
+        assert_eq!(task.0.load(SeqCst), 2);
+        drop(future);
+        usage.cancel(ticket).unwrap();
+    });
+}
+
 #[test]
 fn the_older_of_two_admits_is_granted() {
     model(1, || {

@@ -2,6 +2,7 @@
 
 use super::played::{pass_time, played_tracker};
 use super::traffic::request;
+use super::waiting::Outcome;
 use super::*;
 
 const LIMIT: u64 = 1600;

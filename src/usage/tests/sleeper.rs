@@ -1,6 +1,7 @@
 //! When a sleeping thread is woken. Most tests play the part of that thread, so that they choose when it runs.
 
 use super::played::{pass_time, played_tracker};
+use super::waiting::Outcome;
 use super::waiting::fairness::SHORTEST_STALL;
 use super::waiting::treap::Node;
 use super::waiting::{OwnRequest, Request, keys};

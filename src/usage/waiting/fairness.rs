@@ -52,6 +52,8 @@ pub(in crate::usage) struct First {
     /// A smaller request did not fit either.
     is_crowded: bool,
     is_held: bool,
+    /// For how long others have waited since the last progress.
+    in_vain: Duration,
     is_for_cursor: bool,
     /// The address of the level that has refused it before this one, or 0.
     moved_from: usize,
@@ -63,9 +65,13 @@ pub(in crate::usage) struct First {
     is_strict: bool,
 }
 
-/// How much a light child may use during a hold: the most that it has used until now.
+/// How much a light child may use during a hold: the most that it has used until now. Several of its parents may
+/// have a hold at once, so their depths select among three.
 #[derive(Default)]
-pub(in crate::usage) struct Quota {
+pub(in crate::usage) struct Quotas([Quota; 3]);
+
+#[derive(Default)]
+struct Quota {
     hold: u64,
     bytes: i64,
 }
@@ -76,9 +82,28 @@ pub(in crate::usage) struct Sender<'a> {
     pub child: &'a Usage,
     /// What it would use with the reservation.
     pub bytes: i64,
+    /// That of the parent.
+    pub depth: u16,
+}
+
+impl Sender<'_> {
+    fn with_quota<T>(self, work: impl FnOnce(&mut Quota) -> T) -> T {
+        let quotas = &mut sync::lock(&self.child.quotas).0;
+        work(&mut quotas[usize::from(self.depth) % 3])
+    }
 }
 
 impl Fairness {
+    /// The first request has stalled, or left the line. Returns false if there was none. A cooldown follows each hold that has
+    /// kept others waiting in vain. Otherwise a host that cancels and asks again before each stall would stop them all the time.
+    pub fn end_turn(&mut self) -> bool {
+        let Some(first) = self.first.take() else { return false };
+        if !first.in_vain.is_zero() {
+            self.cooldown_until = Some(sync::now() + COOLDOWN * first.in_vain);
+        }
+        true
+    }
+
     /// Another request is first now.
     pub fn begin(&mut self, request: &Request, place: u64, counter: &Counter) {
         let moved_from = request.moved_from.load(Relaxed);
@@ -98,15 +123,17 @@ impl Fairness {
             bytes: request.bytes(),
             is_crowded: false,
             is_held: false,
+            in_vain: Duration::ZERO,
             is_for_cursor: matches!(request.asker, Asker::Cursor { .. }),
             moved_from,
             hold: 0,
             quotas: 0,
             is_strict: false,
         };
-        if self.first.replace(first).is_none() {
+        if !self.end_turn() {
             counter.pauses.reset();
         }
+        self.first = Some(first);
     }
 
     /// Applies rules 1 to 3, while others want at least `wanted` bytes. Returns the ticket of a request that goes last.
@@ -120,6 +147,9 @@ impl Fairness {
             && holds_all
         {
             self.longest_step = self.longest_step.max(sync::now() - beaten.since);
+        }
+        if free >= first.bytes || self.progress.is_none() {
+            first.in_vain = Duration::ZERO;
         }
         if free >= first.bytes {
             return None;
@@ -142,10 +172,13 @@ impl Fairness {
         let guess =
             (4 * self.longest_step.max(counter.pauses.longest())).clamp(SHORTEST_STALL, LONGEST_STALL);
         let timeout = guess.max(self.stall_timeout);
+        let keeps_others_waiting = wanted <= free;
+        if keeps_others_waiting {
+            first.in_vain = waited.min(timeout.saturating_add(LONGEST_TICK));
+        }
         if waited < timeout {
             return None;
         }
-        let keeps_others_waiting = wanted <= free;
         // Light children may have what the request lacks, or hide the progress for which the host has vouched.
         let blames_light_children =
             free + first.quotas >= first.bytes || keeps_others_waiting && !self.stall_timeout.is_zero();
@@ -157,8 +190,9 @@ impl Fairness {
             return None;
         }
         self.longest_step /= 2;
-        self.cooldown_until = Some(now + COOLDOWN * waited.min(timeout + LONGEST_TICK));
-        self.first.take().map(|first| first.ticket)
+        let ticket = first.ticket;
+        self.end_turn();
+        Some(ticket)
     }
 
     /// The free memory that would be progress.
@@ -184,7 +218,7 @@ impl Fairness {
             if first.hold == 0 {
                 first.hold = sync::next_number();
             }
-            *sync::lock(&sender.child.quota) = Quota { hold: first.hold, bytes: sender.bytes };
+            sender.with_quota(|quota| *quota = Quota { hold: first.hold, bytes: sender.bytes });
         }
         is_light
     }
@@ -198,7 +232,7 @@ impl First {
 
     /// By how much the quota of a child would have to grow.
     fn more_for(&self, sender: Sender) -> i64 {
-        let quota = sync::lock(&sender.child.quota);
-        (sender.bytes - if quota.hold == self.hold { quota.bytes } else { 0 }).max(0)
+        let quota = sender.with_quota(|quota| if quota.hold == self.hold { quota.bytes } else { 0 });
+        (sender.bytes - quota).max(0)
     }
 }

@@ -11,7 +11,7 @@
 use super::callback::call_host;
 use super::fairness::SHORTEST_STALL;
 use super::goal::Goal;
-use super::keys::{FOR_SPACE, Keys, QUEUED};
+use super::keys::{ADMIT, FOR_SPACE, Keys, QUEUED};
 use super::request::{Asker, Doom, Outcome, Request, Stage};
 use super::timer;
 use super::treap::Node;
@@ -24,6 +24,7 @@ use crate::usage::counter::Service;
 use crate::usage::tracker::{Usage, full};
 use allocator_api2::boxed::Box;
 use allocator_api2::unsize_box;
+use std::cell::Cell;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -151,8 +152,25 @@ impl Shared<Usage> {
     }
 }
 
+sync::thread_local! {
+    static IS_ENDING_ALL: Cell<bool> = Cell::default();
+}
+
+/// Whether this thread is inside `end_all`, and so in a callback.
+fn is_ending_all() -> bool {
+    IS_ENDING_ALL.with(Cell::get)
+}
+
 /// Calls that end many requests.
 impl Shared<Usage> {
+    pub(in crate::usage) fn stop_requests(&self) {
+        let was_stopped = std::mem::replace(&mut self.lock().is_stopped, true);
+        // A stopped tracker registers nothing, so a callback need not look through all requests again.
+        if !(was_stopped && is_ending_all()) {
+            self.end_all(Doom::Stop, |_| Some(Outcome::Stopped));
+        }
+    }
+
     /// Changes the limit, and ends the requests that it makes impossible or outdated.
     pub(in crate::usage) fn change_limit(&self, limit: i64) {
         let mut locked = self.lock();
@@ -179,16 +197,18 @@ impl Shared<Usage> {
     }
 
     /// Ends the registered requests for which there is an outcome. All are doomed first, since the end of one can make room
-    /// for the next. If another call has doomed them all, it ends them too: so a callback may repeat that call without recursion.
-    pub(in crate::usage) fn end_all(&self, doom: Doom, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
+    /// for the next. A callback that dooms no more of them leaves them to the call that runs it, and so does not recurse.
+    /// Another thread helps, since that callback may be waiting for it.
+    fn end_all(&self, doom: Doom, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
         let mut has_doomed = false;
         for request in self.lock().waiters.registered_from(0).filter(|request| outcome_of(request).is_some())
         {
             has_doomed |= request.doom(doom);
         }
-        if !has_doomed {
+        if !has_doomed && is_ending_all() {
             return;
         }
+        let was_ending = IS_ENDING_ALL.with(|it| it.replace(true));
         let (mut next, mut service) = (0, Service::NotNeeded);
         loop {
             let locked = self.lock();
@@ -200,6 +220,7 @@ impl Shared<Usage> {
             next = request.ticket + 1;
             service |= self.visit(locked, request, |request| request.end(outcome)).1;
         }
+        IS_ENDING_ALL.with(|it| it.set(was_ending));
         self.serve(service);
     }
 
@@ -251,6 +272,7 @@ impl Usage {
         // asker would stay drowsy for ever.
         let is_drowsy = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
         locked.waiters.queue(request, self.counter.limit(), is_drowsy, sender);
+        self.has_admits.store(locked.waiters.has(ADMIT), Relaxed);
         self.counter.request_service()
     }
 

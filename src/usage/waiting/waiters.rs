@@ -177,7 +177,7 @@ impl Waiters {
     fn find_first(&mut self, counter: &Counter) {
         let place = self.requests.merged().place;
         if place == NO_PLACE {
-            self.fairness.first = None;
+            self.fairness.end_turn();
         } else if self.fairness.first.as_ref().is_none_or(|first| first.place != place)
             && let Some(node) = self.requests.oldest(|keys| keys.place <= place)
         {

@@ -77,8 +77,9 @@ final class Notices {
                     if (notice != null) {
                         firstEnded = notice.next;
                         notice.next = null;
+                        // It would keep its tracker from the garbage collector.
+                        lastEnded = firstEnded == null ? null : lastEnded;
                     } else if (PENDING.isEmpty()) {
-                        lastEnded = null;
                         hasDispatcher = false;
                         return;
                     }

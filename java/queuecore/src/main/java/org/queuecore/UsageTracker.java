@@ -257,7 +257,13 @@ public final class UsageTracker {
         }
         Notice notice = new Notice(this, percent);
         Notices.add(notice);
-        long ticket = Request.checked(Native.notifyBelow(address, percent, notice));
+        long ticket;
+        try {
+            ticket = Request.checked(Native.notifyBelow(address, percent, notice));
+        } catch (Throwable e) {
+            Notices.remove(notice);
+            throw e;
+        }
         if (ticket == Request.GRANTED) {
             notice.run();
         }
