@@ -9,7 +9,8 @@ import org.queuecore.UsageTracker;
  * The Java agent: with {@code -javaagent:queuecore-activemq.jar}, an unchanged ActiveMQ Classic counts its memory with
  * {@link UsageTracker}.
  *
- * <p>With {@code -Dqueuecore.paging=true} it also keeps queues from starving each other.
+ * <p>With {@code -Dqueuecore.paging=consumers} it also keeps queues from starving each other's consumers. With
+ * {@code -Dqueuecore.paging=true} it leaves memory to producers as well.
  *
  * <p>It changes classes when the broker loads them. If something is missing, unknown or turned off, they stay as they are,
  * and {@link Status} says why. The broker always starts.
@@ -35,7 +36,7 @@ public final class Agent implements ClassFileTransformer {
         isInstalled = true;
         Feature.COUNTER.prepare("queuecore.enabled", "true", () -> new UsageTracker(1).increase(1));
         if (Feature.COUNTER.isWanted()) {
-            Feature.PAGING.prepare("queuecore.paging", "false", () -> { });
+            Feature.PAGING.prepare(Feature.PAGING_SWITCH, "false", () -> { });
         }
         for (Class<?> loaded : instrumentation.getAllLoadedClasses()) {
             Feature feature = Feature.thatChanges(loaded.getName().replace('.', '/'));
@@ -83,7 +84,7 @@ public final class Agent implements ClassFileTransformer {
             if (loaded != null || !isVisible(loader) || feature.problem(loader).isPresent()) {
                 return null;
             }
-            return Feature.change(name, file, new ClassFiles(loader));
+            return feature.change(name, file, new ClassFiles(loader));
         } catch (Throwable e) {
             feature.turnOff(e.toString());
             return null;

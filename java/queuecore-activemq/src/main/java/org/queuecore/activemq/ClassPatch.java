@@ -1,6 +1,10 @@
 package org.queuecore.activemq;
 
 import java.io.IOException;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.Map;
+import java.util.Set;
 import java.util.function.Predicate;
 import org.objectweb.asm.ClassReader;
 import org.objectweb.asm.ClassWriter;
@@ -19,6 +23,10 @@ import org.objectweb.asm.tree.VarInsnNode;
 final class ClassPatch {
     private final ClassFiles classFiles;
     private final ClassNode target = new ClassNode();
+    /** The name of each template that was added, to the target's. */
+    private final Map<String, String> templates = new HashMap<>();
+    /** The methods that came from templates. */
+    private final Set<MethodNode> addedMethods = new HashSet<>();
 
     ClassPatch(byte[] classFile, ClassFiles classFiles) {
         this.classFiles = classFiles;
@@ -38,6 +46,7 @@ final class ClassPatch {
      * <li>A method {@code foo} replaces the target's, which remains as {@code originalFoo}.
      * <li>Abstract methods, and fields that the target has already, only declare the target's members for the compiler.
      * <li>Constructors are left out, so fields cannot have initializers.
+     * <li>A template may extend the one that was added before it, override its methods, and call them with {@code super}.
      * </ul>
      *
      * @param template the simple name, since the class cannot be loaded here: it extends one of the broker's
@@ -45,9 +54,10 @@ final class ClassPatch {
      */
     void addMembers(String template) throws IOException {
         String name = ClassPatch.class.getPackageName().replace('.', '/') + "/" + template;
+        templates.put(name, target.name);
         ClassNode members = new ClassNode();
         new ClassReader(new ClassFiles(ClassPatch.class.getClassLoader()).read(name))
-                .accept(new ClassRemapper(members, new SimpleRemapper(Opcodes.ASM9, name, target.name)), 0);
+                .accept(new ClassRemapper(members, new SimpleRemapper(Opcodes.ASM9, templates)), 0);
         target.interfaces.addAll(members.interfaces);
         for (FieldNode field : members.fields) {
             if (!classFiles.hasMember(target, field.name, field.desc)) {
@@ -60,6 +70,7 @@ final class ClassPatch {
             for (AbstractInsnNode instruction : method.instructions) {
                 if (instruction instanceof MethodInsnNode) {
                     MethodInsnNode call = (MethodInsnNode) instruction;
+                    redirectSuperCall(call);
                     requireMember(call.owner, call.name, call.desc);
                 } else if (instruction instanceof FieldInsnNode) {
                     FieldInsnNode access = (FieldInsnNode) instruction;
@@ -72,11 +83,28 @@ final class ClassPatch {
     private void addMethod(MethodNode method) {
         for (MethodNode old : target.methods) {
             if (old.name.equals(method.name) && old.desc.equals(method.desc)) {
-                old.name = "original" + Character.toUpperCase(old.name.charAt(0)) + old.name.substring(1);
+                old.name = prefixed(addedMethods.contains(old) ? "overridden" : "original", old.name);
                 old.access = old.access & ~(Opcodes.ACC_PUBLIC | Opcodes.ACC_PROTECTED) | Opcodes.ACC_PRIVATE;
             }
         }
         target.methods.add(method);
+        addedMethods.add(method);
+    }
+
+    /** Both templates are one class now, so a {@code super} call from one to the other would call itself. */
+    private void redirectSuperCall(MethodInsnNode call) throws IOException {
+        if (call.getOpcode() == Opcodes.INVOKESPECIAL && call.owner.equals(target.name)) {
+            String overridden = prefixed("overridden", call.name);
+            if (classFiles.hasMember(target, overridden, call.desc)) {
+                call.name = overridden;
+            } else {
+                call.owner = target.superName;
+            }
+        }
+    }
+
+    private static String prefixed(String prefix, String name) {
+        return prefix + Character.toUpperCase(name.charAt(0)) + name.substring(1);
     }
 
     private void requireMember(String owner, String name, String type) throws IOException {

@@ -25,10 +25,18 @@ enum Feature {
     LISTENER_MARKS(List.of("broker/region/cursors/FilePendingMessageCursor", "broker/region/DurableTopicSubscription"),
             List.of("broker/region/cursors/FilePendingMessageCursor.onUsageChanged",
                     "broker/region/DurableTopicSubscription.onUsageChanged")),
-    /** Decides what cursors cache and read. */
-    PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"),
+    /** The mode {@code consumers}: queues that find no memory borrow, and waiting queues are woken. */
+    CONSUMER_PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch"),
+            List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
+                    "broker/region/cursors/QueueStorePrefetch")),
+    /** The mode {@code true}: the same, with {@code FooHeadroomMethods} on top, and durable subscribers read ahead. */
+    FULL_PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
                     "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"));
+
+    static final String PAGING_SWITCH = "queuecore.paging";
+    /** The one of the two modes that this process uses, if paging is on. */
+    static final Feature PAGING = word(System.getProperty(PAGING_SWITCH, "")).equals("consumers") ? CONSUMER_PAGING : FULL_PAGING;
 
     private final List<String> changedClasses;
     /**
@@ -47,24 +55,32 @@ enum Feature {
 
     /** Returns null if no feature changes the class. */
     static Feature thatChanges(String name) {
-        if (name.startsWith(ClassFiles.ACTIVEMQ)) {
-            for (Feature feature : values()) {
-                if (feature.changedClasses.contains(name.substring(ClassFiles.ACTIVEMQ.length()))) {
-                    return feature;
-                }
+        for (Feature feature : List.of(COUNTER, STORE_LIMITS, CURSOR_MARKS, LISTENER_MARKS, PAGING)) {
+            if (feature.changes(name)) {
+                return feature;
             }
         }
         return null;
     }
 
-    static byte[] change(String name, byte[] file, ClassFiles classFiles) throws IOException {
+    private boolean changes(String name) {
+        return name.startsWith(ClassFiles.ACTIVEMQ) && changedClasses.contains(name.substring(ClassFiles.ACTIVEMQ.length()));
+    }
+
+    byte[] change(String name, byte[] file, ClassFiles classFiles) throws IOException {
         ClassPatch patch = new ClassPatch(file, classFiles);
-        patch.addMembers(name.substring(name.lastIndexOf('/') + 1) + "Methods");
+        String simpleName = name.substring(name.lastIndexOf('/') + 1);
+        patch.addMembers(simpleName + "Methods");
+        if (this == FULL_PAGING && CONSUMER_PAGING.changes(name)) {
+            patch.addMembers(simpleName + "HeadroomMethods");
+        }
         if (name.endsWith("/MemoryUsage")) {
             patch.callLast("<init>", "createTracker");
             patch.callFirst("waitForSpace", "beforeWait");
         } else if (name.endsWith("/Queue")) {
             patch.callLast("<init>", "createPagingFields");
+        } else if (name.endsWith("/QueueStorePrefetch")) {
+            patch.callLast("<init>", "forgetCachedMessages");
         }
         return patch.toBytes();
     }
@@ -72,12 +88,12 @@ enum Feature {
     /** Reads the feature's switch and, if that is on, tries the native methods that it needs. */
     void prepare(String property, String defaultValue, Runnable tryNativeMethods) {
         String value = System.getProperty(property, defaultValue);
-        String word = value.strip().toLowerCase(Locale.ROOT);
+        String word = word(value);
         if (List.of("false", "no", "off", "0").contains(word)) {
             isWanted = false;
             turnOff("it is turned off by -D" + property + "=" + value);
-        } else if (!List.of("true", "yes", "on", "1", "").contains(word)) {
-            turnOff("-D" + property + "=" + value + " is neither true nor false");
+        } else if (this != CONSUMER_PAGING && !List.of("true", "yes", "on", "1", "").contains(word)) {
+            turnOff("-D" + property + "=" + value + " is neither true nor false" + (this == PAGING ? " nor consumers" : ""));
         } else {
             try {
                 tryNativeMethods.run();
@@ -85,6 +101,10 @@ enum Feature {
                 turnOff((e instanceof ExceptionInInitializerError && e.getCause() != null ? e.getCause() : e).toString());
             }
         }
+    }
+
+    private static String word(String value) {
+        return value.strip().toLowerCase(Locale.ROOT);
     }
 
     boolean isWanted() {
@@ -117,7 +137,7 @@ enum Feature {
                 classFiles.requireKnown(ClassFiles.ACTIVEMQ + name);
             }
             for (String name : changedClasses) {
-                change(name, classFiles.read(ClassFiles.ACTIVEMQ + name), classFiles);
+                change(ClassFiles.ACTIVEMQ + name, classFiles.read(ClassFiles.ACTIVEMQ + name), classFiles);
             }
             return Optional.empty();
         } catch (IOException | RuntimeException | LinkageError e) {

@@ -12,6 +12,15 @@ public interface PagingMXBean extends UsageTrackerMXBean {
     boolean isPagingActive();
 
     /**
+     * Returns the mode of paging, as {@code -Dqueuecore.paging} names it.
+     *
+     * @return {@code consumers} or {@code true}; {@code off} if paging is not active
+     */
+    default String getPagingMode() {
+        return isPagingActive() ? "true" : "off";
+    }
+
+    /**
      * Returns how often a store read went ahead that ActiveMQ would have refused or cut short.
      *
      * @return the count

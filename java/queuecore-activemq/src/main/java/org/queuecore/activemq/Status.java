@@ -25,8 +25,8 @@ public final class Status implements PagingMXBean {
         Optional<String> pagingProblem = Feature.PAGING.problem(loader);
         isPagingActive = isActive && pagingProblem.isEmpty();
         if (isActive) {
-            String paging = !Feature.PAGING.isWanted() ? "off; -Dqueuecore.paging=true turns it on"
-                    : pagingProblem.map(problem -> "not active: " + problem).orElse("active");
+            String paging = !Feature.PAGING.isWanted() ? "off; -Dqueuecore.paging=consumers turns it on"
+                    : pagingProblem.map(problem -> "not active: " + problem).orElse("active in mode " + getPagingMode());
             text = "queuecore " + NativeLibrary.version() + " counts the memory of this broker. Native library: "
                     + NativeLibrary.source() + ". Paging is " + paging;
         } else {
@@ -113,6 +113,14 @@ public final class Status implements PagingMXBean {
     @Override
     public boolean isPagingActive() {
         return isPagingActive;
+    }
+
+    @Override
+    public String getPagingMode() {
+        if (!isPagingActive) {
+            return "off";
+        }
+        return Feature.PAGING == Feature.CONSUMER_PAGING ? "consumers" : "true";
     }
 
     @Override

@@ -8,7 +8,7 @@ import org.queuecore.activemq.internal.Gauge;
 import org.queuecore.activemq.internal.PagingEvent;
 
 /**
- * The methods that the agent puts into the store cursor of a durable subscription. Once the broker is at 70 %, the original
+ * What {@code -Dqueuecore.paging=true} adds to the store cursor of a durable subscription. Once the broker is at 70 %, the original
  * reads one message at a time from KahaDB. This cursor reads a quarter of the subscriber's prefetch, while memory is ample.
  *
  * <p>The cursor only continues a read that ActiveMQ has begun. JDBC begins none at 70 %, and that must stay so: a read that

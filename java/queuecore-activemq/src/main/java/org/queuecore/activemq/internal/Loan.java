@@ -12,6 +12,7 @@ import java.util.function.UnaryOperator;
  * the message. So a loan never blocks a producer.
  *
  * <p>Half of the reserve is for pages. The other half gives each queue one message, even if stuck consumers keep all pages.
+ * Queues without consumers get pages only from the first quarter, so that they leave pages to the others.
  */
 public final class Loan {
     /** The sum of all loans, by the broker's memory. */
@@ -40,13 +41,17 @@ public final class Loan {
         return account.getUsage();
     }
 
-    /** The bytes that this queue may have in pages: half of what the other queues have left. */
-    long share() {
-        return (capacity() / 2 - (reserve.getUsage() - bytes())) / 2;
+    /** The bytes that this queue may have in pages. With consumers, that is half of what the other queues have left. */
+    long share(Credit credit) {
+        if (credit == Credit.NONE) {
+            return 0;
+        }
+        long others = reserve.getUsage() - bytes();
+        return credit == Credit.CONSUMER ? (capacity() / 2 - others) / 2 : capacity() / 4 - others;
     }
 
-    boolean mayBorrowFirstMessage() {
-        return bytes() == 0 && reserve.getUsage() < capacity();
+    boolean mayBorrowFirstMessage(Credit credit) {
+        return (credit == Credit.CONSUMER || credit == Credit.REMOVAL) && bytes() == 0 && reserve.getUsage() < capacity();
     }
 
     private long capacity() {

@@ -11,30 +11,31 @@ public final class Page {
     private final int queueMark;
     private final Loan loan;
     private final long messageBytes;
-    private final boolean mayBorrow;
+    private final Credit credit;
     private boolean isBorrowing;
     /** The queue's other messages count against its share, unless the loan only completes a page. */
     private long heldBytes;
 
     /** Marks are percentages. {@code messageBytes} must fit below the broker's mark; with 0, one free byte is enough. */
-    public Page(Gauge broker, int brokerMark, Gauge queue, int queueMark, Loan loan, long messageBytes, boolean mayBorrow) {
+    public Page(Gauge broker, int brokerMark, Gauge queue, int queueMark, Loan loan, long messageBytes, Credit credit) {
         this.broker = broker;
         this.brokerMark = brokerMark;
         this.queue = queue;
         this.queueMark = queueMark;
         this.loan = loan;
         this.messageBytes = messageBytes;
-        this.mayBorrow = mayBorrow;
+        this.credit = credit;
     }
 
     /**
      * Whether the read may begin now. A queue with a loan waits until as much memory is free, or half of its share is.
-     * Otherwise each acknowledgement would cause a read, and leave producers no time to send.
+     * Otherwise each acknowledgement would cause a read, and leave producers no time to send. That withholds nothing:
+     * ActiveMQ alone would have spent the free memory on the messages that the loan holds.
      */
     public boolean tryBegin() {
         isBorrowing = !broker.hasRoom(brokerMark, messageBytes + loan.bytes());
         heldBytes = isBorrowing ? queue.getUsage() : 0;
-        return !isBorrowing || mayBorrow && (loan.mayBorrowFirstMessage() || isLoanBelow(loan.share() / 2));
+        return !isBorrowing || loan.mayBorrowFirstMessage(credit) || isLoanBelow(loan.share(credit) / 2);
     }
 
     /** Whether the read goes on. {@code isWanted}: the queue would ask for another message at once. */
@@ -43,7 +44,7 @@ public final class Page {
         if (activeMqAllows && !isBorrowing) {
             return true;
         }
-        return isWanted && (isBorrowing ? mayBorrow && isLoanBelow(loan.share()) : !queue.hasReached(queueMark));
+        return isWanted && (isBorrowing ? isLoanBelow(loan.share(credit)) : !queue.hasReached(queueMark));
     }
 
     private boolean isLoanBelow(long bytes) {

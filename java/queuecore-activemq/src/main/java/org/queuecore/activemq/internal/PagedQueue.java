@@ -5,11 +5,8 @@ public interface PagedQueue {
     /** Whether the queue has no consumer. Browsers do not count. */
     boolean isIdle();
 
-    /** Whether the calling thread runs this queue's expiry task. */
-    boolean isInExpiryTask();
-
-    /** Notes that the running expiry task was refused a read. */
-    void onExpiryLimited();
+    /** Whether the calling thread reads to dispatch, browse or expire. Purging, moving, copying and removing take another way. */
+    boolean isPagingIn();
 
     /** Lets the queue's own thread read and dispatch. */
     void scheduleDispatch();
