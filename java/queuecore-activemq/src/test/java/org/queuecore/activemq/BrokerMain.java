@@ -16,6 +16,7 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicLong;
 import javax.management.ObjectName;
 import org.apache.activemq.broker.BrokerService;
@@ -36,6 +37,7 @@ import org.apache.activemq.store.ProxyTopicMessageStore;
 import org.apache.activemq.store.TopicMessageStore;
 import org.apache.activemq.store.jdbc.JDBCPersistenceAdapter;
 import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
+import org.apache.activemq.store.kahadb.KahaDBStore;
 import org.apache.activemq.usage.MemoryUsage;
 import org.apache.activemq.usage.Usage;
 import org.apache.activemq.util.IntrospectionSupport;
@@ -45,6 +47,7 @@ import org.apache.derby.jdbc.EmbeddedDataSource;
 final class BrokerMain {
     private final AtomicLong reads = new AtomicLong();
     private final AtomicLong peakBytes = new AtomicLong();
+    private final Semaphore heldWrites = new Semaphore(0);
     private BrokerService broker;
     private MemoryUsage memory;
     private long occupiedBytes;
@@ -70,6 +73,8 @@ final class BrokerMain {
                 return 0;
             case "percent":
                 return memory.getPercentUsage();
+            case "perMille":
+                return memory.getUsage() * 1000 / memory.getLimit();
             case "peak":
                 return peakBytes.get() * 100 / memory.getLimit();
             case "reads":
@@ -80,6 +85,14 @@ final class BrokerMain {
                 return queue(command[1]).browse().length;
             case "copy":
                 return queue(command[1]).copyMatchingMessagesTo(broker.getAdminConnectionContext(), "", new ActiveMQQueue(command[2]));
+            case "remove":
+                return queue(command[1]).removeMatchingMessages(command[2]);
+            case "holdWrites":
+                holdAsynchronousWrites();
+                return 0;
+            case "releaseWrites":
+                heldWrites.release();
+                return 0;
             case "create":
                 for (int i = 0; i < Integer.parseInt(command[1]); i++) {
                     queue("EMPTY" + i);
@@ -140,6 +153,14 @@ final class BrokerMain {
         peakBytes.set(0);
         broker.start();
         return connector.getConnectUri().getPort();
+    }
+
+    /** As a slow disk would. KahaDB has one thread for them. */
+    private void holdAsynchronousWrites() throws ReflectiveOperationException, IOException {
+        Field writer = KahaDBStore.class.getDeclaredField("queueExecutor");
+        writer.setAccessible(true);
+        KahaDBStore store = ((KahaDBPersistenceAdapter) broker.getPersistenceAdapter()).getStore();
+        ((ExecutorService) writer.get(store)).execute(heldWrites::acquireUninterruptibly);
     }
 
     /** All at the same time, as the broker's timer starts them. */

@@ -15,7 +15,6 @@ import java.util.List;
 /** A virtual machine that runs one broker at a time. {@code -Dbroker.jars=FOLDER} selects another version of ActiveMQ. */
 final class BrokerProcess implements AutoCloseable {
     static final String AGENT = "-javaagent:" + System.getProperty("agent");
-    static final String PAGING = "-Dqueuecore.paging=true";
 
     private final Path log;
     private final Process process;

@@ -9,19 +9,22 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
+import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * With paging, each {@link Scenario} scores at least as much as on a broker without the agent. {@code -Dfills=50,75} runs
- * them all with idle queues at these percentages, and {@code -Dfigures=true} prints the scores.
+ * Runs each {@link Scenario} in both modes of paging. {@code -Dfills=50,98.5} compares them with a broker without the agent, with
+ * idle queues at these percentages, and prints the scores.
  */
 @Timeout(300)
 class ComparisonIT {
     private static BrokerProcess unchanged;
-    private static BrokerProcess paging;
+    private static BrokerProcess consumers;
+    private static BrokerProcess full;
 
     @TempDir
     private Path folder;
@@ -29,37 +32,48 @@ class ComparisonIT {
     @BeforeAll
     static void launch() throws IOException {
         unchanged = new BrokerProcess();
-        paging = new BrokerProcess(BrokerProcess.AGENT, BrokerProcess.PAGING);
+        consumers = Mode.CONSUMERS.launch();
+        full = Mode.TRUE.launch();
     }
 
     @AfterAll
     static void end() {
         unchanged.close();
-        paging.close();
+        consumers.close();
+        full.close();
+    }
+
+    /** In the mode {@code true}, which has all the code of the other. Its read-ahead costs memory at any level. */
+    @ParameterizedTest
+    @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "DURABLE_AHEAD")
+    void aHealthyBrokerReachesTheFullScore(Scenario scenario) throws Exception {
+        assertEquals(scenario.fullScore, score(scenario, full, true, scenario.healthyFill, scenario.fullScore));
     }
 
     static Stream<Arguments> rows() {
-        return Stream.of(Scenario.values()).flatMap(scenario ->
-                Stream.of(System.getProperty("fills", Integer.toString(scenario.healthyFill)).split(","))
-                        .map(fill -> Arguments.of(scenario, Integer.parseInt(fill))));
+        return Stream.of(Scenario.values()).flatMap(scenario -> Stream.of(System.getProperty("fills").split(","))
+                .map(fill -> Arguments.of(scenario, Double.parseDouble(fill))));
     }
 
     @ParameterizedTest(name = "{0} at {1} %")
     @MethodSource("rows")
-    void pagingIsNoWorse(Scenario scenario, int fill) throws Exception {
-        int control = score(scenario, unchanged, fill, 0);
-        int goal = fill <= scenario.healthyFill ? scenario.fullScore : control;
-        int score = score(scenario, paging, fill, goal);
-        String text = scenario + " at " + fill + " %: unchanged " + control + ", paging " + score + " of " + scenario.fullScore;
-        if (Boolean.getBoolean("figures")) {
-            System.out.println(text);
-        }
-        assertEquals("true", paging.ask("PagingActive"));
-        assertTrue(score >= goal, text);
+    @EnabledIfSystemProperty(named = "fills", matches = ".+")
+    void pagingIsNoWorse(Scenario scenario, double fill) throws Exception {
+        int control = score(scenario, unchanged, true, fill, 0);
+        int uncached = score(scenario, unchanged, false, fill, 0);
+        int goal = scenario.goalOfModeTrue(fill, control, uncached);
+        int consumersScore = score(scenario, consumers, true, fill, control);
+        int fullScore = score(scenario, full, true, fill, goal);
+        String text = scenario + " at " + fill + " %: unchanged " + control + ", consumers " + consumersScore + ", useCache=false "
+                + uncached + ", true " + fullScore + " of " + scenario.fullScore;
+        System.out.println(text);
+        assertEquals("consumers", consumers.ask("PagingMode"));
+        assertEquals("true", full.ask("PagingMode"));
+        assertTrue(consumersScore >= control && fullScore >= goal, text);
     }
 
-    private int score(Scenario scenario, BrokerProcess broker, int fill, int goal) throws Exception {
-        try (Trial trial = new Trial(broker, folder, fill, goal)) {
+    private int score(Scenario scenario, BrokerProcess broker, boolean usesCache, double fill, int goal) throws Exception {
+        try (Trial trial = new Trial(broker, usesCache, folder, fill, goal)) {
             return scenario.run(trial);
         }
     }

@@ -56,17 +56,23 @@ class DeliveryIT {
 
     private void check(String store) throws Exception {
         for (int seed = 0; seed < Integer.getInteger("seeds", 1); seed++) {
-            Map<String, Integer> faults = run(store, seed, BrokerProcess.AGENT, BrokerProcess.PAGING);
             if (IS_LONG) {
-                System.out.println(store + ", seed " + seed + ": paging " + faults + ", unchanged " + run(store, seed));
+                System.out.println(store + ", seed " + seed + ": unchanged " + run(store, seed, Mode.OFF));
             }
-            faults.keySet().removeIf(fault -> fault.startsWith(RACY_TOPIC));
-            assertEquals(Map.of(), faults, "seed " + seed);
+            for (Mode mode : List.of(Mode.CONSUMERS, Mode.TRUE)) {
+                Map<String, Integer> faults = run(store, seed, mode);
+                String name = store + ", seed " + seed + ": paging=" + mode;
+                if (IS_LONG) {
+                    System.out.println(name + " " + faults);
+                }
+                faults.keySet().removeIf(fault -> fault.startsWith(RACY_TOPIC));
+                assertEquals(Map.of(), faults, name);
+            }
         }
     }
 
     /** Returns how often each kind of fault has happened. */
-    private Map<String, Integer> run(String store, int seed, String... options) throws Exception {
+    private Map<String, Integer> run(String store, int seed, Mode mode) throws Exception {
         Random random = new Random(seed);
         Path data = Files.createTempDirectory(folder, store);
         List<Traffic> all = new ArrayList<>(List.of(new Traffic("A", 3), new Traffic("B", 1), new Traffic(SAFE_TOPIC, 1)));
@@ -74,12 +80,12 @@ class DeliveryIT {
             all.add(new Traffic(RACY_TOPIC, 2));
         }
         for (boolean isKilled : new boolean[] {true, false}) {
-            try (BrokerProcess broker = new BrokerProcess(options)) {
+            try (BrokerProcess broker = mode == Mode.OFF ? new BrokerProcess() : mode.launch()) {
                 // Without strictOrderDispatch, ActiveMQ reorders the messages that a consumer leaves behind.
                 broker.start(data, "store=" + store, "mebibytes=4", "expireMessagesPeriod=300", "strictOrderDispatch=true");
                 Endpoint.drain(broker, SAFE_TOPIC, 0);
                 Endpoint.drain(broker, RACY_TOPIC, 0);
-                assertTrue(options.length == 0 || broker.ask("PagingActive").equals("true"));
+                assertTrue(mode == Mode.OFF || broker.ask("PagingMode").equals(mode.toString()));
                 runClients(broker, all, random, isKilled);
             }
         }

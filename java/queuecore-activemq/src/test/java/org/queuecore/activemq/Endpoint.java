@@ -3,7 +3,6 @@ package org.queuecore.activemq;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 
-import jakarta.jms.BytesMessage;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageConsumer;
@@ -12,6 +11,7 @@ import jakarta.jms.Session;
 import jakarta.jms.Topic;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
+import org.apache.activemq.command.ActiveMQBytesMessage;
 import org.apache.activemq.command.ActiveMQDestination;
 
 /** A connection that sends numbered, persistent messages to one destination, or receives them. */
@@ -67,11 +67,20 @@ final class Endpoint implements AutoCloseable {
         }
     }
 
-    void send(int number, int bytes) throws JMSException {
-        BytesMessage message = session.createBytesMessage();
+    static ActiveMQBytesMessage message(int number, int bytes) throws JMSException {
+        ActiveMQBytesMessage message = new ActiveMQBytesMessage();
         message.setIntProperty("number", number);
         message.writeBytes(new byte[bytes]);
-        producer.send(message);
+        return message;
+    }
+
+    void send(int number, int bytes) throws JMSException {
+        producer.send(message(number, bytes));
+    }
+
+    /** Returns when the broker has handled the sends that did not wait for it. */
+    void awaitBroker() throws JMSException {
+        session.createTemporaryQueue();
     }
 
     void sendRange(int first, int end) throws JMSException {

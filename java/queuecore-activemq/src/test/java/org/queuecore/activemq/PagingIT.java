@@ -2,6 +2,7 @@ package org.queuecore.activemq;
 
 import static jakarta.jms.Session.AUTO_ACKNOWLEDGE;
 import static jakarta.jms.Session.SESSION_TRANSACTED;
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -30,28 +31,28 @@ import org.junit.jupiter.params.Parameter;
 import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Each stall of docs/activemq.md: it happens without the switch, and not with it. {@code -Dfigures=true} prints the counts. */
+/** Each stall of docs/activemq.md happens unless the mode of paging cures it. {@code -Dfigures=true} prints the counts. */
 @Timeout(300)
 @ParameterizedClass(name = "paging={0}")
-@MethodSource("switches")
+@MethodSource("modes")
 class PagingIT {
     private static final int STALL_MILLIS = 500;
     private static BrokerProcess broker;
 
     @Parameter
-    private boolean isPaging;
+    private Mode mode;
     @TempDir
     private Path folder;
     private String testName;
 
     /** The stalls themselves are among the slow tests. */
-    static List<Boolean> switches() {
-        return Boolean.getBoolean("slow") ? List.of(false, true) : List.of(true);
+    static List<Mode> modes() {
+        return Mode.select(Mode.TRUE, Mode.values());
     }
 
     @BeforeParameterizedClassInvocation
-    static void launch(boolean isPaging) throws IOException {
-        broker = isPaging ? new BrokerProcess(BrokerProcess.AGENT, BrokerProcess.PAGING) : new BrokerProcess(BrokerProcess.AGENT);
+    static void launch(Mode mode) throws IOException {
+        broker = mode.launch();
     }
 
     @AfterParameterizedClassInvocation
@@ -69,13 +70,18 @@ class PagingIT {
         broker.stop();
     }
 
-    private void assertFigure(String figure, int leastWithout, int mostWith) throws IOException {
+    /** Each mode has the cures of the one before it. */
+    private boolean has(Mode cure) {
+        return mode.compareTo(cure) >= 0;
+    }
+
+    private void assertFigure(String figure, int leastWithout, Mode cure, int mostWith) throws IOException {
         int value = broker.number(figure);
-        String text = testName + ", paging=" + isPaging + ": " + figure + " " + value;
+        String text = testName + ", paging=" + mode + ": " + figure + " " + value;
         if (Boolean.getBoolean("figures")) {
             System.out.println(text);
         }
-        assertTrue(isPaging ? value <= mostWith : value >= leastWithout, text);
+        assertTrue(has(cure) ? value <= mostWith : value >= leastWithout, text);
     }
 
     /** Starts a broker whose messages are all in the store. */
@@ -122,17 +128,23 @@ class PagingIT {
     void idleQueues() throws Exception {
         broker.start(folder);
         fillIdleQueues();
-        assertFigure("percent", 100, 98);
-        if (isPaging) {
+        assertFigure("percent", 100, Mode.TRUE, 98);
+        if (has(Mode.TRUE)) {
             fill(broker, "EMPTY", 1);
             drain(broker, "WORK", 2000);
-            assertFigure("reads", 0, 50);
+            assertFigure("reads", 0, Mode.TRUE, 50);
             assertTrue(broker.number("CachesStopped") > 0);
             return;
         }
         try (Endpoint sender = Endpoint.sender(broker, "EMPTY", AUTO_ACKNOWLEDGE)) {
             ((ActiveMQMessageProducer) sender.producer).setSendTimeout(STALL_MILLIS);
             assertThrows(JMSException.class, () -> sender.sendRange(0, 1));
+        }
+        if (has(Mode.CONSUMERS)) {
+            drain(broker, "WORK", 2000);
+            assertFigure("reads", 0, Mode.CONSUMERS, 50);
+            assertEquals(0, broker.number("CachesStopped"));
+            return;
         }
         try (Endpoint receiver = Endpoint.receiver(broker, "WORK", AUTO_ACKNOWLEDGE)) {
             assertNull(receiver.consumer.receive(STALL_MILLIS));
@@ -150,8 +162,8 @@ class PagingIT {
         startWithBacklogs(IntStream.range(0, 20).boxed().collect(Collectors.toMap(queue -> "IDLE" + queue, queue -> 500)));
         broker.ask("expire", ".*");
         broker.ask("expire", ".*");
-        assertFigure("percent", 100, 98);
-        assertTrue(broker.number("ExpiryScansLimited") > 0 == isPaging);
+        assertFigure("percent", 100, Mode.TRUE, 98);
+        assertTrue(broker.number("ExpiryScansLimited") > 0 == has(Mode.TRUE));
     }
 
     @Test
@@ -160,9 +172,9 @@ class PagingIT {
         startWithBacklogs(Map.of("WORK", 5000));
         fill(broker, "IDLE1", 4000);
         fill(broker, "IDLE2", 1600);
-        assertFigure("percent", 94, 94);
+        assertFigure("percent", 94, Mode.TRUE, 94);
         drain(broker, "WORK", 5000);
-        assertFigure("reads", 5000, 100);
+        assertFigure("reads", 5000, Mode.CONSUMERS, 100);
     }
 
     @Test
@@ -175,34 +187,34 @@ class PagingIT {
             Message held = first.expectRange(0, 3000);
             second.expectRange(0, 2949);
             assertTrue(broker.number("percent") >= 100);
-            if (isPaging) {
+            if (has(Mode.CONSUMERS)) {
                 drain(broker, "WORK", 5000);
             }
-            assertFigure("peak", 100, 102);
+            assertFigure("peak", 100, Mode.CONSUMERS, 102);
             // This one needs more than its share before it acknowledges. Then only another queue drains.
             try (Endpoint batch = Endpoint.holder(broker, "BATCH")) {
                 int received = 0;
                 while (batch.consumer.receive(STALL_MILLIS) != null) {
                     received++;
                 }
-                assertTrue(isPaging ? received < 1000 : received == 0, received + " messages");
+                assertTrue(has(Mode.CONSUMERS) ? received < 1000 : received == 0, received + " messages");
                 held.acknowledge();
-                if (!isPaging) {
+                if (!has(Mode.CONSUMERS)) {
                     assertNull(batch.consumer.receive(STALL_MILLIS));
                     broker.ask("expire", ".*");
                 }
                 batch.expectRange(received, 1000);
             }
         }
-        assertTrue(broker.number("ReadsHelped") > 0 == isPaging);
+        assertTrue(broker.number("ReadsHelped") > 0 == has(Mode.CONSUMERS));
     }
 
     @Test
     void aDurableSubscriberBesideAnIdleQueue() throws Exception {
         startWithBacklogs(Map.of("topic://NEWS", 5000));
         fill(broker, "IDLE", 4158);
-        assertFigure("percent", 69, 69);
+        assertFigure("percent", 69, Mode.TRUE, 69);
         drain(broker, "topic://NEWS", 5000);
-        assertFigure("reads", 800, 200);
+        assertFigure("reads", 800, Mode.TRUE, 200);
     }
 }

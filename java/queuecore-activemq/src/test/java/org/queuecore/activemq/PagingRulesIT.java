@@ -15,34 +15,47 @@ import jakarta.jms.XAConnection;
 import jakarta.jms.XASession;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.util.List;
 import javax.transaction.xa.XAResource;
 import org.apache.activemq.ActiveMQMessageProducer;
 import org.apache.activemq.ActiveMQXAConnectionFactory;
 import org.apache.activemq.command.XATransactionId;
-import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.AfterParameterizedClassInvocation;
+import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
+import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The edges of paging: what it must not break, and its bounds. */
+/** The edges of both modes of paging: what they must not break, and their bounds. */
 @Timeout(300)
+@ParameterizedClass(name = "paging={0}")
+@MethodSource("modes")
 class PagingRulesIT {
     private static BrokerProcess broker;
 
     @TempDir
     private Path folder;
 
-    @BeforeAll
-    static void launch() throws IOException {
-        broker = new BrokerProcess(BrokerProcess.AGENT, BrokerProcess.PAGING);
+    PagingRulesIT(Mode mode) {
+        // JUnit wants a place for the argument, which only launch needs.
     }
 
-    @AfterAll
+    static List<Mode> modes() {
+        return Mode.select(Mode.CONSUMERS, Mode.CONSUMERS, Mode.TRUE);
+    }
+
+    @BeforeParameterizedClassInvocation
+    static void launch(Mode mode) throws IOException {
+        broker = mode.launch();
+    }
+
+    @AfterParameterizedClassInvocation
     static void end() {
         broker.close();
     }
@@ -61,27 +74,6 @@ class PagingRulesIT {
         broker.start(folder, settings);
         fill(broker, "WORK", messages);
         broker.restart();
-    }
-
-    @ParameterizedTest
-    @ValueSource(booleans = {true, false})
-    void aCacheThatGoesOffAfterPlainAndTransactedSendsLosesNothing(boolean hasAudit) throws Exception {
-        broker.start(folder, "enableAudit=" + hasAudit);
-        fill(broker, "WORK", 1);
-        try (Endpoint sender = Endpoint.sender(broker, "WORK", SESSION_TRANSACTED)) {
-            sender.sendRange(1, 300);
-            sender.session.commit();
-            int stopped = broker.number("CachesStopped");
-            broker.occupy(94);
-            sender.sendRange(300, 310);
-            sender.session.commit();
-            assertEquals(stopped + 1, broker.number("CachesStopped"));
-        }
-        try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
-            receiver.expectRange(0, 310);
-        }
-        broker.restart();
-        assertEquals(310, broker.number("size", "WORK"));
     }
 
     @Test
@@ -156,69 +148,6 @@ class PagingRulesIT {
         assertAtMost(100, "peak");
     }
 
-    @ParameterizedTest
-    @ValueSource(ints = {75, 98})
-    void moreThanAShareOfMessagesExpiresInOneScan(int percent) throws Exception {
-        broker.start(folder, "mebibytes=4");
-        broker.occupy(percent);
-        try (Endpoint sender = Endpoint.sender(broker, "IDLE", AUTO_ACKNOWLEDGE)) {
-            sender.producer.setTimeToLive(1000);
-            sender.sendRange(0, 200);
-        }
-        Thread.sleep(1001);
-        assertTrue(broker.number("size", "IDLE") > 50);
-        broker.ask("expire", "IDLE");
-        assertEquals(0, broker.number("size", "IDLE"));
-    }
-
-    @Test
-    void expiryLeavesMemoryWhenMessagesAreLargerThanShares() throws Exception {
-        broker.start(folder, "mebibytes=1");
-        for (int queue = 0; queue < 100; queue++) {
-            fill(broker, "IDLE" + queue, 2);
-        }
-        broker.ask("expire", ".*");
-        assertAtMost(98, "percent");
-        try (Endpoint sender = Endpoint.sender(broker, "SHORT_LIVED", AUTO_ACKNOWLEDGE)) {
-            sender.producer.setTimeToLive(500);
-            sender.sendRange(0, 20);
-        }
-        Thread.sleep(501);
-        broker.ask("expire", "SHORT_LIVED");
-        assertEquals(0, broker.number("size", "SHORT_LIVED"));
-    }
-
-    @Test
-    void messagesExpireWhenTheReserveIsSpent() throws Exception {
-        broker.start(folder, "mebibytes=8", "useCache=false");
-        try (Endpoint large = Endpoint.sender(broker, "LARGE", AUTO_ACKNOWLEDGE);
-                Endpoint shortLived = Endpoint.sender(broker, "IDLE", AUTO_ACKNOWLEDGE)) {
-            large.send(0, 1 << 20);
-            shortLived.producer.setTimeToLive(1000);
-            shortLived.sendRange(0, 10);
-        }
-        broker.occupy(100);
-        broker.ask("browse", "LARGE");
-        assertTrue(broker.number("BorrowedBytes") > 1 << 20);
-        broker.occupy(98);
-        Thread.sleep(1001);
-        broker.ask("expire", "IDLE");
-        assertEquals(0, broker.number("size", "IDLE"));
-        broker.ask("delete", "LARGE");
-    }
-
-    @Test
-    void aWildcardSubscriberDoesNotTakeAShareForEachTopic() throws Exception {
-        broker.start(folder, "mebibytes=2");
-        drain(broker, "topic://T.>", 0);
-        broker.occupy(70);
-        for (int topic = 0; topic < 5; topic++) {
-            fill(broker, "topic://T." + topic, 20);
-        }
-        drain(broker, "topic://T.>?consumer.prefetchSize=1", 1);
-        assertAtMost(80, "peak");
-    }
-
     @Test
     void aStalledQueueGetsItsShareOnceThatIsFree() throws Exception {
         broker.start(folder, "mebibytes=8", "useCache=false");
@@ -257,17 +186,42 @@ class PagingRulesIT {
         }
     }
 
-    @Test
-    void aLoanBlocksNoProducerAndEndsWithItsQueue() throws Exception {
-        startWithBacklog(50, "mebibytes=8");
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void idleQueuesThatAnOperatorLooksIntoLeavePagesToConsumers(boolean isSearch) throws Exception {
+        broker.start(folder, "mebibytes=16", "useCache=false");
+        fill(broker, "WORK", 50);
+        for (int queue = 0; queue < 8; queue++) {
+            fill(broker, "IDLE" + queue, 40);
+        }
         broker.occupy(100);
-        broker.ask("browse", "WORK");
-        assertTrue(broker.number("BorrowedBytes") > (8 << 20) / 50);
-        broker.occupy(99);
-        assertAtMost(99, "percent");
-        fill(broker, "OTHER", 1);
-        broker.ask("delete", "WORK");
-        assertEquals(0, broker.number("BorrowedBytes"));
+        for (int queue = 0; queue < 8; queue++) {
+            if (isSearch) {
+                assertEquals(1, broker.number("remove", "IDLE" + queue, "number = 0"));
+            } else {
+                broker.ask("browse", "IDLE" + queue);
+            }
+        }
+        try (Endpoint receiver = Endpoint.receiver(broker, "WORK", SESSION_TRANSACTED)) {
+            for (int first = 0; first < 50; first += 10) {
+                receiver.expectRange(first, first + 10);
+                receiver.session.commit();
+            }
+        }
+    }
+
+    @Test
+    @Tag("slow")
+    void withoutFlowControlSendsPassAFullBrokerButTransactionsHaveNoLimit() throws Exception {
+        broker.start(folder, "mebibytes=4", "producerFlowControl=false");
+        broker.occupy(100);
+        fill(broker, "WORK", 100);
+        drain(broker, "WORK", 100);
+        try (Endpoint sender = Endpoint.sender(broker, "WORK", SESSION_TRANSACTED)) {
+            sender.sendRange(0, 800);
+            sender.awaitBroker();
+            assertTrue(broker.number("percent") >= 300);
+        }
     }
 
     @Test

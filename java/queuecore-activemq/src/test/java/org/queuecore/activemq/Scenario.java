@@ -6,6 +6,8 @@ import static jakarta.jms.Session.SESSION_TRANSACTED;
 import static org.queuecore.activemq.Trial.PERCENT;
 
 import jakarta.jms.Message;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
@@ -146,26 +148,98 @@ enum Scenario {
             trial.broker.ask("create", "100");
             trial.send("WORK", fullScore, 100, 0);
             trial.broker.occupy(100 - trial.fill);
-            Endpoint receiver = trial.receiver("WORK", SESSION_TRANSACTED);
-            int score = 0;
-            while (score < fullScore && receiver.consumer.receive(trial.timeoutMillis(score)) != null) {
-                if (++score % 20 == 0) {
-                    receiver.session.commit();
-                }
+            return trial.receiveInBatches("WORK", fullScore, 20);
+        }
+    },
+    /** The messages for a consumer that commits every 10, after an operator has browsed idle queues of the full broker. */
+    BROWSED_AT_FULL(100, 50) {
+        @Override
+        int run(Trial trial) throws Exception {
+            for (int queue = 0; queue < 6; queue++) {
+                trial.send("BROWSED" + queue, 15, PERCENT / 5, 0);
             }
-            return score;
+            trial.send("WORK", fullScore, 5 << 10, 0);
+            trial.fillIdleQueues();
+            trial.broker.occupy(100 - trial.fill);
+            for (int queue = 0; queue < 6; queue++) {
+                trial.broker.ask("browse", "BROWSED" + queue);
+            }
+            return trial.receiveInBatches("WORK", fullScore, 10);
+        }
+    },
+    /** The messages of one batch in a full broker. The first 30 hold 3 %, and the other 20 came when the broker was at 98 %. */
+    TAIL_AT_FULL(92, 50) {
+        @Override
+        int run(Trial trial) throws Exception {
+            trial.fillIdleQueues();
+            trial.broker.occupy(-4);
+            trial.send("WORK", 30, PERCENT / 10 - 1024, 0);
+            trial.broker.occupy(Math.min(95 - trial.fill, 0));
+            trial.send("WORK", 20, 100, 0);
+            trial.broker.occupy(100 - trial.fill);
+            return trial.receiveInBatches("WORK", fullScore, fullScore);
+        }
+    },
+    /** The duplicates that are dropped for good, if a network bridge sends three consumed messages again. */
+    RESEND_BRIDGED(92, 3) {
+        @Override
+        int run(Trial trial) throws Exception {
+            trial.fillIdleQueues();
+            if (trial.isFull()) {
+                return 0;
+            }
+            Endpoint sender = trial.sender("WORK", AUTO_ACKNOWLEDGE);
+            List<ActiveMQBytesMessage> consumed = new ArrayList<>();
+            for (int number = 0; number < fullScore; number++) {
+                ActiveMQBytesMessage message = Endpoint.message(number, 10);
+                message.setRecievedByDFBridge(true); // The first broker's KahaDB has set it.
+                sender.producer.send(message);
+                message.setProducerId(message.getMessageId().getProducerId());
+                consumed.add(message);
+            }
+            Endpoint.drain(trial.broker, "WORK", fullScore);
+            for (ActiveMQBytesMessage message : consumed) {
+                sender.connection.syncSendPacket(message.copy());
+            }
+            trial.broker.ask("browse", "WORK");
+            trial.closeClients();
+            trial.broker.restart();
+            return fullScore - trial.broker.number("size", "WORK");
+        }
+    },
+    /** The memory, in whole percent, that is left of 30 when a durable subscriber with a prefetch of 15 % hangs. */
+    DURABLE_AHEAD(50, 14) {
+        @Override
+        int run(Trial trial) throws Exception {
+            Endpoint.drain(trial.broker, "topic://NEWS", 0);
+            trial.send("topic://NEWS", 150, 3 * PERCENT / 20 - 1024, 0);
+            trial.fillIdleQueues();
+            trial.broker.occupy(70 - trial.fill);
+            trial.receiver("topic://NEWS?consumer.prefetchSize=101", CLIENT_ACKNOWLEDGE).awaitBroker();
+            return 100 - trial.broker.number("percent");
         }
     };
 
     private static final int TIME_TO_LIVE = 400;
 
-    /** Up to this percentage in idle queues, paging must reach the full score. The quick test runs this row. */
+    /** Up to this percentage in idle queues, the mode {@code true} must reach the full score. The quick test runs this row. */
     final int healthyFill;
     final int fullScore;
 
     Scenario(int healthyFill, int fullScore) {
         this.healthyFill = healthyFill;
         this.fullScore = fullScore;
+    }
+
+    /** The mode {@code true} must match both controls, except where docs/activemq.md states its price. */
+    int goalOfModeTrue(double fill, int unchanged, int withoutCache) {
+        if (this == DURABLE_AHEAD) {
+            return unchanged - 4; // A quarter of the prefetch.
+        }
+        if (fill <= healthyFill) {
+            return fullScore;
+        }
+        return this == TAIL_AT_FULL || this == RESEND_BRIDGED ? withoutCache : Math.max(unchanged, withoutCache);
     }
 
     abstract int run(Trial trial) throws Exception;

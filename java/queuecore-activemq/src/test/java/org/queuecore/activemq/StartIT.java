@@ -78,11 +78,16 @@ class StartIT {
     void switchesTakeTheUsualWords() throws Exception {
         String output = start(AGENT, "-Dqueuecore.enabled=1", "-Dqueuecore.paging=On");
         assertContains(ACTIVE, output);
-        assertContains("Paging is active", output);
+        assertContains("Paging is active in mode true", output);
         assertContains("queuecore paging has helped: 0 reads", output);
         output = start(AGENT, "-Dqueuecore.enabled", "-Dqueuecore.paging=ture");
         assertContains("WARN org.queuecore", output);
         assertContains("Paging is not active: -Dqueuecore.paging=ture is neither true nor false", output);
+    }
+
+    @Test
+    void theLogNamesTheMode() throws Exception {
+        assertContains("Paging is active in mode consumers", start(AGENT, "-Dqueuecore.paging=Consumers"));
     }
 
     @Test

@@ -17,19 +17,23 @@ final class Trial implements AutoCloseable {
     static final int PERCENT = (MEBIBYTES << 20) / 100;
 
     final BrokerProcess broker;
-    /** The percentage that idle queues hold after {@link #fillIdleQueues}. */
+    /** The whole percentage that idle queues hold after {@link #fillIdleQueues}. */
     final int fill;
+    private final int fillPerMille;
+    private final boolean usesCache;
     private final int goal;
     private final Path folder;
     private final List<Endpoint> clients = new ArrayList<>();
 
     /** The broker has ample memory until {@link #fillIdleQueues}. {@code goal} is the score that the test requires. */
-    Trial(BrokerProcess broker, Path parent, int fill, int goal) throws IOException {
+    Trial(BrokerProcess broker, boolean usesCache, Path parent, double fill, int goal) throws IOException {
         this.broker = broker;
-        this.fill = fill;
+        this.usesCache = usesCache;
+        this.fill = (int) fill;
+        fillPerMille = (int) Math.round(fill * 10);
         this.goal = goal;
         folder = Files.createTempDirectory(parent, "broker");
-        broker.start(folder);
+        broker.start(folder, "useCache=" + usesCache);
     }
 
     /** Long while the goal is not reached, so that a busy machine cannot fail the test. */
@@ -40,10 +44,10 @@ final class Trial implements AutoCloseable {
     /** Restarts the broker, so that earlier messages are in the store only. Then two queues without consumers take memory. */
     void fillIdleQueues() throws Exception {
         closeClients();
-        broker.start(folder, "mebibytes=" + MEBIBYTES);
+        broker.start(folder, "useCache=" + usesCache, "mebibytes=" + MEBIBYTES);
         List<Endpoint> senders = List.of(sender("IDLE0", SESSION_TRANSACTED), sender("IDLE1", SESSION_TRANSACTED));
-        for (int i = 0, missing = fill; missing > 0 && i < 100; i++, missing = fill - broker.number("percent")) {
-            senders.get(i % 2).send(i, missing > 5 ? 4 * PERCENT : PERCENT / 4);
+        for (int i = 0, missing = fillPerMille; missing > 0 && i < 100; i++, missing = fillPerMille - broker.number("perMille")) {
+            senders.get(i % 2).send(i, missing > 50 ? 4 * PERCENT : PERCENT / 4);
             senders.get(i % 2).session.commit();
             broker.ask("browse", "IDLE" + i % 2); // Loads the message if the cache has stopped.
         }
@@ -61,6 +65,18 @@ final class Trial implements AutoCloseable {
             }
             return sent;
         }
+    }
+
+    /** Returns how many messages came, up to {@code count}, before the first that did not. */
+    int receiveInBatches(String name, int count, int batch) throws JMSException {
+        Endpoint receiver = receiver(name, SESSION_TRANSACTED);
+        int received = 0;
+        while (received < count && receiver.consumer.receive(timeoutMillis(received)) != null) {
+            if (++received % batch == 0) {
+                receiver.session.commit();
+            }
+        }
+        return received;
     }
 
     /** Whether a send would block. */

@@ -1,0 +1,120 @@
+package org.queuecore.activemq;
+
+import static jakarta.jms.Session.AUTO_ACKNOWLEDGE;
+import static jakarta.jms.Session.SESSION_TRANSACTED;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import jakarta.jms.JMSException;
+import jakarta.jms.MessageProducer;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.concurrent.FutureTask;
+import org.apache.activemq.command.ActiveMQBytesMessage;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.AfterParameterizedClassInvocation;
+import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
+import org.junit.jupiter.params.Parameter;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** A transaction overtakes the writes of cached messages, and stops the cache. So the store returns the cached ones again. */
+@Timeout(300)
+@ParameterizedClass(name = "paging={0}")
+@MethodSource("modes")
+class PagingReplayIT {
+    /** More than the 64 producers that the audit remembers. */
+    private static final int MANY = 80;
+    private static BrokerProcess broker;
+
+    @Parameter
+    private Mode mode;
+    @TempDir
+    private Path folder;
+    private int sent;
+
+    static List<Mode> modes() {
+        return Mode.select(Mode.TRUE, Mode.CONSUMERS, Mode.TRUE);
+    }
+
+    @BeforeParameterizedClassInvocation
+    static void launch(Mode mode) throws IOException {
+        broker = mode.launch();
+    }
+
+    @AfterParameterizedClassInvocation
+    static void end() {
+        broker.close();
+    }
+
+    @AfterEach
+    void stop() throws IOException {
+        broker.stop();
+    }
+
+    @Test
+    void manyProducersSendAfterTheCacheHasStopped() throws Exception {
+        expectEachMessageOnce(5, MANY, false);
+    }
+
+    @Test
+    void manyProducersHaveFilledTheCache() throws Exception {
+        expectEachMessageOnce(MANY, 5, false);
+    }
+
+    @Test
+    void theTransactionHasAForwardedMessage() throws Exception {
+        expectEachMessageOnce(MANY, 5, true);
+    }
+
+    private void expectEachMessageOnce(int producersBefore, int producersAfter, boolean isForwarded) throws Exception {
+        broker.start(folder);
+        try (Endpoint plain = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE);
+                Endpoint transacted = Endpoint.sender(broker, "WORK", SESSION_TRANSACTED)) {
+            plain.connection.setUseAsyncSend(true);
+            broker.ask("holdWrites");
+            sendFromNewProducers(plain, producersBefore);
+            ActiveMQBytesMessage message = Endpoint.message(sent++, 10);
+            message.setRecievedByDFBridge(isForwarded);
+            transacted.producer.send(message);
+            transacted.awaitBroker();
+            broker.occupy(mode == Mode.TRUE ? 98 : 100);
+            commitBeforeHeldWrites(transacted);
+            broker.occupy(98);
+            sendFromNewProducers(plain, producersAfter);
+        }
+        try (Endpoint receiver = Endpoint.receiver(broker, "WORK", SESSION_TRANSACTED)) {
+            receiver.expectRange(0, sent);
+            assertEquals(sent, broker.number("size", "WORK"), "none is deleted as a duplicate");
+            receiver.session.commit();
+        }
+        assertEquals(0, broker.number("size", "WORK"));
+        assertEquals(0, broker.number("size", "ActiveMQ.DLQ"));
+    }
+
+    private void sendFromNewProducers(Endpoint sender, int producers) throws JMSException {
+        for (int i = 0; i < producers; i++) {
+            try (MessageProducer producer = sender.session.createProducer(sender.producer.getDestination())) {
+                producer.send(Endpoint.message(sent++, 10));
+            }
+        }
+        sender.awaitBroker();
+    }
+
+    /** The commit stores its message, and then waits for the held writes. */
+    private static void commitBeforeHeldWrites(Endpoint transacted) throws Exception {
+        FutureTask<Void> commit = new FutureTask<>(() -> {
+            transacted.session.commit();
+            return null;
+        });
+        new Thread(commit).start();
+        while (broker.number("size", "WORK") == 0) {
+            Thread.sleep(10);
+        }
+        broker.ask("releaseWrites");
+        commit.get();
+    }
+}
