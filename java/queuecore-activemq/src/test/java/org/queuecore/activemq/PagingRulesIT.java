@@ -211,6 +211,23 @@ class PagingRulesIT {
     }
 
     @Test
+    void theLoanOfAConsumerThatHasLeftDoesNotStopExpiry() throws Exception {
+        startWithBacklog(17, "mebibytes=8");
+        try (Endpoint sender = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
+            sender.producer.setTimeToLive(500);
+            sender.sendRange(17, 50);
+        }
+        broker.occupy(100);
+        try (Endpoint receiver = Endpoint.holder(broker, "WORK")) {
+            receiver.expectRange(0, 17);
+        }
+        broker.occupy(98);
+        Thread.sleep(501);
+        broker.ask("expire", "WORK");
+        assertEquals(17, broker.number("size", "WORK"));
+    }
+
+    @Test
     @Tag("slow")
     void withoutFlowControlSendsPassAFullBrokerButTransactionsHaveNoLimit() throws Exception {
         broker.start(folder, "mebibytes=4", "producerFlowControl=false");

@@ -208,7 +208,7 @@ enum Scenario {
         }
     },
     /** The memory, in whole percent, that is left of 30 when a durable subscriber with a prefetch of 15 % hangs. */
-    DURABLE_AHEAD(50, 14) {
+    DURABLE_AHEAD(50, 15) {
         @Override
         int run(Trial trial) throws Exception {
             Endpoint.drain(trial.broker, "topic://NEWS", 0);

@@ -28,12 +28,12 @@ public final class Page {
     }
 
     /**
-     * Whether the read may begin now. A queue with a loan waits until as much memory is free, or half of its share is.
-     * Otherwise each acknowledgement would cause a read, and leave producers no time to send. That withholds nothing:
+     * Whether the read may begin now. A queue with consumers and a loan waits until as much memory is free, or half of its share
+     * is. Otherwise each acknowledgement would cause a read, and leave producers no time to send. The consumers lose nothing:
      * ActiveMQ alone would have spent the free memory on the messages that the loan holds.
      */
     public boolean tryBegin() {
-        isBorrowing = !broker.hasRoom(brokerMark, messageBytes + loan.bytes());
+        isBorrowing = !broker.hasRoom(brokerMark, messageBytes + (credit == Credit.CONSUMER ? loan.bytes() : 0));
         heldBytes = isBorrowing ? queue.getUsage() : 0;
         return !isBorrowing || loan.mayBorrowFirstMessage(credit) || isLoanBelow(loan.share(credit) / 2);
     }
