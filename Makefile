@@ -140,7 +140,7 @@ fuzz: nightly ## History and cursor with operations from a fuzzer: FUZZ_SECONDS 
 			{ cat $$part.log; exit 1; }; \
 		echo "$$part: $$(tail -n 1 $$part.log)"; done
 
-check-activemq: ## ActiveMQ's own published tests with the agent, other versions, unchanged brokers, and long random runs
+check-activemq: ## Both modes of paging: ActiveMQ's own tests, other versions, unchanged brokers, and long random runs
 	@scripts/install-deps.sh java
 	@scripts/check-activemq.sh
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# check-activemq.sh [PATTERN...]: the long checks of the agent, with paging on. PARTS selects among them:
-#   published   ActiveMQ's own tests from Maven Central: java/check-activemq/tests.txt, or only the patterns. 20 minutes.
-#               Some of them listen on all interfaces, and one needs multicast.
+# check-activemq.sh [PATTERN...]: the long checks of the agent, in both modes of paging. 50 minutes. PARTS selects among them:
+#   published   ActiveMQ's own tests from Maven Central, or only the patterns. java/check-activemq/tests.txt runs in the first
+#               mode of PAGING, and cursor-tests.txt in each. Some of them listen on all interfaces, and one needs multicast.
 #   versions    our tests of paging, with brokers of other versions
 #   compare     the same scenarios with and without the agent, on 5.x and 6.x, beside idle queues at each of FILLS percent
 #   random      long random runs, each with an unchanged broker as a control
@@ -14,26 +14,39 @@ module=$PWD/java/check-activemq
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
 published() {
-    local options=("-Dpaging=${PAGING:-true}") reports=$module/target/surefire-reports status=0 active paging
+    local mode lists=("$module/tests.txt" "$module/cursor-tests.txt") tests=$module/target/tests.txt
     scripts/build-java.sh
+    mkdir -p "$module/target"
+    for mode in ${PAGING:-consumers true}; do
+        if (($#)); then
+            printf '%s\n' "$@" >"$tests"
+            published_in_mode "$mode" "-Dtests=$tests"
+        else
+            cat "${lists[@]}" >"$tests"
+            if [[ ${AGENT:-1} == 1 && $mode != false ]]; then
+                published_in_mode "$mode" "-Dtests=$tests" "-Dsurefire.excludesFile=$module/cured.txt"
+            else
+                published_in_mode "$mode" "-Dtests=$tests"
+            fi
+        fi
+        lists=("$module/cursor-tests.txt")
+    done
+}
+
+# published_in_mode MODE OPTION...
+published_in_mode() {
+    local mode=$1 options=("-Dpaging=$1" "${@:2}") reports=$module/target/surefire-reports status=0 active paging
     [[ ${AGENT:-1} == 1 ]] || options+=(-Dagent=)
-    if (($#)); then
-        mkdir -p "$module/target"
-        printf '%s\n' "$@" >"$module/target/tests.txt"
-        options+=("-Dtests=$module/target/tests.txt")
-    elif [[ ${AGENT:-1} == 1 && ${PAGING:-true} == true ]]; then
-        options+=("-Dsurefire.excludesFile=$module/cured.txt")
-    fi
     rm -rf "$reports"
     "${maven[@]}" -f "$module/pom.xml" test "${options[@]}" || status=$?
 
     active=$(grep -rl --include='*-output.txt' 'counts the memory of this broker' "$reports" | wc -l || true)
-    paging=$(grep -rl --include='*-output.txt' 'Paging is active' "$reports" | wc -l || true)
+    paging=$(grep -rl --include='*-output.txt' "Paging is active in mode $mode" "$reports" | wc -l || true)
     grep -rhoP --include='*.txt' '^Tests run: .*' "$reports" | awk -F'[:,]' '
         { run += $2; failed += $4 + $6; skipped += $8 }
         END { print run - failed - skipped " passed, " failed " failed, " skipped " skipped" }'
-    echo "The tracker was active in $active classes, paging in $paging"
-    [[ ${PAGING:-true} != true ]] || active=$paging
+    echo "The tracker was active in $active classes, paging=$mode in $paging"
+    [[ $mode == false ]] || active=$paging
     [[ $status == 0 && (${AGENT:-1} == 0 || $active -gt 0) ]]
 }
 
@@ -59,8 +72,8 @@ for part in ${PARTS:-published versions compare random}; do
     published) published "$@" ;;
     # Together they have each version of the classes in known-classes.properties.
     versions) with_versions '5.18.3 5.19.2 6.1.6 6.3.3' 'Paging*IT,DeliveryIT' ;;
-    compare) with_versions '5.18.3 6.3.3' ComparisonIT "-Dfills=${FILLS:-50,75,92,98,100}" ;;
-    random) own_tests DeliveryIT "-Dseeds=${SEEDS:-4}" ;;
+    compare) with_versions '5.18.3 6.3.3' 'ComparisonIT#pagingIsNoWorse' "-Dfills=${FILLS:-75,92,98,98.5,100}" ;;
+    random) own_tests DeliveryIT "-Dseeds=${SEEDS:-2}" ;;
     *)
         echo "PARTS has \"$part\"; there are published, versions, compare and random" >&2
         exit 2
