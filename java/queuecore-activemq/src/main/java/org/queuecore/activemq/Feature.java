@@ -30,7 +30,8 @@ enum Feature {
             List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
                     "broker/region/cursors/QueueStorePrefetch")),
     /** The mode {@code true}: the same, with {@code FooHeadroomMethods} on top, and durable subscribers read ahead. */
-    FULL_PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"),
+    FULL_PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch",
+                    "broker/region/cursors/TopicStorePrefetch"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
                     "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"));
 

@@ -120,7 +120,8 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
         if (pagedQueue().isIdle()) {
             return ((HeadroomQueue) queue).isInExpiryTask() ? tryReadForExpiry() : super.tryReadNextPage();
         }
-        return sharedMemory().isProducersTurn() ? tryRead(newPage(HEADROOM_MARK, averageBytes(), credit())) : super.tryReadNextPage();
+        return sharedMemory().isProducersTurn() ? tryRead(newPage(HEADROOM_MARK, averageBytes(), credit()))
+                : super.tryReadNextPage();
     }
 
     /** With the cache stopped, a browser would otherwise miss messages that ActiveMQ has in memory. */
