@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# check-activemq.sh [PATTERN...]: the long checks of the agent, in both modes of paging. 50 minutes. PARTS selects among them:
+# check-activemq.sh [PATTERN...]: the long checks of the agent, in both modes of paging. 55 minutes. PARTS selects among them:
 #   published   ActiveMQ's own tests from Maven Central, or only the patterns. java/check-activemq/tests.txt runs in the first
 #               mode of PAGING, and cursor-tests.txt in each. Some of them listen on all interfaces, and one needs multicast.
 #   versions    our tests of paging, with brokers of other versions

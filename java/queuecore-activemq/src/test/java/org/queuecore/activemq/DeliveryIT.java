@@ -76,7 +76,8 @@ class DeliveryIT {
         Random random = new Random(seed);
         Path data = Files.createTempDirectory(folder, store);
         List<Traffic> all = new ArrayList<>(List.of(new Traffic("A", 3), new Traffic("B", 1), new Traffic(SAFE_TOPIC, 1)));
-        if (IS_LONG) {
+        // Derby deadlocks on ActiveMQ's table of acknowledgements if two durable subscribers commit at once.
+        if (IS_LONG && !store.equals("jdbc")) {
             all.add(new Traffic(RACY_TOPIC, 2));
         }
         for (boolean isKilled : new boolean[] {true, false}) {
