@@ -98,6 +98,7 @@ pub struct qc_store {
 unsafe impl Growing for qc_store {
     const END: usize = end_of!(discard);
 }
+const _: () = qc_store::HAS_NO_PADDING_AT_END;
 
 impl Store for qc_store {
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> std::result::Result<usize, i32> {
@@ -146,6 +147,7 @@ pub struct qc_cursor_options {
 unsafe impl Growing for qc_cursor_options {
     const END: usize = end_of!(hard_limit);
 }
+const _: () = qc_cursor_options::HAS_NO_PADDING_AT_END;
 
 impl From<qc_cursor_options> for Options {
     fn from(given: qc_cursor_options) -> Options {
@@ -490,6 +492,7 @@ pub struct qc_cursor_stats {
 unsafe impl Growing for qc_cursor_stats {
     const END: usize = end_of!(last_wait);
 }
+const _: () = qc_cursor_stats::HAS_NO_PADDING_AT_END;
 
 /// Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
 #[unsafe(no_mangle)]

@@ -42,6 +42,7 @@ pub struct qc_history_options {
 unsafe impl Growing for qc_history_options {
     const END: usize = end_of!(remember_values);
 }
+const _: () = qc_history_options::HAS_NO_PADDING_AT_END;
 
 /// What a history knows of a key.
 #[repr(C)]
@@ -103,6 +104,7 @@ pub struct qc_history_stats {
 unsafe impl Growing for qc_history_stats {
     const END: usize = end_of!(duplicates);
 }
+const _: () = qc_history_stats::HAS_NO_PADDING_AT_END;
 
 #[derive(Default)]
 pub(super) struct Published {

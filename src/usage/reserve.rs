@@ -31,7 +31,8 @@ impl Shared<Usage> {
     }
 
     /// Like `reserve`, for threads that must not block. `None`: the bytes are reserved. Otherwise any thread calls back
-    /// once, when they are or when the request has failed; `cancel` takes the returned number.
+    /// once, when they are or when the request has failed; `cancel` takes the returned number. For a future, use
+    /// `acquire_owned`.
     pub fn reserve_async(
         &self,
         bytes: u64,

@@ -25,7 +25,7 @@
 //! # Invariants
 //! 1. `total` is the usage plus all shards. Only the holder of the lock moves credit between them.
 //! 2. Shards are between 0 and their capacity. A decrease that finds afterwards that the capacity has shrunk reclaims.
-//!    `reclaim` sets the capacity to 0 before it empties a shard, so a decrease is either included or sees that.
+//!    `make_exact` sets the capacity to 0 before it empties a shard, so a decrease is either included or sees that.
 //! 3. `low` is the real lower bound plus the capacity of all shards, and of one more for credit on its way. So while
 //!    `low <= total < high`, the usage is within `State::bounds`, `percents` and `percent`.
 //! 4. A call that moves `total` out of the bounds returns [`Service::Needed`]. The service *settles*: it sets new bounds.

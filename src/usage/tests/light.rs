@@ -146,3 +146,18 @@ fn a_hopeless_request_that_is_repeated_seldom_stops_the_others() {
     }
     assert!((1..6_000).contains(&refusals), "{refusals} of 60,000");
 }
+
+#[test]
+fn a_request_that_moves_in_front_of_a_hold_gets_one_too() {
+    let broker = played_tracker(LIMIT, None);
+    let queue = played_tracker(LIMIT / 2, Some(&broker));
+    broker.set_stall_timeout(Duration::from_secs(2));
+    queue.increase(LIMIT / 2).and_then(|()| broker.increase(LIMIT / 2)).unwrap();
+    let _requests = (request(&queue, LIMIT / 2), request(&broker, LIMIT));
+    let small = request(&broker, 200);
+    broker.decrease(200).unwrap();
+    wait(&broker, 1_000);
+    broker.increase(LIMIT / 2).and_then(|()| queue.decrease(LIMIT / 2)).unwrap();
+    wait(&broker, 1);
+    assert!(!small());
+}

@@ -53,7 +53,7 @@ pub(in crate::usage) struct First {
     is_crowded: bool,
     is_held: bool,
     /// For how long others have waited since the last progress.
-    in_vain: Duration,
+    pub in_vain: Duration,
     is_for_cursor: bool,
     /// The address of the level that has refused it before this one, or 0.
     moved_from: usize,

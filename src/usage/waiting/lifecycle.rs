@@ -197,7 +197,7 @@ impl Shared<Usage> {
     }
 
     /// Ends the registered requests for which there is an outcome. All are doomed first, since the end of one can make room
-    /// for the next. A callback that dooms no more of them leaves them to the call that runs it, and so does not recurse.
+    /// for the next. A callback that dooms no more of them leaves them to the call that has doomed them, and so does not recurse.
     /// Another thread helps, since that callback may be waiting for it.
     fn end_all(&self, doom: Doom, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
         let mut has_doomed = false;

@@ -181,6 +181,13 @@ impl Waiters {
         } else if self.fairness.first.as_ref().is_none_or(|first| first.place != place)
             && let Some(node) = self.requests.oldest(|keys| keys.place <= place)
         {
+            // An older request from another level may displace the first one, which has neither stalled nor been given up then.
+            let is_displaced = self.fairness.first.as_ref().is_some_and(|first| self.is_queued(first.ticket));
+            self.fairness
+                .first
+                .iter_mut()
+                .filter(|_| is_displaced)
+                .for_each(|first| first.in_vain = Duration::ZERO);
             self.fairness.begin(&node.value, place, counter);
         }
     }

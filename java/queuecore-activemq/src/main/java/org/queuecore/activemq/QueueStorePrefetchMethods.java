@@ -87,7 +87,8 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
             return false;
         }
         Message message = node.getMessage();
-        if (!batchList.contains(node)) {
+        // The list compares IDs, so it also has the original of a duplicate, and a message that a read has found first.
+        if (!cacheEnabled || !batchList.contains(node)) {
             awaitStore(message);
             cachedMessages.addUncached(message.getMessageId().getFutureOrSequenceLong());
         } else if (!hasGapInCache()) {

@@ -289,6 +289,20 @@ class PagingRulesIT {
     @Test
     @Tag("jdbc")
     @Tag("slow")
+    void aDuplicateOfACachedMessageStrandsNoBacklog() throws Exception {
+        broker.start(folder, "store=jdbc", "mebibytes=1");
+        fill(broker, "SOURCE", 1);
+        assertEquals(1, broker.number("copy", "SOURCE", "WORK"));
+        try (Endpoint sender = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
+            sender.sendRange(1, 150);
+        }
+        assertEquals(1, broker.number("copy", "SOURCE", "WORK"));
+        drain(broker, "WORK", 150);
+    }
+
+    @Test
+    @Tag("jdbc")
+    @Tag("slow")
     void jdbcGoesOnAtEachLevel() throws Exception {
         broker.start(folder, "store=jdbc", "mebibytes=4", "useCache=false");
         for (int percent : new int[] {94, 100}) {
