@@ -103,9 +103,12 @@ impl<T> Shared<T> {
     #[inline(never)]
     unsafe fn free(&self) {
         tsan::acquire(self.references());
-        // SAFETY: as the caller promises. The value moves out of the block, which is then freed.
-        let Counted { heap, value, .. } = unsafe { self.0.read() };
-        drop(value);
+        let counted = self.0.as_ptr();
+        // SAFETY: as the caller promises. The value is dropped where it lies, since a chain of them recurses through here.
+        let heap = unsafe {
+            std::ptr::drop_in_place(&raw mut (*counted).value);
+            (&raw const (*counted).heap).read()
+        };
         // SAFETY: `new` allocated the block from this heap with this layout.
         unsafe { heap.deallocate(self.0.cast(), Layout::new::<Counted<T>>()) };
     }
