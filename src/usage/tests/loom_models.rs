@@ -646,6 +646,22 @@ fn the_timer_keeps_no_tracker_without_futures() {
     });
 }
 
+/// One thread only: a model is the one place where no timer runs by itself.
+#[test]
+fn the_timer_rings_twice_as_many_futures_each_time() {
+    model(1, || {
+        let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
+        usage.change(10);
+        let _futures = [8, 2, 2, 2, 2, 2, 2, 2]
+            .map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), task.clone().into()));
+        usage.change(-4);
+        for rung in [1, 3, 7] {
+            waiting::timer::ring_all();
+            assert_eq!(task.0.load(SeqCst), rung);
+        }
+    });
+}
+
 /// Another thread takes the free bytes for a moment, while the future answers.
 #[test]
 fn a_future_that_has_answered_is_rung_again() {
