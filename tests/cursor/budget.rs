@@ -82,6 +82,7 @@ fn leaving_calls_no_on_ready_but_the_next_call_of_any_cursor_does() {
     batch.pull_all();
     leaving.leave();
     assert!(!batch.is_ready());
+    assert_eq!(batch.pull(1), Err(Wait::Parent), "a pull that could succeed would have missed its on_ready");
     others[0].push(1);
     assert!(batch.is_ready());
     batch.pull_all();
@@ -155,11 +156,11 @@ fn consumers_that_return_most_of_their_prefetch_load_each_message_twice_at_most(
     assert!(queues.iter().all(|queue| queue.cursor.stats().loaded <= 2 * 500));
 }
 
-/// Two queues that hold a message each, and whose next one the rest of the budget is too small for.
-fn waiting_for_large_messages(sizes: [u64; 2]) -> [Queue; 2] {
+/// Two queues that hold a message of the `first` size, and whose next one the rest of the budget is too small for.
+fn waiting_for_large_messages(first: u64, sizes: [u64; 2]) -> [Queue; 2] {
     let broker = tracker(100 * MIB, None);
     broker.increase(100 * MIB).unwrap();
-    let mut queues = sizes.map(|_| Queue::new(&broker, 1, KIB));
+    let mut queues = sizes.map(|_| Queue::new(&broker, 1, first));
     queues.iter_mut().for_each(Queue::pull_all);
     for (queue, size) in queues.iter_mut().zip(sizes) {
         queue.disk.message_bytes.set(size);
@@ -171,7 +172,7 @@ fn waiting_for_large_messages(sizes: [u64; 2]) -> [Queue; 2] {
 
 #[test]
 fn calls_of_waiting_queues_do_not_wake_each_other() {
-    let mut queues = waiting_for_large_messages([10 * MIB; 2]);
+    let mut queues = waiting_for_large_messages(MIB / 2, [9_500 * KIB; 2]);
     for at in [0, 1, 0] {
         queues[at].push(1);
         assert!(!queues.iter().any(Queue::is_ready));
@@ -180,7 +181,7 @@ fn calls_of_waiting_queues_do_not_wake_each_other() {
 
 #[test]
 fn a_message_beyond_the_budget_takes_no_turn() {
-    let queues = waiting_for_large_messages([20 * MIB; 2]);
+    let queues = waiting_for_large_messages(KIB, [20 * MIB; 2]);
     let broker = queues[0].usage.parent().unwrap();
     let _others = empty_queues(broker, 100, KIB);
     take_first_half(broker);

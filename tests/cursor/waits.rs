@@ -223,3 +223,39 @@ fn a_pull_that_waits_completes_no_future_of_another_task() {
     cursor.push(Message { sequence: 1, ..Message::default() }, false).unwrap();
     assert_eq!(poll(), [Poll::Ready(()); 2]);
 }
+
+#[test]
+fn a_hard_limit_waits_for_a_message_as_large_as_the_limit() {
+    let broker = tracker(MIB, None);
+    broker.increase(MIB / 2).unwrap();
+    let mut queue = Queue::new(&broker, 1, MIB).with_hard_limit();
+    assert_eq!(queue.pull(1), Err(Wait::Parent));
+    broker.decrease(MIB / 2).unwrap();
+    assert_eq!(queue.pull(1), Ok(1));
+}
+
+#[test]
+fn room_that_was_granted_stays_until_the_pull_unless_the_queue_needs_none() {
+    let broker = broker(GIB);
+    let mut queue = take_first_half(&broker);
+    broker.decrease(GIB / 2).unwrap();
+    let reserved = || bytes(&broker) - borrowed(&broker) - GIB / 2;
+    queue.ack(1);
+    assert!(queue.is_ready() && reserved() > 0);
+    queue.ack_all();
+    assert_eq!(reserved(), 0);
+}
+
+#[test]
+fn a_queue_that_producers_fill_gets_a_message_while_its_consumers_hold_none() {
+    let mut queue = Queue::new(&broker(0), 10, KIB);
+    queue.usage.increase(64 * MIB).unwrap();
+    assert_eq!(queue.pull(1), Ok(1));
+}
+
+#[test]
+fn a_queue_whose_consumers_hold_nothing_gets_a_message_beyond_the_budget() {
+    let broker = tracker(MIB, None);
+    broker.increase(MIB).unwrap();
+    assert_eq!(Queue::new(&broker, 1, MIB).pull(1), Ok(1));
+}
