@@ -53,7 +53,10 @@ check_headers() {
     local flags=(-fsyntax-only -Wall -Wextra -Werror -Wno-deprecated-declarations
         -I"$today/include" -I"$today/bindings/blazingmq" -I"$today/tests/blazingmq/bde")
     find "${folders[@]}" -name '*.c' -print0 | xargs -0 gcc -std=c99 "${flags[@]}"
-    find "${folders[@]}" -name '*.cpp' -print0 | xargs -0 -n 1 -P "$(nproc)" g++ -std=c++17 "${flags[@]}"
+    find "${folders[@]}" -name '*.cpp' -not -path '*/backlog/*' -print0 | xargs -0 -n 1 -P "$(nproc)" g++ -std=c++17 "${flags[@]}"
+    # The backlog header wraps one of BlazingMQ's, so it needs folders of its own.
+    find tests -path '*/backlog/*.cpp' -print0 | xargs -0 --no-run-if-empty g++ -std=c++17 \
+        -I"$today/bindings/blazingmq/backlog" -Itests/blazingmq/bmq "${flags[@]}"
 }
 
 # No public item of its crate has changed, and no struct or enum has grown.
