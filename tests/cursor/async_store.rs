@@ -150,3 +150,13 @@ fn hard_limits_that_claim_the_whole_budget_still_read_many_messages() {
     let loaded: u64 = queues.iter().map(|queue| queue.cursor.stats().loaded).sum();
     assert!(loaded > 100 * reads, "{loaded} messages in {reads} reads");
 }
+
+#[test]
+fn a_read_that_nobody_waits_for_gives_back_the_room_that_it_has_not_used() {
+    let broker = broker(0);
+    let mut queue = Queue::new(&broker, 1, KIB).with_async_store();
+    queue.pull_all();
+    queue.leave();
+    queue.finish_read();
+    assert_eq!(bytes(&broker), KIB);
+}

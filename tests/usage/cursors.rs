@@ -116,6 +116,13 @@ fn a_limit_changes_while_a_pull_begins_to_wait_for_more_than_the_limit() {
     change_limit_during_pull(|| Consumer::new(true, 0, EndlessStore(size)));
 }
 
+/// Only a loan can serve this pull, and by the old limit it has asked for none.
+#[test]
+fn a_limit_changes_while_a_pull_begins_to_wait_for_more_than_the_budget() {
+    let size = |sequence| if sequence == 1 { 10 } else { 2 * LIMIT as u32 };
+    change_limit_during_pull(|| Consumer::new(true, 100 * LIMIT, EndlessStore(size)));
+}
+
 /// With a parent, the request of a full queue is listed twice, and a new limit can come in between.
 #[test]
 fn a_new_limit_of_the_queue_does_not_fail_a_pull() {
