@@ -152,6 +152,7 @@ fn a_request_that_moves_in_front_of_a_hold_gets_one_too() {
     let broker = played_tracker(LIMIT, None);
     let queue = played_tracker(LIMIT / 2, Some(&broker));
     broker.set_stall_timeout(Duration::from_secs(2));
+    broker.tick();
     queue.increase(LIMIT / 2).and_then(|()| broker.increase(LIMIT / 2)).unwrap();
     let _requests = (request(&queue, LIMIT / 2), request(&broker, LIMIT));
     let small = request(&broker, 200);
