@@ -1,11 +1,11 @@
 //! The functions of `linux.rs`, from Rust's standard library alone.
 
-use super::{Count, Instant, Ordering::Relaxed};
+use super::{Instant, Ordering::Relaxed, Tally};
 use std::sync::LazyLock;
 
 /// Threads get the numbers of the processors in turn, and keep them.
 pub(super) fn current_processor() -> usize {
-    static THREADS: Count = Count::new(0);
+    static THREADS: Tally = Tally::new(0);
     thread_local! {
         static NUMBER: usize = THREADS.fetch_add(1, Relaxed) % processors();
     }
