@@ -106,7 +106,6 @@ test-install: build ## Install from the sources with the lines of docs/packages.
 .PHONY: test-all test-loom-long test-random test-tsan test-asan fuzz check-activemq nightly
 host = $(shell rustc -vV | sed -n 's/^host: //p')
 test-asan: export RUSTFLAGS := -Zsanitizer=address
-test-asan: export CARGO_PROFILE_RELEASE_LTO := off
 asan = --release --locked --quiet --target $(host) --target-dir $(target)/asan
 fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
@@ -155,9 +154,9 @@ bench: bench-history bench-usage bench-cursor bench-blazingmq ## All of these ex
 bench-history: bench-deps ## Against BlazingMQ's map, std, boost and hashbrown
 	@benches/history/run.sh
 
-bench-usage: build bench-deps ## Against an atomic number and a lock; simulated CPUs, the limit, waiters, single calls
+bench-usage: build bench-deps ## Against an atomic number and a lock; the limit, waiters, single calls. THREADS=1,8,32,64 sets the threads
 	@$(call cmake,benches/usage,bench-build/usage)
-	@cd $(target)/bench-build/usage && { ./many-cpus && ./two-threads 717 && ./two-threads 7170 && \
+	@cd $(target)/bench-build/usage && { ./per-message && ./many-cpus && ./two-threads 717 && ./two-threads 7170 && \
 		printf '\nWithout rseq:' && GLIBC_TUNABLES=glibc.pthread.rseq=0 ./two-threads 717 && ./waiters && echo; } | \
 		tee $(target)/bench/usage.txt
 	@cargo bench --locked --quiet --bench usage
@@ -172,7 +171,7 @@ bench-blazingmq: build bench-deps ## The drop-in for BlazingMQ against our reimp
 	@$(call cmake,benches/blazingmq,bench-build/blazingmq)
 	@$(target)/bench-build/blazingmq/bench-blazingmq $(target)/bench/blazingmq.json
 
-bench-java: ## The tracker for Java, and whole ActiveMQ brokers; ROWS selects some
+bench-java: ## The tracker for Java, and whole ActiveMQ brokers; ROWS selects some, THREADS and JDK vary them
 	@scripts/install-deps.sh java
 	@scripts/bench-java.sh
 

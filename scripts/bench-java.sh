@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes about 20 minutes.
+# Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes about 25 minutes.
 # ROWS is a regular expression that selects rows by name: ROWS='counters|shared' make bench-java
-# RELEASE_JAR is the agent of an earlier release: the rows jmh_* then compare with that.
+# THREADS is a list of thread counts for each row: ROWS=jmh_half THREADS=1,8,32,64 repeats the table of ActiveMQ's pull request.
+# JDK is the folder of another Java to measure on.
+# RELEASE_JAR is the agent of an earlier release: the rows jmh_* then show that too.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-$PWD/target}
@@ -9,6 +11,7 @@ scripts/build-java.sh
 mvn --batch-mode --quiet -Dstyle.color=never -f benches/java/pom.xml package
 bench=benches/java/target
 javac -d $bench/atomic -cp "$bench/lib/*" benches/java/atomic/org/apache/activemq/usage/MemoryUsage.java
-java -Drounds="${ROUNDS:-5}" -Drows="${ROWS:-}" -Drelease="${RELEASE_JAR:-}" \
+"${JDK:+$JDK/bin/}java" -Drounds="${ROUNDS:-5}" -Drows="${ROWS:-}" -Drelease="${RELEASE_JAR:-}" \
     -cp "$bench/classes:$(echo $bench/lib/*.jar | tr ' ' ':')" org.queuecore.bench.Main \
-    java/queuecore-activemq/target/queuecore-activemq-*[0-9].jar $bench/atomic "$target/bench/java.json"
+    java/queuecore-activemq/target/queuecore-activemq-*[0-9].jar java/queuecore/target/queuecore-*[0-9].jar $bench/atomic \
+    "$target/bench/java.json"

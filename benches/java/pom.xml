@@ -13,6 +13,14 @@
 
   <dependencies>
     <dependency>
+      <groupId>org.queuecore</groupId>
+      <artifactId>queuecore</artifactId>
+      <version>${project.version}</version>
+      <!-- What scripts/build-java.sh has built: it is in no repository. -->
+      <scope>system</scope>
+      <systemPath>${project.basedir}/../../java/queuecore/target/queuecore-${project.version}.jar</systemPath>
+    </dependency>
+    <dependency>
       <groupId>org.apache.activemq</groupId>
       <artifactId>activemq-kahadb-store</artifactId>
       <version>${activemq.version}</version>

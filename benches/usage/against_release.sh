@@ -16,7 +16,7 @@ rates() (
 echo "half full: today's rate divided by the release's; median and range of 31 rounds"
 for _ in {1..31}; do
     today=$(rates . "$target")
-    rates "$old" "$old/target" | join <(echo "$today") - | awk '{ print $1, $2 / $3, $2 }'
+    rates "$old" "$old/target" | join --nocheck-order <(echo "$today") - | awk '{ print $1, $2 / $3, $2 }'
 done | sort -k1,1n -k2,2g | awk '
     NR % 31 == 1 { least = $2 }
     NR % 31 == 16 { median = $2; rate = $3 }

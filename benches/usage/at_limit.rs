@@ -1,4 +1,4 @@
-//! At the limit: 16 producers and 4 consumers share 64 MiB.
+//! At the limit: producers and 4 consumers share 64 MiB.
 
 use crate::engines::{Engine, Tracker};
 use crossbeam_utils::CachePadded;
@@ -9,7 +9,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 const LIMIT: i64 = 64 << 20;
-const PRODUCERS: usize = 16;
 const CONSUMERS: usize = 4;
 const SMALLEST: i64 = 1 << 10;
 pub const LARGEST: i64 = 16 << 10;
@@ -37,10 +36,10 @@ pub fn wait<E: Engine>(engine: &E, bytes: i64) {
     engine.increase(bytes);
 }
 
-pub fn at_limit<E: Engine>(take: fn(&E, i64)) -> AtLimit {
+pub fn at_limit<E: Engine>(producers: usize, take: fn(&E, i64)) -> AtLimit {
     let engine = E::new(LIMIT, None);
-    let rings: Vec<_> = (0..PRODUCERS).map(|_| Ring::new()).collect();
-    let (stop, running, messages) = (AtomicBool::new(false), AtomicUsize::new(PRODUCERS), AtomicU64::new(0));
+    let rings: Vec<_> = (0..producers).map(|_| Ring::new()).collect();
+    let (stop, running, messages) = (AtomicBool::new(false), AtomicUsize::new(producers), AtomicU64::new(0));
     let (seconds, switches, mut waits, overshoot) = thread::scope(|scope| {
         let (engine, rings) = (&engine, &rings);
         let (stop, running, messages) = (&stop, &running, &messages);
@@ -151,7 +150,7 @@ struct Ring {
 
 impl Ring {
     fn new() -> Ring {
-        let slots = (0..(1 << 21) / PRODUCERS).map(|_| AtomicI64::new(0)).collect();
+        let slots = (0..2 * LIMIT / SMALLEST).map(|_| AtomicI64::new(0)).collect();
         Ring { slots, head: CachePadded::default(), tail: CachePadded::default() }
     }
 

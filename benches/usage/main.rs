@@ -7,19 +7,23 @@ mod at_limit;
 mod c_calls;
 mod engines;
 mod half_full;
+mod thread_counts;
 
 use at_limit::{AtLimit, LARGEST, at_limit, reserve, wait};
 use engines::{Atomic, Lock, Sharded, Tracker};
 use half_full::{beside_sleepers, half_full};
 use std::fmt::Write;
 use std::sync::Arc;
+use thread_counts::thread_counts;
 
-const THREADS: [usize; 4] = [1, 2, 4, 8];
+/// A name, a result and its unit.
+type Row = (String, f64, &'static str);
 
 fn main() {
+    let counts = thread_counts(&[1, 2, 8]);
     // For against_release.sh.
     if std::env::args().any(|argument| argument == "--tracker-only") {
-        return THREADS
+        return counts
             .into_iter()
             .for_each(|threads| println!("{threads} {}", half_full::<Tracker>(threads)));
     }
@@ -28,8 +32,7 @@ fn main() {
         "half full: millions of messages per second\n{:>9} {:>10} {:>8} {:>8} {:>8}",
         "threads", "queuecore", "atomic", "lock", "sharded"
     );
-    let mut rates = Vec::new();
-    for threads in THREADS {
+    for threads in counts {
         let run = || {
             let atomic = half_full::<Arc<Atomic>>(threads);
             let tracker = half_full::<Tracker>(threads);
@@ -46,17 +49,35 @@ fn main() {
             "{threads:>9} {tracker:>10.1} {atomic:>8.1} {lock:>8.1} {sharded:>8.1}   {ratio:.2} times the atomic"
         );
         rows.push((format!("half_full_{threads}t"), ratio, "times one atomic per level"));
-        rates.push(tracker);
     }
-    rows.push(("scaling_1_to_2".to_owned(), rates[1] / rates[0], "times"));
 
-    println!("\nat the limit: 16 producers, 4 consumers, 64 MiB");
+    for producers in thread_counts(&[16]) {
+        rows.extend(compare_at_limit(producers));
+    }
+
+    let [cost] = medians(3, || [beside_sleepers(5000) / beside_sleepers(0)]);
+    rows.push(("sleepers_5000_cost".to_owned(), cost, "times the cost without sleeping threads"));
+    let [c_call] = medians(15, || [c_calls::c_call()]);
+    rows.push(("c_call_vs_std_atomic".to_owned(), c_call, "times one atomic addition per level"));
+    rows.push(("unused_tracker_bytes".to_owned(), c_calls::unused_tracker_bytes(), "bytes"));
+
+    println!();
+    rows.iter().for_each(|(name, value, unit)| println!("{name:<30} {value:>8.2}  {unit}"));
+    write(&rows);
+}
+
+fn compare_at_limit(producers: usize) -> [Row; 6] {
+    println!("\nat the limit: {producers} producers, 4 consumers, 64 MiB");
     println!(
         "{:>22} {:>11} {:>9} {:>10} {:>11} {:>10}",
         "", "messages/s", "switches", "p99.9 ms", "longest ms", "overshoot"
     );
     let run = || {
-        let runs = [at_limit(wait::<Arc<Atomic>>), at_limit(reserve), at_limit(wait::<Tracker>)];
+        let runs = [
+            at_limit(producers, wait::<Arc<Atomic>>),
+            at_limit(producers, reserve),
+            at_limit(producers, wait::<Tracker>),
+        ];
         runs.map(|run| [run.rate, run.switches, run.p999, run.longest, run.overshoot])
     };
     let runs: Vec<_> = (0..5).map(|_| run()).collect();
@@ -71,33 +92,18 @@ fn main() {
             run.rate, run.switches, run.p999, run.longest, run.overshoot
         );
     }
-    rows.push(("limit_reserve".to_owned(), reserve.rate / atomic.rate, "times one atomic"));
-    rows.push(("limit_wait".to_owned(), wait.rate / atomic.rate, "times one atomic"));
-    rows.push(("limit_wait_p999".to_owned(), wait.p999 / atomic.p999, "times one atomic; less is better"));
-    rows.push((
-        "limit_reserve_p999".to_owned(),
-        reserve.p999 / atomic.p999,
-        "times one atomic; less is better",
-    ));
-    rows.push(("limit_reserve_overshoot_bytes".to_owned(), reserve.overshoot, "bytes"));
-    rows.push((
-        "limit_wait_overshoot_messages".to_owned(),
-        wait.overshoot / LARGEST as f64,
-        "largest messages of all producers",
-    ));
-
-    let [cost] = medians(3, || [beside_sleepers(5000) / beside_sleepers(0)]);
-    rows.push(("sleepers_5000_cost".to_owned(), cost, "times the cost without sleeping threads"));
-    let [c_call] = medians(15, || [c_calls::c_call()]);
-    rows.push(("c_call_vs_std_atomic".to_owned(), c_call, "times one atomic addition per level"));
-    rows.push(("unused_tracker_bytes".to_owned(), c_calls::unused_tracker_bytes(), "bytes"));
-
-    println!();
-    rows.iter().for_each(|(name, value, unit)| println!("{name:<30} {value:>8.2}  {unit}"));
-    write(&rows);
+    let row = |name, value, unit| (format!("limit_{name}_{producers}t"), value, unit);
+    [
+        row("reserve", reserve.rate / atomic.rate, "times one atomic"),
+        row("wait", wait.rate / atomic.rate, "times one atomic"),
+        row("wait_p999", wait.p999 / atomic.p999, "times one atomic; less is better"),
+        row("reserve_p999", reserve.p999 / atomic.p999, "times one atomic; less is better"),
+        row("reserve_overshoot", reserve.overshoot, "bytes"),
+        row("wait_overshoot", wait.overshoot / LARGEST as f64, "largest messages of all producers"),
+    ]
 }
 
-fn write(rows: &[(String, f64, &str)]) {
+fn write(rows: &[Row]) {
     let mut json = String::from("{\"rows\": [");
     for (index, (name, value, unit)) in rows.iter().enumerate() {
         let comma = if index == 0 { "" } else { "," };

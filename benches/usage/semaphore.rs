@@ -1,5 +1,7 @@
-//! `cargo bench --bench semaphore --features async`: owned reservations against tokio's owned permits, on two threads.
+//! `cargo bench --bench semaphore --features async`: owned reservations against tokio's owned permits.
 #![allow(clippy::expect_used, reason = "a benchmark")]
+
+mod thread_counts;
 
 use queuecore::usage::{Options, Usage};
 use queuecore::{Heap, Shared};
@@ -60,8 +62,12 @@ fn seconds(runtime: &Runtime, limiter: impl Limiter, producers: u64, release: Re
 }
 
 fn main() {
-    let runtime = Builder::new_multi_thread().worker_threads(2).build().expect("threads");
-    println!("acquire and release 1 KiB: times the rate of tokio's semaphore; median and range of 9 rounds");
+    thread_counts::thread_counts(&[2]).into_iter().for_each(compare);
+}
+
+fn compare(threads: usize) {
+    let runtime = Builder::new_multi_thread().worker_threads(threads).build().expect("threads");
+    println!("1 KiB on {threads} threads: times the rate of tokio's semaphore; median and range of 9 rounds");
     for (name, limit, producers, release) in [
         ("below the limit, 2 tasks", 64 << 20, 2, Release::AtOnce),
         ("below the limit, 20 tasks", 640 << 20, 20, Release::AtOnce),

@@ -1,6 +1,8 @@
 // One thread adds and another subtracts, on a queue below a broker that is half full: the rate of queuecore through its shared
-// library, as a multiple of that of one inlined atomic number per level. The argument is the limit in MiB.
+// library, as a multiple of that of one inlined atomic number per level. The argument is the limit in MiB for each
+// such pair of threads.
 #include "spread.hpp"
+#include "thread_counts.hpp"
 #include <queuecore.hpp>
 
 #include <atomic>
@@ -35,10 +37,11 @@ class Atomic {
 // Only `plain` leaves the threads to the scheduler. It may run both on one processor, where nothing contends.
 enum class Shape { plain, pinned, reserve, is_below, percent };
 
-// Pins the calling thread to the first or the second of its processors.
+// Pins the calling thread to one of its processors. The index wraps around.
 void pin(int index) {
     cpu_set_t set;
     if (sched_getaffinity(0, sizeof set, &set) != 0) std::abort();
+    index %= CPU_COUNT(&set);
     for (int cpu = 0; cpu < CPU_SETSIZE; ++cpu) {
         if (CPU_ISSET(cpu, &set) && index-- != 0) CPU_CLR(cpu, &set);
     }
@@ -54,16 +57,14 @@ bool produce(Tracker& queue, Tracker& broker, std::uint64_t bytes) {
     return true;
 }
 
-// Messages per second. The threads tell each other of whole batches, so that this costs little beside the counting.
+constexpr int batch = 256, batches_in_flight = 3, batches = 4000;
+
+// A producer and its consumer tell each other of whole batches, so that this costs little beside the counting.
 template <Shape shape, typename Tracker>
-double rate(std::uint64_t limit, std::uint64_t bytes) {
-    constexpr int batch = 256, batches_in_flight = 3, batches = 4000;
-    Tracker broker(limit), queue(limit, &broker);
-    queue.increase(limit / 1000 * 455);
+void run_pair(int pair, Tracker& queue, Tracker& broker, std::uint64_t bytes) {
     alignas(128) std::atomic<int> produced{0}, consumed{0};
-    const auto start = Clock::now();
     std::thread producer([&, bytes] {
-        if (shape != Shape::plain) pin(0);
+        if (shape != Shape::plain) pin(2 * pair);
         for (int done = 0; done < batches; produced.store(++done, std::memory_order_release)) {
             while (done - consumed >= batches_in_flight) std::this_thread::yield();
             for (int i = 0; i < batch; ++i) {
@@ -71,27 +72,37 @@ double rate(std::uint64_t limit, std::uint64_t bytes) {
             }
         }
     });
-    std::thread consumer([&, bytes] {
-        if (shape != Shape::plain) pin(1);
-        for (int done = 0; done < batches; consumed.store(++done, std::memory_order_release)) {
-            while (done == produced) std::this_thread::yield();
-            for (int i = 0; i < batch; ++i) queue.decrease(bytes);
-        }
-    });
+    if (shape != Shape::plain) pin(2 * pair + 1);
+    for (int done = 0; done < batches; consumed.store(++done, std::memory_order_release)) {
+        while (done == produced) std::this_thread::yield();
+        for (int i = 0; i < batch; ++i) queue.decrease(bytes);
+    }
     producer.join();
-    consumer.join();
-    return batch * batches / std::chrono::duration<double>(Clock::now() - start).count();
+}
+
+// Messages per second.
+template <Shape shape, typename Tracker>
+double rate(int pairs, std::uint64_t limit, std::uint64_t bytes) {
+    Tracker broker(limit), queue(limit, &broker);
+    queue.increase(limit / 1000 * 455);
+    const auto start = Clock::now();
+    std::vector<std::thread> consumers;
+    for (int pair = 0; pair < pairs; ++pair) {
+        consumers.emplace_back([&, pair] { run_pair<shape>(pair, queue, broker, bytes); });
+    }
+    for (std::thread& consumer : consumers) consumer.join();
+    return 1.0 * pairs * batch * batches / std::chrono::duration<double>(Clock::now() - start).count();
 }
 
 template <Shape shape>
-void row(const char* name, std::uint64_t limit) {
+void row(const char* name, int pairs, std::uint64_t limit) {
     std::printf("%-10s", name);
     std::vector<double> nanoseconds;
     for (const std::uint64_t kib : {1, 10, 100}) {
         std::vector<double> ratios(7);
         for (double& ratio : ratios) {
-            const double ours = rate<shape, queuecore::Usage>(limit, kib << 10);
-            ratio = ours / rate<shape, Atomic>(limit, kib << 10);
+            const double ours = rate<shape, queuecore::Usage>(pairs, limit, kib << 10);
+            ratio = ours / rate<shape, Atomic>(pairs, limit, kib << 10);
             nanoseconds.push_back(1e9 / ours);
         }
         print_spread(ratios);
@@ -103,12 +114,16 @@ void row(const char* name, std::uint64_t limit) {
 } // namespace
 
 int main(int count, char** arguments) {
-    const std::uint64_t mib = count > 1 ? std::stoull(arguments[1]) : 717;
-    std::printf("\none thread adds, another subtracts, limit %lu MiB: times one atomic number per level\n", mib);
-    std::printf("%17s %23s %23s %31s\n", "1 KiB", "10 KiB", "100 KiB", "ns per message");
-    row<Shape::plain>("increase", mib << 20);
-    row<Shape::pinned>("pinned", mib << 20);
-    row<Shape::reserve>("reserve", mib << 20);
-    row<Shape::is_below>("is_below", mib << 20);
-    row<Shape::percent>("percent", mib << 20);
+    const std::uint64_t mib_per_pair = count > 1 ? std::stoull(arguments[1]) : 717;
+    for (const int threads : thread_counts("2")) {
+        const int pairs = (threads + 1) / 2;
+        const std::uint64_t mib = mib_per_pair * pairs;
+        std::printf("\n%d threads add and %d subtract, limit %lu MiB: times one atomic number per level\n", pairs, pairs, mib);
+        std::printf("%17s %23s %23s %31s\n", "1 KiB", "10 KiB", "100 KiB", "ns per message");
+        row<Shape::plain>("increase", pairs, mib << 20);
+        row<Shape::pinned>("pinned", pairs, mib << 20);
+        row<Shape::reserve>("reserve", pairs, mib << 20);
+        row<Shape::is_below>("is_below", pairs, mib << 20);
+        row<Shape::percent>("percent", pairs, mib << 20);
+    }
 }

@@ -3,10 +3,13 @@ package org.apache.activemq.usage;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * ActiveMQ's class with one {@code AtomicLong} per level, as proposed to ActiveMQ: a thread takes the lock only if it
- * changes the percentage. The benchmark puts it before the original on the class path.
+ * Our reimplementation of ActiveMQ's pull request 2671, with one {@code AtomicLong} per level: a thread takes the lock only if
+ * it changes the percentage. The benchmark puts it before the original on the class path.
  */
 public class MemoryUsage extends Usage<MemoryUsage> {
+    /** The pull request calls ActiveMQ's {@code caclPercentUsage}, which also divides by the step of the percentage. */
+    private static final boolean DIVIDES_ONCE = Boolean.getBoolean("dividesOnce");
+
     private final AtomicLong usage = new AtomicLong();
     private volatile int percent;
 
@@ -63,6 +66,9 @@ public class MemoryUsage extends Usage<MemoryUsage> {
 
     @Override
     protected int caclPercentUsage() {
+        if (!DIVIDES_ONCE) {
+            return super.caclPercentUsage();
+        }
         long limit = getLimiter().getLimit();
         return limit == 0 ? 0 : (int) (usage.get() * 100 / limit);
     }

@@ -1,5 +1,7 @@
 package org.queuecore.bench;
 
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import org.apache.activemq.usage.MemoryUsage;
 import org.openjdk.jmh.annotations.Benchmark;
@@ -11,37 +13,48 @@ import org.openjdk.jmh.annotations.Scope;
 import org.openjdk.jmh.annotations.Setup;
 import org.openjdk.jmh.annotations.State;
 import org.openjdk.jmh.infra.ThreadParams;
-import org.openjdk.jmh.runner.Runner;
-import org.openjdk.jmh.runner.options.OptionsBuilder;
-import org.openjdk.jmh.runner.options.TimeValue;
-import org.openjdk.jmh.runner.options.VerboseMode;
 
 /** What a broker does with its counters for each message. 16 destinations share the broker's limit. */
 @BenchmarkMode(Mode.Throughput)
 @OutputTimeUnit(TimeUnit.SECONDS)
 public class CounterBench {
-    private static final long LIMIT = 123_000_000_000L;
-    private static final int MESSAGE_BYTES = 1024;
+    static final long LIMIT = 123_000_000_000L;
+    static final int MESSAGE_BYTES = 1024;
+    static final int DESTINATIONS = 16;
+    static final long HALF_FULL = LIMIT / 1000 * 485;
 
     /** The counters of all threads. */
     @State(Scope.Benchmark)
     public static class Counters {
-        /** Half full, or so that each message crosses the limit. */
-        @Param({"half", "limit"})
+        /** Half full; each message crosses the limit; that after a producer has waited; or that with a listener. */
+        @Param({"half", "limit", "waited", "listener"})
         public String usage;
 
         private final MemoryUsage parent = new MemoryUsage(null, "parent");
-        private final MemoryUsage[] children = new MemoryUsage[16];
+        private final MemoryUsage[] children = new MemoryUsage[DESTINATIONS];
 
         @Setup
-        public void create() {
+        public void create() throws InterruptedException {
             parent.setLimit(LIMIT);
             parent.start();
             for (int i = 0; i < children.length; i++) {
                 children[i] = new MemoryUsage(parent, "child");
                 children[i].start();
             }
-            parent.increaseUsage(usage.equals("half") ? LIMIT / 1000 * 485 : LIMIT - MESSAGE_BYTES / 2);
+            parent.increaseUsage(usage.equals("half") ? HALF_FULL : LIMIT - MESSAGE_BYTES / 2);
+            if (usage.equals("waited")) {
+                parent.increaseUsage(MESSAGE_BYTES);
+                parent.waitForSpace(1);
+                parent.decreaseUsage(MESSAGE_BYTES);
+            } else if (usage.equals("listener")) {
+                // It drops the events, whose delivery would cost far more than the counting.
+                parent.setExecutor(new ThreadPoolExecutor(0, 1, 0, TimeUnit.SECONDS, new SynchronousQueue<>()) {
+                    @Override
+                    public void execute(Runnable event) {
+                    }
+                });
+                parent.addUsageListener((level, from, to) -> { });
+            }
         }
     }
 
@@ -70,18 +83,6 @@ public class CounterBench {
 
     /** Prints the messages per second. Arguments: usage, threads. */
     public static void main(String[] args) throws Exception {
-        // This virtual machine was started for one measurement, so JMH need not start another one.
-        Runner runner = new Runner(new OptionsBuilder()
-                .include(CounterBench.class.getName())
-                .param("usage", args[0])
-                .threads(Integer.parseInt(args[1]))
-                .forks(0)
-                .warmupIterations(6)
-                .warmupTime(TimeValue.milliseconds(500))
-                .measurementIterations(3)
-                .measurementTime(TimeValue.milliseconds(300))
-                .verbosity(VerboseMode.SILENT)
-                .build());
-        System.out.println("result " + runner.run().iterator().next().getPrimaryResult().getScore());
+        Jmh.printRate(CounterBench.class, args[0], Integer.parseInt(args[1]));
     }
 }

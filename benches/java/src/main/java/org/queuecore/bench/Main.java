@@ -1,147 +1,113 @@
 package org.queuecore.bench;
 
 import java.io.IOException;
-import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
-import java.util.Locale;
-import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.queuecore.bench.Row.Unit;
 
-/**
- * Compares ActiveMQ as it is, with one {@code AtomicLong} per level, and with the agent. Each measurement has a virtual
- * machine of its own. The engines take turns, so that all of them suffer from the same disturbances.
- */
+/** Compares ActiveMQ as it is, with the {@code AtomicLong} of its pull request, and with the agent. */
 public final class Main {
-    private static final int ROUNDS = Integer.getInteger("rounds", 5);
-    private static final Pattern ROWS = Pattern.compile(System.getProperty("rows", ""));
-    private static final Pattern RESULT = Pattern.compile("^result (.*)$", Pattern.MULTILINE);
+    private final Engine unchanged = new Engine("unchanged", "");
+    private final Engine pullRequest;
+    private final Engine dividingOnce;
+    private final Engine agent;
+    private final Engine countingAgent;
+    private final Engine tracker;
+    private final List<Row> rows = new ArrayList<>();
 
-    private final String[] unchanged;
-    private final String[] atomic;
-    private final String[] agent;
-    private final String[] countingAgent;
-    private final List<String> rows = new ArrayList<>();
-
-    private Main(String agentJar, String atomicClasses) throws IOException {
-        String classPath = System.getProperty("java.class.path");
-        unchanged = new String[] {"-cp", classPath};
-        atomic = new String[] {"-cp", atomicClasses + ":" + classPath};
-        agent = new String[] {"-javaagent:" + agentJar, "-cp", classPath};
+    private Main(String agentJar, String trackerJar, String atomicClasses) throws IOException {
+        pullRequest = new Engine("pull request", atomicClasses);
+        dividingOnce = new Engine("dividing once", atomicClasses, "-DdividesOnce=true");
+        agent = new Engine("agent", "", "-javaagent:" + agentJar);
+        tracker = new Engine("UsageTracker", trackerJar);
         Path countingClasses = Path.of(atomicClasses).resolveSibling("counting");
         SharedWrites.writeCountingTracker(agentJar, countingClasses);
-        countingAgent = new String[] {"-javaagent:" + agentJar, "-cp", countingClasses + ":" + classPath};
+        countingAgent = new Engine("agent", countingClasses.toString(), "-javaagent:" + agentJar);
     }
 
-    /** Arguments: the agent's jar, the folder with the atomic {@code MemoryUsage}, the file for the results. */
+    /** Arguments: the agent's jar, the tracker's jar, the folder with the atomic {@code MemoryUsage}, the file for the results. */
     public static void main(String[] args) throws Exception {
-        Main main = new Main(args[0], args[1]);
-        for (int threads : new int[] {1, 2, 4, 8}) {
-            main.compareCounters("jmh_" + threads + "t", "half", threads);
+        Main main = new Main(args[0], args[1], args[2]);
+        main.addCounters();
+        main.addBrokers();
+        System.out.println("Java " + Runtime.version());
+        Pattern wanted = Pattern.compile(System.getProperty("rows", ""));
+        List<String> results = new ArrayList<>();
+        for (Row row : main.rows) {
+            if (wanted.matcher(row.name).find()) {
+                results.addAll(row.run());
+            }
         }
-        main.compareCounters("jmh_limit_4t", "limit", 4);
-        for (int threads : new int[] {1, 8, 22}) {
-            main.compareBrokers("broker_topic_" + threads + "t", "topic", threads);
-        }
-        main.compareBrokers("broker_limit_16t", "limit", 16);
-        main.compare("broker_same_engine", BrokerBench.class, "topic", 8, main.unchanged, main.unchanged);
-        for (int queues : new int[] {16, 160}) {
-            main.compare("counters_" + queues + "_queues", QueueCounterBench.class, "queue", queues, main.agent, main.atomic);
-        }
-        main.countSharedWrites("shared_writes_counters", QueueCounterBench.class, 16);
-        main.compareBrokers("broker_queue_8t", "queue", 8);
-        main.countSharedWrites("shared_writes_broker", BrokerBench.class, 8);
-        String[] uncached = {"-Duncached=true", main.unchanged[0], main.unchanged[1]};
-        main.compare("uncached_queue_8t", BrokerBench.class, "queue", 8, uncached, main.unchanged);
-        main.compare("uncached_synced_8t", BrokerBench.class, "synced", 8, uncached, main.unchanged);
-        main.countParks("parks_topic_600t", 600);
-        Path file = Path.of(args[2]);
+        Path file = Path.of(args[3]);
         Files.createDirectories(file.toAbsolutePath().getParent());
-        Files.writeString(file, "{\"rows\": [\n" + String.join(",\n", main.rows) + "\n]}\n");
+        Files.writeString(file, "{\"rows\": [\n" + String.join(",\n", results) + "\n]}\n");
     }
 
-    private void compareCounters(String name, String usage, int threads) throws Exception {
+    private void addCounters() {
         String release = System.getProperty("release", "");
-        String[] other = release.isEmpty() ? atomic : new String[] {"-javaagent:" + release, unchanged[0], unchanged[1]};
-        compare(name, CounterBench.class, usage, threads, agent, other);
-    }
-
-    private void compareBrokers(String name, String workload, int producers) throws Exception {
-        compare(name, BrokerBench.class, workload, producers, agent, atomic, unchanged);
-    }
-
-    /** Reports the first engine against the best of the others. */
-    private void compare(String name, Class<?> bench, String workload, int threads, String[]... engines) throws Exception {
-        if (ROWS.matcher(name).find()) {
-            double[][] rates = measure(bench, workload, threads, engines);
-            double best = Arrays.stream(rates).skip(1).mapToDouble(Main::median).max().orElseThrow();
-            report(name, median(rates[0]) / best, "times");
-            System.out.print("; thousand messages/s:");
-            for (double[] rate : rates) {
-                System.out.printf(Locale.ROOT, " %.1f (%.1f to %.1f)", median(rate) / 1000, rate[0] / 1000, rate[ROUNDS - 1] / 1000);
-            }
-            System.out.println();
+        Engine[] released = release.isEmpty() ? new Engine[0] : new Engine[] {new Engine("release", "", "-javaagent:" + release)};
+        for (int threads : threadCounts(1, 2, 8)) {
+            add("jmh_half", "half", threads, Unit.MILLIONS).with(CounterBench.class, pullRequest, dividingOnce, unchanged, agent)
+                    .with(TrackerBench.class, tracker).with(FloorBench.class, new Engine("additions alone", ""))
+                    .with(CounterBench.class, released);
         }
-    }
-
-    private void countSharedWrites(String name, Class<?> bench, int threads) throws Exception {
-        if (ROWS.matcher(name).find()) {
-            double[] percents = measure(bench, "queue", threads, countingAgent)[0];
-            report(name, median(percents), "percent");
-            System.out.printf(Locale.ROOT, " (%.2f to %.2f)%n", percents[0], percents[ROUNDS - 1]);
-        }
-    }
-
-    private void countParks(String name, int threads) throws Exception {
-        if (ROWS.matcher(name).find()) {
-            double[][] parks = measure(ParkBench.class, "topic", threads, unchanged, agent);
-            for (int i = 0; i < parks.length; i++) {
-                report(name + (i == 0 ? "_unchanged" : "_agent"), median(parks[i]), "per million messages");
-                System.out.printf(Locale.ROOT, " (%.0f to %.0f)%n", parks[i][0], parks[i][ROUNDS - 1]);
+        for (String usage : List.of("limit", "waited", "listener")) {
+            for (int threads : threadCounts(1)) {
+                add("jmh_" + usage, usage, threads, Unit.MILLIONS).with(CounterBench.class, pullRequest, agent)
+                        .with(CounterBench.class, released);
             }
         }
+        for (int threads : threadCounts(2)) {
+            for (String queues : List.of("16", "160")) {
+                add("counters_" + queues + "_queues", queues, threads, Unit.MILLIONS).with(QueueCounterBench.class, pullRequest, agent);
+            }
+            add("shared_writes_counters", "16", threads, Unit.PERCENT).with(QueueCounterBench.class, countingAgent);
+        }
     }
 
-    private void report(String name, double value, String unit) {
-        rows.add(String.format(Locale.ROOT, "  {\"name\": \"%s\", \"value\": %.3f, \"unit\": \"%s\"}", name, value, unit));
-        System.out.printf(Locale.ROOT, "%-27s %5.2f %s", name, value, unit);
+    private void addBrokers() {
+        for (int producers : threadCounts(1, 8, 22)) {
+            add("broker_topic", "topic", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, pullRequest, agent);
+        }
+        for (int producers : threadCounts(16)) {
+            add("broker_limit", "limit", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, pullRequest, agent);
+        }
+        Engine uncached = new Engine("useCache=false", "", "-Duncached=true");
+        for (int producers : threadCounts(8)) {
+            add("broker_queue", "queue", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, pullRequest, agent);
+            add("broker_same_engine", "topic", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, unchanged);
+            add("shared_writes_broker", "queue", producers, Unit.PERCENT).with(BrokerBench.class, countingAgent);
+            add("uncached_queue", "queue", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, uncached);
+            add("uncached_synced", "synced", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, uncached);
+        }
+        for (int producers : threadCounts(600)) {
+            add("parks_topic", "topic", producers, Unit.PARKS).with(ParkBench.class, unchanged, agent);
+        }
     }
 
-    private static double median(double[] sorted) {
-        return sorted[sorted.length / 2];
+    private Row add(String name, String workload, int threads, Unit unit) {
+        Row row = new Row(name, workload, threads, unit);
+        rows.add(row);
+        return row;
     }
 
-    /** Returns the sorted results of each engine. */
-    private static double[][] measure(Class<?> bench, String workload, int threads, String[]... engines) throws Exception {
-        double[][] rates = new double[engines.length][ROUNDS];
-        for (int round = 0; round < ROUNDS; round++) {
-            for (int i = 0; i < engines.length; i++) {
-                int engine = (i + round) % engines.length;
-                rates[engine][round] = run(bench, workload, threads, engines[engine]);
+    /** The numbers of a list like {@code THREADS=1,8,32,64}. Ends the program if one is wrong. */
+    private static int[] threadCounts(int... ifUnset) {
+        String list = System.getenv().getOrDefault("THREADS", "");
+        if (list.isEmpty()) {
+            return ifUnset;
+        }
+        String[] items = list.split(",", -1);
+        for (String item : items) {
+            if (!item.strip().matches("[1-9][0-9]{0,8}")) {
+                System.err.println("THREADS has \"" + item + "\"; it must be a list of positive numbers, like 1,8,32,64");
+                System.exit(2);
             }
         }
-        Arrays.stream(rates).forEach(Arrays::sort);
-        return rates;
-    }
-
-    private static double run(Class<?> bench, String workload, int threads, String[] engine)
-            throws IOException, InterruptedException {
-        List<String> command = new ArrayList<>(List.of(System.getProperty("java.home") + "/bin/java", "-Xmx2g"));
-        if (bench == BrokerBench.class) {
-            // Threads wait for the compiler. Otherwise it competes with all of them, and is not ready for 10 to 20 s.
-            command.add("-Xbatch");
-        }
-        command.addAll(List.of(engine));
-        command.addAll(List.of(bench.getName(), workload, Integer.toString(threads)));
-        Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
-        String output = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
-        Matcher result = RESULT.matcher(output);
-        if (process.waitFor() != 0 || !result.find()) {
-            throw new IOException(String.join(" ", command) + " has failed: " + output);
-        }
-        return Double.parseDouble(result.group(1));
+        return Arrays.stream(items).map(String::strip).mapToInt(Integer::parseInt).toArray();
     }
 }

@@ -13,7 +13,7 @@ import org.apache.activemq.usage.SystemUsage;
 
 /**
  * What persistent queues do with their counters, without the rest of the broker. A producer's thread asks for space and counts
- * a message, and a consumer's thread frees it. There is one such pair for two processors. As in a broker, each queue listens
+ * a message, and a consumer's thread frees it. As in a broker, each queue listens
  * to its own counter, and a connection's subscription for advisories to the broker's.
  */
 public final class QueueCounterBench {
@@ -73,15 +73,15 @@ public final class QueueCounterBench {
         return queue + 1 == queues.length ? 0 : queue + 1;
     }
 
-    /** Prints the messages per second. Arguments: "queue"; the number of queues of each pair of threads. */
+    /** Prints the messages per second. Arguments: the number of queues of each pair of threads; threads. */
     public static void main(String[] args) throws Exception {
         SystemUsage broker = new SystemUsage();
         broker.setExecutor(new ThreadPoolExecutor(1, 1, 0, TimeUnit.SECONDS, new LinkedBlockingQueue<>()));
         broker.getMemoryUsage().setLimit(LIMIT);
         broker.start();
         broker.getMemoryUsage().addUsageListener(new FilePendingMessageCursor(new EmptyBroker(), "advisories", false));
-        for (int pair = 0; pair < Math.max(Runtime.getRuntime().availableProcessors() / 2, 1); pair++) {
-            QueueCounterBench bench = new QueueCounterBench(broker, Integer.parseInt(args[1]));
+        for (int pair = 0; pair < (Integer.parseInt(args[1]) + 1) / 2; pair++) {
+            QueueCounterBench bench = new QueueCounterBench(broker, Integer.parseInt(args[0]));
             new Thread(bench::produce).start();
             new Thread(bench::consume).start();
         }

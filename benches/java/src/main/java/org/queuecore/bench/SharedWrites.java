@@ -4,7 +4,7 @@ import java.io.IOException;
 import java.lang.reflect.Field;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.Map;
+import java.util.Arrays;
 import java.util.concurrent.atomic.LongAdder;
 import java.util.jar.JarFile;
 import org.apache.activemq.usage.MemoryUsage;
@@ -12,12 +12,14 @@ import org.objectweb.asm.ClassReader;
 import org.objectweb.asm.ClassWriter;
 import org.objectweb.asm.Opcodes;
 import org.objectweb.asm.Type;
+import org.objectweb.asm.tree.AbstractInsnNode;
 import org.objectweb.asm.tree.ClassNode;
+import org.objectweb.asm.tree.FieldInsnNode;
 import org.objectweb.asm.tree.InsnList;
 import org.objectweb.asm.tree.MethodInsnNode;
 import org.objectweb.asm.tree.VarInsnNode;
 
-/** Counts how many changes of the broker's tracker write shared memory, with an instrumented copy of {@code UsageTracker}. */
+/** Counts how many changes of the broker's tracker write shared memory, with instrumented copies of its classes. */
 public final class SharedWrites {
     private static final LongAdder COUNTS = new LongAdder();
     private static final LongAdder SHARED = new LongAdder();
@@ -27,22 +29,33 @@ public final class SharedWrites {
     private SharedWrites() {
     }
 
-    /** Writes that copy into a folder, which must precede the agent on the class path. */
+    /** Writes those copies into a folder, which must precede the agent on the class path. */
     static void writeCountingTracker(String agentJar, Path folder) throws IOException {
-        String name = "org/queuecore/UsageTracker.class";
-        ClassNode tracker = new ClassNode();
         try (JarFile jar = new JarFile(agentJar)) {
-            new ClassReader(jar.getInputStream(jar.getEntry(name))).accept(tracker, 0);
+            instrument(jar, "org/queuecore/Counter.class", "add", folder, new VarInsnNode(Opcodes.ALOAD, 0),
+                    new FieldInsnNode(Opcodes.GETFIELD, "org/queuecore/Counter", "address", "J"), callOf("onCount"));
+            // Only the total is changed so, and it is at the address of the tracker.
+            instrument(jar, "org/queuecore/Memory.class", "getAndAddLong", folder, new VarInsnNode(Opcodes.LLOAD, 0),
+                    callOf("onSharedWrite"));
         }
-        Map.of("increaseLevel", "onCount", "increaseTotal", "onSharedWrite").forEach((counted, hook) -> {
-            InsnList code = tracker.methods.stream().filter(method -> method.name.equals(counted)).findAny().orElseThrow().instructions;
-            code.insert(new MethodInsnNode(Opcodes.INVOKESTATIC, Type.getInternalName(SharedWrites.class), hook, "(J)V"));
-            code.insert(new VarInsnNode(Opcodes.LLOAD, 0));
-        });
+    }
+
+    private static MethodInsnNode callOf(String hook) {
+        return new MethodInsnNode(Opcodes.INVOKESTATIC, Type.getInternalName(SharedWrites.class), hook, "(J)V");
+    }
+
+    /** Lets a method begin with more instructions. */
+    private static void instrument(JarFile jar, String file, String counted, Path folder, AbstractInsnNode... first)
+            throws IOException {
+        ClassNode type = new ClassNode();
+        new ClassReader(jar.getInputStream(jar.getEntry(file))).accept(type, 0);
+        InsnList code = new InsnList();
+        Arrays.stream(first).forEach(code::add);
+        type.methods.stream().filter(method -> method.name.equals(counted)).findAny().orElseThrow().instructions.insert(code);
         ClassWriter writer = new ClassWriter(0);
-        tracker.accept(writer);
-        Files.createDirectories(folder.resolve(name).getParent());
-        Files.write(folder.resolve(name), writer.toByteArray());
+        type.accept(writer);
+        Files.createDirectories(folder.resolve(file).getParent());
+        Files.write(folder.resolve(file), writer.toByteArray());
     }
 
     public static void onCount(long tracker) {

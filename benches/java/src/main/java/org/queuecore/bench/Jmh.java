@@ -1,0 +1,30 @@
+package org.queuecore.bench;
+
+import org.openjdk.jmh.runner.Runner;
+import org.openjdk.jmh.runner.RunnerException;
+import org.openjdk.jmh.runner.options.OptionsBuilder;
+import org.openjdk.jmh.runner.options.TimeValue;
+import org.openjdk.jmh.runner.options.VerboseMode;
+
+/** Runs one benchmark with JMH. */
+final class Jmh {
+    private Jmh() {
+    }
+
+    static void printRate(Class<?> bench, String usage, int threads) throws RunnerException {
+        // This virtual machine was started for one measurement, so JMH need not start another one.
+        Runner runner = new Runner(new OptionsBuilder()
+                .include(bench.getName())
+                .param("usage", usage)
+                .threads(threads)
+                .forks(0)
+                .shouldFailOnError(true)
+                .warmupIterations(6)
+                .warmupTime(TimeValue.milliseconds(300))
+                .measurementIterations(3)
+                .measurementTime(TimeValue.milliseconds(300))
+                .verbosity(VerboseMode.SILENT)
+                .build());
+        System.out.println("result " + runner.run().iterator().next().getPrimaryResult().getScore());
+    }
+}

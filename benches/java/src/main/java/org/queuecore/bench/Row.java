@@ -1,0 +1,81 @@
+package org.queuecore.bench;
+
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Locale;
+
+/** One workload with several engines. They take turns, so that all of them suffer from the same disturbances. */
+final class Row {
+    /** What a benchmark prints, and how it is shown. */
+    enum Unit {
+        MILLIONS("million messages/s", 1e6), THOUSANDS("thousand messages/s", 1e3), PERCENT("percent", 1),
+        PARKS("parks per million messages", 1);
+
+        private final String words;
+        private final double divisor;
+
+        Unit(String words, double divisor) {
+            this.words = words;
+            this.divisor = divisor;
+        }
+    }
+
+    private static final int ROUNDS = Integer.getInteger("rounds", 5);
+
+    final String name;
+    private final String workload;
+    private final int threads;
+    private final Unit unit;
+    private final List<Engine> engines = new ArrayList<>();
+    private final List<Class<?>> benches = new ArrayList<>();
+
+    Row(String name, String workload, int threads, Unit unit) {
+        this.name = name + "_" + threads + "t";
+        this.workload = workload;
+        this.threads = threads;
+        this.unit = unit;
+    }
+
+    /** Adds engines. The first one of the row is what the others are compared with. */
+    Row with(Class<?> bench, Engine... more) {
+        for (Engine engine : more) {
+            engines.add(engine);
+            benches.add(bench);
+        }
+        return this;
+    }
+
+    /** Measures and prints the row. Returns a JSON object for each engine. */
+    List<String> run() throws IOException, InterruptedException {
+        double[][] results = new double[engines.size()][ROUNDS];
+        for (int round = 0; round < ROUNDS; round++) {
+            for (int turn = 0; turn < engines.size(); turn++) {
+                int i = (turn + round) % engines.size();
+                results[i][round] = engines.get(i).run(benches.get(i), workload, threads) / unit.divisor;
+            }
+        }
+        System.out.println(name + ": " + unit.words);
+        List<String> objects = new ArrayList<>();
+        for (int i = 0; i < engines.size(); i++) {
+            double[] own = results[i];
+            double[] ratios = new double[ROUNDS];
+            Arrays.setAll(ratios, round -> own[round] / results[0][round]);
+            String ratio = i == 0 || unit == Unit.PARKS ? "" : spread(ratios) + " times " + engines.get(0).name;
+            System.out.printf("  %-18s %-32s %s%n", engines.get(i).name, spread(own), ratio);
+            objects.add(String.format(Locale.ROOT, "  {\"name\": \"%s\", \"engine\": \"%s\", \"value\": %.3f, \"unit\": \"%s\"}",
+                    name, engines.get(i).name, sorted(own)[ROUNDS / 2], unit.words));
+        }
+        return objects;
+    }
+
+    private static String spread(double[] values) {
+        double[] sorted = sorted(values);
+        return String.format(Locale.ROOT, "%8.2f (%.2f to %.2f)", sorted[ROUNDS / 2], sorted[0], sorted[ROUNDS - 1]);
+    }
+
+    private static double[] sorted(double[] values) {
+        return Arrays.stream(values).sorted().toArray();
+    }
+}

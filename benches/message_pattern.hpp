@@ -1,0 +1,58 @@
+// The benchmark of ActiveMQ's pull request 2671, for any counter: 16 destinations share a limit of 123 GB, which is 48.5 % used.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <deque>
+#include <future>
+#include <stdexcept>
+#include <thread>
+#include <vector>
+
+// What a broker does with its counters for one message. Returns false if the memory seems full.
+template <typename Counter>
+bool count_message(Counter& destination, const Counter& broker) {
+    destination.increase(1024);
+    const bool is_full = destination.is_full();
+    const int percent = destination.percent();
+    const bool is_broker_full = broker.is_full();
+    destination.decrease(1024);
+    return !is_full && percent < 100 && !is_broker_full;
+}
+
+// The rate of so many threads together. Each of them keeps to one destination.
+template <typename Counter>
+double messages_per_second(int threads, std::chrono::milliseconds duration) {
+    constexpr std::int64_t limit = 123'000'000'000, batch = 64;
+    Counter broker(limit);
+    std::deque<Counter> destinations;
+    while (destinations.size() < 16) destinations.emplace_back(limit, &broker);
+    broker.increase(limit / 1000 * 485);
+
+    std::atomic<bool> is_over{false};
+    std::vector<std::future<std::int64_t>> counts;
+    std::promise<void> start; // If a thread cannot be created, its destructor lets the others end.
+    const auto work = [&, started = start.get_future().share()](Counter* destination) {
+        started.get();
+        std::int64_t count = 0;
+        for (; !is_over; count += batch) {
+            for (int i = 0; i < batch; ++i) {
+                if (!count_message(*destination, broker)) throw std::logic_error("a counter is full at half of its limit");
+            }
+        }
+        return count;
+    };
+    for (int thread = 0; thread < threads; ++thread) {
+        counts.push_back(std::async(std::launch::async, work, &destinations[thread % destinations.size()]));
+    }
+    const auto begin = std::chrono::steady_clock::now();
+    start.set_value();
+    std::this_thread::sleep_for(duration);
+    is_over = true;
+    const std::chrono::duration<double> seconds = std::chrono::steady_clock::now() - begin;
+
+    double messages = 0;
+    for (auto& count : counts) messages += static_cast<double>(count.get());
+    return messages / seconds.count();
+}
