@@ -76,19 +76,22 @@ impl Usage {
         }
         let mut level = self;
         loop {
-            let slow_path = match level.counter.unit_for(change).map(|unit| (unit, sync::known_processor())) {
-                None => level.counter.add_to_total(change),
-                Some((unit, Some(processor))) => level.counter.add_on_credit(change, unit, processor),
-                Some((_, None)) => return level.add_with_calls(change),
-            };
-            match (slow_path, &level.parent) {
-                (Some(slow_path), _) => return level.finish_adding(change, slow_path),
-                (None, Some(parent)) => level = parent,
-                (None, None) => return Service::NotNeeded,
+            if let Some(unit) = level.counter.unit_for(change) {
+                // Not rare, but a jump costs least here: this path replaces a transfer of a cache line.
+                std::hint::cold_path();
+                let Some(processor) = sync::known_processor() else { return level.add_with_calls(change) };
+                if let Some(slow_path) = level.counter.add_on_credit(change, unit, processor) {
+                    return level.finish_adding(change, slow_path);
+                }
+            } else if let Some(slow_path) = level.counter.add_to_total(change) {
+                return level.finish_adding(change, slow_path);
             }
+            let Some(parent) = &level.parent else { return Service::NotNeeded };
+            level = parent;
         }
     }
 
+    #[cold]
     #[inline(never)]
     fn add_with_calls(&self, change: i64) -> Service {
         let (processor, mut service) = (sync::processor(), Service::NotNeeded);

@@ -171,10 +171,12 @@ impl Counter {
 
     #[inline]
     pub(super) fn is_full(&self) -> bool {
-        // The first two tests only save time.
-        self.unit.load(Relaxed) == 0
-            && self.total.load(Acquire) >= self.limit()
-            && self.exact().is_some_and(|usage| usage >= self.limit())
+        // These two tests only save time. On credit, other processors may be writing to `total`.
+        if self.unit.load(Relaxed) != 0 || self.total.load(Acquire) < self.limit() {
+            return false;
+        }
+        std::hint::cold_path();
+        self.exact().is_some_and(|usage| usage >= self.limit())
     }
 
     #[inline]
@@ -204,6 +206,7 @@ impl Counter {
         }
     }
 
+    #[cold]
     #[inline(never)]
     fn compute_percent(&self) -> i32 {
         self.step_at(self.ask(EVERY_STEP)).start as i32
