@@ -602,6 +602,22 @@ fn bindings_use_shards_while_the_limit_is_set() {
     });
 }
 
+/// The steps of `Counter.java` for its flag `mayBeFull`: one thread counts, and another lowers the limit to that usage.
+#[test]
+fn java_notices_a_limit_that_is_lowered_during_a_count() {
+    model(2, || {
+        let (usage, limit_copy) = (tracker(10, None), Arc::new(AtomicU64::new(10)));
+        let counting = thread::spawn({
+            let (usage, limit_copy) = (usage.clone(), limit_copy.clone());
+            move || usage.counter.total.fetch_add(5, SeqCst) + 5 >= limit_copy.load(SeqCst) as i64
+        });
+        limit_copy.store(5, SeqCst);
+        usage.set_limit(5).unwrap();
+        let is_seen_here = usage.counter.total.load(Acquire) >= 5;
+        assert!(counting.join().unwrap() || is_seen_here);
+    });
+}
+
 /// Notes that a task was woken.
 #[derive(Default)]
 struct Task(AtomicU64);
@@ -684,6 +700,61 @@ fn a_future_that_has_answered_is_rung_again() {
         assert_eq!(task.0.load(SeqCst), 2);
         drop(future);
         usage.cancel(ticket).unwrap();
+    });
+}
+
+/// Futures of these sizes that wait at a full tracker of 10 bytes.
+fn waiting_futures<const N: usize>(sizes: [i64; N], task: &Arc<Task>) -> (Shared<Usage>, [Pending; N]) {
+    let usage = tracker(10, None);
+    usage.change(10);
+    let futures =
+        sizes.map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), task.clone().into()).unwrap());
+    (usage, futures)
+}
+
+/// The first future is dropped before, during or after its grant.
+#[test]
+fn a_future_that_leaves_makes_way_for_the_next_one() {
+    model(2, || {
+        let (usage, [first, second]) = waiting_futures([2, 2], &Arc::default());
+        let other = spawn(1, &usage, |usage| usage.change(-10));
+        drop(first);
+        other.join().unwrap();
+        assert!(second.is_granted());
+        drop(second);
+        usage.check(0);
+    });
+}
+
+/// Nobody polls the first two futures. The last one is polled while the memory is freed, and whenever the timer has rung it.
+#[test]
+fn a_future_passes_woken_ones_that_nobody_polls() {
+    model(1, || {
+        let (usage, forgotten) = waiting_futures([2, 2], &Arc::default());
+        let task = Arc::new(Task::default());
+        let last = Pending::with_waker(&usage, Goal::Reserve(2), task.clone().into()).unwrap();
+        let other = spawn(1, &usage, |usage| usage.change(-10));
+        let outcome = last.poll(&task.clone().into());
+        other.join().unwrap();
+        (0..2).for_each(|_| _ = waiting::timer::ring_all());
+        assert!(outcome.is_some() || task.0.load(SeqCst) > 0);
+        assert!(last.poll(&task.clone().into()).is_some());
+        drop((forgotten, last));
+        usage.check(0);
+    });
+}
+
+/// The callback asks before, while or after the first future is woken.
+#[test]
+fn a_callback_does_not_wait_for_a_woken_future() {
+    model(1, || {
+        let (usage, forgotten) = waiting_futures([2, 2], &Arc::default());
+        let other = spawn(1, &usage, |usage| usage.change(-10));
+        let ticket = usage.reserve_async(3, |_| {}).unwrap();
+        other.join().unwrap();
+        assert!(ticket.is_none_or(|ticket| usage.cancel(ticket).is_err()));
+        drop(forgotten);
+        usage.check(3);
     });
 }
 

@@ -63,11 +63,12 @@ impl Pending {
         Pending::submit(usage, Request::new(usage, goal, Asker::Future, None).with_waker(waker))
     }
 
-    /// Returns the outcome, or lets it wake this task. If the timer has rung the future, its levels look at the clock first.
+    /// Returns the outcome, or lets it wake this task. A future that still waits lets its levels look at the clock first.
     pub(in crate::usage) fn poll(&self, waker: &std::task::Waker) -> Option<Outcome> {
-        if self.request.listen(waker) {
-            super::timer::answer(&self.request.origin);
+        if let Some(outcome) = self.request.listen(waker) {
+            return Some(outcome);
         }
+        super::timer::answer(&self.request.origin);
         self.outcome()
     }
 }
@@ -76,6 +77,14 @@ impl Drop for Pending {
     fn drop(&mut self) {
         if let bytes @ 1.. = self.take() {
             self.service |= self.request.payer().add(-(bytes as i64));
+        }
+        if self.request.is_relayed() && self.is_granted() {
+            for level in self.request.origin.path() {
+                let waiters = &mut level.lock().waiters;
+                if waiters.relay.arrive(self.request.ticket) {
+                    self.service |= level.counter.request_service();
+                }
+            }
         }
         self.request.origin.serve(self.service);
     }
