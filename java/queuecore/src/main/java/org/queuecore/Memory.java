@@ -65,6 +65,14 @@ final class Memory {
         return MethodHandles.insertArguments(method, 0, unsafe.get(null), null);
     }
 
+    /**
+     * Returns the address of a cache line as it is. The shifts prove to the compiler that the fields after it are aligned and
+     * within the segment, so that {@code java.lang.foreign} checks neither at each access.
+     */
+    static long aligned(long address) {
+        return address << 2 >>> 8 << 6;
+    }
+
     static int getInt(long address) {
         try {
             return (int) GET_INT.invokeExact(address);

@@ -2,7 +2,7 @@ package org.queuecore;
 
 /** The native methods. A tracker is passed by its address. */
 final class Native {
-    /** The version of {@code layout} that {@link UsageTracker} follows. */
+    /** The version of {@code layout} that {@link Counter} follows. */
     private static final int LAYOUT_VERSION = 2;
     /** The first library that has all of these methods: 0.2.3. */
     private static final int OLDEST_LIBRARY = 2 << 8 | 3;

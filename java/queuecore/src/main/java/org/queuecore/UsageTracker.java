@@ -23,29 +23,13 @@ public final class UsageTracker {
     /** The largest limit, and the largest change: 64 PiB. */
     public static final long MAX_BYTES = 1L << 56;
 
-    private static final int SHARDS = Native.layout(Slots.Layout.SHARDS);
-    private static final int MASK = Native.layout(Slots.Layout.MASK);
-    private static final int SHARD_STRIDE = Native.layout(Slots.Layout.SHARD_STRIDE);
-    private static final int TOTAL = Native.layout(Slots.Layout.TOTAL);
-    private static final int HIGH = Native.layout(Slots.Layout.HIGH);
-    private static final int LOW = Native.layout(Slots.Layout.LOW);
-    private static final int UNIT = Native.layout(Slots.Layout.UNIT);
-    private static final int LIMIT = Native.layout(Slots.Layout.LIMIT);
-    private static final int PERCENT = Native.layout(Slots.Layout.PERCENT);
-    /** In units. */
-    private static final int CAPACITY = Native.layout(Slots.Layout.CAPACITY);
-    private static final int LARGEST_CHANGE = Native.layout(Slots.Layout.LARGEST_CHANGE);
-    private static final int COUNTDOWN = Native.layout(Slots.Layout.COUNTDOWN);
-    private static final int PERCENTS = Native.layout(Slots.Layout.PERCENTS);
-    private static final int EPOCH = Native.layout(Slots.Layout.EPOCH);
-    private static final int MARKS = Native.layout(Slots.Layout.MARKS);
-
     private static final int MOST_LEVELS = 1000;
 
     private static final Cleaner CLEANER = Cleaner.create();
     private static final AtomicLong COUNT = new AtomicLong();
 
     private final long address;
+    private final Counter counter;
     private final UsageTracker parent;
     private final int depth;
     private volatile int percentStep = 1;
@@ -74,6 +58,9 @@ public final class UsageTracker {
         if (depth > MOST_LEVELS) {
             throw new IllegalArgumentException("the number of levels is " + depth + "; it must be at most " + MOST_LEVELS);
         }
+        if (parent != null) {
+            parent.counter.expectFull();
+        }
         long tracker = parent == null ? Native.create() : Native.createChild(parent.address);
         Reference.reachabilityFence(parent);
         this.parent = parent;
@@ -81,6 +68,7 @@ public final class UsageTracker {
             throw new OutOfMemoryError("no native memory for a UsageTracker");
         }
         address = tracker;
+        counter = new Counter(tracker, parent == null ? null : parent.counter);
         COUNT.incrementAndGet();
         CLEANER.register(this, () -> {
             COUNT.decrementAndGet();
@@ -107,10 +95,13 @@ public final class UsageTracker {
      * @throws IllegalArgumentException if the number is out of range
      */
     public boolean increase(long bytes) {
-        boolean hasChanged = false;
+        if (bytes > MAX_BYTES || bytes < -MAX_BYTES) {
+            throw new IllegalArgumentException("bytes is " + bytes + "; it must be at most 2^56");
+        }
+        boolean hasChanged = counter.add(bytes);
         // No recursion: a stack overflow between two levels would leave their counts apart.
-        for (UsageTracker level = this; level != null; level = level.parent) {
-            hasChanged |= increaseLevel(level.address, bytes);
+        for (Counter level = counter.parent; level != null; level = level.parent) {
+            hasChanged |= level.add(bytes);
         }
         Reference.reachabilityFence(this);
         return hasChanged;
@@ -125,56 +116,6 @@ public final class UsageTracker {
      */
     public boolean decrease(long bytes) {
         return increase(-bytes);
-    }
-
-    /** Counts as the Rust module {@code queuecore::usage::layout} describes it. */
-    private static boolean increaseLevel(long tracker, long bytes) {
-        long unit = Memory.getLong(tracker + UNIT);
-        boolean suitsShard = unit != 0 && bytes < unit * LARGEST_CHANGE && bytes > -unit * LARGEST_CHANGE;
-        if (suitsShard) {
-            long shard = Memory.getLong(tracker + SHARDS) + (Processors.current() & mask(tracker)) * (long) SHARD_STRIDE;
-            long old = Memory.getLong(shard);
-            long credit = old - bytes;
-            if (credit >= 0 && credit <= unit * CAPACITY && Memory.compareAndSetLong(shard, old, credit)) {
-                // Otherwise the library may have emptied the shard just before.
-                try {
-                    return Memory.getLong(tracker + UNIT) != unit && Native.checkWords(tracker);
-                } catch (VirtualMachineError e) {
-                    return false;
-                }
-            }
-        }
-        return increaseTotal(tracker, bytes, suitsShard);
-    }
-
-    /** The number of shards minus 1: one byte. */
-    private static int mask(long tracker) {
-        return Memory.getInt(tracker + (MASK & ~3)) >>> 8 * (MASK & 3) & 0xff;
-    }
-
-    private static boolean increaseTotal(long tracker, long bytes, boolean suitsShard) {
-        if (bytes > MAX_BYTES || bytes < -MAX_BYTES) {
-            throw new IllegalArgumentException("bytes is " + bytes + "; it must be at most 2^56");
-        }
-        long total = Memory.getAndAddLong(tracker + TOTAL, bytes) + bytes;
-        try {
-            // `high` first, since it changes last.
-            long high = Memory.getLong(tracker + HIGH);
-            long low = Memory.getLong(tracker + LOW);
-            int countdown = Memory.getInt(tracker + COUNTDOWN);
-            if (total >= low && total < high && !suitsShard && countdown > 0) {
-                Memory.setInt(tracker + COUNTDOWN, countdown - 1);
-                return false;
-            }
-            int processor = Native.follow(tracker, total, bytes, false);
-            boolean hasChanged = processor < 0;
-            Processors.setCurrent(hasChanged ? ~processor : processor);
-            return hasChanged;
-        } catch (VirtualMachineError e) {
-            // The bytes are counted here, so the parents must count them too. The total stays out of its bounds: the next
-            // call serves the tracker, or else a waiting thread or the sweep of the notices does.
-            return false;
-        }
     }
 
     /**
@@ -192,6 +133,7 @@ public final class UsageTracker {
         if (bytes < 0 || bytes > MAX_BYTES) {
             throw new IllegalArgumentException("bytes is " + bytes + "; it must be from 0 to 2^56");
         }
+        counter.expectFull();
         boolean isReserved = admits ? Native.tryAdmit(address, bytes) : Native.tryReserve(address, bytes);
         Reference.reachabilityFence(this);
         return isReserved;
@@ -292,11 +234,12 @@ public final class UsageTracker {
      * @return always false without a limit
      */
     public boolean isFull() {
-        long tracker = address;
-        boolean isFull = (Memory.getInt(tracker + PERCENT) & 1) == 0
-                && Memory.getLong(tracker + TOTAL) >= Memory.getLong(tracker + LIMIT);
+        boolean isFull = counter.isFull();
+        for (Counter level = counter.parent; level != null && !isFull; level = level.parent) {
+            isFull = level.isFull();
+        }
         Reference.reachabilityFence(this);
-        return isFull || parent != null && parent.isFull();
+        return isFull;
     }
 
     /**
@@ -307,25 +250,9 @@ public final class UsageTracker {
      * @return the same as {@code percent() < percent} with a step of 1
      */
     public boolean isBelow(int percent) {
-        long tracker = address;
-        long possible = Memory.getLong(tracker + PERCENTS);
-        boolean isBelow = percent > (possible & 0xffffffffL);
-        if (!isBelow && percent > possible >> 32) {
-            long usage = percent < 128 ? exactUsage(tracker, percent) : -1;
-            long limit = Memory.getLong(tracker + LIMIT);
-            isBelow = limit > MAX_BYTES || (usage < 0 ? Native.isBelow(tracker, percent) : usage * 100 < limit * percent);
-        }
+        boolean isBelow = counter.isBelow(percent);
         Reference.reachabilityFence(this);
         return isBelow;
-    }
-
-    /** The usage, for a question about a mark, or 0 for the percentage itself. Negative if the library has to answer. */
-    private static long exactUsage(long tracker, int mark) {
-        int epoch = Memory.getInt(tracker + EPOCH);
-        long total = Memory.getLong(tracker + TOTAL);
-        boolean isNoted = mark >= 100 || (Memory.getLong(tracker + MARKS + mark / 64 * 8) >>> mark & 1) == 1;
-        boolean isExact = (epoch & 1) == 0 && Memory.getInt(tracker + EPOCH) == epoch;
-        return isNoted && isExact && total <= MAX_BYTES ? Math.max(total, 0) : -1;
     }
 
     /**
@@ -334,13 +261,7 @@ public final class UsageTracker {
      * @return 0 without a limit; may exceed 100
      */
     public int percent() {
-        int percent = Memory.getInt(address + PERCENT) >> 1;
-        if (percent < 0) {
-            long usage = percentStep == 1 ? exactUsage(address, 0) : -1;
-            long limit = Memory.getLong(address + LIMIT);
-            percent = usage < 0 ? Native.percent(address)
-                    : limit > MAX_BYTES ? 0 : (int) Math.min(usage * 100 / limit, Integer.MAX_VALUE / 2);
-        }
+        int percent = counter.percent(percentStep);
         Reference.reachabilityFence(this);
         return percent;
     }
@@ -382,9 +303,9 @@ public final class UsageTracker {
      * @return in bytes; 0 if there is none
      */
     public long limit() {
-        long limit = Memory.getLong(address + LIMIT);
+        long limit = counter.limit();
         Reference.reachabilityFence(this);
-        return limit > MAX_BYTES ? 0 : limit;
+        return limit;
     }
 
     /**
@@ -395,7 +316,7 @@ public final class UsageTracker {
     public synchronized void setLimit(long bytes) {
         long limit = bytes < 0 || bytes > MAX_BYTES ? 0 : bytes;
         if (limit != limit()) {
-            Native.setLimit(address, limit);
+            counter.setLimit(limit);
         }
     }
 

@@ -2,6 +2,7 @@ package org.queuecore.activemq;
 
 import org.apache.activemq.usage.MemoryUsage;
 import org.apache.activemq.usage.Usage;
+import org.apache.activemq.usage.UsageCapacity;
 import org.apache.activemq.usage.UsageListener;
 import org.queuecore.UsageTracker;
 import org.queuecore.activemq.internal.Gauge;
@@ -11,13 +12,13 @@ import org.queuecore.activemq.internal.HighUsageListener;
  * The methods that the agent puts into ActiveMQ's {@code MemoryUsage}, in place of those that lock to count.
  *
  * <p>Waiting, callbacks and listeners remain ActiveMQ's own. They depend on the field {@code percentUsage}, which is
- * kept up to date only while they need it: when memory is nearly full, or a listener cares, the tracker reports each
+ * kept up to date only while they need it: when somebody waits, or a listener cares, the tracker reports each
  * change of the percentage, and the thread that made it updates the field. All others read the percentage from the tracker.
  *
  * <p>A subclass may override any step of the original, or read the field. So it gets no tracker, and runs the original.
  */
 abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
-    /** Reporting stays on so many percent below where it is needed. Otherwise it would go on and off all the time. */
+    /** Reporting stays on so many percent below the mark of the listeners. Otherwise it would go on and off all the time. */
     private static final int HYSTERESIS = 10;
     private static final int NO_LISTENER = Integer.MAX_VALUE;
     /** Time for blocked producers to wake up and send. */
@@ -31,10 +32,9 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     private int listenerMark;
     /** The mark that each count must check: {@link #listenerMark}, or none while the tracker reports changes. */
     private volatile int unwatchedMark;
-    /**
-     * What the limiter said last. The limiter can change without notice, so each count compares the two. Written under the
-     * lock; a count that reads an old value only takes the lock once more.
-     */
+    /** Other code has got hold of the limiter, and can change it without notice. So each count asks it. */
+    private volatile boolean isLimiterShared;
+    /** What the limiter said last. Written under the lock; a count that reads an old value only takes the lock once more. */
     private long trackedLimit;
     /** Percentages are multiples of this. With 3, the percentage is 99 at the limit, and memory is full at 102. */
     private volatile int step;
@@ -63,7 +63,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
             turnEndNanos = System.nanoTime();
             listenerMark = NO_LISTENER;
             unwatchedMark = NO_LISTENER;
-            trackedLimit = getLimiter().getLimit();
+            trackedLimit = limiterLimit();
             tracker = new UsageTracker(trackedLimit);
         }
     }
@@ -72,7 +72,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         if (tracker == null) {
             originalIncreaseUsage(value);
         } else if (value != 0) {
-            count(value);
+            afterCount(tracker.increase(value));
             if (parent != null) {
                 parent.increaseUsage(value);
             }
@@ -83,21 +83,41 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         if (tracker == null) {
             originalDecreaseUsage(value);
         } else if (value != 0) {
-            count(-value);
+            afterCount(tracker.increase(-value));
             if (parent != null) {
                 parent.decreaseUsage(value);
             }
         }
     }
 
-    private void count(long change) {
-        if (tracker.increase(change) || hasNewLimit() || hasReachedUnwatchedMark()) {
+    /** The caller counts by itself: one more call before the tracker's would keep the JIT compiler from inlining that. */
+    private void afterCount(boolean hasPercentChanged) {
+        if (hasPercentChanged || hasNewLimit() || hasReachedUnwatchedMark()) {
             withLock(this::caclPercentUsage);
         }
     }
 
     private boolean hasNewLimit() {
-        return getLimiter().getLimit() != trackedLimit;
+        return isLimiterShared && limiterLimit() != trackedLimit;
+    }
+
+    private long limiterLimit() {
+        return super.getLimiter().getLimit();
+    }
+
+    @Override
+    public UsageCapacity getLimiter() {
+        // No write if nothing changes: each count reads this cache line.
+        if (!isLimiterShared) {
+            isLimiterShared = true;
+        }
+        return super.getLimiter();
+    }
+
+    @Override
+    public void setLimiter(UsageCapacity limiter) {
+        isLimiterShared = true;
+        super.setLimiter(limiter);
     }
 
     private boolean hasReachedUnwatchedMark() {
@@ -107,7 +127,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
 
     @Override
     public boolean hasRoom(int percent, long bytes) {
-        long limit = getLimiter().getLimit();
+        long limit = limiterLimit();
         if (bytes <= 0 || limit <= 0) {
             return !hasReached(percent);
         }
@@ -173,7 +193,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         if (tracker == null) {
             originalSetUsage(usage);
         } else {
-            count(usage - tracker.usage());
+            afterCount(tracker.increase(usage - tracker.usage()));
         }
     }
 
@@ -195,7 +215,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         if (tracker == null) {
             return super.caclPercentUsage();
         }
-        long limit = getLimiter().getLimit();
+        long limit = limiterLimit();
         tracker.setLimit(limit);
         trackedLimit = limit;
         step = getPercentUsageMinDelta();
@@ -216,7 +236,9 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
             hasWaitingProducer = false;
         }
         // The field may have changed again by now: the executor may run callbacks in this thread.
-        watch(percentUsage + HYSTERESIS >= Math.min(listenerMark, 100));
+        // A thread that is queued for the lock may be a producer that was just woken, and will look at the field again.
+        boolean isAwaited = percentUsage >= 100 || percentUsage + HYSTERESIS >= 100 && usageLock.hasQueuedThreads();
+        watch(isAwaited || percentUsage + HYSTERESIS >= listenerMark);
     }
 
     private void watch(boolean isOn) {
@@ -288,7 +310,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         }
         // As in ActiveMQ, but with the present percentage.
         return "Usage(" + getName() + ") percentUsage=" + getPercentUsage() + "%, usage=" + tracker.usage() + ", limit="
-                + getLimiter().getLimit() + ", percentUsageMinDelta=" + step + "%"
+                + limiterLimit() + ", percentUsageMinDelta=" + step + "%"
                 + (parent != null ? ";Parent:" + parent : "");
     }
 }

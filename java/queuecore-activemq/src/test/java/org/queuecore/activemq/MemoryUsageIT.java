@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
@@ -16,8 +17,14 @@ import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReadWriteLock;
+import java.util.concurrent.locks.ReentrantReadWriteLock;
 import org.apache.activemq.usage.DefaultUsageCapacity;
 import org.apache.activemq.usage.MemoryUsage;
+import org.apache.activemq.usage.Usage;
+import org.apache.activemq.usage.UsageCapacity;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -101,6 +108,60 @@ class MemoryUsageIT {
         child.setLimiter(limiter);
         child.increaseUsage(100);
         assertTrue(child.isFull());
+    }
+
+    @Test
+    void aLimiterThatWasHandedOutLongAgoStillSetsTheLimit() {
+        UsageCapacity limiter = child.getLimiter();
+        parent.setLimit(2000);
+        child.increaseUsage(99);
+        limiter.setLimit(100);
+        child.increaseUsage(1);
+        assertTrue(child.isFull());
+    }
+
+    private static Object field(Class<?> type, Object owner, String name) throws ReflectiveOperationException {
+        Field field = type.getDeclaredField(name);
+        field.setAccessible(true);
+        return field.get(owner);
+    }
+
+    @Test
+    void countsAtTheLimitTakeNoLockOnceNobodyWaits() throws Exception {
+        parent.increaseUsage(1000);
+        assertFalse(parent.waitForSpace(1));
+        parent.decreaseUsage(1);
+        Lock lock = ((ReadWriteLock) field(Usage.class, parent, "usageLock")).writeLock();
+        lock.lock();
+        try {
+            inBackground(() -> {
+                parent.increaseUsage(1);
+                assertTrue(parent.isFull());
+                parent.decreaseUsage(1);
+            }).get(30, TimeUnit.SECONDS);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    @Test
+    void aWokenProducerWaitsAgainIfTheMemoryIsFullBeforeItRuns() throws Exception {
+        parent.increaseUsage(1000);
+        CompletableFuture<Void> wait = inBackground(parent::waitForSpace);
+        ReentrantReadWriteLock lock = (ReentrantReadWriteLock) field(Usage.class, parent, "usageLock");
+        Condition hasSpace = (Condition) field(Usage.class, parent, "waitForSpaceCondition");
+        for (int dips = 0; dips < 2; Thread.yield()) {
+            assertFalse(wait.isDone());
+            lock.writeLock().lock();
+            if (lock.hasWaiters(hasSpace)) {
+                parent.decreaseUsage(1);
+                parent.increaseUsage(1);
+                dips++;
+            }
+            lock.writeLock().unlock();
+        }
+        parent.decreaseUsage(1);
+        wait.get();
     }
 
     @Test
