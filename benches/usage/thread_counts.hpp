@@ -10,7 +10,7 @@
 // The numbers of a list like THREADS=1,8,32,64. Ends the program if one is wrong.
 inline std::vector<int> thread_counts(const char* if_unset) {
     const char* given = std::getenv("THREADS");
-    std::istringstream list(given != nullptr && *given != '\0' ? given : if_unset);
+    std::istringstream list(std::string(given != nullptr && *given != '\0' ? given : if_unset) + ",");
     std::vector<int> counts;
     for (std::string item; std::getline(list, item, ',');) {
         std::istringstream words(item);

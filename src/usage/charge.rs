@@ -77,7 +77,7 @@ impl Usage {
         let mut level = self;
         loop {
             if let Some(unit) = level.counter.unit_for(change) {
-                // Not rare, but a jump costs least here: this path replaces a transfer of a cache line.
+                // Not rare. It is marked so that the path of a tracker without contention needs no jump.
                 std::hint::cold_path();
                 let Some(processor) = sync::known_processor() else { return level.add_with_calls(change) };
                 if let Some(slow_path) = level.counter.add_on_credit(change, unit, processor) {

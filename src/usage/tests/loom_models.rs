@@ -744,6 +744,23 @@ fn a_future_passes_woken_ones_that_nobody_polls() {
     });
 }
 
+/// The timer finds nothing to do and stops, while another thread frees memory for a future that then has to wait.
+#[test]
+fn the_timer_stops_while_no_future_fits_and_starts_again() {
+    model(2, || {
+        let task = Arc::new(Task::default());
+        let (usage, [mut first, _forgotten, _last]) = waiting_futures([2, 2, 4], &task);
+        usage.change(-4);
+        assert_eq!(first.take(), 2);
+        drop(first);
+        assert!(!waiting::timer::ring_all());
+        let other = spawn(1, &usage, |usage| usage.change(-4));
+        waiting::timer::ring_all();
+        other.join().unwrap();
+        assert!(waiting::timer::is_running());
+    });
+}
+
 /// The callback asks before, while or after the first future is woken.
 #[test]
 fn a_callback_does_not_wait_for_a_woken_future() {

@@ -4,7 +4,8 @@
 //! would then run for one message, and queue again. So the next future is granted only when the woken one has been polled.
 //!
 //! A future may never be polled. Two rules keep it from stopping others:
-//! 1. Nothing is deferred at a tracker where any other kind of request is queued. Those may have no clock.
+//! 1. Nothing is deferred at a tracker where anything but the reservations of futures is queued. A callback has no clock, and
+//!    admits that were deferred would hold up all later ones.
 //! 2. A future that is polled while it waits ends the deferral of all that have asked until then. The timer sees to that poll.
 //!
 //! # Invariant
@@ -32,7 +33,7 @@ impl Relay {
         self.woken = Some(ticket);
     }
 
-    /// The future has been polled or dropped, or was not granted after all. Returns whether others have waited for it.
+    /// The future has been polled or dropped, or was not granted after all. Returns whether it was the woken one.
     pub fn arrive(&mut self, ticket: u64) -> bool {
         self.woken.take_if(|woken| *woken == ticket).is_some()
     }

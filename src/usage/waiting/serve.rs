@@ -67,7 +67,8 @@ impl Shared<Usage> {
             locked.worker = Some(sync::thread_number());
             if let Some(report) = report {
                 locked.reports += 1;
-                drop(locked);
+                // Here too: while other threads keep changing the percentage, this one does not leave the loop.
+                self.unlock_and_start_timer(locked);
                 for_parents |= self.before_callback();
                 call_host(report);
                 locked = self.lock();
@@ -82,11 +83,16 @@ impl Shared<Usage> {
             debug_assert!(locked.worker == Some(sync::thread_number()), "invariant 2");
             locked.worker = None;
         }
-        if locked.waiters.lacks_timer() {
-            drop(locked);
+        self.unlock_and_start_timer(locked);
+        for_parents
+    }
+
+    fn unlock_and_start_timer(&self, locked: MutexGuard<'_, Locked>) {
+        let lacks_timer = locked.waiters.lacks_timer();
+        drop(locked);
+        if lacks_timer {
             timer::subscribe(self);
         }
-        for_parents
     }
 
     /// Tries again for a request that is queued here.

@@ -6,8 +6,8 @@
 //! # Invariants
 //! 1. After `update`, there is a next request, or a woken thread or future is on its way, or no request can go on before
 //!    the usage falls below the floor or the hold stalls.
-//! 2. If a queued request waits for a stall or for a woken future, `wants_alarm` is set, and the newest thread that sleeps here
-//!    has an alarm.
+//! 2. If a queued request waits for a stall, the newest thread that sleeps here has an alarm, and `wants_alarm` is set. It is
+//!    also set while a future waits for a woken one; no thread is queued here then.
 
 use super::fairness::{Fairness, Sender};
 use super::goal::Goal;
