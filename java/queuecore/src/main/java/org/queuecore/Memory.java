@@ -66,8 +66,8 @@ final class Memory {
     }
 
     /**
-     * Returns the address of a cache line as it is. The shifts prove to the compiler that the fields after it are aligned and
-     * within the segment, so that {@code java.lang.foreign} checks neither at each access.
+     * Returns an address that is a multiple of 64 and below 2^62 as it is. The shifts prove to the compiler that the fields after
+     * it are aligned and within the segment, so that {@code java.lang.foreign} checks neither at each access.
      */
     static long aligned(long address) {
         return address << 2 >>> 8 << 6;

@@ -115,11 +115,6 @@ final class ClassPatch {
         }
     }
 
-    /** Lets all methods with a name begin with a call of another one of the same object. */
-    void callFirst(String name, String called) {
-        call(name, instruction -> instruction.getPrevious() == null, Opcodes.INVOKEVIRTUAL, target.name, called, "()V");
-    }
-
     /** Lets all methods with a name begin with a call of a static method, which gets the object. */
     void callFirst(String name, Class<?> owner, String called) {
         call(name, instruction -> instruction.getPrevious() == null, Opcodes.INVOKESTATIC,

@@ -77,7 +77,6 @@ enum Feature {
         }
         if (name.endsWith("/MemoryUsage")) {
             patch.callLast("<init>", "createTracker");
-            patch.callFirst("waitForSpace", "beforeWait");
         } else if (name.endsWith("/Queue")) {
             patch.callLast("<init>", "createPagingFields");
         } else if (name.endsWith("/QueueStorePrefetch")) {

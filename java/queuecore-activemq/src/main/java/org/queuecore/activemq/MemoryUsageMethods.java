@@ -1,5 +1,6 @@
 package org.queuecore.activemq;
 
+import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.activemq.usage.MemoryUsage;
 import org.apache.activemq.usage.Usage;
 import org.apache.activemq.usage.UsageCapacity;
@@ -12,8 +13,8 @@ import org.queuecore.activemq.internal.HighUsageListener;
  * The methods that the agent puts into ActiveMQ's {@code MemoryUsage}, in place of those that lock to count.
  *
  * <p>Waiting, callbacks and listeners remain ActiveMQ's own. They depend on the field {@code percentUsage}, which is
- * kept up to date only while they need it: when somebody waits, or a listener cares, the tracker reports each
- * change of the percentage, and the thread that made it updates the field. All others read the percentage from the tracker.
+ * kept up to date only while they need it: while somebody waits, the field is at least 100, or a listener cares, the tracker
+ * reports each change of the percentage, and the thread that made it updates the field. All others read the percentage from the tracker.
  *
  * <p>A subclass may override any step of the original, or read the field. So it gets no tracker, and runs the original.
  */
@@ -38,6 +39,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     private long trackedLimit;
     /** Percentages are multiples of this. With 3, the percentage is 99 at the limit, and memory is full at 102. */
     private volatile int step;
+    /** Threads and callbacks that wait here or at a parent. Each of them will look at the field of this level again. */
+    private AtomicInteger waits;
     /** Both are written under the lock. */
     private volatile boolean hasWaitingProducer;
     private volatile long turnEndNanos;
@@ -56,10 +59,15 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
 
     abstract boolean originalIsFull();
 
+    abstract void originalWaitForSpace() throws InterruptedException;
+
+    abstract boolean originalWaitForSpace(long timeout) throws InterruptedException;
+
     /** The agent calls this at the end of each constructor. They call each other. */
     final void createTracker() {
         if (tracker == null && MemoryUsage.class.equals(getClass())) {
             step = 1;
+            waits = new AtomicInteger();
             turnEndNanos = System.nanoTime();
             listenerMark = NO_LISTENER;
             unwatchedMark = NO_LISTENER;
@@ -236,9 +244,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
             hasWaitingProducer = false;
         }
         // The field may have changed again by now: the executor may run callbacks in this thread.
-        // A thread that is queued for the lock may be a producer that was just woken, and will look at the field again.
-        boolean isAwaited = percentUsage >= 100 || percentUsage + HYSTERESIS >= 100 && usageLock.hasQueuedThreads();
-        watch(isAwaited || percentUsage + HYSTERESIS >= listenerMark);
+        // At 100, a later producer would wait for ever if the field did not fall again.
+        watch(waits.get() > 0 || percentUsage >= 100 || percentUsage + HYSTERESIS >= listenerMark);
     }
 
     private void watch(boolean isOn) {
@@ -250,29 +257,60 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         }
     }
 
-    /** The agent calls this at the start of both {@code waitForSpace} methods. */
-    final void beforeWait() {
-        if (tracker != null && tracker.isFull()) {
-            withLock(() -> {
-                hasWaitingProducer = true;
-                publishPercent();
-            });
+    /** Returns false if no level is full. Otherwise {@link #waits} has risen. */
+    private boolean beginWait() {
+        if (tracker == null || !isFull()) {
+            return false;
         }
+        waits.incrementAndGet();
+        withLock(() -> {
+            hasWaitingProducer |= tracker.isFull();
+            publishPercent();
+        });
+        return true;
+    }
+
+    /** The next change of the percentage turns reporting off, if this was the last wait. */
+    private void endWait(boolean hasBegun) {
+        if (hasBegun) {
+            waits.decrementAndGet();
+        }
+    }
+
+    @Override
+    public void waitForSpace() throws InterruptedException {
+        boolean hasBegun = beginWait();
+        try {
+            originalWaitForSpace();
+        } finally {
+            endWait(hasBegun);
+        }
+    }
+
+    @Override
+    public boolean waitForSpace(long timeout) throws InterruptedException {
+        boolean hasBegun = beginWait();
+        try {
+            return originalWaitForSpace(timeout);
+        } finally {
+            endWait(hasBegun);
+        }
+    }
+
+    @Override
+    public boolean notifyCallbackWhenNotFull(Runnable callback) {
+        boolean hasBegun = beginWait();
+        boolean isQueued = super.notifyCallbackWhenNotFull(() -> {
+            endWait(hasBegun);
+            callback.run();
+        });
+        endWait(hasBegun && !isQueued);
+        return isQueued;
     }
 
     @Override
     public boolean isProducersTurn() {
         return hasWaitingProducer || tracker != null && System.nanoTime() - turnEndNanos < 0;
-    }
-
-    @Override
-    public boolean notifyCallbackWhenNotFull(Runnable callback) {
-        beforeWait();
-        // When the parent has space again, ActiveMQ looks at the field of this level, which may have filled meanwhile.
-        if (parent != null && parent.isFull()) {
-            parent.notifyCallbackWhenNotFull(this::beforeWait);
-        }
-        return super.notifyCallbackWhenNotFull(callback);
     }
 
     @Override

@@ -1,5 +1,6 @@
 package org.queuecore.activemq;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -162,6 +163,38 @@ class MemoryUsageIT {
         }
         parent.decreaseUsage(1);
         wait.get();
+    }
+
+    @Test
+    void whoWaitsForTheParentSeesThatTheChildHasFilledMeanwhile() throws Exception {
+        for (int start : new int[] {500, 100}) {
+            child.increaseUsage(start);
+            parent.increaseUsage(1000);
+            Thread producer = new Thread(() -> assertDoesNotThrow(() -> child.waitForSpace()));
+            producer.start();
+            awaitWaiter(parent, producer);
+            CountDownLatch called = new CountDownLatch(1);
+            assertTrue(child.notifyCallbackWhenNotFull(called::countDown));
+            child.decreaseUsage(1);
+            child.increaseUsage(501 - start);
+            parent.decreaseUsage(1000);
+            awaitWaiter(child, producer);
+            executor.submit(() -> { }).get();
+            assertEquals(1, called.getCount());
+            child.decreaseUsage(500);
+            producer.join();
+            called.await();
+        }
+    }
+
+    private static void awaitWaiter(MemoryUsage usage, Thread waiter) throws ReflectiveOperationException {
+        ReentrantReadWriteLock lock = (ReentrantReadWriteLock) field(Usage.class, usage, "usageLock");
+        for (boolean isWaiting = false; !isWaiting; Thread.yield()) {
+            assertTrue(waiter.isAlive());
+            lock.writeLock().lock();
+            isWaiting = lock.hasWaiters((Condition) field(Usage.class, usage, "waitForSpaceCondition"));
+            lock.writeLock().unlock();
+        }
     }
 
     @Test
