@@ -618,6 +618,29 @@ fn java_notices_a_limit_that_is_lowered_during_a_count() {
     });
 }
 
+/// Java's `close`, while another thread makes room for a request: at the parent, or at the tracker itself. The child is closed
+/// but not freed, so that `close` alone waits for no visitor.
+#[test]
+fn a_closed_tracker_is_cleared_while_its_request_is_tried() {
+    for limits in [[4, 0], [0, 4]] {
+        model(1, move || {
+            let root = tracker(limits[0], None);
+            let queue = tracker(limits[1], Some(&root));
+            let _child = tracker(0, Some(&queue));
+            queue.change(3);
+            queue.reserve_async(2, |_| {}).unwrap().unwrap();
+            let full = if limits[0] > 0 { &root } else { &queue };
+            let other = spawn(1, &queue, |queue| {
+                queue.close();
+                queue.clear_closed();
+            });
+            full.set_limit(9).unwrap();
+            other.join().unwrap();
+            assert_eq!((root.bytes(), queue.bytes()), (0, 0));
+        });
+    }
+}
+
 /// Notes that a task was woken.
 #[derive(Default)]
 struct Task(AtomicU64);

@@ -82,6 +82,9 @@ impl Shared<Usage> {
             }
             debug_assert!(locked.worker == Some(sync::thread_number()), "invariant 2");
             locked.worker = None;
+            if locked.is_closed {
+                self.changed.notify_all();
+            }
         }
         self.unlock_and_start_timer(locked);
         for_parents

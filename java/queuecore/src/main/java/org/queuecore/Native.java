@@ -27,6 +27,12 @@ final class Native {
 
     static native void free(long tracker);
 
+    /** Ends the requests that were made at the tracker. */
+    static native void close(long tracker);
+
+    /** Subtracts what a closed tracker still counts, here and in the parents. One thread at a time. */
+    static native void clearClosed(long tracker);
+
     /** Returns a field of the layout, by one of {@link Slots.Layout}. */
     static native int layout(int slot);
 

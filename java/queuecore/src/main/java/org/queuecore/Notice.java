@@ -20,14 +20,20 @@ final class Notice extends Request implements Runnable {
         Notices.ended(this);
     }
 
-    /** Also true if a thread has freed the memory, and had no stack left to tell the native tracker. */
+    /**
+     * Also true if a thread has freed the memory, and had no stack left to tell the native tracker; or if that was closed just before
+     * the request.
+     */
     boolean isDue() {
-        return hasEnded || tracker.isBelow(percent);
+        return hasEnded || tracker.isClosed() || tracker.isBelow(percent);
     }
 
-    /** Java stops no tracker, so a notice is always granted. */
     @Override
     public void run() {
-        future.complete(null);
+        if (tracker.isClosed()) {
+            future.cancel(false);
+        } else {
+            future.complete(null);
+        }
     }
 }

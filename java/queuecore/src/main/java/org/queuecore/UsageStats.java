@@ -37,4 +37,16 @@ public final class UsageStats {
         heldBytes = numbers[Slots.Stats.HELD_BYTES];
         refusals = numbers[Slots.Stats.REFUSALS];
     }
+
+    /**
+     * Returns all fields with their names, for a log.
+     *
+     * @return one line, whose format may change
+     */
+    @Override
+    public String toString() {
+        return "UsageStats[usage=" + usage + ", limit=" + limit + ", waiting=" + waiting + ", waits=" + waits + ", waited=" + waited
+                + ", oldestBytes=" + oldestBytes + ", oldestAge=" + oldestAge + ", heldBytes=" + heldBytes + ", refusals=" + refusals
+                + "]";
+    }
 }

@@ -17,9 +17,12 @@ import java.util.concurrent.atomic.AtomicLong;
  * memory.decrease(1024);
  * }</pre>
  *
- * <p>The counter is in native memory, which is freed when the tracker is garbage-collected. Java changes it without a native call as long as nothing follows from that.
+ * <p>{@link #close} a child when its queue is deleted: otherwise the parents count its bytes until it is garbage-collected.
+ *
+ * <p>The counter is in native memory, which is freed when the tracker is garbage-collected. Java changes it without a native call as
+ * long as nothing follows from that.
  */
-public final class UsageTracker {
+public final class UsageTracker implements AutoCloseable {
     /** The largest limit, and the largest change: 64 PiB. */
     public static final long MAX_BYTES = 1L << 56;
 
@@ -30,6 +33,7 @@ public final class UsageTracker {
 
     private final long address;
     private final Counter counter;
+    private final Lifetime lifetime;
     private final UsageTracker parent;
     private final int depth;
     private volatile int percentStep = 1;
@@ -46,11 +50,12 @@ public final class UsageTracker {
     }
 
     /**
-     * Creates a tracker below another one. What it still counts when it is garbage-collected is subtracted there.
+     * Creates a tracker below another one. What it still counts when it is closed or garbage-collected is subtracted there.
      *
      * @param limit see {@link #setLimit}
      * @param parent counts everything that the new tracker counts, too; may be null
      * @throws IllegalArgumentException if there would be more than 1,000 levels
+     * @throws IllegalStateException if the parent is closed
      * @throws OutOfMemoryError if there is no native memory
      */
     public UsageTracker(long limit, UsageTracker parent) {
@@ -67,14 +72,38 @@ public final class UsageTracker {
         if (tracker == 0) {
             throw new OutOfMemoryError("no native memory for a UsageTracker");
         }
+        if (parent != null && !parent.lifetime.addChild()) {
+            Native.free(tracker);
+            throw new IllegalStateException("the parent is closed");
+        }
         address = tracker;
         counter = new Counter(tracker, parent == null ? null : parent.counter);
+        Lifetime own = new Lifetime(tracker, parent == null ? null : parent.lifetime);
+        lifetime = own;
         COUNT.incrementAndGet();
         CLEANER.register(this, () -> {
             COUNT.decrementAndGet();
+            own.close();
             Native.free(tracker);
         });
         setLimit(limit);
+    }
+
+    /**
+     * Subtracts what this tracker still counts from its parents: at once, or when the last of its children has been closed. Threads
+     * that wait here give up, and the futures of {@link #whenBelow} are cancelled.
+     *
+     * <p>Any thread may call it, at any time, and again. From then on {@link #increase} and {@link #decrease} do nothing, so
+     * consumers may still give their messages back, and reservations fail.
+     */
+    @Override
+    public void close() {
+        lifetime.close();
+        Reference.reachabilityFence(this);
+    }
+
+    boolean isClosed() {
+        return lifetime.isClosed();
     }
 
     /**
@@ -98,10 +127,16 @@ public final class UsageTracker {
         if (bytes > MAX_BYTES || bytes < -MAX_BYTES) {
             throw new IllegalArgumentException("bytes is " + bytes + "; it must be at most 2^56");
         }
+        if (lifetime.isClosed()) {
+            return false;
+        }
         boolean hasChanged = counter.add(bytes);
         // No recursion: a stack overflow between two levels would leave their counts apart.
         for (Counter level = counter.parent; level != null; level = level.parent) {
             hasChanged |= level.add(bytes);
+        }
+        if (lifetime.isClosed()) {
+            lifetime.clear();
         }
         Reference.reachabilityFence(this);
         return hasChanged;
@@ -133,8 +168,12 @@ public final class UsageTracker {
         if (bytes < 0 || bytes > MAX_BYTES) {
             throw new IllegalArgumentException("bytes is " + bytes + "; it must be from 0 to 2^56");
         }
+        if (lifetime.isClosed()) {
+            return false;
+        }
         counter.expectFull();
         boolean isReserved = admits ? Native.tryAdmit(address, bytes) : Native.tryReserve(address, bytes);
+        lifetime.clear();
         Reference.reachabilityFence(this);
         return isReserved;
     }
@@ -146,7 +185,7 @@ public final class UsageTracker {
      * @param bytes from 0 to {@link #MAX_BYTES}
      * @param timeout how long to wait at most
      * @param unit the unit of the timeout
-     * @return whether they were counted; false if the time is over, and at once if they exceed a limit
+     * @return whether they were counted; false if the time is over or the tracker is closed, and at once if they exceed a limit
      * @throws InterruptedException if the thread is interrupted before the bytes are counted
      * @throws IllegalArgumentException if the number of bytes is out of range
      */
@@ -172,7 +211,7 @@ public final class UsageTracker {
      * @param bytes from 0 to {@link #MAX_BYTES}
      * @param timeout how long to wait at most
      * @param unit the unit of the timeout
-     * @return whether they were counted; false if the time is over
+     * @return whether they were counted; false if the time is over or the tracker is closed
      * @throws InterruptedException if the thread is interrupted before the bytes are counted
      * @throws IllegalArgumentException if the number of bytes is out of range
      */
@@ -193,6 +232,11 @@ public final class UsageTracker {
     public CompletableFuture<Void> whenBelow(int percent) {
         if (percent < 1) {
             throw new IllegalArgumentException("percent is " + percent + "; it must be at least 1");
+        }
+        if (isClosed()) {
+            CompletableFuture<Void> cancelled = new CompletableFuture<>();
+            cancelled.cancel(false);
+            return cancelled;
         }
         if (isBelow(percent)) {
             return CompletableFuture.completedFuture(null);
@@ -222,8 +266,10 @@ public final class UsageTracker {
             throw new InterruptedException();
         }
         try {
-            return tryCount(bytes, admits) || nanoseconds > 0 && new Waiter().reserve(this, address, bytes, admits, nanoseconds);
+            return tryCount(bytes, admits)
+                    || nanoseconds > 0 && !isClosed() && new Waiter().reserve(this, address, bytes, admits, nanoseconds);
         } finally {
+            lifetime.clear();
             Reference.reachabilityFence(this);
         }
     }

@@ -32,7 +32,7 @@ final class Waiter extends Request {
             return ticket == GRANTED;
         }
         try {
-            sleep(tracker, deadline);
+            sleep(owner, tracker, deadline);
         } catch (Throwable e) {
             if (finish(tracker, ticket)) {
                 owner.decrease(bytes);
@@ -46,10 +46,11 @@ final class Waiter extends Request {
         return isReserved;
     }
 
-    private void sleep(long tracker, long deadline) {
+    private void sleep(UsageTracker owner, long tracker, long deadline) {
         for (long tick = FIRST_TICK; !hasEnded && !thread.isInterrupted(); tick = Math.min(tick + tick / 4, LONGEST_TICK)) {
             long left = deadline - System.nanoTime();
-            if (left <= 0) {
+            // Another thread may have closed the tracker just before this request was made, and so not have ended it.
+            if (left <= 0 || owner.isClosed()) {
                 return;
             }
             LockSupport.parkNanos(this, Math.min(tick, left));
