@@ -47,6 +47,10 @@ quietly cargo build --manifest-path "$crate/Cargo.toml" --target-dir "$crate/tar
 [[ $(soname "$crate/target/debug/libplugin.so") != libqueuecore* ]]
 pass "Cargo: a shared library gets neither our symbols nor our soname"
 
+quietly cargo package --manifest-path "$sources/Cargo.toml" --package queuecore --features async --locked --target-dir "$crate/target"
+tar -tzf "$crate/target/package/queuecore-$version.crate" | awk '/\.(java|cpp|sh)$/ { exit 1 }'
+pass "cargo package: the crate builds by itself, and has no Java, C++ or scripts"
+
 # A machine with Rust and apt-get but no compiler, and a user other than root.
 mkdir "$scratch/bin"
 fake() { printf '#!/bin/sh\n%s\n' "$2" >"$scratch/bin/$1" && chmod +x "$scratch/bin/$1"; }

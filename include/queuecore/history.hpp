@@ -24,7 +24,7 @@ inline qc_key key_from_bytes(std::string_view id, const qc_key& secret) {
 // allocator of the options and the statistics do not see these. Their destructors must not use the history.
 //
 // A history that was moved from can be assigned to or destroyed. Other calls throw, or find no message.
-template <typename V>
+template <typename V = std::uint64_t>
 class History {
     static constexpr bool is_inline = std::is_trivially_copyable_v<V> && std::is_default_constructible_v<V> && sizeof(V) <= 8;
 
@@ -55,6 +55,10 @@ class History {
         detail::check(qc_history_create(window_ns, &options, &history));
         history_.reset(history);
     }
+    // The same with any duration: History<V> history{5min}.
+    template <typename Rep, typename Period>
+    explicit History(std::chrono::duration<Rep, Period> window, qc_history_options options = {})
+        : History(nanoseconds(window), options) {}
     History(History&&) noexcept = default;
     History& operator=(History&& other) noexcept {
         // The old values go last: one of them may own `other`.
@@ -229,6 +233,11 @@ class History {
     qc_history* c_ptr() const noexcept { return history_.get(); }
 
   private:
+    // What is negative or no number stays invalid, and what is too long does not overflow.
+    static std::int64_t nanoseconds(std::chrono::duration<long double, std::nano> window) noexcept {
+        return static_cast<std::int64_t>(window.count() >= 0 ? std::min(window.count(), 9e18L) : -1);
+    }
+
     // A value as the history stores it: the value itself, or its address.
     struct Stored {
         std::uint64_t bits = 0;

@@ -9,14 +9,15 @@
 //!
 //! A queue usually has one range that is only in the store, at the end. While writes or a read are open it can have others,
 //! between messages in memory. No message of such a range has been delivered, so the store may delete acknowledged ones late.
-//!
-//! - `policy.rs`: the rules
-//! - `push.rs`: new messages and their open writes
-//! - `pull.rs`, `read.rs`, `evict.rs`: from memory to the consumers, from the store to memory, and back
-//! - `account.rs`: what the trackers count, and why their limits hold
-//! - `wait.rs`, `ready.rs`: when a pull waits, and the callback
-//! - `store.rs`: messages, and what the host's store does
-//! - `queue.rs`, `chunk_index.rs`: messages in memory
+
+// # For those who change it
+// - `policy.rs`: the rules
+// - `push.rs`: new messages and their open writes
+// - `pull.rs`, `read.rs`, `evict.rs`: from memory to the consumers, from the store to memory, and back
+// - `account.rs`: what the trackers count, and why their limits hold
+// - `wait.rs`, `ready.rs`: when a pull waits, and the callback
+// - `store.rs`: messages, and what the host's store does
+// - `queue.rs`, `chunk_index.rs`: messages in memory
 
 mod account;
 mod chunk_index;

@@ -1,18 +1,34 @@
 //! A map of live messages that remembers erased ones for a time window, to reject duplicates.
 //!
-//! ```text
-//!     key --hash--> index: one cache line per lookup      (index/)
-//!                     |
-//!                     | number of a record, for its whole life
-//!                     v
-//!                   log: key and time of every message    (log/)
-//!                        + a value and a bit while it is live
-//!                     ^ cleanup works at the oldest end   (cleanup.rs)
-//! ```
-//!
 //! A message is live from its insertion until it is erased. Its key is a duplicate for a time window after
 //! the insertion, and as long as the message is live. No call ever does a lot of work, however many entries
 //! there are. The history keeps no clock: each call believes the `now` that it is given.
+//!
+//! ```
+//! use queuecore::Heap;
+//! use queuecore::history::{History, Options, key_from_bytes};
+//! use std::time::Duration;
+//!
+//! let mut history = History::with_window(Duration::from_secs(300), &Options::default(), &Heap::default())?;
+//! let secret = [42; 16]; // in a broker: random bytes, made once and stored
+//! let (key, now) = (key_from_bytes(b"order-17", &secret), 0);
+//! if let Some(entry) = history.insert(&key, 0, now, now)?.entry {
+//!     history.erase(entry)?; // a consumer has acknowledged the message
+//! }
+//! assert!(history.insert(&key, 0, now, now)?.is_duplicate());
+//! # queuecore::Result::Ok(())
+//! ```
+
+// # For those who change it
+// ```text
+//     key --hash--> index: one cache line per lookup      (index/)
+//                     |
+//                     | number of a record, for its whole life
+//                     v
+//                   log: key and time of every message    (log/)
+//                        + a value and a bit while it is live
+//                     ^ cleanup works at the oldest end   (cleanup.rs)
+// ```
 
 mod batch;
 mod cleanup;
@@ -85,6 +101,28 @@ pub struct Lookup {
 
 impl Lookup {
     const ABSENT: Lookup = Lookup { entry: None, value: 0, before: Presence::Absent };
+
+    /// Whether the key was live or remembered, and the call has added nothing.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, history::{History, Options}};
+    /// let mut history = History::new(1000, &Options::default(), &Heap::default())?;
+    /// let first = history.insert(&[1; 16], 0, 0, 0)?;
+    /// assert!(!first.is_duplicate() && history.insert(&[1; 16], 0, 1, 1)?.is_duplicate());
+    /// history.erase(first.entry.unwrap())?;
+    /// assert!(history.insert(&[1; 16], 0, 2, 2)?.is_duplicate() && history.find(&[1; 16], 2).is_duplicate());
+    /// // This makes a remembered key live again.
+    /// assert!(!history.readmit(&[1; 16], 0, 3, 3)?.is_duplicate());
+    /// # queuecore::Result::Ok(())
+    /// ```
+    #[inline]
+    pub fn is_duplicate(&self) -> bool {
+        match self.before {
+            Presence::Absent => false,
+            Presence::Live => true,
+            Presence::Remembered => self.entry.is_none(),
+        }
+    }
 }
 
 /// Limits, and the seed of the hash. 0 is the default.

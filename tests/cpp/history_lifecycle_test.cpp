@@ -84,9 +84,25 @@ void a_history_can_be_assigned_one_that_it_owns() {
     CHECK(outer.find(key(2), 0).before == QC_LIVE && outer.stats().live == 1);
 }
 
+template <typename Duration>
+bool remembers(Duration window, std::int64_t nanoseconds) {
+    History history{window};
+    history.erase(history.insert(key(1), 1, 0).entry);
+    return history.find(key(1), nanoseconds).is_duplicate();
+}
+
+void the_window_can_be_any_duration() {
+    using namespace std::chrono_literals;
+    CHECK(remembers(5min, 299'000'000'000) && !remembers(5min, 301'000'000'000));
+    CHECK(remembers(1.5s, 1'400'000'000) && !remembers(1.5s, 1'600'000'000));
+    CHECK(remembers(std::chrono::hours::max(), 1'000'000'000'000'000) && !remembers(0s, 1));
+    CHECK(throws<queuecore::Error>([] { History<std::string>{-1ms}; }));
+}
+
 } // namespace
 
 int main() {
+    the_window_can_be_any_duration();
     full_is_not_a_duplicate();
     only_small_values_are_remembered();
     a_purge_destroys_values_in_parts();
