@@ -20,22 +20,24 @@ endef
 
 ##@ Start here
 .PHONY: demo test test-slow
-demo: ## Replay the three incidents; writes target/demo/index.html
-	@scripts/install-deps.sh cpp
-	@$(MAKE) build
-	@$(call cmake,cpp-example,demo-build)
-	@$(target)/demo-build/queuecore-demo $(target)/demo
+demo: build-demo ## Replay the three incidents; writes target/demo/index.html. ARGS=--help shows how to vary them
+	@$(target)/demo-build/queuecore-demo $(target)/demo $(ARGS)
 
 test: test-rust test-cpp test-java ## Run the quick tests
 
-test-slow: test-docs test-loom test-portable test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
+test-slow: test-docs test-demo test-loom test-portable test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
 
 ##@ Build
-.PHONY: build header install clean deps
+.PHONY: build build-demo header install clean deps
 build: ## Build the shared and the static library: target/release/libqueuecore.{so,a}
 	@scripts/install-deps.sh
 	@cargo build --release --locked --quiet
 	@scripts/hide-symbols.sh $(target)/release/libqueuecore.a
+
+build-demo: ## Build the program of `make demo`: target/demo-build/queuecore-demo
+	@scripts/install-deps.sh cpp demo
+	@$(MAKE) build
+	@$(call cmake,cpp-example,demo-build)
 
 header: ## Write include/queuecore.h from src/ffi
 	@cargo build --features header --locked --quiet
@@ -47,10 +49,10 @@ clean: ## Remove everything that was built
 	@rm -rf $(target) java/*/target
 
 deps: ## Install the Debian packages for all targets. The targets install what they need by themselves
-	@scripts/install-deps.sh cpp java bench lint valgrind compat install
+	@scripts/install-deps.sh cpp demo java bench lint valgrind compat install
 
 ##@ Single test suites
-.PHONY: test-portable test-java-slow test-rust test-loom test-cpp test-sanitizers test-docs test-java test-compat test-install
+.PHONY: test-portable test-java-slow test-rust test-loom test-cpp test-sanitizers test-docs test-demo test-java test-compat test-install
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
 	@cargo test --locked --quiet --features async
 
@@ -84,6 +86,10 @@ test-docs: build ## Build and run the programs in docs/, and compare them with t
 	@scripts/install-deps.sh cpp java
 	@scripts/build-java.sh package -DskipTests --projects queuecore
 	@scripts/test-docs.sh
+
+test-demo: build-demo ## The demo's options and results, and the README's figures
+	@scripts/install-deps.sh python
+	@python3 tests/demo/test_demo.py $(target)/demo-build/queuecore-demo
 
 test-java: ## Java: the tracker, and ActiveMQ brokers with the agent
 	@scripts/install-deps.sh java
@@ -191,7 +197,7 @@ test-dist: ## Install each package of dist/ into an empty place, and use it ther
 ##@ Change the code
 .PHONY: lint fmt
 lint: build ## Check format, clippy, API docs, shell scripts, the generated header, C, C++ and Java
-	@scripts/install-deps.sh cpp java bench lint valgrind
+	@scripts/install-deps.sh cpp demo java bench lint valgrind
 	@scripts/lint.sh
 
 fmt: ## Format the Rust code

@@ -10,7 +10,14 @@ set(CMAKE_CXX_STANDARD_REQUIRED ON)
 
 find_package(queuecore REQUIRED)
 find_package(SQLite3 REQUIRED)
+find_package(CLI11 REQUIRED)
+find_package(nlohmann_json REQUIRED)
 
-add_executable(queuecore-demo main.cpp incident.cpp limit.cpp backlog.cpp chart.cpp page.cpp)
+set(measured history/incident.cpp usage/incident.cpp usage/at_limit.cpp cursor/incident.cpp cursor/database.cpp)
+set(others options.cpp main.cpp progress.cpp output/json.cpp output/chart.cpp output/page.cpp output/terminal.cpp output/text.cpp)
+# Optimising the two large libraries would take longer than the demo runs.
+set_source_files_properties(${others} PROPERTIES COMPILE_OPTIONS -O0)
+
+add_executable(queuecore-demo ${others} ${measured})
 target_compile_options(queuecore-demo PRIVATE -Wall -Wextra)
-target_link_libraries(queuecore-demo PRIVATE queuecore::queuecore SQLite::SQLite3)
+target_link_libraries(queuecore-demo PRIVATE queuecore::queuecore SQLite::SQLite3 CLI11::CLI11 nlohmann_json::nlohmann_json)

@@ -18,6 +18,10 @@ for part in "$@"; do
         command -v cmake >/dev/null || missing+=(cmake)
         has_header sqlite3.h || missing+=(libsqlite3-dev)
         ;;
+    demo)
+        has_header CLI/CLI.hpp || missing+=(libcli11-dev)
+        has_header nlohmann/json.hpp || missing+=(nlohmann-json3-dev)
+        ;;
     java)
         command -v javac >/dev/null || missing+=(default-jdk-headless)
         command -v mvn >/dev/null || missing+=(maven)
@@ -34,6 +38,7 @@ for part in "$@"; do
         command -v mypy >/dev/null || missing+=(mypy)
         command -v clang-tidy >/dev/null || missing+=(clang-tidy)
         ;;
+    python) command -v python3 >/dev/null || missing+=(python3) ;;
     valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;
     compat)
         command -v patch >/dev/null || missing+=(patch)

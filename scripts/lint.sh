@@ -18,7 +18,7 @@ for source in docs/examples/*.rs; do
 done
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
 echo "shell scripts" && shellcheck -x scripts/*.sh benches/usage/*.sh .ci/run
-echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/compat/*.py
+echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo}/*.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

@@ -6,10 +6,10 @@ using namespace std::chrono_literals;
 int main() {
     queuecore::Usage broker(1 << 30);          // 1 GiB for all queues
     queuecore::Usage queue(64 << 20, &broker); // 64 MiB for this one
-    queuecore::History<queuecore::Reservation> history(300'000'000'000); // remembers IDs for 300 s
+    queuecore::History<queuecore::Reservation> history{5min};
 
-    const qc_key id{{42}}; // 16 bytes; key_from_bytes() takes any ID
-    for (const std::int64_t now : {1, 2}) { // nanoseconds of a monotonic clock
+    const qc_key id{{42}};                     // 16 bytes; key_from_bytes() takes any ID
+    for (const std::int64_t now : {1, 2}) {    // nanoseconds of a monotonic clock
         auto memory = queue.acquire(1024, 5s); // gives its bytes back when it is destroyed
         if (!memory) return 1;
         const auto put = history.insert(id, std::move(memory), now);

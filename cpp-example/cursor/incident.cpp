@@ -1,0 +1,111 @@
+#include "incident.hpp"
+
+#include "../output/text.hpp"
+#include "../progress.hpp"
+#include "database.hpp"
+#include "rivals.hpp"
+
+#include <deque>
+#include <filesystem>
+
+namespace {
+
+// As in the report, a queue has no limit of its own.
+class QueuecoreQueue : public queuecore::Cursor {
+  public:
+    using Memory = queuecore::Usage;
+
+    QueuecoreQueue(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
+        : Cursor(queuecore::Usage(0, &broker), store, options(settings)) {}
+
+  private:
+    static qc_cursor_options options(const CursorSettings& settings) {
+        qc_cursor_options options{};
+        options.page_messages = settings.page;
+        options.page_bytes = settings.page * settings.message_size;
+        return options;
+    }
+};
+
+// Producers send to a queue without consumers, for as long as it keeps their messages in memory.
+template <typename Queue>
+void fill(Queue& idle, const CursorSettings& settings) {
+    qc_message message{1, 0, static_cast<std::uint32_t>(settings.message_size), 0};
+    while (idle.push(message)) ++message.sequence;
+}
+
+// The queues take turns. A consumer takes all that it can get, and acknowledges a message when it gets nothing. A broker would
+// pull only after on_ready, and delete the message from the store; here it stays for the next run.
+template <typename Queue>
+Row drain(const std::string& name, Database& database, const CursorSettings& settings, bool has_idle_queue) {
+    typename Queue::Memory broker(settings.limit);
+    std::optional<Queue> idle;
+    if (has_idle_queue) fill(idle.emplace(broker, database, settings), settings);
+    const std::uint64_t each = settings.messages_per_queue();
+    std::deque<Queue> queues;
+    for (std::uint64_t i = 0; i < settings.queues; ++i) queues.emplace_back(broker, database, settings).open(i * each + 1, (i + 1) * each);
+
+    const auto backlog = static_cast<double>(each * settings.queues);
+    std::vector<std::deque<qc_message>> held(queues.size());
+    std::vector<qc_message> page(settings.page);
+    std::uint64_t delivered = 0;
+    double most_bytes = 0;
+    Progress progress("cursor, " + name);
+    database.reads = 0;
+    const auto begin = std::chrono::steady_clock::now();
+    for (bool is_moving = true; std::exchange(is_moving, false);) {
+        for (std::size_t i = 0; i < queues.size(); ++i) {
+            const auto pulled = static_cast<std::ptrdiff_t>(queues[i].pull(page.data(), page.size()));
+            most_bytes = std::max(most_bytes, static_cast<double>(broker.bytes()));
+            held[i].insert(held[i].end(), page.begin(), page.begin() + pulled);
+            is_moving = is_moving || !held[i].empty();
+            if (pulled > 0 || held[i].empty()) continue;
+            queues[i].ack(held[i].front().sequence);
+            database.discard(held[i].front());
+            held[i].pop_front();
+            if (++delivered % 1024 == 0) progress.update(static_cast<double>(delivered) / backlog);
+        }
+    }
+    const std::chrono::duration<double> seconds = std::chrono::steady_clock::now() - begin;
+    const auto messages = static_cast<double>(delivered);
+    const double most_percent = 100 * most_bytes / static_cast<double>(settings.limit);
+    return {name, {messages, static_cast<double>(database.reads), messages / seconds.count(), most_percent}};
+}
+
+Table compare(const std::string& key, const std::string& caption, Database& database, const CursorSettings& settings, bool has_idle_queue) {
+    return {key,
+            caption,
+            {{"delivered", "delivered"}, {"reads", "reads"}, {"messages_per_second", "messages a second"}, {"most_percent", "most memory, %"}},
+            {drain<RivalQueue<Reads::what_is_free>>("what an ack has freed", database, settings, has_idle_queue),
+             drain<RivalQueue<Reads::whole_pages>>("whole pages below 70 %", database, settings, has_idle_queue),
+             drain<QueuecoreQueue>("queuecore", database, settings, has_idle_queue)}};
+}
+
+} // namespace
+
+Report replay_cursor(const CursorSettings& settings, const std::string& folder) {
+    const std::uint64_t messages = settings.messages_per_queue() * settings.queues;
+    const auto stored = static_cast<double>(messages * settings.message_size);
+    if (stored > static_cast<double>(std::filesystem::space(folder).available) / 2) {
+        throw std::runtime_error("--limit: the backlog of " + size_text(stored) + " may not fit into " + folder);
+    }
+    Database database(folder + "/backlog.db", messages, settings.message_size);
+    const Table alone = compare("backlog", "The rivals read as ActiveMQ did, and by the report's resolution.", database, settings, false);
+    const Table beside = compare("beside_an_idle_queue", "The same beside an idle queue that holds 70 % of the limit.", database, settings, true);
+
+    const auto queues = static_cast<double>(settings.queues), limit = static_cast<double>(settings.limit);
+    const auto message_size = static_cast<double>(settings.message_size);
+    Report report;
+    report.name = "cursor";
+    report.title = "A stored queue loads one message at a time, or starves";
+    report.setup = "A backlog of " + count_of(static_cast<double>(messages), "message") + " of " + size_text(message_size) + " in " +
+                   count_of(queues, "queue") + " is read in pages of up to " + with_commas(settings.page) + ", within a limit of " +
+                   size_text(limit) + ". Consumers hold all that they get, and acknowledge one message after the other.";
+    report.simulated = "the broker, on one thread, and its consumers, which take no time. The store is SQLite, and its reads and "
+                       "times are real. queuecore may use 110 % of the limit, and one message for each queue.";
+    report.settings = {{"queues", queues}, {"limit", limit}, {"page", settings.page}, {"message_size", message_size}};
+    report.tables = {alone, beside};
+    report.bar_charts = {{"Reads from the store", {bars_of(alone, 1)}},
+                         {"Beside an idle queue that holds 70 %: messages a second", {bars_of(beside, 2)}}};
+    return report;
+}

@@ -1,0 +1,29 @@
+// Queues have a backlog in their store that is larger than the broker's memory: https://issues.apache.org/jira/browse/AMQ-4495
+//
+// Their consumers have a large prefetch, so they hold all that fits into memory, and acknowledge it one message after the other.
+// ActiveMQ then read one message at a time. Its resolution reads whole pages below 70 % of the limit, and so reads nothing at all
+// while other queues hold that much.
+#pragma once
+
+#include "../report.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+
+struct CursorSettings {
+    std::uint64_t queues = 1;
+    std::uint64_t limit = 16 << 20;
+    std::uint32_t page = 200;
+    std::uint64_t message_size = 1 << 10;
+
+    // The backlog of all queues together is six times the limit.
+    std::uint64_t messages_per_queue() const { return std::max<std::uint64_t>(6 * limit / message_size / queues, 1); }
+    // A page and a message of each queue may come on top of the limit, and each message has its bookkeeping.
+    double most_bytes() const {
+        return static_cast<double>(limit / message_size + page + queues) * static_cast<double>(message_size + 100) * 1.1;
+    }
+};
+
+// The store is a file in the folder, which is removed at the end.
+Report replay_cursor(const CursorSettings& settings, const std::string& folder);

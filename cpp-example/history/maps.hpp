@@ -1,0 +1,50 @@
+// The maps of message IDs, with the calls that the dispatcher makes. Times are nanoseconds.
+#pragma once
+
+#include "../../benches/blazingmq_map.hpp"
+#include <queuecore.hpp>
+
+struct MapSize {
+    std::uint64_t ids;
+    std::uint64_t bytes;
+};
+
+// BlazingMQ's map. The report's three rivals differ in how it is cleaned up.
+class RivalMap {
+  public:
+    using Message = BlazingmqMap<qc_key, std::uint64_t>::Entry*;
+
+    RivalMap(std::int64_t window, std::int64_t batch, bool cleans_on_insert) : map_(window, cleans_on_insert), batch_(batch) {}
+
+    Message insert(const qc_key& id, std::uint64_t value, std::int64_t now) {
+        return map_.is_in_history(id) ? nullptr : map_.insert(id, value, now).first;
+    }
+    void acknowledge(Message message, std::int64_t now) { map_.erase(message, now); }
+    // Returns whether expired IDs are left.
+    bool clean_up(std::int64_t now) { return map_.gc(now, batch_) < 0; }
+    MapSize size() const { return {map_.size() + map_.history_size(), map_.bytes()}; }
+
+  private:
+    BlazingmqMap<qc_key, std::uint64_t> map_;
+    std::int64_t batch_;
+};
+
+// queuecore needs no cleanup events: each insert removes up to four expired IDs.
+class QueuecoreMap {
+  public:
+    using Message = qc_entry;
+
+    explicit QueuecoreMap(std::int64_t window) : history_(window) {}
+
+    // No ID comes twice here. A broker would look at is_duplicate().
+    Message insert(const qc_key& id, std::uint64_t value, std::int64_t now) { return history_.insert(id, value, now).entry; }
+    void acknowledge(Message message, std::int64_t /*now*/) { history_.erase(message); }
+    bool clean_up(std::int64_t /*now*/) { return false; }
+    MapSize size() const {
+        const qc_history_stats stats = history_.stats();
+        return {stats.live + stats.remembered, stats.bytes};
+    }
+
+  private:
+    queuecore::History<std::uint64_t> history_;
+};

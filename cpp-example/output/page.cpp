@@ -1,0 +1,51 @@
+#include "page.hpp"
+
+#include "chart.hpp"
+#include "text.hpp"
+
+namespace {
+
+const char* const head = R"(<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<title>queuecore demo</title>
+<style>
+:root { color-scheme: light dark }
+body { font: 17px/1.5 system-ui, sans-serif; max-width: 46em; margin: 2em auto; padding: 0 1em }
+h1 { font-size: 1.5em } h2 { font-size: 1.2em; margin-top: 2.5em }
+svg { display: block; width: 100%; max-width: 40em; height: auto; margin: 1.5em 0 }
+table { display: block; overflow-x: auto; border-collapse: collapse; font-variant-numeric: tabular-nums }
+td, th { padding: .2em .5em; white-space: nowrap; text-align: right; border-bottom: 1px solid #8884 } th:first-child { text-align: left }
+</style>
+<h1>Broker incidents, with queuecore and without</h1>
+)";
+
+std::string paragraph(const std::string& text) { return "<p>" + text + "</p>\n"; }
+
+std::string to_html(const Table& table) {
+    const auto cells = cells_of(table);
+    std::string html = "<table>\n";
+    for (std::size_t row = 0; row < cells.size(); ++row) {
+        html += "<tr>";
+        for (std::size_t column = 0; column < cells[row].size(); ++column) {
+            html += (row == 0 || column == 0 ? "<th>" : "<td>") + cells[row][column];
+        }
+        html += "\n";
+    }
+    return html + "</table>\n";
+}
+
+} // namespace
+
+std::string to_page(const std::vector<Report>& reports) {
+    std::string page = head + paragraph(about_the_rivals);
+    for (const Report& report : reports) {
+        page += "<h2>" + report.name + ": " + report.title + "</h2>\n";
+        page += paragraph(report.setup) + paragraph("<b>Simulated:</b> " + report.simulated);
+        if (report.line_chart) page += to_svg(*report.line_chart);
+        for (const BarChart& chart : report.bar_charts) page += to_svg(chart);
+        for (const Table& table : report.tables) page += paragraph(table.caption) + to_html(table);
+    }
+    return page + "</html>\n";
+}

@@ -1,0 +1,46 @@
+#include "terminal.hpp"
+
+#include "text.hpp"
+
+#include <cstdio>
+#include <sstream>
+
+namespace {
+
+constexpr std::size_t line_width = 100;
+
+void print_paragraph(const std::string& text) {
+    std::istringstream words(text);
+    std::string line;
+    for (std::string word; words >> word; line += " " + word) {
+        if (line.size() + word.size() >= line_width) std::printf(" %s\n", std::exchange(line, "").c_str());
+    }
+    std::printf(" %s\n", line.c_str());
+}
+
+void print_table(const Table& table) {
+    const auto cells = cells_of(table);
+    std::vector<int> widths(cells.front().size());
+    for (const auto& row : cells) {
+        for (std::size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], static_cast<int>(row[i].size()));
+    }
+    for (const auto& row : cells) {
+        std::printf("    %-*s", widths[0], row[0].c_str());
+        for (std::size_t i = 1; i < row.size(); ++i) std::printf("   %*s", widths[i], row[i].c_str());
+        std::puts("");
+    }
+}
+
+} // namespace
+
+void print_report(const Report& report) {
+    std::printf("\n%s: %s\n", report.name.c_str(), report.title.c_str());
+    print_paragraph(report.setup);
+    print_paragraph("Simulated: " + report.simulated);
+    for (const Table& table : report.tables) {
+        std::puts("");
+        print_paragraph(table.caption);
+        print_table(table);
+    }
+    std::fflush(stdout);
+}

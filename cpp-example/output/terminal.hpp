@@ -1,0 +1,6 @@
+// A report on standard output.
+#pragma once
+
+#include "../report.hpp"
+
+void print_report(const Report& report);

@@ -1,0 +1,20 @@
+// Numbers as text.
+#pragma once
+
+#include "../report.hpp"
+
+#include <string>
+
+// 1234567.8 as "1,234,568".
+std::string with_commas(double number, int decimals = 0);
+// The same with up to six decimals, but no zeros at the end: "0.1".
+std::string short_decimal(double number);
+// 1234567 as "1.2 M".
+std::string short_number(double number);
+// 16777216 as "16 MiB".
+std::string size_text(double bytes);
+// "1 queue", "2 queues".
+std::string count_of(double count, const std::string& thing);
+
+// The text of each cell, row by row. The first row has the titles, and the first column the names.
+std::vector<std::vector<std::string>> cells_of(const Table& table);

@@ -1,0 +1,72 @@
+// What the replay of one incident has found. The files in output/ show it in the terminal, on a page and as JSON.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+struct Column {
+    std::string key; // in JSON
+    std::string title;
+    int decimals = 0;
+};
+
+struct Row {
+    std::string name;
+    std::vector<std::optional<double>> values; // one for each column
+};
+
+struct Table {
+    std::string key;
+    std::string caption;
+    std::vector<Column> columns;
+    std::vector<Row> rows;
+};
+
+struct Line {
+    std::string name;
+    std::vector<std::pair<double, double>> points; // seconds, and the value then
+};
+
+// Values over time, and one moment that is marked. The last line is queuecore's.
+struct LineChart {
+    std::string caption;
+    std::vector<Line> lines;
+    std::string event;
+    double event_second = 0;
+};
+
+struct Bar {
+    std::string name;
+    double value;
+};
+
+// The last bar of each group is queuecore's.
+struct BarChart {
+    std::string caption;
+    std::vector<std::vector<Bar>> groups;
+};
+
+struct Report {
+    std::string name; // of the part of queuecore
+    std::string title;
+    std::string setup;
+    std::string simulated; // what is not real
+    std::vector<std::pair<std::string, double>> settings;
+    std::vector<Table> tables;
+    std::optional<LineChart> line_chart;
+    std::vector<BarChart> bar_charts;
+};
+
+inline constexpr const char* about_the_rivals =
+    "The rivals are our reimplementations, written from the reports. No code of BlazingMQ or ActiveMQ runs here.";
+
+// One column of a table, as a group of bars.
+inline std::vector<Bar> bars_of(const Table& table, std::size_t column) {
+    std::vector<Bar> bars;
+    for (const Row& row : table.rows) {
+        if (const auto value = row.values[column]) bars.push_back({row.name, *value});
+    }
+    return bars;
+}

@@ -1,0 +1,109 @@
+#include "at_limit.hpp"
+
+#include "../../benches/activemq_counters.hpp"
+#include "../progress.hpp"
+#include "median.hpp"
+#include <queuecore.hpp>
+
+#include <array>
+#include <thread>
+
+#include <sys/resource.h>
+
+namespace {
+
+constexpr std::int64_t limit = 64 << 20, message_size = 4 << 10;
+constexpr int producers = 16, consumers = 4;
+constexpr std::chrono::milliseconds one_run{200};
+
+// ActiveMQ waits first and counts later, so each producer can exceed the limit by a message.
+template <typename Rival>
+void take_memory(Rival& counter) {
+    counter.wait_for_space();
+    counter.increase(message_size);
+}
+
+void take_memory(queuecore::Usage& usage) { usage.acquire(message_size).detach(); }
+
+// A consumer needs a microsecond for a message.
+void deliver() {
+    const auto end = std::chrono::steady_clock::now() + std::chrono::microseconds(1);
+    while (std::chrono::steady_clock::now() < end) {
+    }
+}
+
+double context_switches() {
+    rusage usage{};
+    getrusage(RUSAGE_SELF, &usage);
+    return static_cast<double>(usage.ru_nvcsw + usage.ru_nivcsw);
+}
+
+// The results of one counter's rounds.
+struct Runs {
+    std::vector<double> rates, switches;
+
+    Row row(const std::string& name) const { return {name, {median(rates), median(switches)}}; }
+};
+
+template <typename Counter>
+void run(Runs& runs) {
+    Counter counter(limit);
+    // All messages are alike, so a queue is a number: how many messages are in it.
+    struct alignas(128) Queue {
+        std::atomic<std::int64_t> messages{0};
+    };
+    std::array<Queue, producers> queues;
+    std::atomic<bool> is_over{false};
+    std::atomic<std::int64_t> consumed{0};
+
+    const auto produce = [&](int producer) {
+        for (; !is_over; ++queues[producer].messages) take_memory(counter);
+    };
+    const auto consume = [&](int consumer) {
+        std::int64_t count = 0;
+        while (!is_over) {
+            const std::int64_t before = count;
+            for (int next = consumer; next < producers; next += consumers) {
+                for (; queues[next].messages > 0 && !is_over; ++count) {
+                    --queues[next].messages;
+                    deliver();
+                    counter.decrease(message_size);
+                }
+            }
+            if (count == before) std::this_thread::yield();
+        }
+        consumed += count;
+    };
+
+    const double switches_before = context_switches();
+    const auto begin = std::chrono::steady_clock::now();
+    std::vector<std::thread> threads;
+    for (int producer = 0; producer < producers; ++producer) threads.emplace_back(produce, producer);
+    for (int consumer = 0; consumer < consumers; ++consumer) threads.emplace_back(consume, consumer);
+    std::this_thread::sleep_for(one_run);
+    is_over = true;
+    const std::chrono::duration<double> seconds = std::chrono::steady_clock::now() - begin;
+    counter.decrease(limit); // lets the producers end that still wait
+    for (std::thread& thread : threads) thread.join();
+
+    const auto messages = static_cast<double>(std::max<std::int64_t>(consumed, 1));
+    runs.rates.push_back(messages / seconds.count());
+    runs.switches.push_back((context_switches() - switches_before) / messages * 1000);
+}
+
+} // namespace
+
+Table run_at_limit() {
+    Progress progress("usage, at the limit");
+    Runs lock, atomic, ours;
+    for (int round = 0; round < rounds; ++round) {
+        progress.update(1.0 * round / rounds);
+        run<LockedCounter>(lock);
+        run<AtomicCounter<>>(atomic);
+        run<queuecore::Usage>(ours);
+    }
+    return {"at_the_limit",
+            "At the limit, which the report never reached: 16 producers wait for 4 consumers to free some of 64 MiB.",
+            {{"messages_per_second", "messages a second"}, {"switches_per_1000", "context switches per 1,000", 1}},
+            {lock.row("lock"), atomic.row("atomic"), ours.row("queuecore")}};
+}

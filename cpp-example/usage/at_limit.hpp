@@ -1,0 +1,8 @@
+// 16 producers and 4 consumers share a memory limit of 64 MiB. Producers are faster, so memory is always full, and a message has
+// to wait until a consumer frees another one. This is how a broker runs under pressure.
+#pragma once
+
+#include "../report.hpp"
+
+// Its first column is the messages per second.
+Table run_at_limit();

@@ -1,0 +1,70 @@
+#include "incident.hpp"
+
+#include "../../benches/activemq_counters.hpp"
+#include "../../benches/message_pattern.hpp"
+#include "../output/text.hpp"
+#include "../progress.hpp"
+#include "at_limit.hpp"
+#include "median.hpp"
+#include <queuecore.hpp>
+
+#include <sched.h>
+
+namespace {
+
+constexpr std::chrono::milliseconds one_run{60};
+
+// Millions of messages a second.
+struct Rates {
+    double lock, atomic, queuecore;
+};
+
+Rates measure(int threads) {
+    std::vector<double> lock, atomic, ours;
+    for (int round = 0; round < rounds; ++round) {
+        lock.push_back(messages_per_second<LockedCounter>(threads, one_run));
+        atomic.push_back(messages_per_second<AtomicCounter<>>(threads, one_run));
+        ours.push_back(messages_per_second<queuecore::Usage>(threads, one_run));
+    }
+    return {median(lock) / 1e6, median(atomic) / 1e6, median(ours) / 1e6};
+}
+
+double processors() {
+    cpu_set_t allowed;
+    return sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : std::thread::hardware_concurrency();
+}
+
+} // namespace
+
+Report replay_usage(const UsageSettings& settings) {
+    Table table{"below_the_limit",
+                "Far below the limit: millions of messages a second. The pull request measured in Java on 64 cores: with 1, 8, 32 "
+                "and 64 threads, 19.4, 6.3, 5.5 and 5.8 for the lock, and 93.8, 34.5, 14.3 and 24.3 for its atomic.",
+                {{"lock", "lock", 1}, {"atomic", "atomic", 1}, {"queuecore", "queuecore", 1},
+                 {"times_lock", "times the lock", 1}, {"times_atomic", "times the atomic", 1}},
+                {}};
+    BarChart chart{"Far below the limit: millions of messages a second", {}};
+    {
+        Progress progress("usage, far below the limit");
+        for (const int threads : settings.threads) {
+            progress.update(static_cast<double>(table.rows.size()) / static_cast<double>(settings.threads.size()));
+            const auto [lock, atomic, ours] = measure(threads);
+            const std::string name = count_of(threads, "thread");
+            table.rows.push_back({name, {lock, atomic, ours, ours / lock, ours / atomic}});
+            chart.groups.push_back({{name + ", lock", lock}, {name + ", atomic", atomic}, {name + ", queuecore", ours}});
+        }
+    }
+    const Table at_limit = run_at_limit();
+
+    Report report;
+    report.name = "usage";
+    report.title = "Threads queue on the lock of one memory counter";
+    report.setup = "16 destinations share a limit of 123 GB, which is 48 % used. For each message, a thread counts 1 KiB, asks for "
+                   "the state of both levels, and frees it. The rivals are ActiveMQ's lock and the pull request's atomic number.";
+    report.simulated = "the broker. Threads, counters and times are real; each figure is the median of " + with_commas(rounds) +
+                       " rounds. The threads share " + count_of(processors(), "processor") + ", and only so many contend at once.";
+    report.settings = {{"processors", processors()}};
+    report.tables = {table, at_limit};
+    report.bar_charts = {chart, {"At the limit: messages a second", {bars_of(at_limit, 0)}}};
+    return report;
+}

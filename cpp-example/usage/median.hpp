@@ -1,0 +1,12 @@
+// The counters take turns, and the median of their rounds counts. So other programs disturb all of them alike.
+#pragma once
+
+#include <algorithm>
+#include <vector>
+
+inline constexpr int rounds = 5;
+
+inline double median(std::vector<double> values) {
+    std::sort(values.begin(), values.end());
+    return values[values.size() / 2];
+}

@@ -1,0 +1,92 @@
+"""Runs the demo as a user would. The argument is the program. No test looks at a time or a rate."""
+
+import json
+import subprocess
+import sys
+import tempfile
+import unittest
+import xml.etree.ElementTree
+from pathlib import Path
+from typing import Any
+
+PROGRAM = Path(sys.argv.pop(1)).resolve()
+README = Path(__file__).parents[2] / "README.md"
+
+
+class DemoTest(unittest.TestCase):
+    def setUp(self) -> None:
+        scratch = tempfile.TemporaryDirectory()
+        self.addCleanup(scratch.cleanup)
+        self.folder = Path(scratch.name)
+
+    def run_demo(self, arguments: str) -> "subprocess.CompletedProcess[str]":
+        return subprocess.run([str(PROGRAM), *arguments.split()], cwd=self.folder, capture_output=True, text=True, check=False)
+
+    def results(self, arguments: str) -> Any:
+        run = self.run_demo(arguments + " --json results.json")
+        self.assertEqual(run.returncode, 0, run.stderr)
+        self.assertIn("reimplementations", run.stdout)
+        self.assertIn("Simulated:", run.stdout)
+        return json.loads((self.folder / "results.json").read_text())
+
+    def test_a_folder_gets_all_incidents_with_the_counts_of_the_readme(self) -> None:
+        results = self.results("out")
+        self.assertEqual(sorted(file.name for file in (self.folder / "out").iterdir()), ["incident.svg", "index.html"])
+        xml.etree.ElementTree.parse(self.folder / "out/incident.svg")
+        opening, *parts = (self.folder / "out/index.html").read_text().split("<h2>")
+        self.assertIn("reimplementations", opening)
+        self.assertEqual(["<svg" in part and "Simulated:" in part for part in parts], [True] * 3)
+        self.assertEqual(list(results["usage"]["tables"]["below_the_limit"]), ["1 thread", "8 threads", "32 threads", "64 threads"])
+
+        ids = {name: f"{row['most_ids'] / 1e6:.1f}" for name, row in results["history"]["tables"]["maps"].items()}
+        self.assertIn(f"**{ids['queuecore']} million IDs** in memory instead of {ids['batches of 1,000']}", README.read_text())
+        reads = {name: row["reads"] for name, row in results["cursor"]["tables"]["backlog"].items()}
+        self.assertIn(f"**{reads['queuecore']:,} reads** instead of {reads['what an ack has freed']:,}", README.read_text())
+
+    def test_batches_of_1000_fall_behind_only_if_more_messages_wait(self) -> None:
+        # 10,000 a second: a stall of 0.4 s leaves 4,000 messages between two batches, so 3 of 4 IDs stay, from the cleanup at 20 s on.
+        for stall, most in [("0", 70_000), ("50ms", 70_000), ("0.4", 70_000 + 40 * 7_500)]:
+            maps = self.results(f"history --rate 10000 --window 2 --duration 1min --stall {stall}")["history"]["tables"]["maps"]
+            self.assertAlmostEqual(maps["batches of 1,000"]["most_ids"], most, delta=5_000)
+            self.assertLess(max(maps[name]["most_ids"] for name in ["batches of 1,000,000", "cleanup on insert"]), 75_000)
+            self.assertAlmostEqual(maps["queuecore"]["most_ids"], 20_000, delta=10)
+
+    def test_the_threads_are_the_rows(self) -> None:
+        results = self.results("usage --threads 3,1 out")
+        self.assertEqual(list(results), ["usage"])
+        self.assertEqual(list(results["usage"]["tables"]["below_the_limit"]), ["3 threads", "1 thread"])
+        self.assertEqual(list(results["usage"]["tables"]["at_the_limit"]), ["lock", "atomic", "queuecore"])
+
+    def test_only_the_second_rival_starves_and_only_the_first_reads_singly(self) -> None:
+        tables = self.results("out cursor --queues 3 --limit 2MiB --page 16 --message-size 512")["cursor"]["tables"]
+        messages = 6 * 4096
+        self.assertEqual([row["delivered"] for row in tables["backlog"].values()], [messages] * 3)
+        self.assertEqual([row["delivered"] for row in tables["beside_an_idle_queue"].values()], [messages, 0, messages])
+        singly, pages, ours = (row["reads"] for row in tables["backlog"].values())
+        self.assertGreater(singly, messages / 4)
+        self.assertEqual((pages, ours), (messages / 16, messages / 16))
+
+    def test_a_bad_value_is_named_before_anything_runs(self) -> None:
+        bad_values = {
+            "history": ["--rate 0", "--rate fast", "--rate 1.5", "--stall -1", "--stall nan", "--stall 1min", "--duration 5x",
+                        "--window 0", "--rate 10000000 --duration 24h"],
+            "usage": ["--threads 1,0", "--threads 2.5", "--json /nonexistent/results.json"],
+            "cursor": ["--queues -1", "--limit 1x", "--page 0", "--message-size 10MiB", "--rate 5"],
+        }
+        for incident, options in bad_values.items():
+            for option in options:
+                with self.subTest(option):
+                    run = self.run_demo(f"{incident} out {option}")
+                    self.assertEqual((run.returncode != 0, run.stdout), (True, ""))
+                    self.assertIn(option.split()[option.startswith("--json")], run.stderr)
+
+    def test_help_explains_each_option(self) -> None:
+        run = self.run_demo("--help")
+        self.assertEqual((run.returncode, self.run_demo("").returncode), (0, 2))
+        for word in "json rate stall duration window threads queues limit page message-size".split():
+            self.assertIn(f"--{word} ", run.stdout)
+        self.assertIn("--rate 80000 --duration 5min", run.stdout)
+
+
+if __name__ == "__main__":
+    unittest.main()
