@@ -21,7 +21,8 @@ struct CursorSettings {
     std::uint64_t messages_per_queue() const { return std::max<std::uint64_t>(6 * limit / message_size / queues, 1); }
     // A page and a message of each queue may come on top of the limit, and each message has its bookkeeping.
     double most_bytes() const {
-        return static_cast<double>(limit / message_size + page + queues) * static_cast<double>(message_size + 100) * 1.1;
+        const std::uint64_t in_memory = limit / message_size + page + queues;
+        return static_cast<double>(in_memory) * static_cast<double>(message_size + 100) * 1.1;
     }
 };
 

@@ -7,17 +7,19 @@ package org.queuecore;
  * <p>Invariants:
  *
  * <ol>
- * <li>Each count reaches all levels, closed or not. So a parent counts a closed tracker's usage, and no more of it.
- * <li>A tracker is <i>released</i> once it is closed and all of its children are released. From then on its usage is to be 0.
- * <li>A thread that has counted looks at {@link #isClosed} afterwards. Either it sees the flag and calls {@link #clear}, or its bytes
- *     came before the flag, and the closing thread clears them.
+ * <li>A tracker is <i>released</i> once it is closed and all of its children are released. Its bytes are cleared then, and before
+ *     its parent is released: otherwise two closing threads would both subtract them.
+ * <li>A count that has begun reaches all levels, released or not. So at rest, a parent counts exactly the tracker's usage.
+ * <li>A thread that has counted looks at {@link #isReleased} afterwards. Either it sees the flag and calls {@link #clear}, or its
+ *     bytes came before the flag, and the closing thread clears them. Until then the parents can be wrong by these bytes.
  * </ol>
  */
 final class Lifetime {
     private final long address;
     private final Lifetime parent;
     private volatile boolean isClosed;
-    /** The children that are not released, and 1 until {@link #close} has ended the requests. The monitor guards it. */
+    private volatile boolean isReleased;
+    /** The children that are not released, and 1 until it is closed. The monitor guards it. */
     private int users = 1;
 
     Lifetime(long address, Lifetime parent) {
@@ -27,6 +29,10 @@ final class Lifetime {
 
     boolean isClosed() {
         return isClosed;
+    }
+
+    boolean isReleased() {
+        return isReleased;
     }
 
     /** Returns false if it is too late for that. */
@@ -39,25 +45,29 @@ final class Lifetime {
 
     /** The caller keeps the native tracker alive, and that one its parents. */
     void close() {
-        if (markClosed()) {
-            Native.close(address);
-            Lifetime level = this;
-            while (level != null && level.removeUser()) {
-                level = level.parent;
-            }
+        Lifetime level = closeThisLevel() ? parent : null;
+        while (level != null && level.removeUser()) {
+            level = level.parent;
         }
-        clear();
     }
 
-    private synchronized boolean markClosed() {
-        boolean wasOpen = !isClosed;
+    /** Returns whether this call has released the tracker. */
+    private synchronized boolean closeThisLevel() {
+        if (isClosed) {
+            return false;
+        }
         isClosed = true;
-        return wasOpen;
+        Native.close(address);
+        return removeUser();
     }
 
     /** Returns whether that has released the tracker. */
     private synchronized boolean removeUser() {
-        return --users == 0;
+        if (--users == 0) {
+            isReleased = true;
+            Native.clearClosed(address);
+        }
+        return isReleased;
     }
 
     /**
@@ -65,16 +75,10 @@ final class Lifetime {
      * this thread's bytes were on their way through it.
      */
     void clear() {
-        Lifetime level = this;
-        while (level != null && level.isClosed && level.clearIfReleased()) {
-            level = level.parent;
+        for (Lifetime level = this; level != null && level.isReleased; level = level.parent) {
+            synchronized (level) {
+                Native.clearClosed(level.address);
+            }
         }
-    }
-
-    private synchronized boolean clearIfReleased() {
-        if (users == 0) {
-            Native.clearClosed(address);
-        }
-        return users == 0;
     }
 }

@@ -90,11 +90,13 @@ public final class UsageTracker implements AutoCloseable {
     }
 
     /**
-     * Subtracts what this tracker still counts from its parents: at once, or when the last of its children has been closed. Threads
-     * that wait here give up, and the futures of {@link #whenBelow} are cancelled.
+     * Subtracts what this tracker still counts from its parents. After that, {@link #increase} and {@link #decrease} do nothing, so
+     * consumers may still give their messages back. A tracker with children goes on counting until the last of them is closed or
+     * garbage-collected. In both cases, threads that wait here give up, later reservations fail, and the futures of
+     * {@link #whenBelow} are cancelled.
      *
-     * <p>Any thread may call it, at any time, and again. From then on {@link #increase} and {@link #decrease} do nothing, so
-     * consumers may still give their messages back, and reservations fail.
+     * <p>Any thread may call it, at any time, and again. A count that runs at the same time can leave the parents too low by its
+     * bytes for a moment, in which a reservation may exceed their limit by so much.
      */
     @Override
     public void close() {
@@ -127,7 +129,7 @@ public final class UsageTracker implements AutoCloseable {
         if (bytes > MAX_BYTES || bytes < -MAX_BYTES) {
             throw new IllegalArgumentException("bytes is " + bytes + "; it must be at most 2^56");
         }
-        if (lifetime.isClosed()) {
+        if (lifetime.isReleased()) {
             return false;
         }
         boolean hasChanged = counter.add(bytes);
@@ -135,7 +137,7 @@ public final class UsageTracker implements AutoCloseable {
         for (Counter level = counter.parent; level != null; level = level.parent) {
             hasChanged |= level.add(bytes);
         }
-        if (lifetime.isClosed()) {
+        if (lifetime.isReleased()) {
             lifetime.clear();
         }
         Reference.reachabilityFence(this);

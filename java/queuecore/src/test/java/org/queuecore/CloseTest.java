@@ -15,6 +15,7 @@ import java.util.concurrent.CancellationException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -92,6 +93,37 @@ class CloseTest {
             System.gc();
         }
         assertEquals(0, tenant.usage());
+    }
+
+    @Test
+    void itsOwnBytesCanBeGivenBackWhileAChildIsOpen() {
+        UsageTracker queue = new UsageTracker(0, broker);
+        broker.increase(100);
+        broker.close();
+        broker.decrease(100);
+        assertTrue(queue.tryReserve(100));
+    }
+
+    @Test
+    void twoClosesAtOnceNeverLetTheParentCountTooLittle() throws Exception {
+        broker.increase(50);
+        for (int round = 0; round < 20_000; round++) {
+            UsageTracker tenant = new UsageTracker(0, broker);
+            UsageTracker queue = new UsageTracker(0, tenant);
+            queue.increase(50);
+            AtomicBoolean hasStarted = new AtomicBoolean();
+            Future<Boolean> other = threads.submit(() -> {
+                hasStarted.set(true);
+                tenant.close();
+                return broker.tryReserve(51);
+            });
+            while (!hasStarted.get()) {
+                Thread.yield();
+            }
+            queue.close();
+            assertFalse(broker.tryReserve(51) || other.get());
+        }
+        assertEquals(50, broker.usage());
     }
 
     @Test

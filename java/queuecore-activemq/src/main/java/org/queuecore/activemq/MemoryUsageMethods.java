@@ -39,7 +39,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     private long trackedLimit;
     /** Percentages are multiples of this. With 3, the percentage is 99 at the limit, and memory is full at 102. */
     private volatile int step;
-    /** Threads and callbacks that wait here or at a parent. Each of them will look at the field of this level again. */
+    /** Threads and callbacks that have found this level or a parent full. They go on by the field of this level. */
     private AtomicInteger waits;
     /** Both are written under the lock. */
     private volatile boolean hasWaitingProducer;
@@ -239,7 +239,9 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         // First, so that no change is missed.
         watch(true);
         setPercentUsage(getPercentUsage());
-        if (hasWaitingProducer && percentUsage < 100) {
+        if (percentUsage >= 100 && waits.get() > 0) {
+            hasWaitingProducer = true;
+        } else if (percentUsage < 100 && hasWaitingProducer) {
             turnEndNanos = System.nanoTime() + TURN_NANOS;
             hasWaitingProducer = false;
         }
@@ -257,16 +259,13 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         }
     }
 
-    /** Returns false if no level is full. Otherwise {@link #waits} has risen. */
+    /** Returns false in a subclass, and if no level is full. Otherwise {@link #waits} has risen. */
     private boolean beginWait() {
         if (tracker == null || !isFull()) {
             return false;
         }
         waits.incrementAndGet();
-        withLock(() -> {
-            hasWaitingProducer |= tracker.isFull();
-            publishPercent();
-        });
+        withLock(this::publishPercent);
         return true;
     }
 

@@ -181,6 +181,7 @@ class MemoryUsageIT {
             awaitWaiter(child, producer);
             executor.submit(() -> { }).get();
             assertEquals(1, called.getCount());
+            assertEquals(true, field(MemoryUsage.class, child, "hasWaitingProducer"));
             child.decreaseUsage(500);
             producer.join();
             called.await();
