@@ -36,6 +36,7 @@ build: ## Build the shared and the static library: target/release/libqueuecore.{
 
 build-demo: ## Build the program of `make demo`: target/demo-build/queuecore-demo
 	@scripts/install-deps.sh cpp demo
+	@echo "Building the library and the demo"
 	@$(MAKE) build
 	@$(call cmake,cpp-example,demo-build)
 

@@ -4,6 +4,9 @@
 
 #include <CLI/CLI.hpp>
 
+#include <map>
+#include <set>
+
 #include <unistd.h>
 
 namespace {
@@ -14,6 +17,8 @@ CLI::Validator between(double least, double most, const std::string& unit = "") 
     const auto check = [=](const std::string& text) {
         char* end = nullptr;
         const double value = std::strtod(text.c_str(), &end);
+        // CLI11 would read 010 as 8.
+        if (text.size() > 1 && text[0] == '0' && text[1] != '.') return "\"" + text + "\" must not begin with 0";
         const bool is_valid = !text.empty() && *end == '\0' && value >= least && value <= most;
         return is_valid ? std::string() : "\"" + text + "\" is not a number " + range;
     };
@@ -64,7 +69,9 @@ void require_memory(const std::string& options, double bytes) {
 }
 
 // What no value shows by itself.
-void check_together(const HistorySettings& history, const CursorSettings& cursor) {
+void check_together(const HistorySettings& history, const UsageSettings& usage, const CursorSettings& cursor) {
+    const std::set<int> different(usage.threads.begin(), usage.threads.end());
+    if (different.size() < usage.threads.size()) throw CLI::ValidationError("--threads", "it has a number twice");
     if (history.stall >= history.duration / 2) throw CLI::ValidationError("--stall", "it must be less than half of --duration");
     if (cursor.message_size > cursor.limit / 10) throw CLI::ValidationError("--message-size", "it must be at most a tenth of --limit");
     require_memory("--rate and --duration", history.most_bytes());
@@ -83,7 +90,7 @@ Options parse_options(int count, char** arguments) {
     app.failure_message([](const CLI::App*, const CLI::Error& error) {
         return "queuecore-demo: " + std::string(error.what()) + "\nRun it with --help to see the options.\n";
     });
-    app.footer("A TIME is in seconds, or has a unit: 100ms, 5min. A SIZE is in bytes, or has a unit: 10kB, 64MiB.\n"
+    app.footer("A TIME is in seconds, or has a unit: 100ms, 5min. A SIZE is in bytes, or a whole number with a unit: 10kB, 64MiB.\n"
                "The run of BlazingMQ's report: queuecore-demo history --rate 80000 --duration 5min");
     app.fallthrough();
 
@@ -99,7 +106,7 @@ Options parse_options(int count, char** arguments) {
     try {
         app.parse(count, arguments);
         if (options.folder.empty() && app.get_subcommands().empty()) throw CLI::RequiredError("FOLDER or a subcommand");
-        check_together(history, cursor);
+        check_together(history, usage, cursor);
     } catch (const CLI::ParseError& error) {
         std::exit(app.exit(error) == 0 ? 0 : 2);
     }

@@ -10,6 +10,8 @@ page_script 'make install' | DESTDIR=$scratch/root quietly sh
 check_static_library "$target/release/libqueuecore.a"
 check_installed "$scratch/root/usr/local" "$scratch/installed"
 pass "make install: find_package, pkg-config, static library"
+nm --dynamic --undefined-only "$target/release/libqueuecore.so" | awk '/pthread_create/ { exit 1 }'
+pass "the C library cannot start a thread"
 
 # A repository with the files as they are now, committed or not.
 sources=$scratch/vendored/third_party/queuecore

@@ -90,8 +90,10 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
         throw std::runtime_error("--limit: the backlog of " + size_text(stored) + " may not fit into " + folder);
     }
     Database database(folder + "/backlog.db", messages, settings.message_size);
-    const Table alone = compare("backlog", "The rivals read as ActiveMQ did, and by the report's resolution.", database, settings, false);
-    const Table beside = compare("beside_an_idle_queue", "The same beside an idle queue that holds 70 % of the limit.", database, settings, true);
+    const Table alone = compare("backlog", "The first rival reads whatever fits below the limit, the second by the report's resolution.",
+                                database, settings, false);
+    const Table beside = compare("beside_an_idle_queue", "The same beside an idle queue that holds 70 % of the limit.",
+                                 database, settings, true);
 
     const auto queues = static_cast<double>(settings.queues), limit = static_cast<double>(settings.limit);
     const auto message_size = static_cast<double>(settings.message_size);
@@ -100,7 +102,8 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
     report.title = "A stored queue loads one message at a time, or starves";
     report.setup = "A backlog of " + count_of(static_cast<double>(messages), "message") + " of " + size_text(message_size) + " in " +
                    count_of(queues, "queue") + " is read in pages of up to " + with_commas(settings.page) + ", within a limit of " +
-                   size_text(limit) + ". Consumers hold all that they get, and acknowledge one message after the other.";
+                   size_text(limit) + ". No queue has a limit of its own. Consumers hold all that they get, and "
+                   "acknowledge one message after the other.";
     report.simulated = "the broker, on one thread, and its consumers, which take no time. The store is SQLite, and its reads and "
                        "times are real. queuecore may use 110 % of the limit, and one message for each queue.";
     report.settings = {{"queues", queues}, {"limit", limit}, {"page", settings.page}, {"message_size", message_size}};

@@ -84,7 +84,7 @@ void replay(const std::string& name, Map map, const HistorySettings& settings, T
 Report replay_history(const HistorySettings& settings) {
     Table table{"maps",
                 "The rivals clean up as BlazingMQ did, and by the report's alternatives 1 and 2.",
-                {{"most_ids", "most IDs"}, {"megabytes", "memory, MB"}, {"longest_pause_ms", "longest pause, ms", 1}},
+                {{"most_ids", "most IDs"}, {"megabytes", "memory, MB", 1}, {"longest_pause_ms", "longest pause, ms", 1}},
                 {}};
     LineChart chart{"Message IDs in memory", {}, "stall of " + short_decimal(settings.stall) + " s", stall_begin(settings)};
     const std::int64_t window = nanoseconds(settings.window);
@@ -100,7 +100,7 @@ Report replay_history(const HistorySettings& settings) {
     Report report;
     report.name = "history";
     report.title = "The cleanup of old message IDs falls behind";
-    report.setup = "A broker gets " + with_commas(rate) + " messages a second for " + short_decimal(settings.duration) +
+    report.setup = "A broker gets " + count_of(rate, "message") + " a second for " + short_decimal(settings.duration) +
                    " s, as many as it can just handle, and remembers their IDs for " + short_decimal(settings.window) + " s. After " +
                    short_decimal(stall_begin(settings)) + " s, its dispatcher stalls for " + short_decimal(settings.stall) + " s.";
     report.simulated = "the clock, the producers and the dispatcher's FIFO. The maps, their memory and their pauses are real, but a "

@@ -70,8 +70,8 @@ class DemoTest(unittest.TestCase):
         bad_values = {
             "history": ["--rate 0", "--rate fast", "--rate 1.5", "--stall -1", "--stall nan", "--stall 1min", "--duration 5x",
                         "--window 0", "--rate 10000000 --duration 24h"],
-            "usage": ["--threads 1,0", "--threads 2.5", "--json /nonexistent/results.json"],
-            "cursor": ["--queues -1", "--limit 1x", "--page 0", "--message-size 10MiB", "--rate 5"],
+            "usage": ["--threads 1,0", "--threads 2.5", "--threads 2,2", "--json /nonexistent/results.json"],
+            "cursor": ["--queues -1", "--limit 1x", "--page 0", "--page 010", "--message-size 10MiB", "--rate 5"],
         }
         for incident, options in bad_values.items():
             for option in options:

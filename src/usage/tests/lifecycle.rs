@@ -101,3 +101,25 @@ fn a_request_that_loses_its_room_below_a_mark_gives_back_the_levels_below() {
         assert_eq!((queue.bytes(), broker.bytes()), (0, 100));
     }
 }
+
+/// This thread has the locks of both trackers. Another one that needed any of them would not end.
+#[test]
+fn far_from_limits_and_marks_a_count_takes_no_lock() {
+    let broker = tracker(1 << 30, None);
+    let queue = tracker(1 << 29, Some(&broker));
+    let (done, is_done) = std::sync::mpsc::channel();
+    thread::scope(|scope| {
+        let _locked = (queue.lock(), broker.lock_inside_timer());
+        scope.spawn(|| {
+            sync::PLAYED.set(Some(0));
+            for _ in 0..10_000 {
+                queue.increase(1024).unwrap();
+                queue.try_reserve(1024).unwrap();
+                assert!(!queue.is_full() && queue.is_below(70));
+                queue.decrease(2048).unwrap();
+            }
+            done.send(()).unwrap();
+        });
+        assert_eq!(is_done.recv_timeout(Duration::from_secs(60)), Ok(()));
+    });
+}
