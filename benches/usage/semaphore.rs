@@ -67,7 +67,9 @@ fn main() {
 
 fn compare(threads: usize) {
     let runtime = Builder::new_multi_thread().worker_threads(threads).build().expect("threads");
-    println!("1 KiB on {threads} threads: times the rate of tokio's semaphore; median and range of 9 rounds");
+    println!(
+        "1 KiB on {threads} threads: times the rate of tokio's semaphore; median and range of 21 rounds"
+    );
     for (name, limit, producers, release) in [
         ("below the limit, 2 tasks", 64 << 20, 2, Release::AtOnce),
         ("below the limit, 20 tasks", 640 << 20, 20, Release::AtOnce),
@@ -75,13 +77,13 @@ fn compare(threads: usize) {
         ("at the limit of 10 MiB, 160 producers and a consumer", 10 << 20, 160, Release::ByConsumer),
         ("each request waits: 16 tasks, room for 4", 4 * MESSAGE, 16, Release::Later),
     ] {
-        let mut ratios = [(); 9].map(|()| {
+        let mut ratios = [(); 21].map(|()| {
             let usage =
                 Usage::new(Options { limit, ..Options::default() }, &Heap::default()).expect("memory");
             let semaphore = Arc::new(Semaphore::new(limit as usize));
             seconds(&runtime, semaphore, producers, release) / seconds(&runtime, usage, producers, release)
         });
         ratios.sort_by(f64::total_cmp);
-        println!("{name:<54} {:.2} ({:.2} to {:.2})", ratios[4], ratios[0], ratios[8]);
+        println!("{name:<54} {:.2} ({:.2} to {:.2})", ratios[10], ratios[0], ratios[20]);
     }
 }

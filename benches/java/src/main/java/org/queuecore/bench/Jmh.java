@@ -12,6 +12,8 @@ final class Jmh {
     }
 
     static void printRate(Class<?> bench, String usage, int threads) throws RunnerException {
+        // The JIT compiler shares the processors with the threads, and so takes longer if there are many.
+        int crowding = Math.max(1, Math.min(threads / Runtime.getRuntime().availableProcessors(), 3));
         // This virtual machine was started for one measurement, so JMH need not start another one.
         Runner runner = new Runner(new OptionsBuilder()
                 .include(bench.getName())
@@ -20,7 +22,7 @@ final class Jmh {
                 .forks(0)
                 .shouldFailOnError(true)
                 .warmupIterations(6)
-                .warmupTime(TimeValue.milliseconds(300))
+                .warmupTime(TimeValue.milliseconds(300L * crowding))
                 .measurementIterations(3)
                 .measurementTime(TimeValue.milliseconds(300))
                 .verbosity(VerboseMode.SILENT)
