@@ -25,6 +25,21 @@ final class Counter {
     private static final int EPOCH = Native.layout(Slots.Layout.EPOCH);
     private static final int MARKS = Native.layout(Slots.Layout.MARKS);
 
+    /** The JVM compiles a method handle anew at about its 128th call. */
+    private static final int WARM_UP_CALLS = 200;
+
+    static {
+        // That compilation needs heap and much stack. In a later count it could fail between two levels, and leave them apart.
+        long scratch = Native.create();
+        if (scratch != 0) {
+            for (int call = 0; call < WARM_UP_CALLS; call++) {
+                Memory.setInt(scratch + COUNTDOWN, Memory.getInt(scratch + COUNTDOWN));
+                Memory.compareAndSetLong(scratch + TOTAL, Memory.getLong(scratch + TOTAL), Memory.getAndAddLong(scratch + TOTAL, 0));
+            }
+            Native.free(scratch);
+        }
+    }
+
     final long address;
     final Counter parent;
     /** The limit, for {@link #add}. */

@@ -132,11 +132,13 @@ public final class UsageTracker implements AutoCloseable {
         if (lifetime.isReleased()) {
             return false;
         }
-        boolean hasChanged = counter.add(bytes);
-        // No recursion: a stack overflow between two levels would leave their counts apart.
-        for (Counter level = counter.parent; level != null; level = level.parent) {
+        boolean hasChanged = false;
+        Counter level = counter;
+        // One call for all levels, so that each needs the same stack. An overflow between two would leave their counts apart.
+        do {
             hasChanged |= level.add(bytes);
-        }
+            level = level.parent;
+        } while (level != null);
         if (lifetime.isReleased()) {
             lifetime.clear();
         }

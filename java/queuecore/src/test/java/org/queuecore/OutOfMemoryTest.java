@@ -84,6 +84,30 @@ class OutOfMemoryTest {
         }
     }
 
+    /** Runs in a JVM of its own, which compiles methods and method handles meanwhile. That changes how much stack they need. */
+    static final class FullStack {
+        private static final UsageTracker BROKER = new UsageTracker(1000);
+        private static final UsageTracker QUEUE = new UsageTracker(1000, BROKER);
+
+        private static void decreaseAtTheEndOfTheStack() {
+            try {
+                decreaseAtTheEndOfTheStack();
+            } catch (StackOverflowError e) {
+                QUEUE.decrease(1000);
+            }
+        }
+
+        public static void main(String[] arguments) {
+            for (int round = 0; round < 500; round++) {
+                QUEUE.increase(1000);
+                decreaseAtTheEndOfTheStack();
+                if (QUEUE.usage() != BROKER.usage()) {
+                    throw new AssertionError("the levels have parted in round " + round);
+                }
+            }
+        }
+    }
+
     private static Path locationOf(Class<?> type) throws URISyntaxException {
         return Path.of(type.getProtectionDomain().getCodeSource().getLocation().toURI());
     }
@@ -98,11 +122,16 @@ class OutOfMemoryTest {
         runWithSmallHeap(NoticeOnFullHeap.class, folder);
     }
 
+    @Test
+    void decreasesOnAFullStackKeepTheLevelsTogether(@TempDir Path folder) throws Exception {
+        runWithSmallHeap(FullStack.class, folder);
+    }
+
     private static void runWithSmallHeap(Class<?> main, Path folder) throws Exception {
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
         String classes = locationOf(UsageTracker.class) + File.pathSeparator + locationOf(FullHeap.class);
         Path log = folder.resolve("log");
-        Process process = new ProcessBuilder(java, "-Xmx8m", "-XX:+UseSerialGC", "-XX:-UseTLAB", "-cp", classes,
+        Process process = new ProcessBuilder(java, "-Xmx8m", "-Xss256k", "-XX:+UseSerialGC", "-XX:-UseTLAB", "-cp", classes,
                 main.getName()).redirectErrorStream(true).redirectOutput(log.toFile()).start();
         try {
             assertTrue(process.waitFor(2, MINUTES), "the JVM hangs");
