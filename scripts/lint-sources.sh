@@ -42,8 +42,8 @@ lint_native() {
 }
 
 lint_java() {
-    # java/pom.xml sets these options for its modules. The other files need their classes.
-    "${maven[@]}" -f java/pom.xml test-compile
+    # java/pom.xml sets these options for its modules. The other files need their classes, and the benchmarks a jar.
+    scripts/build-java.sh package -DskipTests
     local file module classpath
     local -A dependencies
     mkdir -p "$scratch"
