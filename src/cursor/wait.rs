@@ -62,6 +62,10 @@ impl<S: Store> Cursor<S> {
         let refused = self.refused.map(|message| message.size_bytes.into());
         let least = refused.unwrap_or(rules.least_claim(&demand, self.has_hard_limit));
         demand.message_bytes = least;
+        // Such a message gets all of its room at once. Queues that each kept a part would wait for each other for ever.
+        if self.has_hard_limit && least > rules.budget() && self.account.claim.bytes() < least {
+            self.release_claim();
+        }
         match self.account.claim_least(rules, &demand, least) {
             Some(_) if least > rules.limit && self.held_bytes == 0 => Err(full(rules.limit as i64)),
             goals => Ok(goals.unwrap_or_default()),
