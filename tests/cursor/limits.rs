@@ -262,15 +262,15 @@ fn a_message_beyond_the_budget_repays_no_loan() {
     }
 }
 
-/// Each queue reserves 1 % for the read that shows it the size of its message.
+/// Each queue reserves a little for the read that shows it the size of its message.
 #[test]
 fn queues_with_a_hard_limit_keep_no_room_while_they_wait_for_a_large_message() {
     let broker = tracker(10_000, None);
     broker.increase(5_000).unwrap();
-    let mut queues: Vec<_> = (0..20).map(|_| Queue::new(&broker, 1, 9_000).with_hard_limit()).collect();
+    let mut queues: Vec<_> = (0..40).map(|_| Queue::new(&broker, 1, 9_000).with_hard_limit()).collect();
     queues.iter_mut().for_each(|queue| assert_eq!(queue.pull(1), Err(Wait::Parent)));
     broker.decrease(5_000).unwrap();
-    for _ in 0..20 {
+    while !queues.is_empty() {
         let mut queue = queues.remove(queues.iter().position(Queue::is_ready).expect("a queue that goes on"));
         assert_eq!(queue.pull(1), Ok(1));
         queue.ack_all();
