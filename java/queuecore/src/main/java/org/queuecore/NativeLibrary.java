@@ -69,7 +69,7 @@ public final class NativeLibrary {
     /**
      * Returns the version of the library.
      *
-     * @return for example "0.2.3"
+     * @return for example "0.2.4"
      */
     public static String version() {
         int version = Native.version();
