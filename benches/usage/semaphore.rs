@@ -1,4 +1,5 @@
-//! `cargo bench --bench semaphore --features async`: owned reservations against tokio's owned permits.
+//! `cargo bench --bench semaphore --features async`: owned reservations against tokio's owned permits. It shows the rate
+//! of busy producers, and how long a light producer waits beside them.
 #![allow(clippy::expect_used, reason = "a benchmark")]
 
 mod thread_counts;
@@ -6,13 +7,16 @@ mod thread_counts;
 use queuecore::usage::{Options, Usage};
 use queuecore::{Heap, Shared};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinSet, yield_now};
 
 const MESSAGE: u64 = 1024;
 const MESSAGES: u64 = 400_000;
+const ROUNDS: usize = 21;
+/// The light producer pauses so long after each message.
+const LIGHT_PAUSE: Duration = Duration::from_micros(500);
 
 trait Limiter: Clone + Send + Sync + 'static {
     type Permit: Send;
@@ -41,8 +45,9 @@ enum Release {
     ByConsumer,
 }
 
-fn seconds(runtime: &Runtime, limiter: impl Limiter, producers: u64, release: Release) -> f64 {
-    let (start, mut tasks, _inside) = (Instant::now(), JoinSet::new(), runtime.enter());
+/// Sends all messages of the busy producers.
+async fn send_all(limiter: impl Limiter, producers: u64, release: Release) -> Duration {
+    let (start, mut tasks) = (Instant::now(), JoinSet::new());
     let (queue, mut inbox) = mpsc::unbounded_channel();
     tasks.spawn(async move { while inbox.recv().await.is_some() {} });
     for (limiter, queue) in std::iter::repeat_n((limiter, queue), producers as usize) {
@@ -57,8 +62,42 @@ fn seconds(runtime: &Runtime, limiter: impl Limiter, producers: u64, release: Re
             }
         });
     }
-    runtime.block_on(tasks.join_all());
-    start.elapsed().as_secs_f64()
+    tasks.join_all().await;
+    start.elapsed()
+}
+
+/// The time from the arrival of one message until it has its memory. That includes the wait for a worker thread.
+fn light_wait(runtime: &Runtime, limiter: impl Limiter) -> Duration {
+    let arrival = Instant::now();
+    let task = runtime.spawn(async move {
+        let _permit = limiter.take().await;
+        arrival.elapsed()
+    });
+    runtime.block_on(task).expect("no panic")
+}
+
+/// One round. Returns the seconds of the busy producers, and adds the waits of the light one.
+fn play(
+    runtime: &Runtime,
+    limiter: impl Limiter,
+    producers: u64,
+    release: Release,
+    light_waits: &mut Vec<Duration>,
+) -> f64 {
+    let busy = runtime.spawn(send_all(limiter.clone(), producers, release));
+    std::thread::sleep(LIGHT_PAUSE);
+    while !busy.is_finished() {
+        light_waits.push(light_wait(runtime, limiter.clone()));
+        std::thread::sleep(LIGHT_PAUSE);
+    }
+    runtime.block_on(busy).expect("no panic").as_secs_f64()
+}
+
+/// The median and the 99th percentile, in milliseconds.
+fn describe(mut waits: Vec<Duration>) -> String {
+    waits.sort();
+    let percentile = |percent: usize| waits[waits.len() * percent / 100].as_secs_f64() * 1000.0;
+    format!("{:.3} / {:.3}", percentile(50), percentile(99))
 }
 
 fn main() {
@@ -67,9 +106,10 @@ fn main() {
 
 fn compare(threads: usize) {
     let runtime = Builder::new_multi_thread().worker_threads(threads).build().expect("threads");
-    println!(
-        "1 KiB on {threads} threads: times the rate of tokio's semaphore; median and range of 21 rounds"
-    );
+    println!("1 KiB on {threads} threads, {ROUNDS} rounds");
+    println!("rate: a multiple of the rate of tokio's semaphore; median and range");
+    println!("wait: of a light producer, in ms; median / 99th percentile");
+    println!("{:<54} {:<22} {:<18} wait with tokio", "", "rate", "wait");
     for (name, limit, producers, release) in [
         ("below the limit, 2 tasks", 64 << 20, 2, Release::AtOnce),
         ("below the limit, 20 tasks", 640 << 20, 20, Release::AtOnce),
@@ -77,13 +117,16 @@ fn compare(threads: usize) {
         ("at the limit of 10 MiB, 160 producers and a consumer", 10 << 20, 160, Release::ByConsumer),
         ("each request waits: 16 tasks, room for 4", 4 * MESSAGE, 16, Release::Later),
     ] {
-        let mut ratios = [(); 21].map(|()| {
-            let usage =
-                Usage::new(Options { limit, ..Options::default() }, &Heap::default()).expect("memory");
+        let (mut our_waits, mut tokio_waits) = (Vec::new(), Vec::new());
+        let mut ratios = [(); ROUNDS].map(|()| {
+            let options = Options { limit, ..Options::default() };
+            let usage = Usage::new(options, &Heap::default()).expect("memory");
             let semaphore = Arc::new(Semaphore::new(limit as usize));
-            seconds(&runtime, semaphore, producers, release) / seconds(&runtime, usage, producers, release)
+            play(&runtime, semaphore, producers, release, &mut tokio_waits)
+                / play(&runtime, usage, producers, release, &mut our_waits)
         });
         ratios.sort_by(f64::total_cmp);
-        println!("{name:<54} {:.2} ({:.2} to {:.2})", ratios[10], ratios[0], ratios[20]);
+        let rate = format!("{:.2} ({:.2} to {:.2})", ratios[ROUNDS / 2], ratios[0], ratios[ROUNDS - 1]);
+        println!("{name:<54} {rate:<22} {:<18} {}", describe(our_waits), describe(tokio_waits));
     }
 }

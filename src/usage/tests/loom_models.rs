@@ -749,7 +749,7 @@ fn a_future_that_leaves_makes_way_for_the_next_one() {
     });
 }
 
-/// Nobody polls the first two futures. The last one is polled while the memory is freed, and whenever the timer has rung it.
+/// Nobody polls the first two futures. The last one is polled while the memory is freed.
 #[test]
 fn a_future_passes_woken_ones_that_nobody_polls() {
     model(1, || {
@@ -759,32 +759,46 @@ fn a_future_passes_woken_ones_that_nobody_polls() {
         let other = spawn(1, &usage, |usage| usage.change(-10));
         let outcome = last.poll(&task.clone().into());
         other.join().unwrap();
-        (0..2).for_each(|_| _ = waiting::timer::ring_all());
         assert!(outcome.is_some() || task.0.load(SeqCst) > 0);
-        assert!(last.poll(&task.clone().into()).is_some());
+        assert!(last.is_granted());
         drop((forgotten, last));
         usage.check(0);
     });
 }
 
-/// The timer finds nothing to do and stops, while another thread frees memory for a future that then has to wait.
+/// The timer finds nothing to do and stops, while another thread frees memory that is then held for the large future.
 #[test]
 fn the_timer_stops_while_no_future_fits_and_starts_again() {
     model(2, || {
-        let task = Arc::new(Task::default());
-        let (usage, [mut first, _forgotten, _last]) = waiting_futures([2, 2, 4], &task);
-        usage.change(-4);
-        assert_eq!(first.take(), 2);
-        drop(first);
-        assert!(!waiting::timer::ring_all());
+        let (usage, _futures) = waiting_futures([8, 2], &Arc::default());
+        usage.change(-2);
+        assert!(waiting::timer::is_running());
+        usage.change(2);
+        usage.tick();
         let other = spawn(1, &usage, |usage| usage.change(-4));
         waiting::timer::ring_all();
         other.join().unwrap();
         assert!(waiting::timer::is_running());
+        assert_eq!(waiting::timer::watched_trackers(), 1);
     });
 }
 
-/// The callback asks before, while or after the first future is woken.
+/// Otherwise each period would take longer with each queue that has ever had a hold.
+#[test]
+fn the_timer_watches_only_trackers_that_wait_for_the_clock() {
+    model(1, || {
+        let [(held, _futures), (full, _more_futures)] =
+            [(); 2].map(|()| waiting_futures([8, 2], &Arc::default()));
+        held.change(-2);
+        full.change(-2);
+        full.change(2);
+        full.tick();
+        assert!(waiting::timer::ring_all());
+        assert_eq!(waiting::timer::watched_trackers(), 1);
+    });
+}
+
+/// The callback asks before, while or after the futures are woken.
 #[test]
 fn a_callback_does_not_wait_for_a_woken_future() {
     model(1, || {

@@ -29,8 +29,6 @@ pub(in crate::usage) const FUTURE: u8 = 1 << 3;
 pub(in crate::usage) const ADMIT: u8 = 1 << 4;
 /// A thread that has just begun to sleep, and is woken only for a slice of the limit.
 pub(in crate::usage) const DROWSY: u8 = 1 << 5;
-/// It does not wait for a woken future: any request but a future's reservation. See `relay.rs`.
-pub(in crate::usage) const EAGER: u8 = 1 << 6;
 
 impl Keys {
     pub const NONE: Keys = Keys { need: NO_NEED, light_need: NO_NEED, place: NO_PLACE, below: 0, kinds: 0 };

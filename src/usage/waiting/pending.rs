@@ -78,14 +78,6 @@ impl Drop for Pending {
         if let bytes @ 1.. = self.take() {
             self.service |= self.request.payer().add(-(bytes as i64));
         }
-        if self.request.is_relayed() && self.is_granted() {
-            for level in self.request.origin.path() {
-                let waiters = &mut level.lock().waiters;
-                if waiters.relay.arrive(self.request.ticket) {
-                    self.service |= level.counter.request_service();
-                }
-            }
-        }
         self.request.origin.serve(self.service);
     }
 }

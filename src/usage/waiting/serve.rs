@@ -107,8 +107,6 @@ impl Shared<Usage> {
         let Some(request) = locked.waiters.get(ticket).cloned() else { return (locked, Service::NotNeeded) };
         if request.is_sleeper() {
             locked.waiters.waking = Some(ticket);
-        } else if request.is_relayed() {
-            locked.waiters.relay.wake(ticket);
         }
         let (ending, service) = self.visit(locked, request, |request| request.attempt(Some(self)));
         let mut locked = self.lock();
@@ -116,9 +114,6 @@ impl Shared<Usage> {
         // at once. One that was running may be inside a callback of the host, and would hold up all sleepers.
         if ending != Ending::WokeThread && locked.waiters.waking == Some(ticket) {
             locked.waiters.waking = None;
-        }
-        if ending == Ending::NotEnded {
-            locked.waiters.relay.arrive(ticket);
         }
         (locked, service)
     }

@@ -4,15 +4,13 @@
 //! *queued* only at the one that has refused it. Queued reservations are *in line*: see `fairness.rs`.
 //!
 //! # Invariants
-//! 1. After `update`, there is a next request, or a woken thread or future is on its way, or no request can go on before
-//!    the usage falls below the floor or the hold stalls.
-//! 2. If a queued request waits for a stall, the newest thread that sleeps here has an alarm, and `wants_alarm` is set. It is
-//!    also set while a future waits for a woken one; no thread is queued here then.
+//! 1. After `update`, there is a next request, or a woken thread is on its way, or no request can go on before the usage
+//!    falls below the floor or the hold stalls.
+//! 2. If a queued request waits for a stall, the newest thread that sleeps here has an alarm, and `wants_alarm` is set.
 
 use super::fairness::{Fairness, Sender};
 use super::goal::Goal;
-use super::keys::{ADMIT, DROWSY, EAGER, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, QUEUED, SLEEPER};
-use super::relay::Relay;
+use super::keys::{ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, QUEUED, SLEEPER};
 use super::request::{Asker, Request};
 use super::timer::Subscription;
 use super::treap::{Node, Treap};
@@ -39,7 +37,6 @@ pub(in crate::usage) struct Waiters {
     pub fairness: Fairness,
     /// The ticket of a thread that has been woken and does not run yet. It wakes the next one, if it leaves room.
     pub waking: Option<u64>,
-    pub relay: Relay,
     /// The host calls `tick`.
     pub has_ticks: bool,
     /// A request fits and has to wait for the clock.
@@ -70,7 +67,6 @@ impl Waiters {
     pub fn queue(&mut self, request: &Request, limit: i64, is_drowsy: bool, sender: Option<Sender>) {
         let mut new = Keys { kinds: QUEUED, ..Keys::NONE };
         new.kinds |= if request.is_sleeper() { SLEEPER } else { 0 } | if is_drowsy { DROWSY } else { 0 };
-        new.kinds |= if request.is_relayed() { 0 } else { EAGER };
         if request.asker == Asker::Future {
             new.kinds |= FUTURE;
             self.timer.include(request.ticket);
@@ -157,9 +153,8 @@ impl Waiters {
         let candidates = [below, admit.filter(|_| admit_needs <= free), self.next_in_line(free, counter)];
         if let Some(next) = candidates.into_iter().flatten().min_by_key(|node| node.ticket) {
             let waits_for_thread = next.keys.has(SLEEPER) && self.waking.is_some();
-            let waits_for_future = self.relay.defers(next.ticket, merged);
-            let next = (!waits_for_thread && !waits_for_future).then_some(next.ticket);
-            self.wants_alarm = waits_for_future;
+            let next = (!waits_for_thread).then_some(next.ticket);
+            self.wants_alarm = false;
             return Plan { floor: (-NEVER).min(usage), next };
         }
         self.wants_alarm = merged.need <= free;
