@@ -253,7 +253,7 @@ impl Account {
 impl Drop for Account {
     fn drop(&mut self) {
         self.usage.path().skip(1).for_each(|parent| _ = parent.cursors.number.fetch_sub(1, Relaxed));
-        self.lender.iter().for_each(Lender::return_abandoned);
+        self.lender.iter().for_each(Lender::return_abandoned_for_good);
         self.give_back(self.claim);
         self.release(self.charged);
         self.usage.remove_dependent();

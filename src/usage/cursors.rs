@@ -7,14 +7,14 @@
 //! 1. `loans` is at least what cursors have borrowed, apart from the one message that a cursor may load without room.
 //! 2. Each byte of a [`Claim`] has one owner, a cursor or `Budget::abandoned`. Only the owner gives it back.
 
+use super::abandoned::Abandoned;
 use super::charge::Charge;
 use super::counter::percent::NEVER;
 use super::tracker::Usage;
 use super::waiting::Goal;
-use super::waiting::keys::QUEUED;
 use crate::error::Result;
 use crate::memory::Shared;
-use crate::sync::{self, AtomicI64, AtomicU32, AtomicU64, OnceLock, Ordering::*};
+use crate::sync::{self, AtomicI64, AtomicU32, OnceLock, Ordering::*};
 use std::ops::{Index, IndexMut};
 
 /// Cursors may borrow 1/10 of the limit.
@@ -46,8 +46,7 @@ struct Budget {
     first_half: Shared<Usage>,
     /// The borrowed messages in memory.
     borrowed: AtomicI64,
-    /// Room that pulls have not used, and could not give back because that would have run callbacks.
-    abandoned: [AtomicU64; 3],
+    abandoned: Abandoned,
 }
 
 /// Where a cursor reserves room.
@@ -97,6 +96,13 @@ impl Claim {
     }
 }
 
+impl From<[u64; 3]> for Claim {
+    #[inline]
+    fn from(bytes: [u64; 3]) -> Claim {
+        Claim(bytes)
+    }
+}
+
 impl Index<Source> for Claim {
     type Output = u64;
 
@@ -129,7 +135,7 @@ impl Lender {
     }
 
     /// `None`: there has never been a cursor below this tracker.
-    fn of(parent: &Shared<Usage>) -> Option<Lender> {
+    pub(super) fn of(parent: &Shared<Usage>) -> Option<Lender> {
         Some(Lender { parent: parent.clone(), budget: parent.budget()?.clone() })
     }
 
@@ -155,36 +161,9 @@ impl Lender {
         }
     }
 
-    /// Gives room back without running a callback: if somebody waits for it, `return_abandoned` has to follow.
-    pub fn abandon(&self, claim: Claim) {
-        for source in Source::ALL.into_iter().filter(|source| claim[*source] > 0) {
-            let tracker = self.tracker(source);
-            if tracker.path().any(|level| level.lock().waiters.has(QUEUED)) {
-                self.budget.abandoned[source as usize].fetch_add(claim[source], Release);
-            } else {
-                tracker.change(-(claim[source] as i64));
-            }
-        }
-    }
-
     #[inline]
-    pub fn return_abandoned(&self) {
-        if self.has_abandoned() {
-            self.give_back(self.take_abandoned());
-        }
-    }
-
-    #[inline]
-    fn has_abandoned(&self) -> bool {
-        !Claim(self.budget.abandoned.each_ref().map(|bytes| bytes.load(Relaxed))).is_empty()
-    }
-
-    /// The abandoned room, which is the caller's now.
-    pub fn take_abandoned(&self) -> Claim {
-        if !self.has_abandoned() {
-            return Claim::default();
-        }
-        Claim(self.budget.abandoned.each_ref().map(|bytes| bytes.swap(0, Acquire)))
+    pub(super) fn abandoned(&self) -> &Abandoned {
+        &self.budget.abandoned
     }
 }
 
@@ -196,7 +175,7 @@ fn add_budget(level: &Shared<Usage>) -> Result<()> {
         loans: tracker(above.map(|above| &above.loans))?,
         first_half: tracker(above.map(|above| &above.first_half))?,
         borrowed: AtomicI64::new(0),
-        abandoned: [0; 3].map(AtomicU64::new),
+        abandoned: Abandoned::default(),
     };
     // Before another thread's cursor can find it, and borrow without a limit.
     budget.follow(level);
@@ -263,8 +242,11 @@ impl Shared<Usage> {
         matches!(charge, Charge::Counted)
     }
 
-    /// The part of `tick` for the budgets of this tracker and its parents.
+    /// The part of `tick` for the budgets of this tracker and its parents, and for all abandoned room below their root.
     pub(super) fn tick_budgets(&self) {
+        if let Some(root) = self.path().last().and_then(Lender::of) {
+            root.return_abandoned_below();
+        }
         for lender in self.path().filter_map(Lender::of) {
             lender.return_abandoned();
             // The next round serves the parent.

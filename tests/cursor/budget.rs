@@ -1,7 +1,9 @@
 //! Borrowed pages block no producer, and go back when the consumers leave.
 
 use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues, take_first_half};
+use crate::trackers::tracker_in;
 use crate::{bytes, tracker};
+use queuecore::Heap;
 use queuecore::cursor::Wait;
 
 #[test]
@@ -87,6 +89,53 @@ fn leaving_calls_no_on_ready_but_the_next_call_of_any_cursor_does() {
     assert!(batch.is_ready());
     batch.pull_all();
     assert!(bytes(&batch.usage) > GIB / 25);
+}
+
+#[test]
+fn any_tick_hands_on_the_room_of_consumers_that_have_left() {
+    for (waits_at, ticks_at) in [(1, 0), (1, 1), (2, 0), (0, 0), (3, 0), (3, 1)] {
+        let broker = broker(GIB);
+        let region = tracker(0, Some(&broker));
+        let parents = [broker.clone(), tracker(0, Some(&broker)), region.clone(), tracker(0, Some(&region))];
+        let _others = empty_queues(&broker, 100, KIB);
+        let mut leaving = take_first_half(&parents[3]);
+        let mut batch = Queue::new(&parents[waits_at], 100_000, 4 * KIB);
+        batch.pull_all();
+        leaving.leave();
+        assert!(!batch.is_ready());
+        parents[ticks_at].tick();
+        assert!(batch.is_ready(), "it waits below {waits_at}, and the tick is at {ticks_at}");
+        batch.pull_all();
+        assert!(bytes(&batch.usage) > GIB / 25);
+    }
+}
+
+#[test]
+fn a_tick_at_the_broker_serves_a_queue_that_waits_for_the_budget_of_its_tenant() {
+    let broker = tracker(0, None);
+    let tenant = tracker(GIB, Some(&broker));
+    tenant.increase(GIB).unwrap();
+    let _others = empty_queues(&tenant, 100, KIB);
+    let mut leaving = take_first_half(&tenant);
+    let mut batch = Queue::new(&tenant, 100_000, 4 * KIB);
+    batch.pull_all();
+    leaving.leave();
+    broker.tick();
+    assert!(batch.is_ready());
+}
+
+#[test]
+fn a_tenant_whose_room_no_tick_has_handed_on_is_freed() {
+    let (broker, heap) = (broker(GIB), Heap::system().unwrap());
+    let tenant = tracker_in(&heap, 0, Some(&broker));
+    let _others = empty_queues(&broker, 100, KIB);
+    let mut leaving = take_first_half(&tenant);
+    let mut batch = Queue::new(&broker, 100_000, 4 * KIB);
+    batch.pull_all();
+    leaving.leave();
+    drop((leaving, tenant));
+    assert!(batch.is_ready());
+    assert_eq!(heap.bytes(), 0);
 }
 
 #[test]

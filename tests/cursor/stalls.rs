@@ -1,7 +1,9 @@
 //! One call of `detailed_stats` tells why a queue stands still.
 
 use crate::broker::{GIB, MIB, Queue, broker};
+use crate::tracker;
 use queuecore::cursor::Wait;
+use std::time::Duration;
 
 #[test]
 fn each_stall_has_its_own_statistics() {
@@ -53,4 +55,21 @@ fn a_purge_leaves_only_the_span_from_the_oldest_open_write() {
     queue.cursor.push(queue.disk.message(5_001), true).unwrap();
     queue.cursor.clear();
     assert_eq!(queue.cursor.detailed_stats().only_stored, Some(5_001..=5_001));
+}
+
+#[test]
+fn a_queue_at_its_own_mark_waits_only_in_the_statistics_of_its_own_tracker() {
+    let broker = broker(0);
+    let tenant = tracker(0, Some(&broker));
+    let mut queue = Queue::new(&tenant, 1_000, MIB);
+    queue.pull_all();
+    assert_eq!(queue.pull(1), Err(Wait::Memory));
+    assert_eq!(queue.usage.stats().waiting, 1);
+    for parent in [&tenant, &broker] {
+        let stats = parent.detailed_stats();
+        assert_eq!((stats.totals.waiting, stats.oldest_age, stats.refusals), (0, Duration::ZERO, 0));
+    }
+    queue.ack_all();
+    assert_eq!([&queue.usage, &tenant, &broker].map(|usage| usage.stats().waits), [1, 0, 0]);
+    assert_eq!([&queue.usage, &tenant, &broker].map(|usage| usage.stats().waiting), [0; 3]);
 }

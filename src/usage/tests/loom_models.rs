@@ -508,6 +508,46 @@ fn abandoned_room_goes_back_once() {
     });
 }
 
+/// A tenant's last cursor abandons room and is dropped, and the host destroys the tenant, while another thread ticks at the root.
+#[test]
+fn a_tick_returns_the_room_of_a_tenant_that_is_being_destroyed() {
+    model(1, || {
+        let root = tracker(10, None);
+        let tenant = tracker(0, Some(&root));
+        let lender = Lender::new(&tenant).unwrap();
+        tenant.change(10);
+        root.reserve_async(4, |_| {}).unwrap().unwrap();
+        let other = spawn(1, &root, Shared::tick);
+        lender.abandon(Claim::from([4, 0, 0]));
+        lender.return_abandoned_for_good();
+        drop(lender);
+        tenant.close();
+        drop(tenant);
+        assert!(root.bytes() <= 4, "the host has had the last pointer");
+        other.join().unwrap();
+        root.check(4);
+    });
+}
+
+/// One thread abandons room at a tenant that is on the list already, while another one takes it off.
+#[test]
+fn abandoned_room_is_found_by_the_next_tick() {
+    model(2, || {
+        let root = tracker(10, None);
+        let tenant = tracker(0, Some(&root));
+        let lender = Lender::new(&tenant).unwrap();
+        tenant.change(10);
+        let ticket = root.reserve_async(10, |_| {}).unwrap().unwrap();
+        lender.abandon(Claim::from([1, 0, 0]));
+        let other = spawn(1, &root, |root| root.tick_budgets());
+        lender.abandon(Claim::from([2, 0, 0]));
+        other.join().unwrap();
+        root.tick_budgets();
+        assert_eq!(root.bytes(), 7);
+        root.cancel(ticket).unwrap();
+    });
+}
+
 /// Whatever a call on the root does with a request of the leaf, the host drops the last pointers: the bytes are gone.
 #[test]
 fn no_visitor_outlasts_a_closed_tracker() {

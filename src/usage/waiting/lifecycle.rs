@@ -243,7 +243,7 @@ impl Shared<Usage> {
 /// One level's side.
 impl Usage {
     fn register(&self, request: Shared<Request>) -> Result<()> {
-        let keys = Keys { kinds: if request.is_for_space() { FOR_SPACE } else { 0 }, ..Keys::NONE };
+        let keys = Keys { kinds: if request.is_for_space_at(self) { FOR_SPACE } else { 0 }, ..Keys::NONE };
         let heap = request.heap().clone();
         // Declared before the lock, and so freed after it.
         let node = Node::new(request.ticket, keys, request, &heap)?;
@@ -258,7 +258,7 @@ impl Usage {
         if request.is_sleeper() && locked.worker == Some(sync::thread_number()) {
             return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
         }
-        locked.waiters.waiting += u64::from(request.is_for_space());
+        locked.waiters.waiting += u64::from(request.is_for_space_at(self));
         locked.waiters.timer.futures += u32::from(request.asker == Asker::Future);
         locked.waiters.requests.insert(node);
         Ok(())
@@ -285,7 +285,7 @@ impl Usage {
         let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
         let mut service =
             if was_queued || was_waking { self.counter.request_service() } else { Service::NotNeeded };
-        if node.is_some() && request.is_for_space() {
+        if node.is_some() && request.is_for_space_at(self) {
             waiters.waiting -= 1;
             waiters.waits += u64::from(waited.is_some());
             waiters.waited += waited.unwrap_or_default();

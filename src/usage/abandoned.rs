@@ -1,0 +1,132 @@
+//! Room that a pull no longer needs, and that others wait for.
+//!
+//! To give it back would run their callbacks, which a pull must not do. So the pull *abandons* it at the queue's parent. The
+//! next other call of a cursor with that parent gives it back, and so does a `tick` at any tracker with the same root. A tick
+//! only goes up, so the root has a list of the trackers below it that may have abandoned room.
+//!
+//! # Invariants
+//! 1. A tracker with abandoned room is the root, or is on its list, or a thread is about to list it or to take the room.
+//! 2. A tracker is on the list only while one of its children has a cursor. So the list keeps nothing alive that the host has
+//!    destroyed, and a visit may begin under the lock of the list.
+//! 3. The lock of the list comes before that of a link. No other lock is held with them.
+
+use super::counter::Service;
+use super::cursors::{Claim, Lender, Source};
+use super::tracker::Usage;
+use super::waiting::keys::QUEUED;
+use crate::memory::Shared;
+use crate::sync::{self, AtomicU64, Mutex, Ordering::*};
+
+/// What the cursors of one tracker's children have abandoned.
+#[derive(Default)]
+pub(super) struct Abandoned {
+    /// The bytes at each [`Source`].
+    bytes: [AtomicU64; 3],
+    /// At the root: the first tracker on the list.
+    list: Mutex<Option<Lender>>,
+    link: Mutex<Link>,
+}
+
+/// A tracker's place on the list of its root.
+#[derive(Default)]
+struct Link {
+    is_listed: bool,
+    next: Option<Lender>,
+}
+
+impl Lender {
+    /// Gives room back without running a callback: if somebody waits for it, `return_abandoned` or a tick has to follow.
+    pub fn abandon(&self, claim: Claim) {
+        for source in Source::ALL.into_iter().filter(|source| claim[*source] > 0) {
+            let tracker = self.tracker(source);
+            if tracker.path().any(|level| level.lock().waiters.has(QUEUED)) {
+                // The bytes first. Otherwise a tick on another thread could take this tracker off the list and miss them.
+                self.abandoned().bytes[source as usize].fetch_add(claim[source], Release);
+                self.join_list();
+            } else {
+                tracker.change(-(claim[source] as i64));
+            }
+        }
+    }
+
+    #[inline]
+    pub fn return_abandoned(&self) {
+        if self.has_abandoned() {
+            self.give_back(self.take_abandoned());
+        }
+    }
+
+    /// The abandoned room, which is the caller's now.
+    pub fn take_abandoned(&self) -> Claim {
+        if !self.has_abandoned() {
+            return Claim::default();
+        }
+        Claim::from(self.abandoned().bytes.each_ref().map(|bytes| bytes.swap(0, Acquire)))
+    }
+
+    /// A cursor is dropped. It may be the last one with this parent, so the parent has to leave the list.
+    pub fn return_abandoned_for_good(&self) {
+        self.return_abandoned();
+        let Some(root) = self.root_above() else { return };
+        let list = sync::lock(&root.abandoned().list);
+        let is_listed = sync::lock(&self.abandoned().link).is_listed;
+        drop(list);
+        if is_listed {
+            // To search for one tracker would take quadratic time when many are destroyed.
+            root.return_abandoned_below();
+        }
+    }
+
+    /// Gives back the room of all trackers on the list. Only a root has any.
+    pub(super) fn return_abandoned_below(&self) {
+        let root = self.tracker(Source::Free);
+        loop {
+            let mut list = sync::lock(&self.abandoned().list);
+            let Some(first) = list.take() else { return };
+            *list = std::mem::take(&mut *sync::lock(&first.abandoned().link)).next;
+            // The host knows nothing of this thread at that tracker, and may be destroying it.
+            let visited = root.enter(Some(first.tracker(Source::Free)));
+            drop(list);
+            // Each level is served on the way up, whatever the subtraction reports.
+            _ = root.work_below(visited, move || ((), first.subtract_abandoned()), serve_with_budget);
+            _ = serve_with_budget(root);
+        }
+    }
+
+    #[inline]
+    fn has_abandoned(&self) -> bool {
+        !Claim::from(self.abandoned().bytes.each_ref().map(|bytes| bytes.load(Relaxed))).is_empty()
+    }
+
+    /// Like `return_abandoned`, but leaves the callbacks to the caller.
+    fn subtract_abandoned(&self) -> Service {
+        let (room, mut service) = (self.take_abandoned(), Service::NotNeeded);
+        for source in Source::ALL.into_iter().filter(|source| room[*source] > 0) {
+            service |= self.tracker(source).add(-(room[source] as i64));
+        }
+        service
+    }
+
+    fn join_list(&self) {
+        let Some(root) = self.root_above() else { return };
+        let mut list = sync::lock(&root.abandoned().list);
+        let mut link = sync::lock(&self.abandoned().link);
+        if !link.is_listed {
+            *link = Link { is_listed: true, next: list.replace(self.clone()) };
+        }
+    }
+
+    /// `None`: this tracker is the root.
+    fn root_above(&self) -> Option<Lender> {
+        self.tracker(Source::Free).path().skip(1).last().and_then(Lender::of)
+    }
+}
+
+/// Serves one level at each [`Source`].
+fn serve_with_budget(level: &Shared<Usage>) -> Service {
+    let mut service = level.serve_level();
+    for tracker in level.cursors.budget_trackers() {
+        service |= tracker.serve_level();
+    }
+    service
+}
