@@ -28,6 +28,10 @@ impl<S: Store> Cursor<S> {
             if goals == Goals::default() {
                 return Ok(None);
             }
+            if wait == Wait::Parent && self.has_part_that_others_need(goals) {
+                self.stop_waiting();
+                continue;
+            }
             for ((request, goal), source) in self.requests.iter_mut().zip(goals).zip(Source::ALL) {
                 let (None, Some(goal)) = (&request, goal) else { continue };
                 let budget = self.account.lender.as_ref().filter(|_| source != Source::Free);
@@ -40,6 +44,14 @@ impl<S: Store> Cursor<S> {
                 return Ok(Some(wait));
             }
         }
+    }
+
+    /// A queue with a hard limit gets all of its room at once: queues that each kept a part would wait for each other for
+    /// ever. It keeps only its turn, and only while it waits for the loan. An eviction may still complete the part.
+    fn has_part_that_others_need(&self, goals: Goals) -> bool {
+        let claim = self.account.claim;
+        let has_useless_turn = claim[Source::FirstHalf] > 0 && goals[Source::Loan as usize].is_none();
+        self.has_hard_limit && (claim.bytes() > 0 || has_useless_turn) && !self.can_evict()
     }
 
     /// A full queue waits for its consumers, if they hold anything. So does one that has no room for its next message.
@@ -62,10 +74,6 @@ impl<S: Store> Cursor<S> {
         let refused = self.refused.map(|message| message.size_bytes.into());
         let least = refused.unwrap_or(rules.least_claim(&demand, self.has_hard_limit));
         demand.message_bytes = least;
-        // Such a message gets all of its room at once. Queues that each kept a part would wait for each other for ever.
-        if self.has_hard_limit && least > rules.budget() && self.account.claim.bytes() < least {
-            self.release_claim();
-        }
         match self.account.claim_least(rules, &demand, least) {
             Some(_) if least > rules.limit && self.held_bytes == 0 => Err(full(rules.limit as i64)),
             goals => Ok(goals.unwrap_or_default()),

@@ -9,6 +9,7 @@ mod budget;
 mod common;
 mod eviction;
 mod field_cases;
+mod hard_limit;
 mod limits;
 mod pressure;
 mod promises;
