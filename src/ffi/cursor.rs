@@ -41,7 +41,7 @@ unsafe fn change(
     unsafe { call_alone("cursor", cursor, body) }
 }
 
-/// For *count in qc_store.fetch: the read goes on in the background.
+/// From qc_store.fetch, as its result or in *count: the read goes on in the background.
 pub const QC_FETCH_STARTED: usize = 0x7163_0000;
 const _: () = assert!(QC_FETCH_STARTED == FETCH_STARTED);
 
@@ -77,8 +77,8 @@ pub struct qc_store {
     /// unless the first one is larger. It may stop early, but must not leave one out: *count is 0 before the call,
     /// and stays so only if there are none.
     /// Returns 0. If the store cannot be read, frees the bodies that it has loaded, and returns a code of yours.
-    /// A store that must not block starts the read, sets *count to QC_FETCH_STARTED and returns 0; qc_cursor_fetched()
-    /// must follow. out is valid only during this call. A cursor has one read at a time.
+    /// A store that must not block starts the read, and returns QC_FETCH_STARTED, or 0 with that in *count;
+    /// qc_cursor_fetched() must follow. out is valid only during this call. A cursor has one read at a time.
     pub fetch: Option<
         unsafe extern "C" fn(
             ctx: *mut c_void,
@@ -109,7 +109,11 @@ impl Store for qc_store {
             // SAFETY: as the host promises. `out` has room for so many messages.
             unsafe { function(self.ctx, first, last, page.len(), max_bytes, out, &mut count) }
         });
-        if code == 0 { Ok(count) } else { Err(code) }
+        match code {
+            0 => Ok(count),
+            _ if code == QC_FETCH_STARTED as c_int => Ok(FETCH_STARTED),
+            _ => Err(code),
+        }
     }
 
     fn discard(&mut self, message: &Message) {

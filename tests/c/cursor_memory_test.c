@@ -7,13 +7,15 @@ typedef struct queue {
     qc_usage *broker, *usage;
     qc_cursor *cursor;
     int discarded;
+    int returns_started; /* and does not put it into *count */
 } queue;
 
 static const qc_message page[] = {{1, 0, 100, 0}, {2, 0, 100, 0}, {3, 0, 100, 0}};
 
 static int start(void *ctx, uint64_t first, uint64_t last, size_t max_messages, uint64_t max_bytes, qc_message *out,
                  size_t *count) {
-    (void)ctx, (void)first, (void)last, (void)max_messages, (void)max_bytes, (void)out;
+    (void)first, (void)last, (void)max_messages, (void)max_bytes, (void)out;
+    if (((queue *)ctx)->returns_started) return QC_FETCH_STARTED;
     *count = QC_FETCH_STARTED;
     return 0;
 }
@@ -59,6 +61,14 @@ static void evicted_messages_come_back_unless_they_are_removed(queue *self) {
     expect(self, 2, QC_WAIT_NONE);
 }
 
+static void fetch_may_return_that_it_has_started(queue *self) {
+    self->returns_started = 1;
+    CHECK(qc_cursor_open(self->cursor, 1, 1) == QC_OK);
+    expect(self, 0, QC_WAIT_COMMIT);
+    CHECK(qc_cursor_fetched(self->cursor, 0, page, 1) == QC_OK);
+    expect(self, 1, QC_WAIT_NONE);
+}
+
 static void the_next_pull_reports_a_failed_read(queue *self) {
     qc_message out;
     size_t count = 0;
@@ -97,6 +107,7 @@ static void a_reserved_message_counts_once(queue *self) {
 
 int main(void) {
     run(evicted_messages_come_back_unless_they_are_removed);
+    run(fetch_may_return_that_it_has_started);
     run(the_next_pull_reports_a_failed_read);
     run(the_hard_limit_can_be_lifted);
     run(a_reserved_message_counts_once);
