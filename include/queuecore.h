@@ -242,6 +242,8 @@ qc_status qc_history_get(qc_history *history, qc_entry entry, qc_record *out);
 
 // Returns up to capacity messages, live and remembered, in the order of insertion. Start with *position = 0;
 // *count = 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
+// New messages come too, so under traffic the end may never be reached. To end a snapshot, add live and remembered of
+// qc_history_get_stats() before the first call, and stop after so many records: all that were there then come first.
 qc_status qc_history_scan(qc_history *history,
                           uint64_t *position,
                           qc_record *out,
@@ -401,7 +403,8 @@ qc_status qc_usage_notify_below(qc_usage *usage,
 
 // Watches the clock for the requests of qc_usage_reserve_async(), here and at all parents: the library has no thread to do
 // so. Call it every 10 to 100 ms, and go on once you have begun. Then memory is held back for a request of any size, and
-// given to the others if no more is freed. May run callbacks.
+// given to the others if no more is freed. It also hands on the room that pulls have freed, anywhere below the same root.
+// May run callbacks.
 qc_status qc_usage_tick(qc_usage *usage);
 
 // Cancels a request. QC_OK: notify will not be called. QC_ERR_NOT_FOUND: it was called, and has returned.
@@ -456,7 +459,7 @@ qc_status qc_usage_get_stats(const qc_usage *usage, qc_usage_stats *out);
 
 // ----------------------------------------------------------------------------------------------------------- cursor
 
-// For *count in qc_store.fetch: the read goes on in the background.
+// From qc_store.fetch, as its result or in *count: the read goes on in the background.
 #define QC_FETCH_STARTED 1902313472
 
 // What a pull that returned nothing waits for.
@@ -495,8 +498,8 @@ typedef struct qc_store {
     // unless the first one is larger. It may stop early, but must not leave one out: *count is 0 before the call,
     // and stays so only if there are none.
     // Returns 0. If the store cannot be read, frees the bodies that it has loaded, and returns a code of yours.
-    // A store that must not block starts the read, sets *count to QC_FETCH_STARTED and returns 0; qc_cursor_fetched()
-    // must follow. out is valid only during this call. A cursor has one read at a time.
+    // A store that must not block starts the read, and returns QC_FETCH_STARTED, or 0 with that in *count;
+    // qc_cursor_fetched() must follow. out is valid only during this call. A cursor has one read at a time.
     int (*fetch)(void *ctx,
                  uint64_t first,
                  uint64_t last,

@@ -19,8 +19,11 @@ int main() {
         const auto copied = replica.readmit(record.key, value ? *value : "", record.inserted_at + shift, now);
         if (!value) replica.erase(copied.entry);
     };
+    // New messages come last, and may never stop coming. So the copy ends after as many as there are now.
+    const qc_history_stats stats = primary.stats();
     std::uint64_t position = 0;
-    while (primary.scan(position, 100, copy)) {
+    for (std::uint64_t copied = 0; copied < stats.live + stats.remembered; copied += 100) {
+        if (!primary.scan(position, 100, copy)) break;
         // Between two parts, the primary can do other work.
     }
 

@@ -12,8 +12,11 @@ void save(const History& history, std::ostream& file, std::int64_t now, std::int
         record.inserted_at += wall_clock - now;
         file.write(reinterpret_cast<const char*>(&record), sizeof record);
     };
+    // New messages come last, and may never stop coming. So the snapshot ends after as many as there are now.
+    const qc_history_stats stats = history.stats();
     std::uint64_t position = 0;
-    while (history.scan(position, 1000, write)) {
+    for (std::uint64_t saved = 0; saved < stats.live + stats.remembered; saved += 1000) {
+        if (!history.scan(position, 1000, write)) break;
         // Between two parts, the broker can do other work.
     }
 }

@@ -184,7 +184,8 @@ class History {
     }
     // Calls visit(const qc_record&, const V* value) for up to `max` messages in the order of insertion, live and remembered;
     // the value of a remembered one is nullptr. Start with position = 0. Returns false at the end. If visit throws, the next
-    // call begins with the same message.
+    // call begins with the same message. New messages come too, so under traffic the end may never be reached. To end a
+    // snapshot, stop after as many messages as stats() had at its start, live and remembered: those come first.
     template <typename Visit>
     bool scan(std::uint64_t& position, std::size_t max, Visit visit) const {
         std::size_t visited = 0;

@@ -385,6 +385,8 @@ pub unsafe extern "C" fn qc_history_get(
 
 /// Returns up to capacity messages, live and remembered, in the order of insertion. Start with *position = 0;
 /// *count = 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
+/// New messages come too, so under traffic the end may never be reached. To end a snapshot, add live and remembered of
+/// qc_history_get_stats() before the first call, and stop after so many records: all that were there then come first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_scan(
     history: *mut qc_history,

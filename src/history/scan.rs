@@ -34,6 +34,9 @@ impl History {
     /// Returns the message after a position, and moves the position to it; `None` at the end. All messages
     /// come in the order of insertion, live and remembered. Other calls may come in between: messages that
     /// are there all the time are returned, once.
+    ///
+    /// New messages come too, so under traffic the end may never be reached. To end a snapshot, add `live` and `remembered`
+    /// of [`stats`](Self::stats) before the first call, and stop after so many records: all that were there then come first.
     pub fn scan(&self, position: &mut Position) -> Option<Record> {
         let next = self.log.next_record(position.0)?;
         position.0 = Some(next);

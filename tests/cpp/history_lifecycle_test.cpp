@@ -2,6 +2,7 @@
 #include "../check.h"
 #include <queuecore.hpp>
 
+#include <map>
 #include <memory>
 #include <string>
 
@@ -99,9 +100,37 @@ void the_window_can_be_any_duration() {
     CHECK(throws<queuecore::Error>([] { History<std::string>{-1ms}; }));
 }
 
+// The loop of the examples. Between two parts, new keys arrive and old ones expire.
+void a_snapshot_ends_under_traffic(int arrivals_per_part) {
+    constexpr int window = 10'000, part = 100;
+    History<int> history(window);
+    int now = 0;
+    const auto pass_message = [&] {
+        ++now;
+        const qc_entry entry = history.insert(key(now), now, now).entry;
+        if (now % 10 != 0) history.erase(entry);
+    };
+    while (now < 2 * window) pass_message();
+
+    const int start = now;
+    std::map<std::int64_t, int> visits;
+    const auto visit = [&](const qc_record& record, const int*) { ++visits[record.inserted_at]; };
+    const qc_history_stats stats = history.stats();
+    std::uint64_t position = 0;
+    for (std::uint64_t saved = 0; saved < stats.live + stats.remembered; saved += part) {
+        if (!history.scan(position, part, visit)) break;
+        for (int i = 0; i < arrivals_per_part; ++i) pass_message();
+    }
+    for (int sent = 1; sent <= start; ++sent) {
+        if (history.find(key(sent), now).is_duplicate()) CHECK(visits[sent] == 1);
+    }
+    CHECK(visits[start] == 1);
+}
+
 } // namespace
 
 int main() {
+    for (const int arrivals_per_part : {0, 1, 50, 300}) a_snapshot_ends_under_traffic(arrivals_per_part);
     the_window_can_be_any_duration();
     full_is_not_a_duplicate();
     only_small_values_are_remembered();
