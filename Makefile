@@ -23,7 +23,7 @@ endef
 demo: build-demo ## Replay the three incidents; writes target/demo/index.html. ARGS=--help shows how to vary them
 	@$(target)/demo-build/queuecore-demo $(target)/demo $(ARGS)
 
-test: test-rust test-cpp test-java ## Run the quick tests
+test: test-rust test-cpp test-trace test-java ## Run the quick tests
 
 test-slow: test-docs test-demo test-loom test-portable test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
 
@@ -53,7 +53,7 @@ deps: ## Install the Debian packages for all targets. The targets install what t
 	@scripts/install-deps.sh cpp demo java bench lint valgrind compat install
 
 ##@ Single test suites
-.PHONY: test-portable test-java-slow test-rust test-loom test-cpp test-sanitizers test-docs test-demo test-java test-compat test-install
+.PHONY: test-portable test-java-slow test-rust test-loom test-cpp test-trace test-sanitizers test-docs test-demo test-java test-compat test-install
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
 	@cargo test --locked --quiet --features async
 
@@ -67,6 +67,10 @@ test-cpp: build ## C and C++: the promises of the headers, through the shared li
 	@scripts/install-deps.sh cpp
 	@$(call cmake,tests,test-build)
 	@ctest --test-dir $(target)/test-build --output-on-failure --stop-on-failure $(jobs)
+
+test-trace: build ## The cursor's rules: seeded brokers give the digests of tests/trace/digests.txt
+	@scripts/install-deps.sh cpp
+	@scripts/trace.sh check
 
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
 fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)

@@ -152,6 +152,31 @@ fn freed_memory_wakes_only_queues_that_can_read() {
     }
 }
 
+/// Messages per read at a full broker. Each of 100 consumers holds up to 200 messages of 16 KiB, and a page has 64.
+fn borrowed_page(limit: u64) -> u64 {
+    const MESSAGES: u64 = 2_000;
+    let broker = tracker(limit, None);
+    broker.increase(limit).unwrap();
+    let mut queues: Vec<_> = (0..100).map(|_| Queue::new(&broker, MESSAGES, 16 * KIB)).collect();
+    let mut acknowledged = 0;
+    while acknowledged < 100 * MESSAGES {
+        for queue in &mut queues {
+            while queue.held.len() < 200 && queue.pull(200 - queue.held.len()).is_ok() {}
+            let count = queue.held.len().min(1);
+            queue.ack(count);
+            acknowledged += count as u64;
+        }
+    }
+    acknowledged / queues.iter().map(Queue::fetches).sum::<u64>()
+}
+
+/// The two cases of the manual's limits. The first and the last read of a queue are short.
+#[test]
+fn borrowed_pages_are_whole_only_if_the_first_half_of_the_budget_has_room_for_all_consumers() {
+    assert_eq!(borrowed_page(2_000 * MIB), 21);
+    assert!(borrowed_page(20 * 100 * (200 * 16 * KIB + MIB)) >= 60);
+}
+
 #[test]
 fn small_shares_do_not_shorten_the_pages_of_busy_queues() {
     let broker = tracker(100 * MIB, None);

@@ -1,0 +1,93 @@
+#!/usr/bin/env bash
+# Pins the cursor's rules with the seeded brokers of tests/trace. All commands need `make build`.
+#
+#   trace.sh check                       today's library gives the digests of tests/trace/digests.txt
+#   trace.sh update                      writes that file, after a change of the rules
+#   trace.sh compare OLD [FIRST [COUNT]] prints the first event that differs between OLD and today's library, in so many seeds.
+#                                        OLD is a commit, or the path of a libqueuecore.so
+#
+# LIBRARY names another libqueuecore.so in place of today's: that of `cargo build` also checks the cursor's invariants.
+set -euo pipefail
+library=${LIBRARY:+$(realpath -e "$LIBRARY")}
+old=${2:-}
+[[ ! -f $old ]] || old=$(realpath "$old")
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+library=${library:-$target/release/libqueuecore.so}
+work=$target/trace
+digests=tests/trace/digests.txt
+pinned_seeds=500
+
+# play LIBRARY ARGUMENT...: a preloaded library stands in for the one with the same soname.
+play() { LD_PRELOAD=$1 "$work/trace" "${@:2}"; }
+
+build_program() {
+    mkdir -p "$work"
+    g++ -std=c++17 -O1 -Wall -Wextra -Wshadow -Werror -rdynamic -Iinclude tests/trace/main.cpp "$library" -o "$work/trace"
+}
+
+fingerprint() { sha256sum $digests | cut -c 1-8; }
+
+# first_seed_that_differs FILE FILE
+first_seed_that_differs() { paste -d ' ' "$1" "$2" | awk '$2 "" != $4 "" { print $1; exit }'; }
+
+check() {
+    play "$library" digests 0 $pinned_seeds >"$work/new.txt"
+    if ! cmp --quiet $digests "$work/new.txt"; then
+        echo "The cursor behaves differently, first in seed $(first_seed_that_differs $digests "$work/new.txt")."
+        echo "To see how:      scripts/trace.sh compare $(git log -1 --format=%h -- $digests 2>/dev/null || echo COMMIT)"
+        echo "If it is meant:  scripts/trace.sh update"
+        exit 1
+    fi
+    if ! grep --quiet "$(fingerprint)" CHANGELOG.md; then
+        echo "The digests have changed. Say in CHANGELOG.md what a host will notice, with their fingerprint $(fingerprint)."
+        exit 1
+    fi
+    pass "$pinned_seeds seeded brokers behave as pinned"
+}
+
+update() {
+    play "$library" digests 0 $pinned_seeds >"$work/new.txt"
+    cp "$work/new.txt" $digests
+    echo "Say in CHANGELOG.md what a host will notice, with the fingerprint of the digests: $(fingerprint)"
+}
+
+# library_of COMMIT: builds it, and prints its path.
+library_of() {
+    local commit
+    commit=$(git rev-parse --short --verify --quiet "$1^{commit}") || { echo "$1 is neither a file nor a commit" >&2 && exit 2; }
+    mkdir -p "$work/$commit"
+    git archive "$commit" | tar -x -C "$work/$commit"
+    cargo build --release --locked --quiet --manifest-path "$work/$commit/Cargo.toml" --target-dir "$work/$commit/target" || exit
+    echo "$work/$commit/target/release/libqueuecore.so"
+}
+
+# compare FIRST COUNT
+compare() {
+    local seed
+    [[ -f $old ]] || old=$(library_of "$old") || exit
+    # If a library crashes, its output ends early, and so differs.
+    play "$old" digests "$1" "$2" >"$work/old.txt" &
+    play "$library" digests "$1" "$2" >"$work/new.txt" || true
+    wait $!
+    seed=$(first_seed_that_differs "$work/old.txt" "$work/new.txt")
+    if [[ -z $seed ]]; then
+        pass "$2 seeded brokers behave alike"
+        return
+    fi
+    play "$old" events "$seed" >"$work/old-events.txt"
+    play "$library" events "$seed" >"$work/new-events.txt" || true
+    echo "Seed $seed differs. All of its events are in $work/{old,new}-events.txt."
+    paste -d '\t' "$work"/{old,new}-events.txt >"$work/events.txt"
+    awk -F '\t' '
+        $1 == $2 { before[NR] = $1; delete before[NR - 10]; next }
+        { for (line = NR - 10; line < NR; line++) if (line in before) print "     " before[line]
+          print "old: " $1; print "new: " $2; exit }' "$work/events.txt"
+    exit 1
+}
+
+case ${1:-}:$# in
+    check:1 | update:1) build_program; "$1" ;;
+    compare:[234]) build_program; compare "${3:-0}" "${4:-$pinned_seeds}" ;;
+    *) sed -n '2,/^set /s/^# \?//p' scripts/trace.sh >&2 && exit 2 ;;
+esac
