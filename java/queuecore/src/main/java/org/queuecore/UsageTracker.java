@@ -63,6 +63,7 @@ public final class UsageTracker implements AutoCloseable {
         if (depth > MOST_LEVELS) {
             throw new IllegalArgumentException("the number of levels is " + depth + "; it must be at most " + MOST_LEVELS);
         }
+        Preload.once();
         if (parent != null) {
             parent.counter.expectFull();
         }
@@ -227,6 +228,9 @@ public final class UsageTracker implements AutoCloseable {
      * Tells once when {@link #isBelow} holds: {@code whenBelow(50).thenRun(socket::resume)}. A pool of up to 64 threads
      * for the process completes it. So a callback may block, but 64 that do hold up all others: give such callbacks an executor
      * of your own, with {@code thenRunAsync}. The tracker is not garbage-collected before the future is done.
+     *
+     * <p>The pool's threads inherit nothing from any caller. A callback begins with normal priority, and with the class loader of
+     * this library as its context class loader. As in any pool, it should remove the thread-locals that it sets.
      *
      * @param percent the mark, at least 1
      * @return a future that is complete already if the tracker is below the mark; to end the request, cancel this

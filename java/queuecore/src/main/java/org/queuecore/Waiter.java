@@ -11,11 +11,6 @@ final class Waiter extends Request {
 
     private final Thread thread = Thread.currentThread();
 
-    static {
-        // Loading a class can fail for lack of memory, which must not happen in end().
-        LockSupport.unpark(null);
-    }
-
     @Override
     void wakeOwner() {
         LockSupport.unpark(thread);

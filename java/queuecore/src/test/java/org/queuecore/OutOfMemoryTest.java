@@ -1,17 +1,10 @@
 package org.queuecore;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
-import static java.util.concurrent.TimeUnit.MINUTES;
-import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.queuecore.SeparateJvm.expect;
 
-import java.io.File;
-import java.net.URISyntaxException;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.util.concurrent.Future;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.io.TempDir;
 
 class OutOfMemoryTest {
     /** Runs in a JVM of its own. Frees a full heap object by object, so that each allocation of a wait fails once. */
@@ -34,6 +27,12 @@ class OutOfMemoryTest {
             }
         }
 
+        private static void empty() {
+            while (objects > 0) {
+                BALLAST[--objects] = null;
+            }
+        }
+
         public static void main(String[] arguments) throws InterruptedException {
             UsageTracker tracker = new UsageTracker(1000);
             tracker.increase(1000);
@@ -51,9 +50,7 @@ class OutOfMemoryTest {
                 }
                 BALLAST[--objects] = null;
             }
-            while (objects > 0) {
-                BALLAST[--objects] = null;
-            }
+            empty();
             tracker.decrease(1000);
             if (errors == 0 || tracker.usage() != 0) {
                 throw new AssertionError(errors + " errors have left " + tracker.usage() + " bytes");
@@ -73,9 +70,7 @@ class OutOfMemoryTest {
                     FullHeap.fill();
                 }
                 queue.decrease(1000);
-                while (FullHeap.objects > 0) {
-                    FullHeap.BALLAST[--FullHeap.objects] = null;
-                }
+                FullHeap.empty();
                 below.get();
                 if (broker.usage() != 0) {
                     throw new AssertionError("the parent has kept " + broker.usage() + " bytes");
@@ -108,36 +103,72 @@ class OutOfMemoryTest {
         }
     }
 
-    private static Path locationOf(Class<?> type) throws URISyntaxException {
-        return Path.of(type.getProtectionDomain().getCodeSource().getLocation().toURI());
-    }
-
-    @Test
-    void aWaitThatRunsOutOfMemoryLeavesNoRequest(@TempDir Path folder) throws Exception {
-        runWithSmallHeap(FullHeap.class, folder);
-    }
-
-    @Test
-    void aDecreaseOnAFullHeapReachesTheParentAndTheNotice(@TempDir Path folder) throws Exception {
-        runWithSmallHeap(NoticeOnFullHeap.class, folder);
-    }
-
-    @Test
-    void decreasesOnAFullStackKeepTheLevelsTogether(@TempDir Path folder) throws Exception {
-        runWithSmallHeap(FullStack.class, folder);
-    }
-
-    private static void runWithSmallHeap(Class<?> main, Path folder) throws Exception {
-        String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
-        String classes = locationOf(UsageTracker.class) + File.pathSeparator + locationOf(FullHeap.class);
-        Path log = folder.resolve("log");
-        Process process = new ProcessBuilder(java, "-Xmx8m", "-Xss256k", "-XX:+UseSerialGC", "-XX:-UseTLAB", "-cp", classes,
-                main.getName()).redirectErrorStream(true).redirectOutput(log.toFile()).start();
-        try {
-            assertTrue(process.waitFor(2, MINUTES), "the JVM hangs");
-            assertEquals(0, process.exitValue(), Files.readString(log));
-        } finally {
-            process.destroyForcibly();
+    /** Runs in a JVM of its own. Its first counts find room to load a class, but not for the table of {@link Processors}. */
+    static final class CountOnFullHeap {
+        public static void main(String[] arguments) {
+            UsageTracker broker = new UsageTracker(1 << 30);
+            UsageTracker queue = new UsageTracker(0, broker);
+            FullHeap.fill();
+            for (int freed = 0; freed < 32 << 10; FullHeap.BALLAST[FullHeap.objects] = null) {
+                freed += ((byte[]) FullHeap.BALLAST[--FullHeap.objects]).length;
+            }
+            for (int count = 0; count < 100; count++) {
+                queue.increase(1);
+            }
+            FullHeap.empty();
+            for (int count = 100; count < 10_000; count++) {
+                queue.increase(1);
+            }
+            expect(10_000L, queue.usage());
+            expect(10_000L, broker.usage());
         }
+    }
+
+    /** Runs in a JVM of its own, whose first close comes while the heap is full. */
+    static final class CloseOnFullHeap {
+        public static void main(String[] arguments) {
+            UsageTracker broker = new UsageTracker(1000);
+            UsageTracker queue = new UsageTracker(0, broker);
+            queue.increase(1000);
+            FullHeap.fill();
+            FullHeap.fill(); // Takes what the JDK's cleaners have freed since the first collections.
+            try {
+                queue.close();
+            } catch (OutOfMemoryError e) {
+                // The second call must do the work then.
+            }
+            FullHeap.empty();
+            queue.close();
+            expect(0L, broker.usage());
+        }
+    }
+
+    @Test
+    void aWaitThatRunsOutOfMemoryLeavesNoRequest() throws Exception {
+        runWithSmallHeap(FullHeap.class);
+    }
+
+    @Test
+    void aDecreaseOnAFullHeapReachesTheParentAndTheNotice() throws Exception {
+        runWithSmallHeap(NoticeOnFullHeap.class);
+    }
+
+    @Test
+    void decreasesOnAFullStackKeepTheLevelsTogether() throws Exception {
+        runWithSmallHeap(FullStack.class);
+    }
+
+    @Test
+    void aFullHeapDoesNotBreakCounting() throws Exception {
+        runWithSmallHeap(CountOnFullHeap.class);
+    }
+
+    @Test
+    void aCloseOnAFullHeapLeavesNothingInTheParent() throws Exception {
+        runWithSmallHeap(CloseOnFullHeap.class);
+    }
+
+    private static void runWithSmallHeap(Class<?> main) throws Exception {
+        SeparateJvm.run(main, "-Xmx8m", "-Xss256k", "-XX:+UseSerialGC", "-XX:-UseTLAB");
     }
 }
