@@ -1,6 +1,20 @@
 package org.queuecore;
 
-/** The native methods. A tracker is passed by its address. */
+/**
+ * The native methods. A tracker is passed by its address.
+ *
+ * <p><b>Invariant: no code below a native frame waits for a monitor or lock that a virtual thread can hold.</b> A virtual thread
+ * keeps its carrier while it has a native frame, but the holder may have lost its own. Once all carriers wait like that, the holder
+ * never runs again, nor does any other virtual thread. This concerns three kinds of code:
+ *
+ * <ul>
+ * <li>{@link Request#end}, the only method that the native library calls. It writes fields and unparks a thread. Loading a class or
+ *     linking a call takes monitors too, so {@link Preload} does that in advance.
+ * <li>The native methods. They wait only for threads that are inside a native method too, and so have a carrier. A wait for memory
+ *     happens in Java, in {@link Waiter}. So a caller may hold a monitor, as {@link Lifetime} does: {@code end} needs none.
+ * <li>Class initializers, which the JVM calls from a native frame. Of our monitors, they reach only that of {@link NativeLibrary}.
+ * </ul>
+ */
 final class Native {
     /** The version of {@code layout} that {@link Counter} follows. */
     private static final int LAYOUT_VERSION = 2;

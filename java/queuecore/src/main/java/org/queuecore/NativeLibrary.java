@@ -17,7 +17,25 @@ import java.util.Locale;
  * </ol>
  */
 public final class NativeLibrary {
-    private static String source;
+    private static volatile String source;
+
+    /**
+     * The initializer of {@link Native} loads the library, so it must not wait for a virtual thread that has lost its carrier inside
+     * {@link #loadUnlessLoaded}. A thread keeps its carrier in this initializer, and after a success nobody takes the monitor again.
+     */
+    private static final class FirstAttempt {
+        static {
+            try {
+                loadUnlessLoaded();
+            } catch (RuntimeException | Error e) {
+                // The caller tries again, and gets the error then.
+            }
+        }
+
+        /** The first call runs the initializer of this class. */
+        static void once() {
+        }
+    }
 
     private NativeLibrary() {
     }
@@ -27,7 +45,14 @@ public final class NativeLibrary {
      *
      * @throws UnsatisfiedLinkError if it is missing, or does not work on this system
      */
-    public static synchronized void load() {
+    public static void load() {
+        FirstAttempt.once();
+        if (source == null) {
+            loadUnlessLoaded();
+        }
+    }
+
+    private static synchronized void loadUnlessLoaded() {
         if (source != null) {
             return;
         }
@@ -81,7 +106,7 @@ public final class NativeLibrary {
      *
      * @return a file, a path in the jar, or "java.library.path"; null before it is loaded
      */
-    public static synchronized String source() {
+    public static String source() {
         return source;
     }
 }

@@ -7,7 +7,7 @@ final class Notice extends Request implements Runnable {
     final CompletableFuture<Void> future = new CompletableFuture<>();
     private final UsageTracker tracker;
     private final int percent;
-    /** The next one that has ended. {@link Notices} guards it. */
+    /** The one below it on the stack of {@link Notices}. */
     Notice next;
 
     Notice(UsageTracker tracker, int percent) {

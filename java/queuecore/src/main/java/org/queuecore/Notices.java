@@ -1,51 +1,48 @@
 package org.queuecore;
 
+import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.LockSupport;
 
 /**
- * Completes the futures of {@link UsageTracker#whenBelow}. A dispatcher passes each notice that has ended to a pool, where the
- * host's code may block. All threads are daemons, and end when they have nothing to do.
+ * Completes the futures of {@link UsageTracker#whenBelow}. The thread that frees memory pushes a notice on a stack, and wakes the
+ * dispatcher. That passes the notice to a pool, where the host's code may block. All threads end when they have nothing to do.
+ *
+ * <p>Invariants:
+ *
+ * <ol>
+ * <li>A notice is pending from before its native request until the pool has it, or its future is done.
+ * <li>There is a dispatcher while a notice is pending. The monitor of this class orders its start and its end.
+ * <li>{@link #ended} takes no monitor, since it runs below a native frame: see {@link Native}.
+ * </ol>
  */
 final class Notices {
     static final int MOST_THREADS = 64;
-    private static final long SWEEP_MILLISECONDS = 1000;
+    private static final long SWEEP_NANOS = TimeUnit.SECONDS.toNanos(1);
 
     private static final Set<Notice> PENDING = ConcurrentHashMap.newKeySet();
-    private static final ThreadPoolExecutor POOL = new ThreadPoolExecutor(MOST_THREADS, MOST_THREADS, 1, TimeUnit.SECONDS,
-            new LinkedBlockingQueue<>(), task -> daemon(task, "queuecore-when-below"));
-
-    /** Guards the fields below. */
-    private static final Object LOCK = new Object();
-    private static Notice firstEnded;
-    private static Notice lastEnded;
-    private static boolean hasDispatcher;
+    /** The top of the stack of notices that have ended. */
+    private static final AtomicReference<Notice> ENDED = new AtomicReference<>();
+    private static final CallbackPool POOL = new CallbackPool("queuecore-when-below", MOST_THREADS);
+    private static volatile Thread dispatcher;
 
     static {
-        POOL.allowCoreThreadTimeOut(true);
+        // The first call links a VarHandle, which takes monitors of the JDK.
+        ENDED.compareAndSet(null, null);
     }
 
     private Notices() {
     }
 
-    private static Thread daemon(Runnable task, String name) {
-        Thread thread = new Thread(task, name);
-        thread.setDaemon(true);
-        return thread;
-    }
-
-    /** Comes before the native request, so that its end finds a dispatcher. */
-    static void add(Notice notice) {
-        synchronized (LOCK) {
-            if (!hasDispatcher) {
-                daemon(Notices::dispatch, "queuecore-notices").start();
-                hasDispatcher = true;
-            }
-            PENDING.add(notice);
+    static synchronized void add(Notice notice) {
+        if (dispatcher == null) {
+            dispatcher = Daemons.start("queuecore-notices", Notices::dispatch);
         }
+        PENDING.add(notice);
     }
 
     static void remove(Notice notice) {
@@ -53,47 +50,48 @@ final class Notices {
     }
 
     static void ended(Notice notice) {
-        synchronized (LOCK) {
-            if (firstEnded == null) {
-                firstEnded = notice;
-            } else {
-                lastEnded.next = notice;
-            }
-            lastEnded = notice;
-            LOCK.notifyAll();
-        }
+        do {
+            notice.next = ENDED.get();
+        } while (!ENDED.compareAndSet(notice.next, notice));
+        LockSupport.unpark(dispatcher);
     }
 
     private static void dispatch() {
         long lastSweep = System.nanoTime();
         while (true) {
+            Thread.interrupted(); // Otherwise the thread could not sleep again.
+            LockSupport.parkNanos(SWEEP_NANOS);
+            if (ENDED.get() == null && tryRetire()) {
+                return;
+            }
             try {
-                Notice notice;
-                synchronized (LOCK) {
-                    if (firstEnded == null) {
-                        LOCK.wait(SWEEP_MILLISECONDS);
-                    }
-                    notice = firstEnded;
-                    if (notice != null) {
-                        firstEnded = notice.next;
-                        notice.next = null;
-                        // It would keep its tracker from the garbage collector.
-                        lastEnded = firstEnded == null ? null : lastEnded;
-                    } else if (PENDING.isEmpty()) {
-                        hasDispatcher = false;
-                        return;
-                    }
-                }
-                if (notice != null) {
-                    complete(notice);
-                }
-                if (System.nanoTime() - lastSweep >= TimeUnit.MILLISECONDS.toNanos(SWEEP_MILLISECONDS)) {
+                completeEnded();
+                if (System.nanoTime() - lastSweep >= SWEEP_NANOS) {
                     lastSweep = System.nanoTime();
                     sweep();
                 }
-            } catch (OutOfMemoryError | InterruptedException e) {
-                // The notice is still pending, so the next sweep finds it.
+            } catch (OutOfMemoryError e) {
+                // The notices are still pending, so the next sweep finds them.
             }
+        }
+    }
+
+    private static synchronized boolean tryRetire() {
+        if (PENDING.isEmpty()) {
+            dispatcher = null;
+        }
+        return dispatcher == null;
+    }
+
+    /** In the order in which they have ended. */
+    private static void completeEnded() {
+        Deque<Notice> oldestFirst = new ArrayDeque<>();
+        for (Notice notice = ENDED.getAndSet(null); notice != null; notice = notice.next) {
+            oldestFirst.addFirst(notice);
+        }
+        for (Notice notice : oldestFirst) {
+            notice.next = null; // A callback that blocks would keep the trackers of other notices from the garbage collector.
+            complete(notice);
         }
     }
 

@@ -20,7 +20,7 @@ abstract class Request {
         wakeOwner();
     }
 
-    /** Must not allocate. */
+    /** Runs below a native frame, so it must not wait, take a lock or load a class: see {@link Native}. Nor may it allocate. */
     abstract void wakeOwner();
 
     static long checked(long ticket) {

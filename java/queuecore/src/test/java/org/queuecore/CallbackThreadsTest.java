@@ -1,0 +1,202 @@
+package org.queuecore;
+
+import static org.queuecore.SeparateJvm.expect;
+
+import java.lang.ref.Reference;
+import java.lang.ref.WeakReference;
+import java.net.URL;
+import java.net.URLClassLoader;
+import java.security.AccessControlContext;
+import java.security.AccessController;
+import java.security.Permission;
+import java.security.PrivilegedAction;
+import java.security.ProtectionDomain;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.function.Supplier;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledForJreRange;
+
+/** The threads that run the callbacks of whenBelow. They serve a whole process, so each test has a JVM of its own. */
+class CallbackThreadsTest {
+    /** What the programs share. */
+    private static final class Callbacks {
+        static final InheritableThreadLocal<String> TENANT = new InheritableThreadLocal<>();
+
+        static UsageTracker fullTracker() {
+            UsageTracker tracker = new UsageTracker(100);
+            tracker.increase(100);
+            return tracker;
+        }
+
+        /** Returns the result of one callback, once its thread is idle. */
+        static <T> T run(Supplier<T> callback) {
+            UsageTracker tracker = fullTracker();
+            CompletableFuture<Thread> thread = new CompletableFuture<>();
+            CompletableFuture<T> result = tracker.whenBelow(50).thenApply(none -> {
+                thread.complete(Thread.currentThread());
+                return callback.get();
+            });
+            tracker.decrease(100);
+            while (Set.of(Thread.State.RUNNABLE, Thread.State.BLOCKED).contains(thread.join().getState())) {
+                Thread.yield();
+            }
+            return result.join();
+        }
+
+        static List<Object> context() {
+            Thread thread = Thread.currentThread();
+            return Arrays.asList(thread.getContextClassLoader(), TENANT.get(), thread.getThreadGroup().getName(), thread.getPriority(),
+                    thread.getName(), thread.isDaemon(), thread.isInterrupted(),
+                    thread.getUncaughtExceptionHandler() == thread.getThreadGroup());
+        }
+
+        static List<Object> cleanContext() {
+            return Arrays.asList(UsageTracker.class.getClassLoader(), null, "system", Thread.NORM_PRIORITY, "queuecore-when-below",
+                    true, false, true);
+        }
+    }
+
+    static final class FirstCaller {
+        /** Leaves a future pending, so that the library's first thread lives on. */
+        @SuppressWarnings("removal") // Up to Java 23, a thread inherits the access control context too.
+        private static Reference<ClassLoader> callFromAnApplication() throws InterruptedException {
+            ClassLoader loader = new URLClassLoader(new URL[0]);
+            ProtectionDomain[] domains = {new ProtectionDomain(null, null, loader, null)};
+            AccessControlContext access = new AccessControlContext(domains);
+            ThreadGroup group = new ThreadGroup("application");
+            group.setMaxPriority(Thread.MIN_PRIORITY);
+            Thread caller = new Thread(group, () -> {
+                Callbacks.TENANT.set("first");
+                AccessController.doPrivileged((PrivilegedAction<?>) () -> Callbacks.fullTracker().whenBelow(50), access);
+            });
+            caller.setContextClassLoader(loader);
+            caller.start();
+            caller.join();
+            return new WeakReference<>(loader);
+        }
+
+        public static void main(String[] arguments) throws InterruptedException {
+            Reference<ClassLoader> loader = callFromAnApplication();
+            expect(Callbacks.cleanContext(), Callbacks.run(Callbacks::context));
+            while (loader.get() != null) {
+                System.gc();
+            }
+        }
+    }
+
+    static final class EarlierCallback {
+        private static List<Object> readAndChangeContext() {
+            List<Object> context = Callbacks.context();
+            Thread thread = Thread.currentThread();
+            thread.setContextClassLoader(new URLClassLoader(new URL[0]));
+            thread.setPriority(Thread.MIN_PRIORITY);
+            thread.setName("changed");
+            thread.setUncaughtExceptionHandler((failed, e) -> { });
+            thread.interrupt();
+            return context;
+        }
+
+        public static void main(String[] arguments) {
+            for (int round = 0; round < 200; round++) {
+                expect(Callbacks.cleanContext(), Callbacks.run(EarlierCallback::readAndChangeContext));
+            }
+        }
+    }
+
+    static final class FuturesInTurn {
+        /** The JVM numbers its threads as they are created. */
+        @SuppressWarnings("deprecation") // Thread.threadId() exists since Java 19.
+        private static long nextThreadNumber() {
+            return new Thread().getId();
+        }
+
+        public static void main(String[] arguments) {
+            long before = nextThreadNumber();
+            for (int round = 0; round < 100; round++) {
+                Callbacks.run(() -> null);
+            }
+            long started = nextThreadNumber() - before;
+            if (started > 20) {
+                throw new AssertionError("100 futures have started " + started + " threads");
+            }
+        }
+    }
+
+    static final class BurstAndRest {
+        private static long libraryThreads(String prefix) {
+            return Thread.getAllStackTraces().keySet().stream().filter(thread -> thread.getName().startsWith(prefix)).count();
+        }
+
+        private static void blockAllThreads() throws InterruptedException {
+            UsageTracker tracker = Callbacks.fullTracker();
+            CountDownLatch running = new CountDownLatch(Notices.MOST_THREADS);
+            CompletableFuture<Void> mayReturn = new CompletableFuture<>();
+            CompletableFuture<?>[] callbacks = new CompletableFuture<?>[3 * Notices.MOST_THREADS];
+            Arrays.setAll(callbacks, index -> tracker.whenBelow(50).thenRun(() -> {
+                running.countDown();
+                mayReturn.join();
+            }));
+            tracker.decrease(100);
+            running.await();
+            expect((long) Notices.MOST_THREADS, libraryThreads("queuecore-when-below"));
+            mayReturn.complete(null);
+            CompletableFuture.allOf(callbacks).join();
+        }
+
+        public static void main(String[] arguments) throws InterruptedException {
+            blockAllThreads();
+            while (libraryThreads("queuecore-") > 0) {
+                Thread.sleep(10);
+            }
+            blockAllThreads();
+        }
+    }
+
+    @SuppressWarnings("removal")
+    static final class StrictPolicy extends SecurityManager {
+        @Override
+        public void checkPermission(Permission permission) {
+            if (Set.of("modifyThread", "modifyThreadGroup", "setContextClassLoader").contains(permission.getName())) {
+                throw new SecurityException(permission.getName());
+            }
+        }
+
+        public static void main(String[] arguments) {
+            UsageTracker.count(); // Starts the JDK's cleaner thread.
+            System.setSecurityManager(new StrictPolicy());
+            for (int round = 0; round < 2 * Notices.MOST_THREADS; round++) {
+                expect(true, Callbacks.run(() -> Thread.currentThread().isDaemon()));
+            }
+        }
+    }
+
+    @Test
+    void theyInheritNothingFromTheFirstCaller() throws Exception {
+        SeparateJvm.run(FirstCaller.class);
+    }
+
+    @Test
+    void aCallbackDoesNotSeeWhatAnEarlierOneDidToItsThread() throws Exception {
+        SeparateJvm.run(EarlierCallback.class);
+    }
+
+    @Test
+    void idleThreadsAreUsedAgain() throws Exception {
+        SeparateJvm.run(FuturesInTurn.class);
+    }
+
+    @Test
+    void theyGrowToTheirLimitEndWhenIdleAndStartAgain() throws Exception {
+        SeparateJvm.run(BurstAndRest.class);
+    }
+
+    @Test
+    @EnabledForJreRange(maxVersion = 17)
+    void theyNeedNoPermissionOfASecurityManager() throws Exception {
+        SeparateJvm.run(StrictPolicy.class);
+    }
+}

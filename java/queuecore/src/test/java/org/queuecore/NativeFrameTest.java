@@ -1,0 +1,136 @@
+package org.queuecore;
+
+import static java.util.concurrent.TimeUnit.DAYS;
+import static java.util.concurrent.TimeUnit.MINUTES;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.queuecore.SeparateJvm.expect;
+
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Properties;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledForJreRange;
+
+/** No code below a native frame waits for a monitor that a virtual thread can hold: see {@link Native}. */
+class NativeFrameTest {
+    /** More virtual threads than carriers make requests, and end them. A freeze needs a race, so not each run would show it. */
+    static final class Crowd {
+        private static Void work(UsageTracker shared) throws InterruptedException {
+            UsageTracker own = new UsageTracker(100);
+            for (int round = 0; round < 20_000; round++) {
+                own.increase(100);
+                CompletableFuture<Void> below = own.whenBelow(50);
+                Thread.yield();
+                own.decrease(100);
+                below.cancel(false);
+                if (round % 100 == 0) {
+                    try (UsageTracker child = new UsageTracker(0, shared)) {
+                        expect(true, child.reserve(60, 1, DAYS));
+                        Thread.yield();
+                    }
+                }
+            }
+            return null;
+        }
+
+        public static void main(String[] arguments) throws Exception {
+            UsageTracker shared = new UsageTracker(100);
+            ExecutorService threads = Executors.newCachedThreadPool(Threads.virtual());
+            List<Future<Void>> results = new ArrayList<>();
+            for (int thread = 0; thread < 12; thread++) {
+                results.add(threads.submit(() -> work(shared)));
+            }
+            for (Future<Void> result : results) {
+                result.get();
+            }
+            expect(0L, shared.usage());
+        }
+    }
+
+    /** One virtual thread offers the only carrier to another one while it loads the library. The other creates the first tracker. */
+    static final class Loading {
+        public static void main(String[] arguments) throws Exception {
+            FutureTask<UsageTracker> tracker = new FutureTask<>(() -> new UsageTracker(100));
+            Thread other = Threads.virtual().newThread(tracker);
+            Properties yielding = new Properties(System.getProperties()) {
+                private static final long serialVersionUID = 1;
+
+                @Override
+                public String getProperty(String key) {
+                    if (key.equals("queuecore.library") && other.getState() == Thread.State.NEW) {
+                        other.start();
+                        Thread.yield();
+                    }
+                    return super.getProperty(key);
+                }
+            };
+            System.setProperties(yielding);
+            Threads.virtual().newThread(NativeLibrary::load).start();
+            expect(100L, tracker.get().limit());
+        }
+    }
+
+    /** The classes, and the objects in their static fields. */
+    private static List<Object> monitorsOf(Class<?>... types) throws IllegalAccessException {
+        List<Object> monitors = new ArrayList<>(List.of(types));
+        for (Class<?> type : types) {
+            for (Field field : type.getDeclaredFields()) {
+                if (Modifier.isStatic(field.getModifiers()) && !field.getType().isPrimitive()) {
+                    field.setAccessible(true);
+                    monitors.add(field.get(null));
+                }
+            }
+        }
+        // The JVM itself takes the monitor of a thread.
+        monitors.removeIf(monitor -> monitor == null || monitor instanceof Thread);
+        return monitors;
+    }
+
+    private static <T> T callHolding(List<Object> monitors, Callable<T> action) throws Exception {
+        if (monitors.isEmpty()) {
+            return action.call();
+        }
+        synchronized (monitors.get(0)) {
+            return callHolding(monitors.subList(1, monitors.size()), action);
+        }
+    }
+
+    @Test
+    void aDecreaseEndsRequestsWithoutAMonitor() throws Exception {
+        UsageTracker tracker = new UsageTracker(100);
+        tracker.increase(100);
+        Future<Void> below = tracker.whenBelow(50);
+        FutureTask<Boolean> reserved = new FutureTask<>(() -> tracker.reserve(10, 1, DAYS));
+        Threads.FACTORY.newThread(reserved).start();
+        while (tracker.stats().waiting == 0) {
+            Thread.yield();
+        }
+        FutureTask<Boolean> decrease = new FutureTask<>(() -> tracker.decrease(100));
+        callHolding(monitorsOf(Request.class, Waiter.class, Notice.class, Notices.class), () -> {
+            Threads.FACTORY.newThread(decrease).start();
+            return decrease.get(2, MINUTES);
+        });
+        below.get(2, MINUTES);
+        assertTrue(reserved.get(2, MINUTES));
+    }
+
+    @Test
+    @EnabledForJreRange(minVersion = 21)
+    void requestsDoNotFreezeVirtualThreads() throws Exception {
+        SeparateJvm.run(Crowd.class, "-Djdk.virtualThreadScheduler.parallelism=2");
+    }
+
+    @Test
+    @EnabledForJreRange(minVersion = 21)
+    void loadingTheLibraryDoesNotFreezeVirtualThreads() throws Exception {
+        SeparateJvm.run(Loading.class, "-Djdk.virtualThreadScheduler.parallelism=1");
+    }
+}
