@@ -12,6 +12,11 @@
   <description>Counts memory against a limit, for any number of threads without contention</description>
   <url>https://example.invalid/queuecore</url>
 
+  <properties>
+    <!-- For the JVM of the tests. scripts/test-newest-java.sh sets it. -->
+    <jvm.options />
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>org.junit.jupiter</groupId>
@@ -35,7 +40,7 @@
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
         <configuration>
-          <argLine>-Xcheck:jni</argLine>
+          <argLine>-Xcheck:jni ${jvm.options}</argLine>
         </configuration>
       </plugin>
     </plugins>

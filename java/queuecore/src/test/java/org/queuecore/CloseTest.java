@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Timeout;
 
 @Timeout(300)
 class CloseTest {
-    private final ExecutorService threads = Executors.newCachedThreadPool();
+    private final ExecutorService threads = Executors.newCachedThreadPool(Threads.FACTORY);
     private final UsageTracker broker = new UsageTracker(100);
 
     @AfterEach

@@ -50,7 +50,7 @@ class IsFullTest {
                     Thread.yield();
                 }
             }
-        });
+        }, task -> Threads.FACTORY.newThread(task).start());
         for (UsageTracker tracker : trackers) {
             tracker.setLimit(50);
             while (tracker.usage() == 0) {

@@ -30,7 +30,7 @@ class LevelsAndWaitsTest {
 
         Producer(UsageTracker tracker, long bytes) {
             result = new FutureTask<>(() -> tracker.reserve(bytes, Long.MAX_VALUE, DAYS));
-            thread = new Thread(result);
+            thread = Threads.FACTORY.newThread(result);
             thread.start();
             while (thread.isAlive() && thread.getState() != Thread.State.TIMED_WAITING) {
                 Thread.yield();

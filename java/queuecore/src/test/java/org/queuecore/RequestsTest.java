@@ -26,7 +26,7 @@ class RequestsTest {
 
     private Future<Boolean> reserveOnAThread(long bytes) {
         FutureTask<Boolean> result = new FutureTask<>(() -> queue.reserve(bytes, 1, DAYS));
-        new Thread(result).start();
+        Threads.FACTORY.newThread(result).start();
         while (broker.stats().waiting == 0) {
             Thread.yield();
         }

@@ -22,7 +22,7 @@ class UsageTrackerTest {
     }
 
     static void inParallel(Task task) throws Exception {
-        ExecutorService threads = Executors.newFixedThreadPool(THREADS);
+        ExecutorService threads = Executors.newFixedThreadPool(THREADS, Threads.FACTORY);
         List<Future<?>> results = new ArrayList<>();
         for (int thread = 0; thread < THREADS; thread++) {
             int number = thread;
