@@ -96,13 +96,15 @@ test-demo: build-demo ## The demo's options and results, and the README's figure
 	@scripts/install-deps.sh python
 	@python3 tests/demo/test_demo.py $(target)/demo-build/queuecore-demo
 
-test-java: ## Java: the tracker, and ActiveMQ brokers with the agent
+test-java: ## Java: the tracker, also on the newest JDK, and ActiveMQ brokers with the agent
 	@scripts/install-deps.sh java
 	@scripts/build-java.sh verify
+	@scripts/test-newest-java.sh
 
 test-java-slow: ## The same with the slow scenarios
 	@scripts/install-deps.sh java
 	@scripts/build-java.sh verify -Pslow
+	@scripts/test-newest-java.sh
 
 test-compat: build ## The programs of earlier releases, with today's libraries and sources
 	@scripts/install-deps.sh cpp java bench compat
