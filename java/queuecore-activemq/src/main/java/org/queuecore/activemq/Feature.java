@@ -1,12 +1,9 @@
 package org.queuecore.activemq;
 
 import java.io.IOException;
-import java.util.Collections;
 import java.util.List;
 import java.util.Locale;
-import java.util.Map;
 import java.util.Optional;
-import java.util.WeakHashMap;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
@@ -46,7 +43,7 @@ enum Feature {
      */
     private final List<String> checkedCode;
     private final AtomicReference<String> processProblem = new AtomicReference<>();
-    private final Map<ClassLoader, Optional<String>> loaderProblems = Collections.synchronizedMap(new WeakHashMap<>());
+    private final LoaderMap<Optional<String>> loaderProblems = new LoaderMap<>();
     private volatile boolean isWanted = true;
 
     Feature(List<String> changedClasses, List<String> checkedCode) {
@@ -121,7 +118,7 @@ enum Feature {
         if (processProblem.get() != null) {
             return Optional.of(processProblem.get());
         }
-        // Not computeIfAbsent: a lock that is held while classes load can deadlock.
+        // Two threads may both do the dry run: a lock that is held while classes load can deadlock.
         Optional<String> problem = loaderProblems.get(loader);
         if (problem == null) {
             problem = this == COUNTER ? dryRun(loader) : COUNTER.problem(loader).or(() -> dryRun(loader));
