@@ -15,6 +15,8 @@ abstract class QueueHeadroomMethods extends QueueMethods implements HeadroomQueu
     private Thread expiryThread;
     private boolean isExpiryLimited;
 
+    abstract boolean haveRealConsumer();
+
     abstract PendingMessageCursor getMessages();
 
     abstract void doPageIn(boolean force, boolean processExpired, int maxPageSize) throws Exception;
@@ -46,6 +48,12 @@ abstract class QueueHeadroomMethods extends QueueMethods implements HeadroomQueu
         if (isExpiryLimited) {
             PagingEvent.EXPIRY_LIMITED.record();
         }
+    }
+
+    /** In this mode, a browser that stays open after its last message counts as a consumer, as it does for ActiveMQ. */
+    @Override
+    public boolean isIdle() {
+        return !haveRealConsumer() || isDisposed();
     }
 
     @Override

@@ -1,6 +1,11 @@
 package org.queuecore.activemq;
 
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.apache.activemq.broker.ConnectionContext;
+import org.apache.activemq.broker.region.QueueBrowserSubscription;
+import org.apache.activemq.broker.region.Subscription;
 import org.apache.activemq.usage.MemoryUsage;
 import org.queuecore.activemq.internal.PagedQueue;
 
@@ -8,8 +13,11 @@ import org.queuecore.activemq.internal.PagedQueue;
 abstract class QueueMethods implements PagedQueue {
     private Object pageInLock;
     private AtomicBoolean hasNotFullCallback;
-
-    abstract boolean haveRealConsumer();
+    /**
+     * The subscriptions that are no browsers. ActiveMQ's list has both kinds, and needs a lock of the queue. Its
+     * {@code haveRealConsumer} is also true for a browser that stays open after its last message.
+     */
+    private Set<Subscription> realConsumers;
 
     abstract boolean isDisposed();
 
@@ -19,10 +27,34 @@ abstract class QueueMethods implements PagedQueue {
 
     abstract void originalPageInMessages(boolean force, int maxPageSize) throws Exception;
 
+    abstract void originalAddSubscription(ConnectionContext context, Subscription subscription) throws Exception;
+
+    abstract void originalRemoveSubscription(ConnectionContext context, Subscription subscription, long lastDelivered) throws Exception;
+
     /** The agent calls this at the end of the constructor. */
     final void createPagingFields() {
         pageInLock = new Object();
         hasNotFullCallback = new AtomicBoolean();
+        realConsumers = ConcurrentHashMap.newKeySet();
+    }
+
+    public void addSubscription(ConnectionContext context, Subscription subscription) throws Exception {
+        // First: the original wakes the queue's thread, which would find the queue idle, and neither borrow nor try again.
+        if (!(subscription instanceof QueueBrowserSubscription)) {
+            realConsumers.add(subscription);
+        }
+        try {
+            originalAddSubscription(context, subscription);
+        } catch (Exception e) {
+            realConsumers.remove(subscription);
+            throw e;
+        }
+    }
+
+    public void removeSubscription(ConnectionContext context, Subscription subscription, long lastDelivered) throws Exception {
+        // First: the original wakes the queue's thread, which would borrow for a browser that stays.
+        realConsumers.remove(subscription);
+        originalRemoveSubscription(context, subscription, lastDelivered);
     }
 
     /**
@@ -54,7 +86,7 @@ abstract class QueueMethods implements PagedQueue {
 
     @Override
     public boolean isIdle() {
-        return !haveRealConsumer() || isDisposed();
+        return realConsumers.isEmpty() || isDisposed();
     }
 
     /** Not {@code wakeup()}, which dispatches in the calling thread with {@code optimizedDispatch}. */

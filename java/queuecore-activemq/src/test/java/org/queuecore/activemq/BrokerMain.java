@@ -9,6 +9,7 @@ import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -83,6 +84,13 @@ final class BrokerMain {
                 return queue(command[1]).getMessageStore().getMessageCount();
             case "browse":
                 return queue(command[1]).browse().length;
+            case "activeBrowsers":
+                Field browsers = Queue.class.getDeclaredField("browserSubscriptions");
+                browsers.setAccessible(true);
+                return ((Collection<?>) browsers.get(queue(command[1]))).size();
+            case "dispatch":
+                queue(command[1]).iterate();
+                return 0;
             case "copy":
                 return queue(command[1]).copyMatchingMessagesTo(broker.getAdminConnectionContext(), "", new ActiveMQQueue(command[2]));
             case "remove":
