@@ -29,7 +29,12 @@ impl<S: Store> Cursor<S> {
                 return Ok(None);
             }
             if wait == Wait::Parent && self.has_part_that_others_need(goals) {
-                self.stop_waiting();
+                self.end_requests(|_, _| true);
+                let mut part = take(&mut self.account.claim);
+                if goals[Source::Loan as usize].is_some() {
+                    self.account.claim[Source::FirstHalf] = take(&mut part[Source::FirstHalf]);
+                }
+                self.account.give_back(part);
                 continue;
             }
             for ((request, goal), source) in self.requests.iter_mut().zip(goals).zip(Source::ALL) {

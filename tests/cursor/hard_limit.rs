@@ -121,3 +121,17 @@ fn a_queue_keeps_its_turn_while_it_waits_for_the_loan() {
     stalled[1].ack_all();
     assert_eq!(batches[0].pull(1), Ok(1));
 }
+
+/// Each batch has 50 of its 80 messages. A turn for the whole large message would leave none to them.
+#[test]
+fn a_large_message_that_waits_does_not_block_the_batches_that_it_waits_for() {
+    let broker = broker(GIB);
+    let _idle = empty_queues(&broker, 100, KIB);
+    let mut consumers: Vec<_> = (0..5).map(|_| Consumer::new(&broker, 1, 80, 100 * KIB)).collect();
+    for consumer in &mut consumers {
+        (0..50).for_each(|_| assert_eq!(consumer.queue.pull(1), Ok(1)));
+    }
+    consumers.insert(0, Consumer::new(&broker, 1, 1, 80 * MIB));
+    consumers[0].queue.usage.set_limit(0).unwrap();
+    assert_eq!(count_starved(&broker, &mut consumers), 0);
+}

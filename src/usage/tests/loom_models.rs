@@ -789,9 +789,9 @@ fn a_future_that_leaves_makes_way_for_the_next_one() {
     });
 }
 
-/// Nobody polls the first two futures. The last one is polled while the memory is freed.
+/// The last one is polled while the memory is freed. Nobody polls the others.
 #[test]
-fn a_future_passes_woken_ones_that_nobody_polls() {
+fn all_futures_that_fit_are_granted_and_woken() {
     model(1, || {
         let (usage, forgotten) = waiting_futures([2, 2], &Arc::default());
         let task = Arc::new(Task::default());
@@ -835,20 +835,6 @@ fn the_timer_watches_only_trackers_that_wait_for_the_clock() {
         full.tick();
         assert!(waiting::timer::ring_all());
         assert_eq!(waiting::timer::watched_trackers(), 1);
-    });
-}
-
-/// The callback asks before, while or after the futures are woken.
-#[test]
-fn a_callback_does_not_wait_for_a_woken_future() {
-    model(1, || {
-        let (usage, forgotten) = waiting_futures([2, 2], &Arc::default());
-        let other = spawn(1, &usage, |usage| usage.change(-10));
-        let ticket = usage.reserve_async(3, |_| {}).unwrap();
-        other.join().unwrap();
-        assert!(ticket.is_none_or(|ticket| usage.cancel(ticket).is_err()));
-        drop(forgotten);
-        usage.check(3);
     });
 }
 

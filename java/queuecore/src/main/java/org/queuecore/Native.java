@@ -3,7 +3,7 @@ package org.queuecore;
 /**
  * The native methods. A tracker is passed by its address.
  *
- * <p><b>Invariant: no code below a native frame waits for a monitor or lock that a virtual thread can hold.</b> A virtual thread
+ * <p><b>Invariant: no code below a native frame waits for a monitor or lock of ours that a virtual thread can hold.</b> A virtual thread
  * keeps its carrier while it has a native frame, but the holder may have lost its own. Once all carriers wait like that, the holder
  * never runs again, nor does any other virtual thread. This concerns three kinds of code:
  *

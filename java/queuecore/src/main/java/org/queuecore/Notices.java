@@ -70,8 +70,8 @@ final class Notices {
                     lastSweep = System.nanoTime();
                     sweep();
                 }
-            } catch (OutOfMemoryError e) {
-                // The notices are still pending, so the next sweep finds them.
+            } catch (VirtualMachineError e) {
+                // A full heap, which can also come as an InternalError. The notices are still pending, so the next sweep finds them.
             }
         }
     }

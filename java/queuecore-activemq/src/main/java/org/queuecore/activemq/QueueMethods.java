@@ -45,7 +45,7 @@ abstract class QueueMethods implements PagedQueue {
         }
         try {
             originalAddSubscription(context, subscription);
-        } catch (Exception e) {
+        } catch (Exception | Error e) {
             realConsumers.remove(subscription);
             throw e;
         }
