@@ -244,6 +244,7 @@ qc_status qc_history_get(qc_history *history, qc_entry entry, qc_record *out);
 // *count = 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
 // New messages come too, so under traffic the end may never be reached. To end a snapshot, add live and remembered of
 // qc_history_get_stats() before the first call, and stop after so many records: all that were there then come first.
+// But qc_history_readmit() and qc_history_restore() can insert a remembered key anew, at the end: do not call them meanwhile.
 qc_status qc_history_scan(qc_history *history,
                           uint64_t *position,
                           qc_record *out,

@@ -18,11 +18,22 @@ work=$target/trace
 digests=tests/trace/digests.txt
 pinned_seeds=500
 
-# play LIBRARY ARGUMENT...: a preloaded library stands in for the one with the same soname.
-play() { LD_PRELOAD=$1 "$work/trace" "${@:2}"; }
+refuse() { echo "$1" >&2 && exit 2; }
+
+# play old|new ARGUMENT...
+play() { LD_LIBRARY_PATH=$work/$1 "$work/trace" "${@:2}"; }
+
+# use_library old|new FILE
+use_library() {
+    local name
+    name=$(soname "$2" 2>/dev/null || true)
+    [[ $name == libqueuecore.so.* ]] || refuse "$2 is no libqueuecore.so"
+    mkdir -p "$work/$1"
+    ln -sf "$2" "$work/$1/$name"
+}
 
 build_program() {
-    mkdir -p "$work"
+    use_library new "$library"
     g++ -std=c++17 -O1 -Wall -Wextra -Wshadow -Werror -rdynamic -Iinclude tests/trace/main.cpp "$library" -o "$work/trace"
 }
 
@@ -32,7 +43,7 @@ fingerprint() { sha256sum $digests | cut -c 1-8; }
 first_seed_that_differs() { paste -d ' ' "$1" "$2" | awk '$2 "" != $4 "" { print $1; exit }'; }
 
 check() {
-    play "$library" digests 0 $pinned_seeds >"$work/new.txt"
+    play new digests 0 $pinned_seeds >"$work/new.txt"
     if ! cmp --quiet $digests "$work/new.txt"; then
         echo "The cursor behaves differently, first in seed $(first_seed_that_differs $digests "$work/new.txt")."
         echo "To see how:      scripts/trace.sh compare $(git log -1 --format=%h -- $digests 2>/dev/null || echo COMMIT)"
@@ -47,7 +58,7 @@ check() {
 }
 
 update() {
-    play "$library" digests 0 $pinned_seeds >"$work/new.txt"
+    play new digests 0 $pinned_seeds >"$work/new.txt"
     cp "$work/new.txt" $digests
     echo "Say in CHANGELOG.md what a host will notice, with the fingerprint of the digests: $(fingerprint)"
 }
@@ -55,7 +66,7 @@ update() {
 # library_of COMMIT: builds it, and prints its path.
 library_of() {
     local commit
-    commit=$(git rev-parse --short --verify --quiet "$1^{commit}") || { echo "$1 is neither a file nor a commit" >&2 && exit 2; }
+    commit=$(git rev-parse --short --verify --quiet "$1^{commit}") || refuse "$1 is neither a file nor a commit"
     mkdir -p "$work/$commit"
     git archive "$commit" | tar -x -C "$work/$commit"
     cargo build --release --locked --quiet --manifest-path "$work/$commit/Cargo.toml" --target-dir "$work/$commit/target" || exit
@@ -65,18 +76,20 @@ library_of() {
 # compare FIRST COUNT
 compare() {
     local seed
+    [[ $1 =~ ^[0-9]{1,18}$ && $2 =~ ^[1-9][0-9]{0,17}$ ]] || refuse "FIRST must be a number from 0, and COUNT one from 1"
     [[ -f $old ]] || old=$(library_of "$old") || exit
+    use_library old "$old"
     # If a library crashes, its output ends early, and so differs.
-    play "$old" digests "$1" "$2" >"$work/old.txt" &
-    play "$library" digests "$1" "$2" >"$work/new.txt" || true
+    play old digests "$1" "$2" >"$work/old.txt" &
+    play new digests "$1" "$2" >"$work/new.txt" || true
     wait $!
     seed=$(first_seed_that_differs "$work/old.txt" "$work/new.txt")
     if [[ -z $seed ]]; then
         pass "$2 seeded brokers behave alike"
         return
     fi
-    play "$old" events "$seed" >"$work/old-events.txt"
-    play "$library" events "$seed" >"$work/new-events.txt" || true
+    play old events "$seed" >"$work/old-events.txt"
+    play new events "$seed" >"$work/new-events.txt" || true
     echo "Seed $seed differs. All of its events are in $work/{old,new}-events.txt."
     paste -d '\t' "$work"/{old,new}-events.txt >"$work/events.txt"
     awk -F '\t' '

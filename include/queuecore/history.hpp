@@ -185,7 +185,8 @@ class History {
     // Calls visit(const qc_record&, const V* value) for up to `max` messages in the order of insertion, live and remembered;
     // the value of a remembered one is nullptr. Start with position = 0. Returns false at the end. If visit throws, the next
     // call begins with the same message. New messages come too, so under traffic the end may never be reached. To end a
-    // snapshot, stop after as many messages as stats() had at its start, live and remembered: those come first.
+    // snapshot, stop after as many messages as stats() had at its start, live and remembered: those come first. But readmit()
+    // and restore() can insert a remembered key anew, at the end: do not call them meanwhile.
     template <typename Visit>
     bool scan(std::uint64_t& position, std::size_t max, Visit visit) const {
         std::size_t visited = 0;

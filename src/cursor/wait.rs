@@ -7,7 +7,7 @@ use super::account::Goals;
 use super::policy::{Wait, mark_for};
 use super::store::Store;
 use crate::error::Result;
-use crate::usage::{Asker, Goal, Lender, Pending, Source, full};
+use crate::usage::{Asker, Claim, Goal, Lender, Pending, Source, full};
 use std::mem::take;
 
 /// One for each [`Source`]. A full queue waits for its own tracker in the place of the parent.
@@ -28,14 +28,13 @@ impl<S: Store> Cursor<S> {
             if goals == Goals::default() {
                 return Ok(None);
             }
-            if wait == Wait::Parent && self.has_part_that_others_need(goals) {
+            if wait == Wait::Parent && self.surplus(goals).bytes() > 0 {
                 self.end_requests(|_, _| true);
-                let mut part = take(&mut self.account.claim);
-                if goals[Source::Loan as usize].is_some() {
-                    self.account.claim[Source::FirstHalf] = take(&mut part[Source::FirstHalf]);
-                }
-                self.account.give_back(part);
+                self.give_back_surplus(goals);
                 continue;
+            }
+            if wait == Wait::Parent {
+                self.give_back_surplus(goals);
             }
             for ((request, goal), source) in self.requests.iter_mut().zip(goals).zip(Source::ALL) {
                 let (None, Some(goal)) = (&request, goal) else { continue };
@@ -52,11 +51,21 @@ impl<S: Store> Cursor<S> {
     }
 
     /// A queue with a hard limit gets all of its room at once: queues that each kept a part would wait for each other for
-    /// ever. It keeps only its turn, and only while it waits for the loan. An eviction may still complete the part.
-    fn has_part_that_others_need(&self, goals: Goals) -> bool {
-        let claim = self.account.claim;
-        let has_useless_turn = claim[Source::FirstHalf] > 0 && goals[Source::Loan as usize].is_none();
-        self.has_hard_limit && (claim.bytes() > 0 || has_useless_turn) && !self.can_evict()
+    /// ever. It keeps only its turn, and only if it needs that for the loan. An eviction may still complete the part.
+    fn surplus(&self, goals: Goals) -> Claim {
+        if !self.has_hard_limit || self.can_evict() {
+            return Claim::default();
+        }
+        let mut surplus = self.account.claim;
+        if goals[Source::Loan as usize].is_some() && self.held_bytes > 0 {
+            surplus[Source::FirstHalf] = 0;
+        }
+        surplus
+    }
+
+    fn give_back_surplus(&mut self, goals: Goals) {
+        let surplus = self.account.claim.take(self.surplus(goals));
+        self.account.give_back(surplus);
     }
 
     /// A full queue waits for its consumers, if they hold anything. So does one that has no room for its next message.

@@ -387,6 +387,7 @@ pub unsafe extern "C" fn qc_history_get(
 /// *count = 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
 /// New messages come too, so under traffic the end may never be reached. To end a snapshot, add live and remembered of
 /// qc_history_get_stats() before the first call, and stop after so many records: all that were there then come first.
+/// But qc_history_readmit() and qc_history_restore() can insert a remembered key anew, at the end: do not call them meanwhile.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_scan(
     history: *mut qc_history,

@@ -37,6 +37,7 @@ impl History {
     ///
     /// New messages come too, so under traffic the end may never be reached. To end a snapshot, add `live` and `remembered`
     /// of [`stats`](Self::stats) before the first call, and stop after so many records: all that were there then come first.
+    /// But `readmit` and `restore` can insert a remembered key anew, at the end: do not call them meanwhile.
     pub fn scan(&self, position: &mut Position) -> Option<Record> {
         let next = self.log.next_record(position.0)?;
         position.0 = Some(next);

@@ -135,3 +135,15 @@ fn a_large_message_that_waits_does_not_block_the_batches_that_it_waits_for() {
     consumers[0].queue.usage.set_limit(0).unwrap();
     assert_eq!(count_starved(&broker, &mut consumers), 0);
 }
+
+/// The messages fit into the pool only once the batch is acknowledged. If they kept turns, these would fill the FIFO half.
+#[test]
+fn many_large_messages_that_wait_do_not_block_a_batch() {
+    let broker = tracker(100 * MIB, None);
+    broker.increase(100 * MIB).unwrap();
+    let mut batch = Consumer::new(&broker, 1, 20, 100 * KIB);
+    (0..10).for_each(|_| assert_eq!(batch.queue.pull(1), Ok(1)));
+    let mut consumers: Vec<_> = (0..30).map(|_| Consumer::new(&broker, 1, 1, 9_500 * KIB)).collect();
+    consumers.push(batch);
+    assert_eq!(count_starved(&broker, &mut consumers), 0);
+}
