@@ -71,6 +71,9 @@ test-cpp: build ## C and C++: the promises of the headers, through the shared li
 test-trace: build ## The cursor's rules: seeded brokers give the digests of tests/trace/digests.txt
 	@scripts/install-deps.sh cpp
 	@scripts/trace.sh check
+	@# Again with a library that checks the cursor's invariants after each call.
+	@cargo build --profile test --locked --quiet --features async
+	@LIBRARY=$(target)/debug/libqueuecore.so scripts/trace.sh check
 
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
 fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)

@@ -1,271 +1,331 @@
-//! What one cursor counts in the trackers.
+//! What one cursor counts in the trackers. The account moves bytes, and never chooses whether or how many: `borrowing.rs` does.
 //!
-//! Before a read, the cursor claims room for the page: free memory of the parents, or a loan from their budgets. The
-//! queue's own tracker counts the page only when it has arrived, so a read never makes the queue look full.
+//! Bytes go through two stages:
+//! 1. *Reserved*, for a read: the parents count them, as free bytes that are taken or as bytes of their pool. The queue's own
+//!    tracker does not, so a read never makes the queue look full.
+//! 2. *Charged*, when the messages have arrived: the queue's tracker counts them too.
 //!
-//! Each message is paid with reserved room, so no parent exceeds its limit or its budget. The exception is the one message
-//! that a cursor without a hard limit may load *unpaid*. Messages that leave settle that first, then loans, then free memory.
+//! A new message in free bytes skips the first stage. Each charged byte is paid with a reserved one, so no parent exceeds its
+//! limit or its pool. The exception is the *overdraft*: the one message that a queue without a hard limit may load with nothing to
+//! pay for it.
+//!
+//! The order of the bookkeeping is fixed. Messages are paid with free bytes first. A message that leaves settles the overdraft
+//! first, then repays the pool, its FIFO half before the rest, and only then frees free bytes. So it does not matter which message
+//! was paid how.
 
-use super::policy::{Demand, END_MARK, Parent, START_MARK, mark_for, queue_room, room};
-use super::store::Message;
+use super::policy::Parent;
+use super::policy::lending::PoolUsage;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::Ordering::Relaxed;
-use crate::usage::Source::{FirstHalf, Free, Loan};
-use crate::usage::{Claim, Goal, Lender, Source, Usage};
+use crate::usage::{Goal, Lender, Reservations, Source, Usage};
 use std::mem::take;
-
-/// What a queue waits for at each [`Source`]. Any one of them is worth another try.
-pub(super) type Goals = [Option<Goal>; 3];
 
 pub(super) struct Account {
     /// The queue's tracker.
-    pub usage: Shared<Usage>,
-    /// Its parent.
-    pub lender: Option<Lender>,
-    /// The messages in memory, which `usage` counts.
-    pub charged: u64,
-    /// The part of them that is not in the parents' free memory, and the loans that it was paid with.
-    borrowed: u64,
-    loans: Claim,
-    /// Room for the page that is being read, or the part of it that a waiting pull has.
-    pub claim: Claim,
+    usage: Shared<Usage>,
+    /// Its parent, with the pool.
+    lender: Option<Lender>,
+    /// The messages that have a body.
+    charged_bytes: u64,
+    /// The part of them that is not in the parents' free bytes: it is in the pool, or overdrawn.
+    borrowed_bytes: u64,
+    /// What the pool counts for them. It has no free bytes.
+    debt: Reservations,
+    /// The bytes for the read in progress, or those that a pull has got so far.
+    reserved: Reservations,
 }
 
+/// What it has, and what the trackers say.
 impl Account {
     pub fn new(usage: Shared<Usage>) -> Result<Account> {
         let lender = usage.parent().map(Lender::new).transpose()?;
-        usage.path().skip(1).for_each(|parent| _ = parent.cursors.number.fetch_add(1, Relaxed));
+        for parent in usage.path().skip(1) {
+            parent.cursors.number.fetch_add(1, Relaxed);
+        }
         usage.add_dependent();
         Ok(Account {
             usage,
             lender,
-            charged: 0,
-            borrowed: 0,
-            loans: Claim::default(),
-            claim: Claim::default(),
+            charged_bytes: 0,
+            borrowed_bytes: 0,
+            debt: Reservations::default(),
+            reserved: Reservations::default(),
         })
     }
 
-    /// The trackers above the queue that have a limit, each with its rules.
+    /// The queue's tracker.
     #[inline]
-    pub fn parents(&self) -> impl Iterator<Item = (&Shared<Usage>, Parent)> {
-        self.usage.path().skip(1).filter(|parent| parent.limit() > 0).map(|parent| (parent, rules(parent)))
+    pub fn usage(&self) -> &Shared<Usage> {
+        &self.usage
     }
 
-    pub fn strictest(&self) -> Option<Parent> {
+    /// Where a request for a source is made. That for the parent's free bytes is made at the queue's tracker, so that `stop` finds
+    /// it there.
+    pub fn tracker_to_ask(&self, source: Source) -> &Shared<Usage> {
+        match &self.lender {
+            Some(lender) if source != Source::Free => lender.tracker(source),
+            _ => &self.usage,
+        }
+    }
+
+    #[inline]
+    pub fn charged_bytes(&self) -> u64 {
+        self.charged_bytes
+    }
+
+    pub fn borrowed_bytes(&self) -> u64 {
+        self.borrowed_bytes
+    }
+
+    pub fn debt_out_of_turn(&self) -> u64 {
+        self.debt.pool - self.debt.turn
+    }
+
+    #[inline]
+    pub fn reserved(&self) -> Reservations {
+        self.reserved
+    }
+
+    /// The trackers above the queue that have a limit, each with its numbers for the rules.
+    #[inline]
+    pub fn parents(&self) -> impl Iterator<Item = (&Shared<Usage>, Parent)> {
+        let limited = self.usage.path().skip(1).filter(|usage| usage.limit() > 0);
+        limited.map(|usage| (usage, as_parent(usage)))
+    }
+
+    /// The lowest limit and the smallest fair share among those. `None`: no parent has a limit.
+    pub fn strictest_parent(&self) -> Option<Parent> {
         self.parents().map(|(_, parent)| parent).reduce(Parent::stricter)
     }
 
-    /// The lowest answer of all parents. `ask` gets the rules of one, what it has lent, and how much of that from the first half.
-    fn lowest(&self, ask: impl Fn(Parent, u64, u64) -> u64) -> u64 {
+    /// The lowest answer of a rule at the pools of all parents.
+    pub fn lowest_of_pools(&self, rule: impl Fn(PoolUsage) -> u64) -> u64 {
         let Some(lender) = &self.lender else { return u64::MAX };
-        let [parents, loans, halves] = Source::ALL.map(|source| lender.tracker(source).path());
-        let answers = parents.zip(loans).zip(halves);
-        answers
-            .map(|((parent, loans), half)| ask(rules(parent), loans.used(), half.used()))
-            .fold(u64::MAX, u64::min)
+        let pools = lender.tracker(Source::Pool).path().zip(lender.tracker(Source::Turn).path());
+        let mut lowest = u64::MAX;
+        for (usage, (pool, turns)) in lender.tracker(Source::Free).path().zip(pools) {
+            lowest = lowest.min(rule(PoolUsage {
+                parent: as_parent(usage),
+                lent: pool.used(),
+                lent_in_turns: turns.used(),
+            }));
+        }
+        lowest
     }
 
-    /// Messages have left memory.
+    pub fn check_invariants(&self) {
+        assert!(self.borrowed_bytes <= self.charged_bytes, "only messages are borrowed");
+        assert!(self.debt.pool <= self.borrowed_bytes, "the pool counts no message that has left");
+        assert!(
+            self.debt.turn <= self.debt.pool && self.debt.free == 0,
+            "the FIFO half is a part of the pool"
+        );
+    }
+}
+
+/// Stage 1: reserved bytes.
+impl Account {
+    /// Reaches a goal at once, or changes nothing. A queue without a parent gets all that it asks for.
+    pub fn try_reserve(&mut self, source: Source, goal: Goal) -> bool {
+        if let Some(lender) = &self.lender
+            && !lender.tracker(source).try_goal(goal)
+        {
+            return false;
+        }
+        self.reserved[source] += goal.bytes() as u64;
+        true
+    }
+
+    /// Reserves so many more bytes below a percentage, or at least half of what there is.
+    pub fn reserve_up_to(&mut self, source: Source, bytes: u64, percent: u32) {
+        if let Some(lender) = &self.lender {
+            self.reserved[source] += lender.tracker(source).reserve_up_to(bytes, percent);
+        }
+    }
+
+    /// Takes over bytes that are reserved already: those of a granted request, or of an earlier `take_reserved`.
+    #[inline]
+    pub fn add_reserved(&mut self, more: Reservations) {
+        self.reserved.add(more);
+    }
+
+    /// The same for one source.
+    #[inline]
+    pub fn add_granted(&mut self, source: Source, bytes: u64) {
+        self.reserved[source] += bytes;
+    }
+
+    /// The reserved bytes are the caller's now.
+    pub fn take_reserved(&mut self) -> Reservations {
+        take(&mut self.reserved)
+    }
+
+    /// What a queue reserves in the pool on its turn counts in the FIFO half as a whole, however small the turn was.
+    pub fn extend_turn(&mut self) {
+        let Reservations { pool, turn, .. } = self.reserved;
+        if let Some(lender) = &self.lender
+            && turn > 0
+            && turn < pool
+        {
+            lender.tracker(Source::Turn).change((pool - turn) as i64);
+            self.reserved.turn = pool;
+        }
+    }
+
+    /// Gives back all reserved bytes. That runs the callbacks of those who get them.
+    pub fn give_back_reserved(&mut self) {
+        let reserved = self.take_reserved();
+        self.give_back(reserved);
+    }
+
+    /// The same for a part of them.
+    pub fn give_back_up_to(&mut self, most: Reservations) {
+        let part = self.reserved.take(most);
+        self.give_back(part);
+    }
+
+    /// Gives up all reserved bytes without a callback: see `usage/abandoned.rs`.
+    pub fn abandon_reserved(&mut self) {
+        let reserved = self.take_reserved();
+        if let Some(lender) = &self.lender {
+            lender.abandon(reserved);
+        }
+    }
+
+    /// Takes over what any cursor with the same parent has abandoned.
+    pub fn adopt_abandoned(&mut self) {
+        if let Some(lender) = &self.lender {
+            self.reserved.add(lender.take_abandoned());
+        }
+    }
+
+    /// Gives that back instead.
+    #[inline(always)]
+    pub fn give_back_abandoned(&self) {
+        if let Some(lender) = &self.lender {
+            lender.return_abandoned();
+        }
+    }
+
+    #[inline]
+    fn give_back(&self, reserved: Reservations) {
+        if let Some(lender) = &self.lender {
+            lender.give_back(reserved);
+        }
+    }
+}
+
+/// Stage 2: charged bytes.
+impl Account {
+    /// Charges a new message to the free bytes of all levels, if they have them.
+    #[inline(always)]
+    pub fn try_charge_free(&mut self, bytes: u64) -> bool {
+        if self.usage.try_reserve(bytes).is_err() {
+            return false;
+        }
+        self.charged_bytes += bytes;
+        true
+    }
+
+    /// Takes over the bytes that a producer has reserved at the queue's tracker.
+    #[inline]
+    pub fn take_over(&mut self, bytes: u64) {
+        self.charged_bytes += bytes;
+    }
+
+    /// Charges messages, and pays with the reserved bytes. Does nothing if they exceed the queue's own limit.
+    pub fn try_charge_reserved(&mut self, bytes: u64) -> bool {
+        if !self.usage.reserve_here(bytes as i64) {
+            return false;
+        }
+        self.pay(bytes);
+        true
+    }
+
+    /// The same, whatever the queue's limit is.
+    pub fn charge_reserved(&mut self, bytes: u64) {
+        self.usage.change_here(bytes as i64);
+        self.pay(bytes);
+    }
+
+    /// Pays with free bytes first. If the reserved bytes are not enough, the rest is an overdraft, and the pool pays nothing.
+    fn pay(&mut self, bytes: u64) {
+        self.charged_bytes += bytes;
+        self.extend_turn();
+        let Some(lender) = &self.lender else { return };
+        let is_overdraft = bytes > self.reserved.bytes();
+        let free = bytes.min(self.reserved.free);
+        self.reserved.free -= free;
+        let borrowed = bytes - free;
+        if borrowed == 0 {
+            return;
+        }
+        if !is_overdraft {
+            self.debt.add(self.reserved.take_borrowed(borrowed));
+        }
+        self.borrowed_bytes += borrowed;
+        lender.count_borrowed(borrowed as i64);
+    }
+
+    /// Messages have left memory. That runs the callbacks of those who get their bytes.
     #[inline(always)]
     pub fn release(&mut self, bytes: u64) {
-        if self.borrowed > 0 {
-            let room = self.uncharge(bytes);
-            return self.give_back(room);
+        if self.borrowed_bytes > 0 {
+            return self.release_with_debt(bytes);
         }
-        self.charged -= bytes;
+        self.charged_bytes -= bytes;
         self.usage.change(-(bytes as i64));
     }
 
-    /// Messages have left memory during a pull. Their room becomes a claim.
-    pub fn release_to_claim(&mut self, bytes: u64) {
-        let room = self.uncharge(bytes);
-        self.claim.add(room);
-    }
-
-    /// Returns the room that messages had at the parents, which is still reserved.
     #[inline(never)]
-    fn uncharge(&mut self, bytes: u64) -> Claim {
-        let (returned, unpaid) = (bytes.min(self.borrowed), self.borrowed - self.loans[Loan]);
-        let mut room = self.loans.take(Claim::loan(returned.saturating_sub(unpaid)));
-        room[Free] = bytes - returned;
-        self.charged -= bytes;
-        self.borrowed -= returned;
-        self.lender.iter().for_each(|lender| lender.count_borrowed(-(returned as i64)));
-        self.usage.change_here(-(bytes as i64));
-        room
-    }
-
-    #[inline(never)]
-    pub fn give_back(&self, room: Claim) {
-        self.lender.iter().for_each(|lender| lender.give_back(room));
-    }
-
-    /// The consumers have left. The queue's loan leaves the first half, and the result is what it has to evict.
-    pub fn retire_loan(&mut self) -> u64 {
-        let excess = if self.borrowed > 0 { self.borrowed.saturating_sub(self.idle_loan()) } else { 0 };
-        self.claim[FirstHalf] += take(&mut self.loans[FirstHalf]);
-        excess
-    }
-
-    fn idle_loan(&self) -> u64 {
-        let own = self.loans[Loan] - self.loans[FirstHalf];
-        self.lowest(|rules, lent, first_half| rules.idle_loan(lent.saturating_sub(first_half + own)))
-    }
-
-    /// Raises the claim to so many bytes, or returns what that waits for.
-    pub fn claim_least(&mut self, rules: Parent, demand: &Demand, bytes: u64) -> Option<Goals> {
-        let missing = bytes.checked_sub(self.claim.bytes()).filter(|missing| *missing > 0)?;
-        let worth = missing.max(rules.least_read(demand)) as i64;
-        let free =
-            if rules.is_too_large_to_borrow(bytes) { Goal::Reserve(missing as i64) } else { page(worth) };
-        if self.try_claim(Free, free) {
-            return None;
-        }
-        if missing > rules.budget() {
-            return Some([Some(free), None, None]);
-        }
-        let [loan, first_half] = self.borrow(rules, demand, missing, worth)?;
-        Some([Some(free), loan, first_half])
-    }
-
-    /// Raises the claim to so many bytes, if that needs only free memory.
-    pub fn claim_free(&mut self, bytes: u64) -> bool {
-        bytes <= self.claim.bytes() || self.try_claim(Free, page((bytes - self.claim.bytes()) as i64))
-    }
-
-    /// Adds a loan to the claim, or returns what that waits for at the budget and at its first half.
-    fn borrow(
-        &mut self,
-        rules: Parent,
-        demand: &Demand,
-        least: u64,
-        worth: i64,
-    ) -> Option<[Option<Goal>; 2]> {
-        let turn = Goal::Admit(worth);
-        let has_turn = self.claim[FirstHalf] > 0 || self.try_claim(FirstHalf, turn);
-        let start = mark_for(rules.rest_to_borrow(demand), rules.budget()).unwrap_or(0);
-        let (loan, turn) = match has_turn || demand.held_bytes == 0 {
-            true => (Goal::Reserve(least as i64), None),
-            false => (Goal::Page { bytes: worth, start, end: 100 }, Some(turn)),
-        };
-        (!self.try_claim(Loan, loan)).then_some([Some(loan), turn])
-    }
-
-    fn try_claim(&mut self, source: Source, goal: Goal) -> bool {
-        let is_reached = self.lender.as_ref().is_none_or(|lender| lender.tracker(source).try_goal(goal));
-        self.claim[source] += if is_reached { goal.bytes() as u64 } else { 0 };
-        is_reached
-    }
-
-    /// Raises the claim to so many bytes, as far as the rules allow. Returns the bytes that may be read.
-    pub fn claim_page(&mut self, demand: &Demand, bytes: u64, has_left: bool, has_hard_limit: bool) -> u64 {
-        let (Some(lender), Some(rules)) = (self.lender.clone(), self.strictest()) else { return bytes };
-        let free =
-            self.parents().map(|(usage, it)| room(usage.used(), it.limit, END_MARK)).fold(bytes, u64::min);
-        let missing = bytes.saturating_sub(self.claim.bytes());
-        self.claim[Free] += lender.tracker(Free).reserve_up_to(missing.min(free), END_MARK);
-        if self.claim[Free] >= bytes || self.claim[Loan] == 0 && self.borrow(rules, demand, 1, 1).is_some() {
-            return self.claim[Free].min(bytes);
-        }
-        let (claimed, turn) = (self.claim[Loan], self.claim[FirstHalf]);
-        let loan =
-            self.lowest(|rules, lent, first_half| rules.loan(lent, first_half.saturating_sub(turn), demand));
-        // A claim may be read whole, but that of a hard limit only guards against a large message. Such claims can fill the
-        // budget, which makes each loan tiny: an eighth of the claim keeps the pages long then.
-        let loan = loan.max(if has_hard_limit { rules.share().min(claimed / 8) } else { self.claim.bytes() });
-        // Consumers that have left once will leave again, and more would be evicted then.
-        let loan =
-            if has_left { loan.min(self.idle_loan().max(demand.wanted_bytes.unwrap_or(0))) } else { loan };
-        let bytes = bytes.min(loan.max(self.claim[Free]));
-        self.claim[Loan] += lender.tracker(Loan).reserve_up_to(bytes.saturating_sub(self.claim.bytes()), 100);
-        self.extend_turn();
-        self.claim.bytes().min(bytes)
-    }
-
-    /// A loan that a queue gets on its turn counts in the first half as a whole.
-    fn extend_turn(&mut self) {
-        if let Some(lender) = &self.lender
-            && (1..self.claim[Loan]).contains(&self.claim[FirstHalf])
-        {
-            lender.tracker(FirstHalf).change((self.claim[Loan] - self.claim[FirstHalf]) as i64);
-            self.claim[FirstHalf] = self.claim[Loan];
-        }
-    }
-
-    /// Counts a new message with a loan, if the rules and the queue's own limit allow that.
-    #[inline(never)]
-    pub fn borrow_for_push(&mut self, demand: &Demand) -> bool {
-        let Some(rules) = self.strictest().filter(|rules| rules.lends_to_cache(demand)) else { return false };
-        let (bytes, for_read) = (demand.message_bytes, take(&mut self.claim));
-        let has_room = self.borrow(rules, demand, bytes, bytes as i64).is_none()
-            && self.usage.reserve_here(bytes as i64);
-        if has_room {
-            self.pay(bytes);
-        }
-        let unused = std::mem::replace(&mut self.claim, for_read);
+    fn release_with_debt(&mut self, bytes: u64) {
+        let unused = self.uncharge(bytes);
         self.give_back(unused);
-        has_room
     }
 
-    /// Counts the first messages of a page that has arrived, as far as the queue has room; one at least, unless it can wait
-    /// for room. Producers may have used some during the read. Returns the number of messages and their size.
-    pub fn charge_page(&mut self, page: &[Message], can_make_room: bool) -> (usize, u64) {
-        loop {
-            let (used, limit) = (self.usage.used(), self.usage.limit());
-            let (room, mut count, mut bytes) = (queue_room(used, limit, can_make_room), 0, 0);
-            for message in page {
-                let size = u64::from(message.size_bytes);
-                let can_wait = count > 0 || (can_make_room && mark_for(size, limit).is_some());
-                if can_wait && bytes + size > room {
-                    break;
-                }
-                (count, bytes) = (count + 1, bytes + size);
-            }
-            // There is no limit, or the rules permit this page to exceed it.
-            if bytes == 0 || used + bytes > limit {
-                self.usage.change_here(bytes as i64);
-            } else if !self.usage.reserve_here(bytes as i64) {
-                continue;
-            }
-            self.pay(bytes);
-            return (count, bytes);
-        }
+    /// Messages have left memory during a pull. Their bytes go back to stage 1: the pull needs them, or decides how to give them up.
+    pub fn release_to_reserved(&mut self, bytes: u64) {
+        let unused = self.uncharge(bytes);
+        self.reserved.add(unused);
     }
 
-    /// Pays for messages from the claim. One that exceeds the claim takes no loan.
-    fn pay(&mut self, bytes: u64) {
-        self.charged += bytes;
-        self.extend_turn();
-        let Some(lender) = &self.lender else { return };
-        let borrowed = bytes.saturating_sub(self.claim[Free]);
-        let loan = Claim::loan(if bytes <= self.claim.bytes() { borrowed } else { 0 });
-        self.claim[Free] -= bytes - borrowed;
-        self.loans.add(self.claim.take(loan));
-        self.borrowed += borrowed;
-        if borrowed > 0 {
-            lender.count_borrowed(borrowed as i64);
+    /// What the queue has borrowed no longer counts in the FIFO half, once the reserved bytes are given back.
+    pub fn release_turn_to_reserved(&mut self) {
+        self.reserved.turn += take(&mut self.debt.turn);
+    }
+
+    /// Returns the bytes that the messages had at the parents, which still count them.
+    fn uncharge(&mut self, bytes: u64) -> Reservations {
+        let borrowed = bytes.min(self.borrowed_bytes);
+        let overdraft = self.borrowed_bytes - self.debt.pool;
+        let mut unused = self.debt.take_borrowed(borrowed.saturating_sub(overdraft));
+        unused.free = bytes - borrowed;
+        self.charged_bytes -= bytes;
+        self.borrowed_bytes -= borrowed;
+        if let Some(lender) = &self.lender {
+            lender.count_borrowed(-(borrowed as i64));
         }
+        self.usage.change_here(-(bytes as i64));
+        unused
     }
 }
 
 impl Drop for Account {
     fn drop(&mut self) {
-        self.usage.path().skip(1).for_each(|parent| _ = parent.cursors.number.fetch_sub(1, Relaxed));
-        self.lender.iter().for_each(Lender::return_abandoned_for_good);
-        self.give_back(self.claim);
-        self.release(self.charged);
+        for parent in self.usage.path().skip(1) {
+            parent.cursors.number.fetch_sub(1, Relaxed);
+        }
+        if let Some(lender) = &self.lender {
+            lender.return_abandoned_for_good();
+        }
+        self.give_back_reserved();
+        self.release(self.charged_bytes);
         self.usage.remove_dependent();
     }
 }
 
-/// The goal of rule 1 in `policy.rs`.
-fn page(bytes: i64) -> Goal {
-    Goal::Page { bytes, start: START_MARK, end: END_MARK }
-}
-
 #[inline]
-fn rules(parent: &Usage) -> Parent {
-    Parent::new(parent.limit(), parent.cursors.number.load(Relaxed).into())
+fn as_parent(usage: &Usage) -> Parent {
+    Parent::new(usage.limit(), usage.cursors.number.load(Relaxed).into())
 }

@@ -1,54 +1,150 @@
 //! Decides which messages of a stored queue are in memory.
 //!
+//! A queue can have more messages than fit into memory. The host writes each one to its store, and tells the [`Cursor`]. That
+//! caches new messages while there is memory for them. It leaves the others to the store, and reads them in whole pages when their
+//! turn has come:
+//!
 //! ```text
 //! held by consumers      1 2 4
 //! in memory              3 5 6 ... 90           3 was requeued
 //! only in the store      91 ... 500
 //! ```
-//! `pull` takes messages from memory. If memory has none, it loads a page from the store. It stops at the oldest open write.
 //!
-//! A queue usually has one range that is only in the store, at the end. While writes or a read are open it can have others,
-//! between messages in memory. No message of such a range has been delivered, so the store may delete acknowledged ones late.
+//! Many queues can share one memory limit. When that is reached, they borrow from a reserve on top of it, so that no queue
+//! starves. [`policy`] has the rules.
 
 // # For those who change it
-// - `policy.rs`: the rules
-// - `push.rs`: new messages and their open writes
-// - `pull.rs`, `read.rs`, `evict.rs`: from memory to the consumers, from the store to memory, and back
-// - `account.rs`: what the trackers count, and why their limits hold
-// - `wait.rs`, `ready.rs`: when a pull waits, and the callback
-// - `store.rs`: messages, and what the host's store does
-// - `queue.rs`, `chunk_index.rs`: messages in memory
+//
+// ## The states of a message
+// ```text
+//            push, and it does not stay                         push, and it stays
+//                        |                                              |
+//                        v                    read                      v          pull
+//                     Backlog  ------------------------------------>  Ready  -------------->  InFlight  --ack-->  gone
+//                        ^                                            |   ^  <--------------
+//                        |                                    evict   |   |      requeue
+//                        |   if its entry says nothing                v   | read
+//                        +-----------------------------------------  Evicted
+//                            that the store does not
+// ```
+// | state    | body in memory | the cursor has                                         |
+// |----------|----------------|--------------------------------------------------------|
+// | Backlog  | no             | a range of sequences that includes it, in `Backlog`    |
+// | Ready    | yes            | an entry in `Cache`                                    |
+// | InFlight | yes            | an entry in `Cache`; a consumer has the body           |
+// | Evicted  | no             | an entry in `Cache`, with its redelivery count         |
+//
+// Until its write is committed, a message in the backlog or a ready one is also in `Uncommitted`. It stays there even after
+// `remove`, which otherwise ends each state that has an entry. A range of the backlog stays until a read finds out.
+// The *next* message is the oldest one that is not in flight. Only that one is delivered, so a ready message waits behind each
+// older one that is in the backlog, evicted or uncommitted: `Cursor::has_next`.
+//
+// ## One message, from `push` through an eviction to its `ack`
+// 1. The host pushes message 7 while its write is in progress. `push.rs` asks `policy/caching.rs`, which finds the queue and the
+//    broker below their thresholds. `Account` charges its bytes to both trackers. It is Ready, and uncommitted.
+// 2. A pull finds only this message. It returns `Wait::Commit`, and `Waiter` notes that a call of `on_ready` is due.
+// 3. The host calls `committed`. At the end of that call, `end_of_call.rs` finds that a pull can go on, and calls `on_ready`.
+// 4. The pull delivers the message: InFlight. The consumer disconnects, and the host calls `requeue`: Ready, with one redelivery.
+// 5. The broker needs memory, and the host calls `evict`. The store's `discard` frees the body, and `Account` releases its bytes. The
+//    message is Evicted. It does not go on to the backlog: the store knows nothing of its redelivery.
+// 6. A consumer pulls. The next message has no body, so `pull.rs` has to read. `Waiter::reserve_or_request` reserves the least
+//    bytes for that. At a full broker it may have to borrow them, or to wait: `borrowing.rs` tells that story.
+// 7. `policy/reading.rs` chooses the size of the page, `borrowing.rs` reserves it, and the store is called. If it answers later,
+//    `Reader` keeps the read until `fetched`.
+// 8. The page arrives, and is charged. The entry gets its new body: Ready. The same pull goes on, and delivers it: InFlight.
+// 9. The host calls `ack`. The entry goes, and `Account` releases the bytes. That may grant the requests of other queues.
+//
+// ## Invariants
+// They hold between two public calls. Debug builds check them before and after each `Cursor::call`; the sums of the first one
+// only while the queue has few entries.
+// 1. The account has charged exactly the messages that are ready or in flight. What it owes the pool is a part of these.
+// 2. The ranges of the backlog are in order, and begin after the last message that was ever delivered. So a read of the backlog
+//    brings no acknowledged message back, however late the store deletes those.
+// 3. Nothing from the oldest uncommitted message on has been delivered, or is being read.
+// 4. While a read is in progress, the cursor has no requests. There is one read at most.
+// 5. A queue with a hard limit has reserved neither free bytes nor bytes of the pool while it has requests. It may have a turn.
+// 6. If `on_ready` is still to come, the cache lacks the next message, and the pull waits for a call of the host or has a request.
+//
+// ## Words
+// | word                    | meaning                                                                  | in released names and the manual |
+// |-------------------------|--------------------------------------------------------------------------|----------------------------------|
+// | in flight               | delivered, and neither acknowledged nor requeued                         | held                             |
+// | cached                  | ready. The type `Cache` also has the entries in flight and the evicted   | `in_memory`, `cached_bytes`      |
+// | backlog                 | messages that are only in the store, and have no entry                   | `only_stored`, with the evicted  |
+// | uncommitted             | its write to the store is in progress                                    | open                             |
+// | page                    | the messages of one read                                                 |                                  |
+// | parent                  | a tracker above that of the queue: the broker, or a tenant               |                                  |
+// | watermark, threshold    | a percentage of the queue's limit; of a parent's limit                   | mark                             |
+// | free bytes              | what is left below a parent's limit                                      | free memory, room                |
+// | reserve pool            | bytes on top of a parent's limit, which its queues may borrow            | budget                           |
+// | fair share              | the pool divided by the number of queues                                 | share                            |
+// | FIFO half, turn         | the half of the pool that is handed out in order; the right to use it    | first half                       |
+// | overdraft               | one message for which neither free bytes nor the pool have paid          | rule 4                           |
+// | reserved, charged bytes | the parents count them for a read; all trackers count them for a message |                                  |
+// | request                 | a wait for bytes or for a watermark, at a tracker                        |                                  |
+// | hold                    | bytes that a tracker sets aside for its oldest request: `usage/mod.rs`   | not the *held* messages above    |
+//
+// ## Files
+// | state: each type has private fields and one job |                                                                   |
+// |-------------------------------------------------|-------------------------------------------------------------------|
+// | `cache.rs`, with `entries/`                     | the messages that have an entry                                   |
+// | `backlog.rs`                                    | those that have none                                              |
+// | `uncommitted.rs`                                | the writes in progress                                            |
+// | `reader.rs`                                     | the read in progress, and the sizes to expect                     |
+// | `consumers.rs`                                  | whether anybody takes messages                                    |
+// | `account.rs`                                    | the bytes that the trackers count                                 |
+// | `waiter.rs`, with `ready.rs`                    | the requests of a pull that waits, and `on_ready`                 |
+//
+// | decisions                                       |                                                                   |
+// |-------------------------------------------------|-------------------------------------------------------------------|
+// | `policy/`                                       | pure functions; `thresholds.rs` has each number and its reason    |
+//
+// | what connects them                              |                                                                   |
+// |-------------------------------------------------|-------------------------------------------------------------------|
+// | this file, `stats.rs`, `store.rs`               | the public interface                                              |
+// | `push.rs`, `pull.rs`                            | the steps of a push and a commit; those of a pull and a read      |
+// | `borrowing.rs`                                  | the steps of getting bytes from the parents                       |
+// | `end_of_call.rs`                                | the end of each public call that changes anything                 |
+//
+// `make test-trace` fails if a change makes any difference that a host can see.
 
 mod account;
-mod chunk_index;
-mod evict;
+mod backlog;
+mod borrowing;
+mod cache;
+mod consumers;
+mod end_of_call;
+mod entries;
 pub mod policy;
 mod pull;
 mod push;
-mod queue;
-mod read;
+mod reader;
 mod ready;
 mod stats;
 mod store;
-mod wait;
+mod uncommitted;
+mod waiter;
 
 pub use policy::{Options, Wait};
-pub use pull::Pull;
 pub use ready::DeferReady;
 pub use stats::{DetailedStats, Stats};
 pub use store::{FETCH_STARTED, Fetch, Message, Store};
 
 use crate::error::{Error, Result};
-use crate::memory::{Heap, Shared, reserve};
-use crate::usage::{Lender, Usage};
+use crate::memory::{Heap, Shared};
+use crate::usage::{Reservation, Usage};
 use account::Account;
-use allocator_api2::vec::Vec;
+use backlog::Backlog;
+use cache::Cache;
+use consumers::Consumers;
+use end_of_call::Notify;
 use policy::Demand;
-use queue::Queue;
-use queue::State::{Evicted, Held, Ready};
-use read::{Read, Sizes};
-use ready::Notifier;
-use wait::Requests;
+use policy::caching::{Payment, Write};
+use policy::reading::Fill;
+use reader::Reader;
+use store::END;
+use uncommitted::Uncommitted;
+use waiter::Waiter;
 
 /// The part of a queue that is in memory. One thread at a time may use it.
 ///
@@ -84,55 +180,25 @@ use wait::Requests;
 pub struct Cursor<S: Store> {
     options: Options,
     has_hard_limit: bool,
-    /// Somebody has pulled, and nothing says that they have left.
-    has_consumers: bool,
-    /// All consumers have left, with a pull of 0 messages, and none has got a message since.
-    has_left: bool,
-    /// Messages up to this sequence were evicted when consumers left. That happens to each of them only once.
-    last_evicted_idle: u64,
-    /// The usage has reached the high mark, and has not been below 7/8 of it since.
-    is_full: bool,
     store: S,
-    memory: Queue,
-    /// The size of the messages that consumers hold.
-    held_bytes: u64,
-    /// The messages whose write is not committed yet, and their bytes. One that did not stay in memory has none.
-    open_writes: Queue,
-    open_bytes: u64,
-    /// The last message that stayed in memory only because its bytes were reserved.
-    last_beyond_marks: u64,
-    /// The ranges that are only in the store, in order.
-    stored: Vec<Stored, Heap>,
-    /// The last sequence that was pushed.
-    last: u64,
-    /// The most messages to ask the store for. It shrinks when the store fails.
-    max_fetch: usize,
-    /// The highest sequence that a consumer has had.
-    last_delivered: u64,
-    read: Option<Read>,
-    /// The error of an asynchronous read, until a pull has returned it.
-    failure: Option<Error>,
-    sizes: Option<Sizes>,
-    /// The next message to read, if it was read once and did not fit.
-    refused: Option<Message>,
+    cache: Cache,
+    backlog: Backlog,
+    uncommitted: Uncommitted,
+    reader: Reader,
+    consumers: Consumers,
+    fill: Fill,
     account: Account,
-    requests: Requests,
-    notifier: Shared<Notifier>,
-    stats: Stats,
-    evicted: u64,
-    /// Rises in each call that changes a read, the totals, or which messages are only in the store.
-    pub(crate) paging_changes: u64,
-    pub(crate) last_wait: Option<Wait>,
+    waiter: Waiter,
     heap: Heap,
 }
 
-/// Messages that are only in the store: all from the first to the last sequence.
-#[derive(Clone, Copy, Default)]
-struct Stored {
-    first: u64,
-    last: u64,
-    /// There are no more than these. Sequences may have gaps.
-    count: u64,
+/// What a pull did.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Pull {
+    /// It returned so many messages.
+    Messages(usize),
+    /// It returned nothing. `on_ready` follows when another pull may return something.
+    Nothing(Wait),
 }
 
 impl<S: Store> Cursor<S> {
@@ -141,32 +207,15 @@ impl<S: Store> Cursor<S> {
         Ok(Cursor {
             options: options.check()?,
             has_hard_limit: false,
-            has_consumers: false,
-            has_left: false,
-            last_evicted_idle: 0,
-            is_full: false,
             store,
-            memory: Queue::new(heap),
-            held_bytes: 0,
-            open_bytes: 0,
-            last_beyond_marks: 0,
-            open_writes: Queue::new(heap),
-            stored: Vec::new_in(heap.clone()),
-            last: 0,
-            max_fetch: usize::MAX,
-            last_delivered: 0,
-            read: None,
-            failure: None,
-            sizes: None,
-            refused: None,
+            cache: Cache::new(heap),
+            backlog: Backlog::new(heap),
+            uncommitted: Uncommitted::new(heap),
+            reader: Reader::new(),
+            consumers: Consumers::new(),
+            fill: Fill::NotFull,
             account: Account::new(usage)?,
-            requests: Requests::default(),
-            // Other threads may have it when the cursor and its allocator are gone.
-            notifier: Shared::new(Notifier::default(), &Heap::default())?,
-            stats: Stats::default(),
-            evicted: 0,
-            paging_changes: 0,
-            last_wait: None,
+            waiter: Waiter::new()?,
             heap: heap.clone(),
         })
     }
@@ -176,23 +225,13 @@ impl<S: Store> Cursor<S> {
         if last == 0 {
             return Ok(());
         }
-        self.check_next("first", first)?;
-        self.check_next("last", last)?;
-        if first > last {
-            return Err(Error::Invalid { argument: "last", value: last.into(), expected: "at least first" });
-        }
-        reserve(&mut self.stored, 1)?;
-        self.stored.push(Stored { first, last, count: last - first + 1 });
-        self.last = last;
-        self.paging_changes += 1;
-        self.notify_if_ready();
-        Ok(())
+        self.try_call(Notify::IfReady, |cursor| cursor.backlog.open(first, last))
     }
 
     /// Changes the options.
     pub fn configure(&mut self, options: Options) -> Result<()> {
-        self.options = options.check()?;
-        self.end_wait();
+        let options = options.check()?;
+        self.call(Notify::Always, |cursor| cursor.options = options);
         Ok(())
     }
 
@@ -202,8 +241,8 @@ impl<S: Store> Cursor<S> {
     ///
     /// A turn reserves memory. So answer each `on_ready` with a pull, of 0 messages if the consumers have left.
     pub fn set_hard_limit(&mut self, has_hard_limit: bool) {
-        if std::mem::replace(&mut self.has_hard_limit, has_hard_limit) != has_hard_limit {
-            self.end_wait();
+        if has_hard_limit != self.has_hard_limit {
+            self.call(Notify::Always, |cursor| cursor.has_hard_limit = has_hard_limit);
         }
     }
 
@@ -217,8 +256,8 @@ impl<S: Store> Cursor<S> {
     /// This method waits until a running call of the old callback has returned, except from inside it. So does dropping
     /// the cursor.
     pub fn on_ready(&mut self, callback: impl Fn() + Send + Sync + 'static) -> Result<()> {
-        self.notifier.set_callback(Some(ready::callback(callback, &self.heap)?));
-        self.notify_if_ready();
+        let callback = ready::callback(callback, &self.heap)?;
+        self.call(Notify::IfReady, |cursor| cursor.waiter.set_callback(Some(callback)));
         Ok(())
     }
 
@@ -226,9 +265,7 @@ impl<S: Store> Cursor<S> {
     /// borrow the cursor, may be dropped at any moment, and also completes at the next pull that does not wait, or when the
     /// cursor is dropped.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
-        let future = self.notifier.future();
-        self.notify_if_ready();
-        future
+        self.call(Notify::IfReady, |cursor| cursor.waiter.future())
     }
 
     /// The store that the cursor reads from.
@@ -241,121 +278,214 @@ impl<S: Store> Cursor<S> {
         &mut self.store
     }
 
+    /// Adds a new message. Returns whether it stays in memory; if not, the host can free its body once it is written.
+    /// With `is_open`, the write is still in progress: `committed` or `aborted` must follow.
+    pub fn push(&mut self, message: Message, is_open: bool) -> Result<bool> {
+        self.try_call(Notify::IfReady, |cursor| cursor.add(message, write_of(is_open), Payment::Due))
+    }
+
+    /// Same as `push`, for a message whose bytes are reserved at the queue's tracker, so that they count once. If the message
+    /// stays, the cursor takes them over and leaves `None`. Otherwise keep the reservation until the body is freed.
+    pub fn push_reserved(
+        &mut self,
+        message: Message,
+        reservation: &mut Option<Reservation<'_>>,
+        is_open: bool,
+    ) -> Result<bool> {
+        let reserved = reservation.as_ref().ok_or(Error::Misuse("the reservation", "is empty"))?;
+        let stays = self.push_reserved_bytes(message, reserved.usage(), reserved.bytes(), is_open)?;
+        if stays && let Some(taken_over) = reservation.take() {
+            taken_over.detach();
+        }
+        Ok(stays)
+    }
+
+    /// The write of a message is complete. While `push_reserved` keeps open writes beyond the marks, the message is
+    /// evicted unless the committed messages are within them.
+    pub fn committed(&mut self, sequence: u64) -> Result<()> {
+        self.try_call(Notify::IfReady, |cursor| cursor.commit(sequence))
+    }
+
+    /// The write of a message failed. The cursor forgets the message.
+    pub fn aborted(&mut self, sequence: u64) -> Result<()> {
+        self.try_call(Notify::IfReady, |cursor| {
+            cursor.uncommitted.finish(sequence)?;
+            cursor.forget(sequence);
+            Ok(())
+        })
+    }
+
+    /// Passes the next messages to `deliver`, at most `max`. Loads a page only if memory has none. After an error, the
+    /// host must call again by itself.
+    ///
+    /// A pull of 0 messages says that no consumer can take any: it ends a wait. If consumers hold nothing either, it evicts
+    /// what the queue has borrowed beyond half a share.
+    pub fn pull(&mut self, max: usize, deliver: impl FnMut(Message)) -> Result<Pull> {
+        if max == 0 {
+            self.call(Notify::Never, Cursor::pull_none);
+            return Ok(Pull::Messages(0));
+        }
+        self.call(Notify::Never, |cursor| cursor.pull_messages(max, deliver))
+    }
+
+    /// Finishes the read for which the store has returned [`FETCH_STARTED`], with its messages or its error code. The
+    /// cursor takes over the bodies. If the read has failed or the page is wrong, the next pull that needs it says so.
+    ///
+    /// Fails only if no read is in progress. Then the bodies remain the caller's.
+    pub fn fetched(&mut self, page: std::result::Result<&[Message], i32>) -> Result<()> {
+        self.try_call(Notify::IfReady, |cursor| cursor.finish_background_read(page))
+    }
+
     /// A consumer is done with a message. Returns it, so that the host can free its body.
     pub fn ack(&mut self, sequence: u64) -> Result<Message> {
-        let message = self.remove_held(sequence).ok_or(not_found(sequence))?;
-        self.account.release(message.size_bytes.into());
-        self.notify_if_ready();
-        Ok(message)
+        self.try_call(Notify::IfReady, |cursor| {
+            let message = cursor.cache.remove_in_flight(sequence).ok_or(not_found(sequence))?;
+            cursor.account.release(message.size_bytes.into());
+            Ok(message)
+        })
     }
 
     /// A consumer returns a message. It goes back to its place.
     pub fn requeue(&mut self, sequence: u64) -> Result<()> {
-        let message = self.memory.set_state(sequence, Held, Ready).ok_or(not_found(sequence))?;
-        message.redeliveries = message.redeliveries.saturating_add(1);
-        self.held_bytes -= u64::from(message.size_bytes);
-        self.notify_if_ready();
-        Ok(())
+        self.try_call(Notify::IfReady, |cursor| cursor.cache.requeue(sequence))
     }
 
     /// Forgets a message that the host has removed from the store. If a consumer holds it, the host frees its body.
+    /// An open write still needs `committed` or `aborted`.
     pub fn remove(&mut self, sequence: u64) {
-        let ready = self.memory.remove(sequence, Ready);
-        ready.iter().for_each(|message| self.store.discard(message));
-        if let Some(message) = ready.or_else(|| self.remove_held(sequence)) {
-            self.account.release(message.size_bytes.into());
-        }
-        self.paging_changes += u64::from(self.memory.remove(sequence, Evicted).is_some());
-        self.read.iter_mut().for_each(|read| read.exclude(sequence));
-        if self.refused.take_if(|message| message.sequence == sequence).is_some() {
-            self.forget_sizes();
-        }
-        self.notify_if_ready();
+        self.call(Notify::IfReady, |cursor| cursor.forget(sequence));
     }
 
     /// Forgets all messages that are committed and not held by consumers, after the host has removed them from the store.
     pub fn clear(&mut self) {
-        let (mut freed, mut sequence) = (0, self.memory.first_from(0, Ready));
-        while sequence < u64::MAX {
-            if !self.open_writes.contains(sequence, Ready)
-                && let Some(message) = self.memory.remove(sequence, Ready)
-            {
-                freed += u64::from(message.size_bytes);
-                self.store.discard(&message);
+        self.call(Notify::IfReady, |cursor| {
+            let freed = cursor
+                .cache
+                .remove_committed(&mut cursor.uncommitted, |message| cursor.store.discard(message));
+            cursor.cache.forget_evicted(0, END);
+            cursor.backlog.remove_before(cursor.uncommitted.first_sequence());
+            cursor.reader.note_all_deleted();
+            cursor.forget_sizes();
+            cursor.account.release(freed);
+        });
+    }
+
+    /// Discards committed messages that no consumer holds, the newest first, until at least `bytes` are free or none is
+    /// left. Returns their size. They come back from the store in order, with their redelivery counts.
+    ///
+    /// Memory that is reserved for a pull which has not come is given back too.
+    pub fn evict(&mut self, bytes: u64) -> u64 {
+        self.call(Notify::IfReady, |cursor| {
+            if bytes > 0 && cursor.waiter.has_answer() {
+                cursor.stop_wanting_memory();
             }
-            sequence = self.memory.first_from(sequence + 1, Ready);
+            let freed = cursor.evict_newest(bytes, 0);
+            cursor.account.release(freed);
+            if freed > 0 {
+                cursor.consumers.note_eviction_by_host();
+            }
+            freed
+        })
+    }
+}
+
+/// What the C functions need besides.
+impl<S: Store> Cursor<S> {
+    /// `push_reserved`, for so many bytes that are reserved at a tracker. If the message stays, they are the cursor's.
+    #[inline(always)]
+    pub(crate) fn push_reserved_bytes(
+        &mut self,
+        message: Message,
+        usage: &Shared<Usage>,
+        bytes: u64,
+        is_open: bool,
+    ) -> Result<bool> {
+        if !usage.is_same(self.account.usage()) {
+            return Err(Error::Misuse("the reservation", "is not from the tracker of this cursor"));
         }
-        self.paging_changes += u64::from(!self.stored.is_empty() || self.memory.len(Evicted) > 0);
-        self.forget_evicted(0..u64::MAX);
-        self.read.iter_mut().for_each(|read| read.is_stale = true);
-        self.failure = None;
-        self.forget_sizes();
-        let first_open = self.first_open();
-        self.stored.iter_mut().for_each(|stored| stored.first = stored.first.max(first_open));
-        self.stored.retain(|stored| stored.first <= stored.last);
-        self.account.release(freed);
-        self.notify_if_ready();
+        if bytes != u64::from(message.size_bytes) {
+            let expected = "the size of the message";
+            return Err(Error::Invalid { argument: "the reservation", value: bytes.into(), expected });
+        }
+        self.try_call(Notify::IfReady, |cursor| cursor.add(message, write_of(is_open), Payment::Reserved))
+    }
+
+    /// Removes the callback, and waits like `on_ready`.
+    #[cfg(all(feature = "capi", not(loom)))]
+    pub(crate) fn remove_on_ready(&mut self) {
+        self.call(Notify::Never, |cursor| cursor.waiter.set_callback(None));
     }
 
     /// Whether a call of `on_ready` is still to come.
     #[cfg(all(feature = "capi", not(loom)))]
     #[inline]
     pub(crate) fn is_waiting(&self) -> bool {
-        self.notifier.is_waiting()
+        self.waiter.is_waiting()
     }
+}
 
-    /// Removes the callback, and waits like `on_ready`.
-    pub(crate) fn remove_on_ready(&mut self) {
-        self.notifier.set_callback(None);
-    }
-
-    /// The rules have changed, so a waiting pull should try again.
-    fn end_wait(&mut self) {
-        self.stop_waiting();
-        self.account.lender.iter().for_each(Lender::return_abandoned);
-        self.notifier.notify();
-    }
-
-    /// The messages are gone for which the requests were made.
-    fn forget_sizes(&mut self) {
-        (self.sizes, self.refused) = (None, None);
-        self.stop_waiting();
-    }
-
+impl<S: Store> Cursor<S> {
+    /// What the rules need to know of the queue.
     #[inline]
     fn demand(&self) -> Demand {
+        let in_flight_bytes = self.cache.in_flight_bytes();
         Demand {
-            has_consumers: self.has_consumers,
-            cached_bytes: self.account.charged - self.held_bytes,
-            held_bytes: self.held_bytes,
+            has_consumers: self.consumers.are_present(),
+            cached_bytes: self.account.charged_bytes() - in_flight_bytes,
+            held_bytes: in_flight_bytes,
             page_bytes: self.options.page_bytes,
             ..Demand::default()
         }
     }
 
-    /// The sequence of a new message must be above all others.
-    fn check_next(&self, argument: &'static str, sequence: u64) -> Result<()> {
-        if sequence > self.last && sequence < u64::MAX {
-            return Ok(());
+    /// Forgets a message in any state. The backlog stays as it is: a read will find that the message is gone.
+    fn forget(&mut self, sequence: u64) {
+        if let Some(message) = self.cache.remove_ready(sequence) {
+            self.store.discard(&message);
+            self.account.release(message.size_bytes.into());
+        } else if let Some(message) = self.cache.remove_in_flight(sequence) {
+            self.account.release(message.size_bytes.into());
+        } else {
+            self.cache.forget_evicted(sequence, sequence.saturating_add(1));
         }
-        let expected = "above the sequence of the message before, and below 2^64 - 1";
-        Err(Error::Invalid { argument, value: sequence.into(), expected })
+        self.reader.note_deleted(sequence);
+        if self.reader.refused().is_some_and(|refused| refused.sequence == sequence) {
+            self.forget_sizes();
+        }
     }
 
-    #[inline(always)]
-    fn remove_held(&mut self, sequence: u64) -> Option<Message> {
-        let message = self.memory.remove(sequence, Held)?;
-        self.held_bytes -= u64::from(message.size_bytes);
-        Some(message)
+    /// The messages are gone for which the requests were made.
+    fn forget_sizes(&mut self) {
+        self.reader.forget_sizes();
+        self.stop_wanting_memory();
+    }
+}
+
+/// Evictions. Those that return bytes leave it to the caller to release them.
+impl<S: Store> Cursor<S> {
+    /// Evicts the newest messages whose sequence is above `after`, until so many bytes are free or none is left.
+    fn evict_newest(&mut self, bytes: u64, after: u64) -> u64 {
+        let (mut freed, mut end) = (0, END);
+        while freed < bytes
+            && let Some(sequence) = self.cache.newest_evictable(after, end, &mut self.uncommitted)
+        {
+            freed += self.evict_one(sequence);
+            end = sequence;
+        }
+        self.move_evicted_to_backlog();
+        freed
     }
 
-    #[inline]
-    pub(crate) fn first_open(&self) -> u64 {
-        self.open_writes.front().map_or(u64::MAX, |write| write.sequence)
+    fn evict_one(&mut self, sequence: u64) -> u64 {
+        let Some(message) = self.cache.evict(sequence) else { return 0 };
+        self.store.discard(&message);
+        self.reader.note_evicted(&message);
+        message.size_bytes.into()
     }
 
-    fn first_stored(&self) -> u64 {
-        self.stored.first().map_or(u64::MAX, |stored| stored.first)
+    fn move_evicted_to_backlog(&mut self) {
+        let last_being_read = self.reader.current().map_or(0, |fetch| fetch.last);
+        self.cache.move_evicted_to(&mut self.backlog, last_being_read);
     }
 }
 
@@ -369,18 +499,24 @@ impl<S: Store> std::fmt::Debug for Cursor<S> {
 }
 
 impl<S: Store> Drop for Cursor<S> {
+    /// This checks no invariants: a store that has panicked may have left a call halfway.
     fn drop(&mut self) {
-        self.remove_on_ready();
-        if self.notifier.is_waiting() || self.wants_memory() {
+        self.waiter.set_callback(None);
+        if self.waiter.is_waiting() || self.wants_memory() {
             self.end_wait();
         }
-        while let Some(message) = self.memory.take(u64::MAX) {
+        while let Some(message) = self.cache.deliver(END) {
             self.store.discard(&message);
         }
     }
 }
 
-/// Consumers do not hold this message, or its write is not open.
+#[inline(always)]
+fn write_of(is_open: bool) -> Write {
+    if is_open { Write::Uncommitted } else { Write::Committed }
+}
+
+/// The message is not in flight, or its write is not in progress.
 fn not_found(sequence: u64) -> Error {
     Error::NotFound { argument: "sequence", value: sequence }
 }

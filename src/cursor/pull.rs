@@ -1,126 +1,347 @@
-//! How messages get from memory to the consumers.
+//! How messages get to the consumers: from the cache, and from the store if the cache lacks the next one. A store that answers at
+//! once and one that answers later take the same path.
 
-use super::Cursor;
-use super::policy::Wait;
-use super::queue::State::Evicted;
-use super::store::{Message, Store};
-use crate::error::Result;
+use super::backlog::Range;
+use super::policy::reading::{self, Need, Outcome, PageFacts};
+use super::policy::{Demand, Wait, lending};
+use super::reader::Read;
+use super::store::{END, FETCH_STARTED, Fetch, Message, Store, check_page};
+use super::waiter::Memory;
+use super::{Cursor, Pull, borrowing};
+use crate::error::{Error, Result};
+use crate::memory::{Heap, reserve};
+use allocator_api2::vec::Vec;
 
-/// What a pull did.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Pull {
-    /// It returned so many messages.
-    Messages(usize),
-    /// It returned nothing. `on_ready` follows when another pull may return something.
-    Nothing(Wait),
+/// What a pull can read if the cache lacks the next message.
+pub(super) enum NextRange {
+    /// No message of it has a body in memory.
+    Readable(Range),
+    /// Nothing, until the host pushes, commits, or finishes a read.
+    None(Wait),
 }
 
+/// The result of one step towards having the next message in the cache.
+enum Step {
+    Made,
+    MustWait(Wait),
+}
+
+/// From the cache to the consumers.
 impl<S: Store> Cursor<S> {
-    /// Passes the next messages to `deliver`, at most `max`. Loads a page only if memory has none. After an error, the
-    /// host must call again by itself.
-    ///
-    /// A pull of 0 messages says that no consumer can take any: it ends a wait. If consumers hold nothing either, it evicts
-    /// what the queue has borrowed beyond half a share.
-    pub fn pull(&mut self, max: usize, mut deliver: impl FnMut(Message)) -> Result<Pull> {
-        self.has_consumers = max > 0;
-        self.last_wait = None;
-        let was_waiting = self.notifier.is_waiting();
-        if was_waiting {
-            self.notifier.set_waiting(false);
-        }
-        loop {
-            let pulled = self.take(max, &mut deliver);
-            if pulled > 0 || max == 0 {
-                if was_waiting || max == 0 || self.wants_memory() {
-                    self.end_pull();
-                }
-                self.has_left = max == 0 && self.held_bytes == 0;
-                return Ok(Pull::Messages(pulled));
-            }
-            if let Some(wait) = self.load(max).inspect_err(|_| self.end_pull())? {
-                if wait != Wait::Parent {
-                    self.abandon_claim();
-                }
-                // Last of all, so that a pull never calls its own `on_ready`. An earlier answer has called nobody.
-                self.notifier.set_waiting(true);
-                if !self.has_answer() {
-                    self.last_wait = Some(wait);
-                    return Ok(Pull::Nothing(wait));
-                }
-                self.notifier.set_waiting(false);
-            }
-        }
-    }
-
-    /// A pull ends without a wait.
-    #[cold]
-    fn end_pull(&mut self) {
-        self.end_requests(|_, _| true);
-        if !self.has_consumers && self.held_bytes == 0 {
-            self.evict_idle_loan();
-        }
-        self.abandon_claim();
-        self.notifier.complete_futures();
-    }
-
-    /// To give room back could call the `on_ready` of another queue, under a lock that the host holds during pulls. Only hosts
-    /// with a hard limit expect that, and their queues depend on the room.
-    fn abandon_claim(&mut self) {
-        if self.has_hard_limit {
-            self.release_claim();
-        } else if self.read.is_none() {
-            let unused = std::mem::take(&mut self.account.claim);
-            self.account.lender.iter().for_each(|lender| lender.abandon(unused));
-        }
-    }
-
-    /// Whether memory has the next message for a pull.
+    /// Whether the cache's first ready message is the next one of the queue, and committed.
     pub(super) fn has_next(&self) -> bool {
-        self.memory.front().is_some_and(|message| message.sequence < self.end_of_memory())
+        self.cache.first_ready() < self.end_of_deliverable()
     }
 
-    /// Moves messages from memory to the consumers.
-    fn take(&mut self, max: usize, deliver: &mut impl FnMut(Message)) -> usize {
-        let end = self.end_of_memory();
-        for taken in 0..max {
-            let Some(message) = self.memory.take(end) else { return taken };
-            self.held_bytes += u64::from(message.size_bytes);
-            self.last_delivered = self.last_delivered.max(message.sequence);
+    /// Messages from this sequence on are uncommitted, or come after one that is only in the store.
+    #[inline]
+    fn end_of_deliverable(&self) -> u64 {
+        self.uncommitted.first_sequence().min(self.backlog.first_sequence()).min(self.cache.first_evicted())
+    }
+
+    /// A pull of one message or more.
+    #[inline(always)]
+    pub(super) fn pull_messages(&mut self, max: usize, mut deliver: impl FnMut(Message)) -> Result<Pull> {
+        self.consumers.note_pull();
+        let was_waiting = self.waiter.end_for_pull();
+        loop {
+            let count = self.deliver_cached(max, &mut deliver);
+            if count > 0 {
+                self.consumers.note_delivery();
+                if was_waiting || self.wants_memory() {
+                    self.end_pull_without_wait();
+                }
+                return Ok(Pull::Messages(count));
+            }
+            match self.load(max) {
+                Ok(Step::Made) => {}
+                Ok(Step::MustWait(reason)) => {
+                    // Requests at the parent ask only for what is missing, so they count on the reserved bytes.
+                    if reason != Wait::Parent {
+                        self.give_up_reserved();
+                    }
+                    if self.waiter.try_begin(reason) {
+                        return Ok(Pull::Nothing(reason));
+                    }
+                }
+                Err(error) => {
+                    self.end_pull_without_wait();
+                    return Err(error);
+                }
+            }
+        }
+    }
+
+    /// A pull of 0 messages: no consumer can take any.
+    #[cold]
+    pub(super) fn pull_none(&mut self) {
+        self.waiter.end_for_pull();
+        self.waiter.end_all_requests(&mut self.account);
+        self.consumers.note_pull_of_none(self.cache.in_flight_bytes());
+        if self.consumers.have_left() {
+            self.evict_after_departure();
+        }
+        self.give_up_reserved();
+        self.waiter.complete_futures();
+    }
+
+    /// The consumers have left, so the queue keeps only a few borrowed bytes. The others become reserved bytes.
+    fn evict_after_departure(&mut self) {
+        let excess = borrowing::excess_when_idle(&self.account);
+        self.account.release_turn_to_reserved();
+        if excess == 0 {
+            return;
+        }
+        let first_ready = Some(self.cache.first_ready()).filter(|first| *first != END);
+        let last_ready = self.cache.last_ready().unwrap_or(0);
+        let last_offered = self.consumers.last_offered_for_eviction();
+        let last_to_stay =
+            lending::last_to_stay_when_idle(last_offered, first_ready, self.cache.last_delivered());
+        let freed = self.evict_newest(excess, last_to_stay);
+        self.consumers.note_offered_for_eviction(last_ready);
+        self.account.release_to_reserved(freed);
+    }
+
+    #[inline(always)]
+    fn deliver_cached(&mut self, max: usize, deliver: &mut impl FnMut(Message)) -> usize {
+        let end = self.end_of_deliverable();
+        for count in 0..max {
+            let Some(message) = self.cache.deliver(end) else { return count };
             deliver(message);
         }
         max
     }
 
-    /// Messages from this sequence on are not committed yet, or come after others that are only in the store.
-    #[inline]
-    pub(super) fn end_of_memory(&self) -> u64 {
-        self.first_open().min(self.first_stored()).min(self.memory.first_from(0, Evicted))
+    #[cold]
+    fn end_pull_without_wait(&mut self) {
+        self.waiter.end_all_requests(&mut self.account);
+        self.give_up_reserved();
+        self.waiter.complete_futures();
     }
 
-    /// Takes one step towards having the next message in memory, or returns what that waits for.
-    #[inline(never)]
-    fn load(&mut self, wanted: usize) -> Result<Option<Wait>> {
-        let range = match self.next_range() {
-            Ok(range) => range,
-            Err(wait) => return Ok(Some(wait)),
+    /// To give bytes back could call the `on_ready` of another queue, under a lock that the host holds during pulls. Only hosts with
+    /// a hard limit expect that, and their queues depend on the bytes. All others abandon them.
+    fn give_up_reserved(&mut self) {
+        if self.reader.is_reading() {
+            return;
+        }
+        if self.has_hard_limit {
+            self.account.give_back_reserved();
+        } else {
+            self.account.abandon_reserved();
+        }
+    }
+}
+
+/// From the store to the cache.
+impl<S: Store> Cursor<S> {
+    /// The caller has found that the cache lacks the next message.
+    pub(super) fn next_range(&self) -> NextRange {
+        let (first_evicted, first_of_backlog) = (self.cache.first_evicted(), self.backlog.first_sequence());
+        let range = if first_evicted < first_of_backlog {
+            self.cache.evicted_range(first_evicted, first_of_backlog)
+        } else if let Some(range) = self.backlog.first_range() {
+            range
+        } else if self.cache.ready_count() > 0 {
+            return NextRange::None(Wait::Commit);
+        } else {
+            return NextRange::None(Wait::Messages);
         };
-        if let Some(error) = self.failure.take() {
+        let first_uncommitted = self.uncommitted.first_sequence();
+        if first_uncommitted <= range.first || self.reader.is_reading() {
+            return NextRange::None(Wait::Commit);
+        }
+        NextRange::Readable(Range { last: range.last.min(first_uncommitted - 1), ..range })
+    }
+
+    /// What the rules need to know of a queue that has to read.
+    #[inline]
+    pub(super) fn need(&self) -> Need {
+        Need {
+            queue: self.demand(),
+            refused_bytes: self.reader.refused().map(|message| message.size_bytes.into()),
+            smallest_bytes: self.reader.smallest_bytes().unwrap_or(0),
+            // Some of the uncommitted messages may be in the backlog. Then this misses a message that could be evicted.
+            can_evict: self.cache.ready_count() > self.uncommitted.count(),
+            has_hard_limit: self.has_hard_limit,
+        }
+    }
+
+    /// Reads, or evicts to make a read possible, for a pull of so many messages.
+    #[inline(never)]
+    fn load(&mut self, wanted: usize) -> Result<Step> {
+        let range = match self.next_range() {
+            NextRange::Readable(range) => range,
+            NextRange::None(reason) => return Ok(Step::MustWait(reason)),
+        };
+        self.reader.report_failure()?;
+        // Consumers that return may need the bytes that they have left. A queue that waits gets them in its turn.
+        if !self.waiter.has_request() {
+            self.account.adopt_abandoned();
+        }
+
+        let need = self.need();
+        match self.waiter.reserve_or_request(&mut self.account, &mut self.fill, &self.options, &need)? {
+            Memory::Reserved => self.start_read(range, wanted, &need)?,
+            // Later messages must not keep the memory that the next ones need.
+            Memory::Requested(_) if need.can_evict => {
+                let bytes =
+                    reading::bytes_to_evict(&self.options, self.reader.largest_bytes(), range.max_messages);
+                let freed = self.evict_newest(bytes, 0);
+                self.account.release_to_reserved(freed);
+            }
+            Memory::Requested(reason) => return Ok(Step::MustWait(reason)),
+        }
+        Ok(Step::Made)
+    }
+
+    /// Chooses the size of a page, reserves its bytes, and asks the store. `policy/reading.rs` lists all that bounds that size.
+    fn start_read(&mut self, range: Range, wanted: usize, need: &Need) -> Result<()> {
+        let usage = self.account.usage();
+        let facts = PageFacts {
+            wanted_messages: wanted as u64,
+            range_sequences: range.last - range.first + 1,
+            range_max_messages: range.max_messages,
+            most_messages: self.reader.most_messages(),
+            largest_bytes: self.reader.largest_bytes(),
+            queue_free_bytes: reading::queue_free_bytes(usage.used(), usage.limit(), need.can_free_bytes()),
+        };
+        let are_parents_below = |percent| self.account.parents().all(|(usage, _)| usage.is_below(percent));
+        let plan = reading::plan_page(&self.options, &facts, are_parents_below);
+
+        let reserved_before = self.account.reserved();
+        let queue = Demand { wanted_bytes: plan.wanted_bytes, ..need.queue };
+        let max_bytes = borrowing::reserve_page(
+            &mut self.account,
+            &queue,
+            plan.max_bytes,
+            &self.consumers,
+            self.has_hard_limit,
+        );
+        let reserved_for_page = self.account.reserved().without(reserved_before);
+
+        // Some stores take 0 bytes for "no limit".
+        let fetch = Fetch { first: range.first, last: range.last, max_bytes: max_bytes.max(1) };
+        let read = Read::new(fetch, plan.max_messages, &self.heap);
+        let mut page = Vec::new_in(self.heap.for_one_call());
+        reserve(&mut page, plan.max_messages)?;
+        page.resize(plan.max_messages, Message::default());
+
+        self.reader.note_fetch();
+        let count = self.store.fetch(&fetch, &mut page).map_err(Error::Store);
+        if count == Ok(FETCH_STARTED) {
+            self.reader.keep(read);
+            return Ok(());
+        }
+        page.truncate(count.unwrap_or(0));
+        let result = self.finish_read(read, count, &page);
+        // Nobody waited for what this pull could reserve itself, so no callback follows unless another thread has asked since.
+        self.account.give_back_up_to(reserved_for_page);
+        result
+    }
+
+    /// The store has finished a read in the background.
+    pub(super) fn finish_background_read(
+        &mut self,
+        page: std::result::Result<&[Message], i32>,
+    ) -> Result<()> {
+        let read = self.reader.take_read()?;
+        let is_stale = read.is_stale();
+        let result = match page {
+            Ok(page) => self.finish_read(read, Ok(page.len()), page),
+            Err(code) => self.finish_read(read, Err(Error::Store(code)), &[]),
+        };
+        if let Err(error) = result
+            && !is_stale
+        {
+            self.reader.keep_failure(error);
+        }
+        if self.consumers.have_left() {
+            self.evict_after_departure();
+        }
+        Ok(())
+    }
+
+    /// Caches or discards each message of a page, of which the store says that it has `count`.
+    fn finish_read(&mut self, mut read: Read, count: Result<usize>, page: &[Message]) -> Result<()> {
+        let checked = count.and_then(|count| check_page(read.fetch(), read.max_messages(), count, page));
+        match checked.and_then(|()| self.cache_page(&mut read, page)) {
+            Ok(cached) => {
+                self.discard_others(page, &cached);
+                self.reader.note_outcome(Outcome::Loaded { messages: cached.len() });
+                Ok(())
+            }
+            Err(error) => {
+                self.discard_others(page, &[]);
+                self.reader.note_outcome(Outcome::Failed { asked_messages: read.max_messages() });
+                Err(error)
+            }
+        }
+    }
+
+    /// `cached` are some messages of the page, in its order.
+    fn discard_others(&mut self, page: &[Message], cached: &[Message]) {
+        if cached.len() == page.len() {
+            return;
+        }
+        let mut cached = cached.iter().peekable();
+        for message in page {
+            let is_cached = cached.next_if_eq(&message).is_some();
+            // A store may have written fewer messages than it says. The others have no sequence, and no body.
+            if !is_cached && message.sequence > 0 {
+                self.store.discard(message);
+            }
+        }
+    }
+
+    /// Caches those messages of a valid page that still exist and that fit. Returns them.
+    fn cache_page(&mut self, read: &mut Read, page: &[Message]) -> Result<Vec<Message, Heap>> {
+        let mut messages = Vec::new_in(self.heap.for_one_call());
+        if read.is_stale() {
+            return Ok(messages);
+        }
+        let Fetch { first, last, .. } = *read.fetch();
+        let is_for_evicted = first < self.backlog.first_sequence();
+        reserve(&mut messages, page.len())?;
+        if is_for_evicted {
+            // The others are removed, or acknowledged and not yet deleted from the store.
+            messages.extend(page.iter().filter(|message| self.cache.is_evicted(message.sequence)));
+        } else {
+            messages.extend(read.not_deleted(page));
+        }
+
+        // During the read, consumers may have returned earlier messages, and those may have been evicted.
+        let is_next_read = self.cache.first_evicted() >= first;
+        let is_next_message = is_next_read && self.cache.first_ready() >= first;
+        let need = self.need();
+        let paid_for = if borrowing::reserve_rest(&mut self.account, &need, &messages) {
+            &messages[..]
+        } else {
+            &messages[..reading::unpaid_messages(&need, is_next_message)]
+        };
+        let fit = borrowing::charge_page(&mut self.account, &need, paid_for);
+
+        let first_left_out = messages.get(fit.messages).copied();
+        let refused = if fit.messages == 0 && is_next_read { first_left_out } else { None };
+        self.reader.note_page(page, refused);
+        messages.truncate(fit.messages);
+
+        // The read has dealt with all sequences before this one. An empty page says that the range has no messages.
+        let end = match (first_left_out, page.last()) {
+            (Some(left_out), _) => left_out.sequence,
+            (None, Some(last_read)) => last_read.sequence + 1,
+            (None, None) => last + 1,
+        };
+        if is_for_evicted {
+            self.cache.restore(&messages);
+            self.cache.forget_evicted(first, end);
+            return Ok(messages);
+        }
+        if let Err(error) = self.cache.insert_page(&messages) {
+            self.account.release_to_reserved(fit.bytes);
             return Err(error);
         }
-        // Consumers that return may need the room that they have left. A queue that waits gets it in its turn.
-        if let Some(lender) = self.account.lender.as_ref().filter(|_| !self.has_request()) {
-            self.account.claim.add(lender.take_abandoned());
-        }
-        match self.claim_or_wait()? {
-            None => self.start_read(range, wanted)?,
-            // Later messages must not keep the memory that the next ones need.
-            Some(_) if self.can_evict() => {
-                let needed = self.sizes.map_or(u64::MAX, |sizes| sizes.of(range.count));
-                let freed = self.evict_newest(needed.min(self.options.page_bytes).max(1), 0);
-                self.account.release_to_claim(freed);
-            }
-            wait => return Ok(wait),
-        }
-        Ok(None)
+        self.backlog.remove_loaded(end, messages.len());
+        Ok(messages)
     }
 }

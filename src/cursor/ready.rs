@@ -19,7 +19,7 @@ use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, replace, take};
 use std::pin::Pin;
 
-type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
+pub(super) type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
 
 #[derive(Default)]
 pub(super) struct Notifier {
@@ -40,6 +40,12 @@ struct Calls {
     /// Whether it is on the list of some thread, and the next one there.
     is_deferred: bool,
     next: Option<Shared<Notifier>>,
+}
+
+impl Calls {
+    fn has_listener(&self) -> bool {
+        self.callback.is_some() || self.futures.iter().any(|future| !future.is_canceled())
+    }
 }
 
 /// The state of a thread. It has no destructor, so it can be used while the thread ends.
@@ -115,7 +121,7 @@ impl Shared<Notifier> {
     /// Calls the callback if a pull is waiting.
     pub(super) fn notify(&self) {
         let mut calls = lock(&self.calls);
-        if calls.callback.is_none() && calls.futures.iter().all(oneshot::Sender::is_canceled) {
+        if !calls.has_listener() {
             // Nobody listens, so the wait goes on for a later callback or future.
             let _dropped_after_the_lock = take(&mut calls.futures);
             return drop(calls);
@@ -137,6 +143,10 @@ impl Notifier {
     #[inline]
     pub fn is_waiting(&self) -> bool {
         self.is_waiting.load(Relaxed)
+    }
+
+    pub fn has_listener(&self) -> bool {
+        lock(&self.calls).has_listener()
     }
 
     pub fn set_waiting(&self, is_waiting: bool) {

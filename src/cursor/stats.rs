@@ -1,6 +1,6 @@
 //! What a cursor tells an operator.
 
-use super::queue::State::{Evicted, Held, Ready};
+use super::store::END;
 use super::{Cursor, Store, Wait};
 use std::ops::RangeInclusive;
 
@@ -45,26 +45,63 @@ impl<S: Store> Cursor<S> {
     /// Returns the statistics.
     #[inline]
     pub fn stats(&self) -> Stats {
+        let reads = self.reader.totals();
         Stats {
-            in_memory: self.memory.len(Ready) as u64,
-            held: self.memory.len(Held) as u64,
-            bytes: self.account.charged,
-            ..self.stats
+            in_memory: self.cache.ready_count() as u64,
+            held: self.cache.in_flight_count() as u64,
+            bytes: self.account.charged_bytes(),
+            not_kept: self.backlog.not_cached(),
+            loaded: reads.loaded,
+            fetches: reads.fetches,
+            failed_fetches: reads.failed_fetches,
         }
     }
 
     /// Returns the statistics, and why the queue stands still.
     pub fn detailed_stats(&self) -> DetailedStats {
-        let first = self.first_stored().min(self.memory.first_from(0, Evicted));
-        let last_evicted = self.memory.last_before(u64::MAX, Evicted).map(|message| message.sequence);
-        let last = self.stored.last().map(|stored| stored.last).max(last_evicted);
+        let first_stored = self.backlog.first_sequence().min(self.cache.first_evicted());
+        let last_stored = self.backlog.last_sequence().max(self.cache.last_evicted());
+        let oldest_uncommitted = self.uncommitted.first_sequence();
         DetailedStats {
             totals: self.stats(),
-            evicted: self.evicted,
-            only_stored: last.map(|last| first..=last),
-            pending_read: self.read.as_ref().map(|read| read.fetch.first),
-            oldest_open_write: self.open_writes.front().map(|write| write.sequence),
-            last_wait: self.last_wait,
+            evicted: self.cache.evictions(),
+            only_stored: last_stored.map(|last| first_stored..=last),
+            pending_read: self.reader.current().map(|fetch| fetch.first),
+            oldest_open_write: (oldest_uncommitted != END).then_some(oldest_uncommitted),
+            last_wait: self.waiter.reason(),
         }
+    }
+}
+
+/// The statistics that nearly each call changes. The C functions copy them after each call, for other threads to read.
+#[cfg(all(feature = "capi", not(loom)))]
+pub(crate) struct Snapshot {
+    pub in_memory: u64,
+    pub held: u64,
+    pub bytes: u64,
+    /// `u64::MAX`: none.
+    pub oldest_open_write: u64,
+    pub last_wait: Option<Wait>,
+}
+
+#[cfg(all(feature = "capi", not(loom)))]
+impl<S: Store> Cursor<S> {
+    #[inline(always)]
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        let Stats { in_memory, held, bytes, .. } = self.stats();
+        Snapshot {
+            in_memory,
+            held,
+            bytes,
+            oldest_open_write: self.uncommitted.first_sequence(),
+            last_wait: self.waiter.reason(),
+        }
+    }
+
+    /// Rises whenever a statistic changes that is not in the [`Snapshot`], so that the others need not be copied after each call.
+    /// Each type counts its own changes. Debug builds of the C functions check that none is missed.
+    #[inline(always)]
+    pub(crate) fn paging_revision(&self) -> u64 {
+        self.cache.revision() + self.backlog.revision() + self.reader.revision()
     }
 }

@@ -2,6 +2,9 @@
 
 use crate::error::{Error, Result};
 
+/// Above all sequences. It stands for "none" where the lowest of several sequences counts.
+pub(super) const END: u64 = u64::MAX;
+
 /// A message, as the cursor knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[repr(C)]
@@ -31,7 +34,7 @@ pub struct Fetch {
 /// long, and it is not what a stray -1 becomes.
 pub const FETCH_STARTED: usize = 0x7163_0000;
 
-/// Where the host keeps its messages. Its functions must not call the cursor.
+/// Where the host keeps its messages. Its functions must not call the cursor. After a panic of `discard`, drop the cursor.
 pub trait Store {
     /// Writes the first messages of a range to the beginning of `page`, in order, and returns their number. It may return
     /// fewer than there are, but it must not leave one out; 0 means that the range is empty. Messages with an open write
@@ -46,7 +49,7 @@ pub trait Store {
 }
 
 /// Checks a page, of which the store says that it has `count` messages.
-pub(super) fn check(fetch: &Fetch, max_messages: usize, count: usize, page: &[Message]) -> Result<()> {
+pub(super) fn check_page(fetch: &Fetch, max_messages: usize, count: usize, page: &[Message]) -> Result<()> {
     let bytes: u64 = page.iter().map(|message| u64::from(message.size_bytes)).sum();
     if count > max_messages {
         Err(Error::BadPage("more messages than were asked for"))

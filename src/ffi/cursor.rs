@@ -266,8 +266,8 @@ pub unsafe extern "C" fn qc_cursor_push_reserved(
                 Output::new("kept", kept)?,
             )
         };
-        cursor.check_reserved(&message, &usage.0, reserved_bytes)?;
-        Ok(kept.write(cursor.add(message, open != 0, true)?.into()))
+        let is_kept = cursor.push_reserved_bytes(message, &usage.0, reserved_bytes, open != 0)?;
+        Ok(kept.write(is_kept.into()))
     };
     // SAFETY: as the caller promises.
     unsafe { change(cursor, push) }

@@ -1,64 +1,90 @@
 //! The statistics of a `qc_cursor`, where any thread can read them. Each call that changes the cursor updates them.
 
 use super::cursor::{qc_cursor_stats, qc_store, qc_wait};
-use crate::cursor::{Cursor, Stats};
+use crate::cursor::Cursor;
 use crate::sync::{AtomicU64, Ordering::Relaxed};
 
 #[derive(Default)]
 pub(super) struct Published {
-    memory: [AtomicU64; 5],
-    /// Most calls leave these as they are.
-    paging: [AtomicU64; 8],
-    paging_changes: AtomicU64,
+    in_memory: AtomicU64,
+    held: AtomicU64,
+    bytes: AtomicU64,
+    /// `u64::MAX`: none.
+    oldest_open_write: AtomicU64,
+    last_wait: AtomicU64,
+    /// Most calls leave the numbers below as they are. They are those of this revision of the cursor.
+    paging_revision: AtomicU64,
+    not_kept: AtomicU64,
+    loaded: AtomicU64,
+    fetches: AtomicU64,
+    failed_fetches: AtomicU64,
+    evicted: AtomicU64,
+    first_stored: AtomicU64,
+    last_stored: AtomicU64,
+    pending_read: AtomicU64,
 }
 
 impl Published {
     #[inline(always)]
     pub fn update(&self, cursor: &Cursor<qc_store>) {
-        let Stats { in_memory, held, bytes, .. } = cursor.stats();
-        let last_wait = cursor.last_wait.map_or(qc_wait::QC_WAIT_NONE, qc_wait::from);
-        store(&self.memory, [in_memory, held, bytes, cursor.first_open(), last_wait as u64]);
-        if cursor.paging_changes != self.paging_changes.load(Relaxed) {
+        let snapshot = cursor.snapshot();
+        self.in_memory.store(snapshot.in_memory, Relaxed);
+        self.held.store(snapshot.held, Relaxed);
+        self.bytes.store(snapshot.bytes, Relaxed);
+        self.oldest_open_write.store(snapshot.oldest_open_write, Relaxed);
+        self.last_wait.store(snapshot.last_wait.map_or(qc_wait::QC_WAIT_NONE, qc_wait::from) as u64, Relaxed);
+        if cursor.paging_revision() != self.paging_revision.load(Relaxed) {
             self.update_paging(cursor);
+        }
+        if cfg!(debug_assertions) {
+            for (published, actual) in self.paging(cursor) {
+                assert_eq!(published.load(Relaxed), actual, "a statistic has changed without a new revision");
+            }
         }
     }
 
     #[inline(never)]
     fn update_paging(&self, cursor: &Cursor<qc_store>) {
+        for (published, actual) in self.paging(cursor) {
+            published.store(actual, Relaxed);
+        }
+        self.paging_revision.store(cursor.paging_revision(), Relaxed);
+    }
+
+    /// Each statistic that is not in the snapshot, with its present value.
+    #[inline(always)]
+    fn paging(&self, cursor: &Cursor<qc_store>) -> [(&AtomicU64, u64); 8] {
         let stats = cursor.detailed_stats();
-        let Stats { not_kept, loaded, fetches, failed_fetches, .. } = stats.totals;
-        let (first, last) = stats.only_stored.unwrap_or(0..=0).into_inner();
-        let read = stats.pending_read.unwrap_or(0);
-        store(&self.paging, [not_kept, loaded, fetches, failed_fetches, stats.evicted, first, last, read]);
-        self.paging_changes.store(cursor.paging_changes, Relaxed);
+        let (first_stored, last_stored) = stats.only_stored.unwrap_or(0..=0).into_inner();
+        [
+            (&self.not_kept, stats.totals.not_kept),
+            (&self.loaded, stats.totals.loaded),
+            (&self.fetches, stats.totals.fetches),
+            (&self.failed_fetches, stats.totals.failed_fetches),
+            (&self.evicted, stats.evicted),
+            (&self.first_stored, first_stored),
+            (&self.last_stored, last_stored),
+            (&self.pending_read, stats.pending_read.unwrap_or(0)),
+        ]
     }
 
     pub fn read(&self) -> qc_cursor_stats {
-        let load = |cell: &AtomicU64| cell.load(Relaxed);
-        let [in_memory, held, bytes, first_open, last_wait] = self.memory.each_ref().map(load);
-        let [not_kept, loaded, fetches, failed_fetches, evicted, first_stored, last_stored, pending_read] =
-            self.paging.each_ref().map(load);
-        let oldest_open_write = if first_open == u64::MAX { 0 } else { first_open };
+        let oldest_open_write = self.oldest_open_write.load(Relaxed);
         qc_cursor_stats {
             struct_size: 0,
-            in_memory,
-            held,
-            bytes,
-            not_kept,
-            loaded,
-            fetches,
-            failed_fetches,
-            evicted,
-            first_stored,
-            last_stored,
-            pending_read,
-            oldest_open_write,
-            last_wait,
+            in_memory: self.in_memory.load(Relaxed),
+            held: self.held.load(Relaxed),
+            bytes: self.bytes.load(Relaxed),
+            not_kept: self.not_kept.load(Relaxed),
+            loaded: self.loaded.load(Relaxed),
+            fetches: self.fetches.load(Relaxed),
+            failed_fetches: self.failed_fetches.load(Relaxed),
+            evicted: self.evicted.load(Relaxed),
+            first_stored: self.first_stored.load(Relaxed),
+            last_stored: self.last_stored.load(Relaxed),
+            pending_read: self.pending_read.load(Relaxed),
+            oldest_open_write: if oldest_open_write == u64::MAX { 0 } else { oldest_open_write },
+            last_wait: self.last_wait.load(Relaxed),
         }
     }
-}
-
-#[inline(always)]
-fn store<const N: usize>(cells: &[AtomicU64; N], numbers: [u64; N]) {
-    cells.iter().zip(numbers).for_each(|(cell, number)| cell.store(number, Relaxed));
 }

@@ -1,17 +1,17 @@
-//! Room that a pull no longer needs, and that others wait for.
+//! Reserved bytes that a pull no longer needs, and that others wait for.
 //!
-//! To give it back would run their callbacks, which a pull must not do. So the pull *abandons* it at the queue's parent. The
-//! next other call of a cursor with that parent gives it back, and so does a `tick` at any tracker with the same root. A tick
-//! only goes up, so the root has a list of the trackers below it that may have abandoned room.
+//! To give them back would run their callbacks, which a pull must not do without a hard limit. So the pull *abandons* them at
+//! the queue's parent. The next other call of a cursor with that parent gives them back, and so does a `tick` at any tracker
+//! with the same root. A tick only goes up, so the root has a list of the trackers below it that may have abandoned bytes.
 //!
 //! # Invariants
-//! 1. A tracker with abandoned room is the root, or is on its list, or a thread is about to list it or to take the room.
+//! 1. A tracker with abandoned bytes is the root, or is on its list, or a thread is about to list it or to take the bytes.
 //! 2. A tracker is on the list only while one of its children has a cursor. So the list keeps nothing alive that the host has
 //!    destroyed, and a visit may begin under the lock of the list.
 //! 3. The lock of the list comes before that of a link. No other lock is held with them.
 
 use super::counter::Service;
-use super::cursors::{Claim, Lender, Source};
+use super::cursors::{Lender, PerSource, Reservations, Source};
 use super::tracker::Usage;
 use super::waiting::keys::QUEUED;
 use crate::memory::Shared;
@@ -20,8 +20,7 @@ use crate::sync::{self, AtomicU64, Mutex, Ordering::*};
 /// What the cursors of one tracker's children have abandoned.
 #[derive(Default)]
 pub(super) struct Abandoned {
-    /// The bytes at each [`Source`].
-    bytes: [AtomicU64; 3],
+    bytes: PerSource<AtomicU64>,
     /// At the root: the first tracker on the list.
     list: Mutex<Option<Lender>>,
     link: Mutex<Link>,
@@ -35,16 +34,17 @@ struct Link {
 }
 
 impl Lender {
-    /// Gives room back without running a callback: if somebody waits for it, `return_abandoned` or a tick has to follow.
-    pub fn abandon(&self, claim: Claim) {
-        for source in Source::ALL.into_iter().filter(|source| claim[*source] > 0) {
+    /// Gives bytes back without running a callback: if somebody waits for them, `return_abandoned` or a tick has to follow.
+    /// Only a request that another thread makes at this moment can get its callback here.
+    pub fn abandon(&self, reserved: Reservations) {
+        for source in Source::ALL.into_iter().filter(|source| reserved[*source] > 0) {
             let tracker = self.tracker(source);
             if tracker.path().any(|level| level.lock().waiters.has(QUEUED)) {
                 // The bytes first. Otherwise a tick on another thread could take this tracker off the list and miss them.
-                self.abandoned().bytes[source as usize].fetch_add(claim[source], Release);
+                self.abandoned().bytes[source].fetch_add(reserved[source], Release);
                 self.join_list();
             } else {
-                tracker.change(-(claim[source] as i64));
+                tracker.change(-(reserved[source] as i64));
             }
         }
     }
@@ -56,12 +56,12 @@ impl Lender {
         }
     }
 
-    /// The abandoned room, which is the caller's now.
-    pub fn take_abandoned(&self) -> Claim {
+    /// The abandoned bytes, which are the caller's now.
+    pub fn take_abandoned(&self) -> Reservations {
         if !self.has_abandoned() {
-            return Claim::default();
+            return Reservations::default();
         }
-        Claim::from(self.abandoned().bytes.each_ref().map(|bytes| bytes.swap(0, Acquire)))
+        self.abandoned().bytes.map(|bytes| bytes.swap(0, Acquire))
     }
 
     /// A cursor is dropped. It may be the last one with this parent, so the parent has to leave the list.
@@ -77,7 +77,7 @@ impl Lender {
         }
     }
 
-    /// Gives back the room of all trackers on the list. Only a root has any.
+    /// Gives back the bytes of all trackers on the list. Only a root has any.
     pub(super) fn return_abandoned_below(&self) {
         let root = self.tracker(Source::Free);
         loop {
@@ -88,21 +88,21 @@ impl Lender {
             let visited = root.enter(Some(first.tracker(Source::Free)));
             drop(list);
             // Each level is served on the way up, whatever the subtraction reports.
-            _ = root.work_below(visited, move || ((), first.subtract_abandoned()), serve_with_budget);
-            _ = serve_with_budget(root);
+            _ = root.work_below(visited, move || ((), first.subtract_abandoned()), serve_with_pool);
+            _ = serve_with_pool(root);
         }
     }
 
     #[inline]
     fn has_abandoned(&self) -> bool {
-        !Claim::from(self.abandoned().bytes.each_ref().map(|bytes| bytes.load(Relaxed))).is_empty()
+        !self.abandoned().bytes.map(|bytes| bytes.load(Relaxed)).is_empty()
     }
 
     /// Like `return_abandoned`, but leaves the callbacks to the caller.
     fn subtract_abandoned(&self) -> Service {
-        let (room, mut service) = (self.take_abandoned(), Service::NotNeeded);
-        for source in Source::ALL.into_iter().filter(|source| room[*source] > 0) {
-            service |= self.tracker(source).add(-(room[source] as i64));
+        let (taken, mut service) = (self.take_abandoned(), Service::NotNeeded);
+        for source in Source::ALL.into_iter().filter(|source| taken[*source] > 0) {
+            service |= self.tracker(source).add(-(taken[source] as i64));
         }
         service
     }
@@ -123,9 +123,9 @@ impl Lender {
 }
 
 /// Serves one level at each [`Source`].
-fn serve_with_budget(level: &Shared<Usage>) -> Service {
+fn serve_with_pool(level: &Shared<Usage>) -> Service {
     let mut service = level.serve_level();
-    for tracker in level.cursors.budget_trackers() {
+    for tracker in level.cursors.pool_trackers() {
         service |= tracker.serve_level();
     }
     service

@@ -1,11 +1,21 @@
-//! All that only cursors use. Those below a tracker share a *budget* of a tenth of its limit, which they may borrow when memory
-//! is short.
+//! All that only cursors use. The cursors below a tracker share its *reserve pool*: bytes on top of its limit, which they may
+//! borrow when memory is short. The manual and released names call it the *budget*. `cursor/borrowing.rs` follows one queue
+//! through a full broker, and so through this file.
 //!
-//! A borrowed byte counts at the cursor's own tracker and in the budget of each parent, but not against a parent's limit.
+//! A borrowed byte counts at the cursor's own tracker and in the pool of each parent, but not against a parent's limit.
+//!
+//! A pool is two more trackers, which the host never sees. So a cursor waits for it like any request, with the same queues,
+//! callbacks and fairness. Each has the same tracker of the parent's pool as its parent:
+//! ```text
+//!   Source::Free        Source::Pool             Source::Turn
+//!   broker, 100 MiB     its `lent`, 10 MiB       its `lent_in_turns`, 5 MiB
+//!     tenant, 40 MiB      its `lent`, 4 MiB        its `lent_in_turns`, 2 MiB
+//!       queue
+//! ```
 //!
 //! # Invariants
-//! 1. `loans` is at least what cursors have borrowed, apart from the one message that a cursor may load without room.
-//! 2. Each byte of a [`Claim`] has one owner, a cursor or `Budget::abandoned`. Only the owner gives it back.
+//! 1. `Pool::lent` counts at least what cursors have borrowed, apart from the one message that a cursor may overdraw.
+//! 2. Each byte of [`Reservations`] has one owner: a cursor, or the [`Abandoned`] bytes of a pool. Only the owner gives it back.
 
 use super::abandoned::Abandoned;
 use super::charge::Charge;
@@ -17,15 +27,16 @@ use crate::memory::Shared;
 use crate::sync::{self, AtomicI64, AtomicU32, OnceLock, Ordering::*};
 use std::ops::{Index, IndexMut};
 
-/// Cursors may borrow 1/10 of the limit.
-pub(crate) const BUDGETS: u64 = 10;
+/// The pool is this part of the limit, and the FIFO half this part of the pool. `cursor/policy/thresholds.rs` has the reasons.
+pub(crate) const POOL_DIVISOR: u64 = 10;
+pub(crate) const FIFO_HALF_DIVISOR: u64 = 2;
 
 /// What a tracker knows of the cursors below it.
 #[derive(Default)]
 pub(crate) struct Cursors {
     pub number: AtomicU32,
     limit_changes: AtomicU32,
-    budget: OnceLock<Shared<Budget>>,
+    pool: OnceLock<Shared<Pool>>,
 }
 
 impl Cursors {
@@ -33,167 +44,203 @@ impl Cursors {
         self.limit_changes.fetch_add(1, Release);
     }
 
-    pub(super) fn budget_trackers(&self) -> impl Iterator<Item = &Shared<Usage>> {
-        self.budget.get().into_iter().flat_map(|budget| [&budget.loans, &budget.first_half])
+    pub(super) fn pool_trackers(&self) -> impl Iterator<Item = &Shared<Usage>> {
+        self.pool.get().into_iter().flat_map(|pool| [&pool.lent, &pool.lent_in_turns])
     }
 }
 
-struct Budget {
-    /// Its limit is the budget, and its parent the same tracker of the parent's budget.
-    loans: Shared<Usage>,
-    /// The same for half of the budget. Cursors that borrow little may use the rest, and are not counted here then: their
-    /// traffic would keep the budget more than half full for ever, and starve a batch that waits for its turn.
-    first_half: Shared<Usage>,
-    /// The borrowed messages in memory.
+struct Pool {
+    /// Counts all that is borrowed or reserved. Its limit is the size of the pool.
+    lent: Shared<Usage>,
+    /// Counts the part of that which queues have got on their turn. Its limit is the FIFO half. Queues that borrow out of turn
+    /// are not counted here: their traffic would keep it full for ever, and starve a batch that waits for its turn.
+    lent_in_turns: Shared<Usage>,
+    /// The borrowed messages in memory, for the statistics.
     borrowed: AtomicI64,
     abandoned: Abandoned,
 }
 
-/// Where a cursor reserves room.
+/// Where a cursor reserves bytes.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Source {
-    /// The free memory of the parent.
+    /// The free bytes of the parent.
     Free,
-    /// The budget.
-    Loan,
-    /// A turn. It is no room by itself: it lets the cursor take a `Loan`, however much its consumers hold.
-    FirstHalf,
+    /// The reserve pool.
+    Pool,
+    /// The FIFO half. Its bytes hold no message: they let the cursor take those of the `Pool`, however much is in flight.
+    Turn,
 }
 
 impl Source {
-    pub const ALL: [Source; 3] = [Source::Free, Source::Loan, Source::FirstHalf];
+    pub const ALL: [Source; 3] = [Source::Free, Source::Pool, Source::Turn];
 }
 
-/// Bytes that are reserved at each source.
-#[derive(Clone, Copy, Default, PartialEq)]
-pub(crate) struct Claim([u64; 3]);
+/// One value for each [`Source`].
+#[derive(Clone, Copy, Default, PartialEq, Debug)]
+pub(crate) struct PerSource<T> {
+    pub free: T,
+    pub pool: T,
+    pub turn: T,
+}
 
-impl Claim {
-    /// A loan, all of which counts in the first half.
-    pub fn loan(bytes: u64) -> Claim {
-        Claim([0, bytes, bytes])
+impl<T> PerSource<T> {
+    #[inline(always)]
+    pub fn map<U>(&self, mut convert: impl FnMut(&T) -> U) -> PerSource<U> {
+        PerSource { free: convert(&self.free), pool: convert(&self.pool), turn: convert(&self.turn) }
     }
+}
 
-    /// The room that it has for messages.
+impl<T> Index<Source> for PerSource<T> {
+    type Output = T;
+
+    #[inline(always)]
+    fn index(&self, source: Source) -> &T {
+        match source {
+            Source::Free => &self.free,
+            Source::Pool => &self.pool,
+            Source::Turn => &self.turn,
+        }
+    }
+}
+
+impl<T> IndexMut<Source> for PerSource<T> {
+    #[inline(always)]
+    fn index_mut(&mut self, source: Source) -> &mut T {
+        match source {
+            Source::Free => &mut self.free,
+            Source::Pool => &mut self.pool,
+            Source::Turn => &mut self.turn,
+        }
+    }
+}
+
+/// The bytes that are reserved at each source.
+pub(crate) type Reservations = PerSource<u64>;
+
+impl Reservations {
+    /// The bytes that can hold messages.
     pub fn bytes(self) -> u64 {
-        self[Source::Free] + self[Source::Loan]
+        self.free + self.pool
     }
 
     #[inline]
     pub fn is_empty(self) -> bool {
-        self.0[0] | self.0[1] | self.0[2] == 0
+        self.free | self.pool | self.turn == 0
     }
 
-    pub fn add(&mut self, other: Claim) {
-        Source::ALL.into_iter().for_each(|source| self[source] += other[source]);
+    pub fn add(&mut self, other: Reservations) {
+        self.free += other.free;
+        self.pool += other.pool;
+        self.turn += other.turn;
+    }
+
+    /// What it has more than the other one, at each source.
+    pub fn without(mut self, other: Reservations) -> Reservations {
+        self.take(other);
+        self
+    }
+
+    /// Takes out so many bytes of the pool. Those that count in the FIFO half go first.
+    pub fn take_borrowed(&mut self, bytes: u64) -> Reservations {
+        self.take(Reservations { free: 0, pool: bytes, turn: bytes })
     }
 
     /// Takes out so many bytes of each source, or all that there are.
-    pub fn take(&mut self, most: Claim) -> Claim {
-        let taken = Claim(Source::ALL.map(|source| self[source].min(most[source])));
-        Source::ALL.into_iter().for_each(|source| self[source] -= taken[source]);
+    pub fn take(&mut self, most: Reservations) -> Reservations {
+        let taken = Reservations {
+            free: self.free.min(most.free),
+            pool: self.pool.min(most.pool),
+            turn: self.turn.min(most.turn),
+        };
+        self.free -= taken.free;
+        self.pool -= taken.pool;
+        self.turn -= taken.turn;
         taken
     }
 }
 
-impl From<[u64; 3]> for Claim {
-    #[inline]
-    fn from(bytes: [u64; 3]) -> Claim {
-        Claim(bytes)
-    }
-}
-
-impl Index<Source> for Claim {
-    type Output = u64;
-
-    fn index(&self, source: Source) -> &u64 {
-        &self.0[source as usize]
-    }
-}
-
-impl IndexMut<Source> for Claim {
-    fn index_mut(&mut self, source: Source) -> &mut u64 {
-        &mut self.0[source as usize]
-    }
-}
-
-/// A tracker with its budget, as the cursors of its children see it.
+/// A tracker with its pool, as the cursors of its children see it.
 #[derive(Clone)]
 pub(crate) struct Lender {
     parent: Shared<Usage>,
-    budget: Shared<Budget>,
+    pool: Shared<Pool>,
 }
 
 impl Lender {
-    /// Creates the budgets of this tracker and its parents, unless they exist.
+    /// Creates the pools of this tracker and its parents, unless they exist.
     pub fn new(parent: &Shared<Usage>) -> Result<Lender> {
-        // From the root down, since each budget needs the one above it.
-        while parent.budget().is_none() {
-            parent.path().take_while(|level| level.budget().is_none()).last().map_or(Ok(()), add_budget)?;
+        // From the root down, since each pool needs the one above it.
+        while parent.pool().is_none() {
+            if let Some(highest) = parent.path().take_while(|level| level.pool().is_none()).last() {
+                add_pool(highest)?;
+            }
         }
         Lender::of(parent).ok_or(crate::Error::Internal)
     }
 
     /// `None`: there has never been a cursor below this tracker.
     pub(super) fn of(parent: &Shared<Usage>) -> Option<Lender> {
-        Some(Lender { parent: parent.clone(), budget: parent.budget()?.clone() })
+        Some(Lender { parent: parent.clone(), pool: parent.pool()?.clone() })
     }
 
     pub fn tracker(&self, source: Source) -> &Shared<Usage> {
         match source {
             Source::Free => &self.parent,
-            Source::Loan => &self.budget.loans,
-            Source::FirstHalf => &self.budget.first_half,
+            Source::Pool => &self.pool.lent,
+            Source::Turn => &self.pool.lent_in_turns,
         }
     }
 
     /// Borrowed messages have entered or left memory.
     pub fn count_borrowed(&self, change: i64) {
-        for budget in self.parent.path().filter_map(|level| level.budget()) {
-            budget.borrowed.fetch_add(change, Relaxed);
+        for pool in self.parent.path().filter_map(|level| level.pool()) {
+            pool.borrowed.fetch_add(change, Relaxed);
         }
     }
 
+    /// Gives bytes back, and runs the callbacks of those who get them.
     #[inline(never)]
-    pub fn give_back(&self, claim: Claim) {
-        for source in Source::ALL.into_iter().filter(|source| claim[*source] > 0) {
-            self.tracker(source).change(-(claim[source] as i64));
+    pub fn give_back(&self, reserved: Reservations) {
+        for source in Source::ALL {
+            if reserved[source] > 0 {
+                self.tracker(source).change(-(reserved[source] as i64));
+            }
         }
     }
 
     #[inline]
     pub(super) fn abandoned(&self) -> &Abandoned {
-        &self.budget.abandoned
+        &self.pool.abandoned
     }
 }
 
-fn add_budget(level: &Shared<Usage>) -> Result<()> {
-    let (above, heap) = (level.parent.as_ref().and_then(|parent| parent.budget()), level.heap());
+fn add_pool(level: &Shared<Usage>) -> Result<()> {
+    let (above, heap) = (level.parent.as_ref().and_then(|parent| parent.pool()), level.heap());
     let tracker =
         |parent: Option<&Shared<Usage>>| Shared::new(Usage::with(NEVER, 1, parent.cloned(), heap), heap);
-    let budget = Budget {
-        loans: tracker(above.map(|above| &above.loans))?,
-        first_half: tracker(above.map(|above| &above.first_half))?,
+    let pool = Pool {
+        lent: tracker(above.map(|above| &above.lent))?,
+        lent_in_turns: tracker(above.map(|above| &above.lent_in_turns))?,
         borrowed: AtomicI64::new(0),
         abandoned: Abandoned::default(),
     };
     // Before another thread's cursor can find it, and borrow without a limit.
-    budget.follow(level);
-    _ = level.cursors.budget.set(Shared::new(budget, heap)?);
+    pool.follow(level);
+    _ = level.cursors.pool.set(Shared::new(pool, heap)?);
     // Again: a `set_limit` on another thread may not have seen it.
-    level.update_budget();
+    level.update_pool();
     Ok(())
 }
 
-impl Budget {
+impl Pool {
     /// Takes its limits and its stall timeout from its owner, also if other threads change those meanwhile.
     fn follow(&self, owner: &Usage) {
         loop {
             let (limit, timeout) = (owner.counter.limit(), owner.lock().waiters.fairness.stall_timeout);
-            self.loans.lock().waiters.fairness.stall_timeout = timeout;
-            let part = |parts: u64| if limit == NEVER { NEVER } else { (limit / parts as i64).max(1) };
-            self.loans.change_limit(part(BUDGETS));
-            self.first_half.change_limit(part(2 * BUDGETS));
+            self.lent.lock().waiters.fairness.stall_timeout = timeout;
+            let part = |divisor: u64| if limit == NEVER { NEVER } else { (limit / divisor as i64).max(1) };
+            self.lent.change_limit(part(POOL_DIVISOR));
+            self.lent_in_turns.change_limit(part(POOL_DIVISOR * FIFO_HALF_DIVISOR));
             if owner.counter.limit() == limit && owner.lock().waiters.fairness.stall_timeout == timeout {
                 return;
             }
@@ -202,14 +249,14 @@ impl Budget {
 }
 
 impl Usage {
-    fn budget(&self) -> Option<&Shared<Budget>> {
-        self.cursors.budget.get()
+    fn pool(&self) -> Option<&Shared<Pool>> {
+        self.cursors.pool.get()
     }
 
     /// The limit or the stall timeout has changed.
-    pub(super) fn update_budget(&self) {
-        if let Some(budget) = self.budget() {
-            budget.follow(self);
+    pub(super) fn update_pool(&self) {
+        if let Some(pool) = self.pool() {
+            pool.follow(self);
         }
     }
 
@@ -220,7 +267,7 @@ impl Usage {
 
     /// What the cursors of children have borrowed.
     pub(super) fn borrowed(&self) -> i64 {
-        self.budget().map_or(0, |budget| budget.borrowed.load(Relaxed))
+        self.pool().map_or(0, |pool| pool.borrowed.load(Relaxed))
     }
 
     /// The bytes that count against the limit. This may take the lock of the counter.
@@ -230,7 +277,7 @@ impl Usage {
 }
 
 impl Shared<Usage> {
-    /// Counts a change at this level alone.
+    /// Counts a change at this level alone. The parents of a queue count a page when it is reserved, and the queue when it arrives.
     pub(crate) fn change_here(&self, bytes: i64) {
         self.serve(self.counter.add(bytes, sync::processor()));
     }
@@ -242,15 +289,15 @@ impl Shared<Usage> {
         matches!(charge, Charge::Counted)
     }
 
-    /// The part of `tick` for the budgets of this tracker and its parents, and for all abandoned room below their root.
-    pub(super) fn tick_budgets(&self) {
+    /// The part of `tick` for the pools of this tracker and its parents, and for all abandoned room below their root.
+    pub(super) fn tick_pools(&self) {
         if let Some(root) = self.path().last().and_then(Lender::of) {
             root.return_abandoned_below();
         }
         for lender in self.path().filter_map(Lender::of) {
             lender.return_abandoned();
             // The next round serves the parent.
-            _ = lender.tracker(Source::Loan).tick_level();
+            _ = lender.tracker(Source::Pool).tick_level();
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::usage::counter::percent::{NEVER, first_of};
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Goal {
     /// To add so many bytes on all levels.
     Reserve(i64),

@@ -1,5 +1,5 @@
 //! Finds the next chunk that has an item in some state, without a look at those between. Otherwise a message that is
-//! requeued in front of a million held ones would cost a walk over all of them.
+//! requeued in front of a million that are in flight would cost a walk over all of them.
 //!
 //! There is a bit for each chunk and state, and above those a bit for each word that is not 0.
 

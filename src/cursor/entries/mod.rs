@@ -1,30 +1,40 @@
-//! Messages in memory, by rising sequence. A message stays where it is until it is removed. A bit tells whether consumers
-//! hold it, so a pull or a requeue moves nothing and needs no memory.
+//! Messages by rising sequence, each in one [`State`]. The cache and the uncommitted writes each have such a list.
 //!
-//! Messages are stored in chunks: the queue never copies all of them to grow.
+//! An entry stays where it is until it is removed. A bit tells its state, so a pull or a requeue moves nothing and needs no
+//! memory. Entries are stored in chunks, so the list never copies all of them to grow.
+//!
+//! # Invariants
+//! 1. A chunk spans no *gap*: no range of sequences that `insert_page` may still fill. So a page goes between two chunks.
+//! 2. `index`, `next` and `len` agree with the bits of the chunks.
 
-use super::chunk_index::{ChunkIndex, STATES, below};
-use super::store::Message;
+mod chunk_index;
+#[cfg(all(test, not(loom)))]
+mod tests;
+
+use super::store::{END, Message};
 use crate::error::Result;
 use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
+use chunk_index::{ChunkIndex, STATES, below};
 use std::ops::Range;
 
 /// The most items of a chunk: one for each bit of a `u64`.
 const CHUNK: usize = 64;
+/// See `bytes_if_few`.
+const FEW_CHUNKS: usize = 2;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
     /// Consumers can have it.
     Ready,
-    /// A consumer has it.
-    Held,
+    /// A consumer has it, and has not acknowledged it.
+    InFlight,
     /// Its body is only in the store.
     Evicted,
 }
 use State::*;
 
-pub(super) struct Queue {
+pub(super) struct Entries {
     chunks: Vec<Chunk, Heap>,
     index: ChunkIndex,
     /// The number of empty chunks. They are removed together, when they are the majority.
@@ -38,16 +48,16 @@ pub(super) struct Queue {
 }
 
 struct Chunk {
-    /// The sequence of the first item; `u64::MAX` if the last chunk is empty. It never falls from one chunk to the next.
+    /// The sequence of the first item; [`END`] if the last chunk is empty. It never falls from one chunk to the next.
     first: u64,
     items: Vec<Message, Heap>,
     /// For each state, a bit for each item. An item in none was removed.
     bits: [u64; STATES],
 }
 
-impl Queue {
-    pub fn new(heap: &Heap) -> Queue {
-        Queue {
+impl Entries {
+    pub fn new(heap: &Heap) -> Entries {
+        Entries {
             chunks: Vec::new_in(heap.clone()),
             index: ChunkIndex::new(heap),
             next: 0,
@@ -70,15 +80,31 @@ impl Queue {
         Some(&chunk.items[chunk.bits[Ready as usize].trailing_zeros() as usize])
     }
 
-    /// Whether there is an item with this sequence in this state.
+    /// The bytes of the items in a state, for a check of invariants. `None`: there are too many to add them up in each call.
+    pub fn bytes_if_few(&self, state: State) -> Option<u64> {
+        if self.chunks.len() > FEW_CHUNKS {
+            return None;
+        }
+        let mut bytes = 0;
+        for chunk in &self.chunks {
+            let mut bits = chunk.bits[state as usize];
+            while bits != 0 {
+                bytes += u64::from(chunk.items[bits.trailing_zeros() as usize].size_bytes);
+                bits &= bits - 1;
+            }
+        }
+        Some(bytes)
+    }
+
+    /// Whether there is an item with this sequence in this state. It is `&mut` because it notes where it has searched.
     pub fn contains(&mut self, sequence: u64, state: State) -> bool {
         self.find(sequence, state).is_some()
     }
 
-    /// The first sequence from `start` on whose item is in this state, or `u64::MAX`.
+    /// The first sequence from `start` on whose item is in this state, or [`END`].
     #[inline]
     pub fn first_from(&self, start: u64, state: State) -> u64 {
-        if self.len(state) == 0 { u64::MAX } else { self.search_from(start, state) }
+        if self.len(state) == 0 { END } else { self.search_from(start, state) }
     }
 
     #[inline(never)]
@@ -89,7 +115,7 @@ impl Queue {
             chunk.items.get((chunk.bits[state as usize] & mask).trailing_zeros() as usize)
         };
         let item = first(at, !before).or_else(|| first(self.index.first_from(at + 1, state as usize)?, !0));
-        item.map_or(u64::MAX, |item| item.sequence)
+        item.map_or(END, |item| item.sequence)
     }
 
     /// The last item in this state whose sequence is below `end`.
@@ -97,7 +123,7 @@ impl Queue {
         if self.len(state) == 0 {
             return None;
         }
-        let (at, before) = if end == u64::MAX { (self.chunks.len() - 1, !0) } else { self.split(end) };
+        let (at, before) = if end == END { (self.chunks.len() - 1, !0) } else { self.split(end) };
         let last = |at: usize, mask: u64| {
             let chunk = &self.chunks[at];
             Some(chunk.items[(chunk.bits[state as usize] & mask).checked_ilog2()? as usize])
@@ -173,7 +199,7 @@ impl Queue {
             return None;
         }
         let place = self.chunks[self.next].bits[Ready as usize].trailing_zeros();
-        self.enter(self.next, place as usize, Held);
+        self.enter(self.next, place as usize, InFlight);
         self.leave(self.next, place as usize, Ready);
         Some(item)
     }
@@ -243,7 +269,7 @@ impl Queue {
             }
             self.chunks.pop();
         }
-        *self = Queue::new(self.chunks.allocator());
+        *self = Entries::new(self.chunks.allocator());
     }
 
     /// The chunk of an item in this state, and its place there.
@@ -282,7 +308,7 @@ impl Queue {
     /// Frees a chunk that is empty now. The last one stays, for the next `push`.
     fn free(&mut self, at: usize) {
         if at + 1 == self.chunks.len() {
-            self.chunks[at].first = u64::MAX;
+            self.chunks[at].first = END;
             self.chunks[at].items.clear();
             return;
         }
@@ -305,7 +331,7 @@ impl Queue {
     /// each of them.
     fn merge(&mut self, at: usize) {
         let [one, two] = [&self.chunks[at], &self.chunks[at + 1]];
-        // Consumers hold nothing that comes after a gap, so there is none before `two`.
+        // Nothing after a gap is in flight, so there is none before `two`.
         if two.bits[Ready as usize] | two.bits[Evicted as usize] != 0 || one.len() + two.len() > CHUNK / 2 {
             return;
         }
@@ -313,7 +339,7 @@ impl Queue {
         let Ok(mut merged) = Chunk::new(CHUNK / 2, self.chunks.allocator()) else { return };
         for chunk in [one, two] {
             for (place, item) in chunk.items.iter().enumerate() {
-                let states = [Ready, Held, Evicted].into_iter().filter(|state| chunk.is(place, *state));
+                let states = [Ready, InFlight, Evicted].into_iter().filter(|state| chunk.is(place, *state));
                 states.for_each(|state| merged.push(*item, state));
             }
         }
@@ -329,7 +355,7 @@ impl Chunk {
     fn new(capacity: usize, heap: &Heap) -> Result<Chunk> {
         let mut items = Vec::new_in(heap.clone());
         reserve(&mut items, capacity)?;
-        Ok(Chunk { first: u64::MAX, items, bits: [0; STATES] })
+        Ok(Chunk { first: END, items, bits: [0; STATES] })
     }
 
     /// Whether `push` may add an item. There must be no gap between two items of a chunk.
@@ -356,107 +382,5 @@ impl Chunk {
     /// The number of items that were not removed.
     fn len(&self) -> usize {
         (self.bits[0] | self.bits[1] | self.bits[2]).count_ones() as usize
-    }
-}
-
-#[cfg(all(test, not(loom)))]
-mod tests {
-    use super::*;
-    use std::collections::BTreeSet;
-
-    fn message(sequence: u64) -> Message {
-        Message { sequence, ..Message::default() }
-    }
-
-    #[test]
-    fn does_what_two_sorted_sets_do() {
-        let (mut queue, mut random) = (Queue::new(&Heap::default()), 7_u64);
-        let (mut ready, mut held) = (BTreeSet::new(), BTreeSet::new());
-        // The last item that was pushed, and a gap before it that pages fill.
-        let (mut last, mut gap) = (0, 0..0);
-        for step in 0..400_000 {
-            random = random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-            let number = random >> 33;
-            // An item near a random one, or 0.
-            let pick = |set: &BTreeSet<u64>| set.range(number % (last + 1)..).next().copied().unwrap_or(0);
-            let is_growing = step / 20_000 % 2 == 0;
-            match (random >> 20) % 1_000 {
-                0 => {
-                    let at = number % (last + 1);
-                    assert_eq!(
-                        queue.first_from(at, Ready),
-                        ready.range(at..).next().map_or(u64::MAX, |item| *item)
-                    );
-                    assert_eq!(
-                        queue.last_before(at, Held),
-                        held.range(..at).next_back().copied().map(message)
-                    );
-                }
-                // Consumers hold everything before a gap.
-                1..20 if gap.is_empty() => {
-                    held.append(&mut ready);
-                    while queue.take(u64::MAX).is_some() {}
-                    gap = last + 1..last + 1 + number % 300;
-                    last = gap.end;
-                    queue.reserve(gap.end - 1).expect("memory");
-                    queue.push(message(last));
-                    ready.insert(last);
-                }
-                20..40 if ready.first().is_none_or(|first| *first >= gap.end) => {
-                    let page: std::vec::Vec<_> = gap.by_ref().take(100).map(message).collect();
-                    queue.insert_page(&page).expect("memory");
-                    ready.extend(page.iter().map(|item| item.sequence));
-                }
-                40..500 if is_growing => {
-                    last += 1 + number % 8 / 7;
-                    queue.reserve(if gap.is_empty() { 0 } else { gap.end - 1 }).expect("memory");
-                    queue.push(message(last));
-                    ready.insert(last);
-                }
-                40..700 => {
-                    let end = if gap.is_empty() { u64::MAX } else { gap.start };
-                    let first = ready.first().copied().filter(|first| *first < end);
-                    held.extend(first.and_then(|first| ready.take(&first)));
-                    assert_eq!(queue.take(end), first.map(message));
-                }
-                700..720 => {
-                    let item = held.take(&pick(&held));
-                    ready.extend(item);
-                    assert_eq!(queue.set_state(item.unwrap_or(0), Held, Ready).copied(), item.map(message));
-                }
-                720..730 => {
-                    let item = pick(&ready);
-                    assert_eq!(queue.remove(item, Held), None);
-                    assert_eq!(queue.remove(item, Ready), ready.take(&item).map(message));
-                }
-                _ => {
-                    let item = pick(&held);
-                    assert_eq!(queue.remove(item, Ready), None);
-                    assert_eq!(queue.remove(item, Held), held.take(&item).map(message));
-                }
-            }
-            assert_eq!(queue.front().map(|item| &item.sequence), ready.first());
-            assert_eq!(queue.contains(number % (last + 1), Ready), ready.contains(&(number % (last + 1))));
-            assert_eq!((queue.len(Ready), queue.len(Held)), (ready.len(), held.len()));
-        }
-    }
-
-    #[test]
-    fn a_few_messages_do_not_keep_many_chunks() {
-        let mut queue = Queue::new(&Heap::default());
-        for item in 1..=100_000_u64 {
-            queue.reserve(0).expect("memory");
-            queue.push(message(item));
-            queue.take(u64::MAX);
-            if item > 1_000 && item % 64 != 0 {
-                queue.remove(item - 1_000, Held);
-            }
-        }
-        assert!(
-            queue.chunks.len() < 2 * queue.len(Held) / (CHUNK / 4),
-            "{} {}",
-            queue.chunks.len(),
-            queue.len(Held)
-        );
     }
 }

@@ -1,0 +1,192 @@
+//! The messages that are only in the store, as ranges of sequences. The cursor has no entry for them, so a backlog of any length
+//! takes no memory.
+//!
+//! **The number of these messages is unknown.** Sequences may have gaps, and the host removes messages from its store without a
+//! change here. Each range has only an upper bound. And evicted messages that still have an entry in the cache are only in the
+//! store too, but are in no range.
+//!
+//! There is usually one range, at the end of the queue. While writes or a read are open there can be others, between cached messages.
+
+use super::store::END;
+use crate::error::{Error, Result};
+use crate::memory::{Heap, reserve};
+use allocator_api2::vec::Vec;
+
+/// All messages that the store has from the first to the last sequence.
+#[derive(Clone, Copy)]
+pub(super) struct Range {
+    pub first: u64,
+    pub last: u64,
+    /// It has no more messages than these, and may have none.
+    pub max_messages: u64,
+}
+
+impl Range {
+    /// A range of which nothing else is known.
+    pub fn spanning(first: u64, last: u64) -> Range {
+        Range { first, last, max_messages: last - first + 1 }
+    }
+}
+
+pub(super) struct Backlog {
+    /// In order, and without overlaps.
+    ranges: Vec<Range, Heap>,
+    /// The last sequence of the queue, wherever its message is now; 0: none.
+    newest: u64,
+    /// New messages that did not stay in memory.
+    not_cached: u64,
+    /// See `Cursor::paging_revision`. Only `ranges_mut` changes the ranges, and it counts.
+    revision: u64,
+}
+
+impl Backlog {
+    pub fn new(heap: &Heap) -> Backlog {
+        Backlog { ranges: Vec::new_in(heap.clone()), newest: 0, not_cached: 0, revision: 0 }
+    }
+
+    #[inline]
+    pub fn first_range(&self) -> Option<Range> {
+        self.ranges.first().copied()
+    }
+
+    /// [`END`] if there is no backlog.
+    #[inline]
+    pub fn first_sequence(&self) -> u64 {
+        self.ranges.first().map_or(END, |range| range.first)
+    }
+
+    #[inline]
+    pub fn last_sequence(&self) -> Option<u64> {
+        self.ranges.last().map(|range| range.last)
+    }
+
+    /// Whether the newest message of the queue is in the backlog.
+    #[inline]
+    pub fn has_newest(&self) -> bool {
+        self.last_sequence() == Some(self.newest)
+    }
+
+    pub fn range_count(&self) -> usize {
+        self.ranges.len()
+    }
+
+    /// An upper bound, not a count: see the top of this file.
+    pub fn max_messages(&self) -> u64 {
+        self.ranges.iter().map(|range| range.max_messages).sum()
+    }
+
+    pub fn not_cached(&self) -> u64 {
+        self.not_cached
+    }
+
+    #[cfg(all(feature = "capi", not(loom)))]
+    #[inline]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// The sequence of a new message must be above all others.
+    #[inline]
+    pub fn check_new(&self, argument: &'static str, sequence: u64) -> Result<()> {
+        if sequence > self.newest && sequence < END {
+            return Ok(());
+        }
+        let expected = "above the sequence of the message before, and below 2^64 - 1";
+        Err(Error::Invalid { argument, value: sequence.into(), expected })
+    }
+
+    /// Adds what the store has from before a restart.
+    pub fn open(&mut self, first: u64, last: u64) -> Result<()> {
+        self.check_new("first", first)?;
+        self.check_new("last", last)?;
+        if first > last {
+            return Err(Error::Invalid { argument: "last", value: last.into(), expected: "at least first" });
+        }
+        self.append(Range::spanning(first, last))?;
+        self.newest = last;
+        Ok(())
+    }
+
+    /// A new message does not stay in memory.
+    #[inline(never)]
+    pub fn push(&mut self, sequence: u64) -> Result<()> {
+        if self.has_newest()
+            && let Some(range) = self.ranges_mut().last_mut()
+        {
+            range.last = sequence;
+            range.max_messages += 1;
+        } else {
+            self.append(Range::spanning(sequence, sequence))?;
+        }
+        self.newest = sequence;
+        self.not_cached += 1;
+        Ok(())
+    }
+
+    /// A new message stays in memory. The next one that does not will begin a range of its own.
+    #[inline]
+    pub fn skip(&mut self, sequence: u64) {
+        self.newest = sequence;
+    }
+
+    /// Takes over the whole end of the queue: so many evicted messages from `first` on, and the ranges that begin after
+    /// `last_entry`, which is the last sequence that the cache has to keep. Returns the first sequence of the joined range.
+    pub fn take_over_end(&mut self, first: u64, messages: u64, last_entry: u64) -> Result<u64> {
+        let mut joined = Range { first, last: self.newest, max_messages: messages };
+        let ranges = self.ranges_mut();
+        reserve(ranges, 1)?;
+        let staying = ranges.partition_point(|range| range.first <= last_entry);
+        for range in ranges.drain(staying..) {
+            joined.first = joined.first.min(range.first);
+            joined.max_messages += range.max_messages;
+        }
+        ranges.push(joined);
+        Ok(joined.first)
+    }
+
+    /// A read has brought all messages of the first range before `end`, and so many of them are cached now.
+    pub fn remove_loaded(&mut self, end: u64, messages: usize) {
+        let ranges = self.ranges_mut();
+        let Some(range) = ranges.first_mut() else { return };
+        range.first = end;
+        range.max_messages = range.max_messages.saturating_sub(messages as u64).max(1);
+        if range.first > range.last {
+            ranges.remove(0);
+        }
+    }
+
+    /// The host has deleted all messages before `end`. The bound of a range that stays in part is not lowered.
+    pub fn remove_before(&mut self, end: u64) {
+        if self.ranges.is_empty() {
+            return;
+        }
+        self.ranges_mut().retain_mut(|range| {
+            range.first = range.first.max(end);
+            range.first <= range.last
+        });
+    }
+
+    pub fn check_invariants(&self) {
+        let mut previous = 0;
+        for range in &self.ranges {
+            assert!(
+                previous < range.first && range.first <= range.last,
+                "ranges are in order, and not empty"
+            );
+            previous = range.last;
+        }
+        assert!(previous <= self.newest, "no range goes beyond the newest message");
+    }
+
+    fn append(&mut self, range: Range) -> Result<()> {
+        let ranges = self.ranges_mut();
+        reserve(ranges, 1)?;
+        ranges.push(range);
+        Ok(())
+    }
+
+    fn ranges_mut(&mut self) -> &mut Vec<Range, Heap> {
+        self.revision += 1;
+        &mut self.ranges
+    }
+}

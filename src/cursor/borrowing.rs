@@ -1,0 +1,224 @@
+//! How a queue gets bytes from its parents. This file asks the rules in `policy/lending.rs`, and tells the [`Account`] what to move.
+//!
+//! # One queue at a full broker
+//! The broker has a limit of 100 MiB, of which 96 are in use, and 100 queues. So its *reserve pool* has 10 MiB, the *FIFO half* of
+//! that 5 MiB, and a queue's *fair share* is 102 KiB. `usage/cursors.rs` has a tracker for the pool and one for that half. Our
+//! queue has a backlog of messages of 4 KiB. Its consumer pulls 10 at a time, and acknowledges 200 together.
+//!
+//! 1. The cache is empty, so a pull has to read. Nothing is in flight, so the queue may *overdraw*: it need not wait for any bytes.
+//!    This first page has only the 10 messages that are asked for, since the broker is nearly full and their size is unknown.
+//! 2. [`reserve_page`] finds no free bytes below 95 %, and calls [`try_borrow`]. The FIFO half has bytes left, so the queue gets a
+//!    *turn* at once, and with it bytes of the pool.
+//! 3. The messages arrive, and [`charge_page`] pays for them. The broker's `bytes` and `borrowed_bytes` rise, but not its percentage.
+//! 4. Now messages are in flight, so each further read needs [`reserve_least`] first. That succeeds while the FIFO half lasts. The
+//!    second page is a fair share: 25 messages.
+//! 5. Other queues use up that half. With up to 100 KiB in flight, ours could still borrow *out of turn*: that needs 100 queues ×
+//!    100 KiB / 2 of the pool unused. But it has 140 KiB, so `reserve_least` returns the [`Goals`] to wait for.
+//! 6. The `Waiter` makes a request for each: free bytes at the broker, bytes out of turn at the pool, and a turn at the FIFO half.
+//!    The pull returns `Wait::Parent`.
+//! 7. Another queue acknowledges, and so repays the pool and its FIFO half. That tracker grants turns in the order of asking. When
+//!    it comes to ours, the thread of that `ack` calls our `on_ready`.
+//! 8. The next pull collects the turn, borrows, and cancels the other requests. After some turns the batch is complete, and its
+//!    acknowledgements repay all that the queue has borrowed.
+//!
+//! If the consumer *leaves* instead, with a pull of 0 while nothing is in flight, the queue evicts its [`excess_when_idle`]. The
+//! rest no longer counts in the FIFO half. Without a hard limit, a pull must run no callbacks of other queues, so the bytes are
+//! abandoned: see `usage/abandoned.rs`.
+//!
+//! # Why nobody waits for ever
+//! Borrowed bytes come back when their messages are acknowledged, or when the consumers leave. That fails for two kinds of queues:
+//! - *Stalled* ones. Their consumers do not acknowledge, or they stop pulling without leaving, so that prefetched messages stay.
+//! - Those whose consumers wait for the rest of a batch.
+//!
+//! The manual promises progress while the bytes of the first and the whole batches of the second take less than the FIFO half
+//! together. A single message is a batch too. Then:
+//!
+//! 1. **A queue with nothing in flight never waits for a parent.** It overdraws by one message. With a hard limit it waits in the
+//!    pool's line instead. It keeps neither bytes nor a turn meanwhile, so nobody waits for it.
+//! 2. **Each turn comes.** All other queues give their part of the FIFO half back, so it gets a free byte again and again, and each
+//!    goes to the oldest request. A queue loses its place only if its needs change, mostly by an acknowledgement, which is progress
+//!    too. Bytes that are borrowed out of turn do not count in that half, so no traffic can keep it full.
+//! 3. **A turn gets its bytes.** It may take the last bytes of the pool. Queues that borrow out of turn must leave some unused, and
+//!    idle queues keep only a part of the other half. A large message can still be overtaken by smaller ones for as long as those
+//!    keep coming; with `tick`, the pool sets bytes aside for it.
+//! 4. **No wake-up is lost.** A pull that waits for memory has a request at each source that could help. Each call that changes the
+//!    queue's needs brings these up to date (`end_of_call.rs`), and a new limit ends them. But abandoned bytes reach a request only
+//!    with a `tick`, or with the next other call of a cursor that has the same parent as the one that left them.
+//!
+//! Borrowed bytes do not count against a parent's limit, so no producer waits for them there. They do count against the queue's own.
+
+use super::account::Account;
+use super::consumers::Consumers;
+use super::policy::lending::{self as rules, Offer, PoolGoal, PoolUsage, Shortfall};
+use super::policy::reading::{self, Fit, Need};
+use super::policy::thresholds::FREE_END_PERCENT;
+use super::policy::{Demand, Parent};
+use super::store::Message;
+use crate::error::Result;
+use crate::usage::{Goal, PerSource, Source, full};
+
+/// What a queue waits for at each source. Any one of them is worth another try.
+pub(super) type Goals = PerSource<Option<Goal>>;
+
+pub(super) enum Attempt {
+    Reserved,
+    /// The queue may have got a turn all the same.
+    Refused(Goals),
+}
+
+/// Reserves the bytes without which no read starts. Fails if no wait can help.
+pub(super) fn reserve_least(account: &mut Account, need: &Need) -> Result<Attempt> {
+    if need.may_overdraw() {
+        return Ok(Attempt::Reserved);
+    }
+    let Some(parent) = account.strictest_parent() else { return Ok(Attempt::Reserved) };
+    let bytes = rules::least_bytes(parent, need);
+    let queue = Demand { message_bytes: bytes, ..need.queue };
+    let attempt = reserve_all(account, parent, &queue, bytes);
+    if let Attempt::Refused(_) = attempt
+        && let Some(limit) = rules::exceeded_limit(parent, &queue, bytes)
+    {
+        return Err(full(limit as i64));
+    }
+    Ok(attempt)
+}
+
+/// Raises the reserved bytes to a whole page of so many `bytes`, as far as the rules allow. Returns the bytes that may be read.
+pub(super) fn reserve_page(
+    account: &mut Account,
+    queue: &Demand,
+    bytes: u64,
+    consumers: &Consumers,
+    has_hard_limit: bool,
+) -> u64 {
+    let Some(parent) = account.strictest_parent() else { return bytes };
+
+    let mut from_free = bytes.saturating_sub(account.reserved().bytes());
+    for (usage, parent) in account.parents() {
+        from_free = from_free.min(rules::free_page_bytes(parent, usage.used()));
+    }
+    account.reserve_up_to(Source::Free, from_free, FREE_END_PERCENT);
+    if account.reserved().free >= bytes {
+        return bytes;
+    }
+
+    // One byte tells whether the queue may borrow at all, and gets it a turn if there is one.
+    if account.reserved().pool == 0
+        && let Attempt::Refused(_) =
+            try_borrow(account, parent, queue, Shortfall { missing: 1, worthwhile: 1 })
+    {
+        return account.reserved().free;
+    }
+
+    let reserved = account.reserved();
+    let borrowed_bytes = account.lowest_of_pools(|pool| {
+        let of_others = PoolUsage { lent_in_turns: pool.lent_in_turns.saturating_sub(reserved.turn), ..pool };
+        rules::borrowed_page_bytes(of_others, queue)
+    });
+    let returning_idle_bytes = consumers.are_returning().then(|| idle_bytes(account));
+    let offer = Offer { borrowed_bytes, reserved, returning_idle_bytes };
+    let bytes = bytes.min(rules::page_bytes(parent, queue, offer, has_hard_limit));
+
+    account.reserve_up_to(Source::Pool, bytes.saturating_sub(reserved.bytes()), 100);
+    account.extend_turn();
+    account.reserved().bytes().min(bytes)
+}
+
+/// Reserves what a page that has arrived still lacks, and returns whether it is paid for. It exceeds the reserved bytes if it is
+/// one large message, or if a limit was set during the read.
+pub(super) fn reserve_rest(account: &mut Account, need: &Need, page: &[Message]) -> bool {
+    let bytes = page.iter().map(|message| u64::from(message.size_bytes)).sum();
+    if bytes <= account.reserved().bytes() {
+        return true;
+    }
+    match account.strictest_parent() {
+        Some(parent) if !need.may_overdraw() => {
+            matches!(reserve_all(account, parent, &need.queue, bytes), Attempt::Reserved)
+        }
+        // This queue gets its message anyway. If many such messages took from the pool, none of it would be left for batches.
+        _ => account.try_reserve(Source::Free, rules::free_page_goal(bytes - account.reserved().bytes())),
+    }
+}
+
+/// Charges the first messages of a page, as far as the queue's own limit lets them in.
+pub(super) fn charge_page(account: &mut Account, need: &Need, page: &[Message]) -> Fit {
+    loop {
+        let (used, limit) = (account.usage().used(), account.usage().limit());
+        let fit = reading::fit_page(page, used, limit, need.can_free_bytes());
+        // There is no limit, or the rules permit this page to exceed it.
+        if fit.bytes == 0 || used + fit.bytes > limit {
+            account.charge_reserved(fit.bytes);
+            return fit;
+        }
+        if account.try_charge_reserved(fit.bytes) {
+            return fit;
+        }
+        // A producer on another thread has taken some of the queue's bytes since this thread looked.
+    }
+}
+
+/// Charges a new message to the pool, if the rules and the queue's own limit allow that.
+#[inline(never)]
+pub(super) fn try_borrow_for_push(account: &mut Account, queue: &Demand) -> bool {
+    let Some(parent) = account.strictest_parent() else { return false };
+    if !rules::lends_to_cache(parent, queue) {
+        return false;
+    }
+    // The message must not spend what is reserved for a read, nor use the turn of that read.
+    let for_read = account.take_reserved();
+    let bytes = queue.message_bytes;
+    let is_charged = match try_borrow(account, parent, queue, Shortfall { missing: bytes, worthwhile: bytes })
+    {
+        Attempt::Reserved => account.try_charge_reserved(bytes),
+        Attempt::Refused(_) => false,
+    };
+    account.give_back_reserved();
+    account.add_reserved(for_read);
+    is_charged
+}
+
+/// The borrowed bytes that a queue has to evict when its consumers have left.
+pub(super) fn excess_when_idle(account: &Account) -> u64 {
+    match account.borrowed_bytes() {
+        0 => 0,
+        borrowed => borrowed.saturating_sub(idle_bytes(account)),
+    }
+}
+
+fn idle_bytes(account: &Account) -> u64 {
+    account.lowest_of_pools(|pool| rules::idle_bytes(pool, account.debt_out_of_turn()))
+}
+
+/// Raises the reserved bytes to so many. All that is missing comes from the free bytes, or else from the pool.
+fn reserve_all(account: &mut Account, parent: Parent, queue: &Demand, bytes: u64) -> Attempt {
+    let missing = bytes.saturating_sub(account.reserved().bytes());
+    if missing == 0 {
+        return Attempt::Reserved;
+    }
+    let shortfall = Shortfall { missing, worthwhile: missing.max(rules::worthwhile_bytes(parent, queue)) };
+    let free = rules::free_goal(parent, bytes, shortfall);
+    if account.try_reserve(Source::Free, free) {
+        return Attempt::Reserved;
+    }
+    if !rules::fits_pool(parent, shortfall) {
+        return Attempt::Refused(Goals { free: Some(free), pool: None, turn: None });
+    }
+    match try_borrow(account, parent, queue, shortfall) {
+        Attempt::Reserved => Attempt::Reserved,
+        Attempt::Refused(goals) => Attempt::Refused(Goals { free: Some(free), ..goals }),
+    }
+}
+
+/// Reserves bytes in the pool: on a turn if the queue has one or gets one at once, and otherwise out of turn.
+fn try_borrow(account: &mut Account, parent: Parent, queue: &Demand, shortfall: Shortfall) -> Attempt {
+    let turn = rules::turn_goal(shortfall);
+    let has_turn = account.reserved().turn > 0 || account.try_reserve(Source::Turn, turn);
+    let (pool, turn_to_wait_for) = match rules::pool_goal(parent, queue, shortfall, has_turn) {
+        PoolGoal::Entitled(goal) => (goal, None),
+        PoolGoal::OutOfTurn(goal) => (goal, Some(turn)),
+    };
+    if account.try_reserve(Source::Pool, pool) {
+        return Attempt::Reserved;
+    }
+    Attempt::Refused(Goals { free: None, pool: Some(pool), turn: turn_to_wait_for })
+}

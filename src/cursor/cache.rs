@@ -1,0 +1,253 @@
+//! The messages that have an entry in memory: those that are ready for consumers, those in flight, and evicted ones.
+//!
+//! An evicted message has no body. It keeps its entry as long as that says something which the store does not: its redelivery
+//! count, or that it is unacknowledged among acknowledged neighbours. The others go to the backlog.
+
+use super::backlog::{Backlog, Range};
+use super::entries::Entries;
+use super::entries::State::{Evicted, InFlight, Ready};
+use super::store::{END, Message};
+use super::uncommitted::Uncommitted;
+use crate::error::Result;
+use crate::memory::Heap;
+
+pub(super) struct Cache {
+    entries: Entries,
+    in_flight_bytes: u64,
+    /// The highest sequence that a consumer has had.
+    last_delivered: u64,
+    /// How often a message was evicted.
+    evictions: u64,
+    /// See `Cursor::paging_revision`. Evicted entries come and go only through `evicted_entries_mut`, which counts.
+    revision: u64,
+}
+
+/// What it has.
+impl Cache {
+    pub fn new(heap: &Heap) -> Cache {
+        Cache {
+            entries: Entries::new(heap),
+            in_flight_bytes: 0,
+            last_delivered: 0,
+            evictions: 0,
+            revision: 0,
+        }
+    }
+
+    /// This includes uncommitted messages.
+    #[inline]
+    pub fn ready_count(&self) -> usize {
+        self.entries.len(Ready)
+    }
+
+    #[inline]
+    pub fn in_flight_count(&self) -> usize {
+        self.entries.len(InFlight)
+    }
+
+    /// The entries without a body.
+    #[inline]
+    pub fn evicted_count(&self) -> usize {
+        self.entries.len(Evicted)
+    }
+
+    #[inline]
+    pub fn in_flight_bytes(&self) -> u64 {
+        self.in_flight_bytes
+    }
+
+    pub fn last_delivered(&self) -> u64 {
+        self.last_delivered
+    }
+
+    pub fn evictions(&self) -> u64 {
+        self.evictions
+    }
+
+    #[cfg(all(feature = "capi", not(loom)))]
+    #[inline]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// [`END`] if there is none. It need not be the next message of the queue: see `Cursor::has_next`.
+    #[inline]
+    pub fn first_ready(&self) -> u64 {
+        self.entries.front().map_or(END, |message| message.sequence)
+    }
+
+    pub fn last_ready(&self) -> Option<u64> {
+        self.entries.last_before(END, Ready).map(|message| message.sequence)
+    }
+
+    /// [`END`] if there is none.
+    #[inline]
+    pub fn first_evicted(&self) -> u64 {
+        self.entries.first_from(0, Evicted)
+    }
+
+    pub fn last_evicted(&self) -> Option<u64> {
+        self.entries.last_before(END, Evicted).map(|message| message.sequence)
+    }
+
+    pub fn is_evicted(&mut self, sequence: u64) -> bool {
+        self.entries.contains(sequence, Evicted)
+    }
+
+    /// The evicted messages from `first` on that one read can bring back: up to the next one with a body, and before `end`.
+    pub fn evicted_range(&self, first: u64, end: u64) -> Range {
+        let next_with_body =
+            self.entries.first_from(first, Ready).min(self.entries.first_from(first, InFlight));
+        let last = self.entries.last_before(end.min(next_with_body), Evicted);
+        Range::spanning(first, last.map_or(first, |message| message.sequence))
+    }
+
+    /// `message_bytes` is what the account counts.
+    pub fn check_invariants(&self, message_bytes: u64) {
+        assert!(self.in_flight_bytes <= message_bytes, "the account counts what is in flight");
+        if let (Some(ready), Some(in_flight)) =
+            (self.entries.bytes_if_few(Ready), self.entries.bytes_if_few(InFlight))
+        {
+            assert_eq!(self.in_flight_bytes, in_flight, "the bytes in flight");
+            assert_eq!(message_bytes, ready + in_flight, "the account counts each message that has a body");
+        }
+    }
+}
+
+/// From the producer to the consumer.
+impl Cache {
+    /// Makes sure that the next `push` needs no memory.
+    #[inline]
+    pub fn prepare_push(&mut self, backlog: &Backlog) -> Result<()> {
+        self.entries.reserve(backlog.last_sequence().unwrap_or(0))
+    }
+
+    #[inline(always)]
+    pub fn push(&mut self, message: Message) {
+        self.entries.push(message);
+    }
+
+    /// Adds messages that were in the backlog.
+    pub fn insert_page(&mut self, page: &[Message]) -> Result<()> {
+        self.entries.insert_page(page)
+    }
+
+    /// The first ready message is in flight now, if its sequence is below `end`.
+    #[inline(always)]
+    pub fn deliver(&mut self, end: u64) -> Option<Message> {
+        let message = self.entries.take(end)?;
+        self.in_flight_bytes += u64::from(message.size_bytes);
+        self.last_delivered = self.last_delivered.max(message.sequence);
+        Some(message)
+    }
+
+    /// A message in flight is ready again.
+    #[inline(always)]
+    pub fn requeue(&mut self, sequence: u64) -> Result<()> {
+        let message = self.entries.set_state(sequence, InFlight, Ready).ok_or(super::not_found(sequence))?;
+        message.redeliveries = message.redeliveries.saturating_add(1);
+        self.in_flight_bytes -= u64::from(message.size_bytes);
+        Ok(())
+    }
+
+    #[inline(always)]
+    pub fn remove_in_flight(&mut self, sequence: u64) -> Option<Message> {
+        let message = self.entries.remove(sequence, InFlight)?;
+        self.in_flight_bytes -= u64::from(message.size_bytes);
+        Some(message)
+    }
+
+    #[inline(always)]
+    pub fn remove_ready(&mut self, sequence: u64) -> Option<Message> {
+        self.entries.remove(sequence, Ready)
+    }
+
+    /// Removes the ready messages that are committed, the oldest first. Returns their size.
+    pub fn remove_committed(
+        &mut self,
+        uncommitted: &mut Uncommitted,
+        mut discard: impl FnMut(&Message),
+    ) -> u64 {
+        let mut bytes = 0;
+        let mut sequence = self.first_ready();
+        while sequence < END {
+            if !uncommitted.contains(sequence)
+                && let Some(message) = self.entries.remove(sequence, Ready)
+            {
+                bytes += u64::from(message.size_bytes);
+                discard(&message);
+            }
+            sequence = self.entries.first_from(sequence + 1, Ready);
+        }
+        bytes
+    }
+}
+
+/// Out of memory, and back.
+impl Cache {
+    /// Evicts a message if it is ready. It must be committed.
+    pub fn evict(&mut self, sequence: u64) -> Option<Message> {
+        let message = *self.evicted_entries_mut().set_state(sequence, Ready, Evicted)?;
+        self.evictions += 1;
+        Some(message)
+    }
+
+    /// The newest message that may be evicted, among those whose sequence is above `after` and below `end`.
+    pub fn newest_evictable(&self, after: u64, mut end: u64, uncommitted: &mut Uncommitted) -> Option<u64> {
+        loop {
+            let sequence = self.entries.last_before(end, Ready)?.sequence;
+            if sequence <= after {
+                return None;
+            }
+            if !uncommitted.contains(sequence) {
+                return Some(sequence);
+            }
+            end = sequence;
+        }
+    }
+
+    /// Gives the evicted entries at the end of the queue to the backlog, as far as they say nothing that the store does not. Those up
+    /// to `last_being_read` stay for the page that is on its way. If the backlog lacks memory, all stay.
+    pub fn move_evicted_to(&mut self, backlog: &mut Backlog, last_being_read: u64) {
+        let last_needed = self.last_delivered.max(self.last_ready().unwrap_or(0)).max(last_being_read);
+        let (mut first, mut messages) = (END, 0);
+        let mut last_entry = last_needed;
+        while let Some(message) = self.entries.last_before(first, Evicted) {
+            if message.sequence <= last_needed || message.redeliveries > 0 {
+                last_entry = last_entry.max(message.sequence);
+                break;
+            }
+            first = message.sequence;
+            messages += 1;
+        }
+        if messages > 0
+            && let Ok(start) = backlog.take_over_end(first, messages, last_entry)
+        {
+            self.evicted_entries_mut().truncate(start);
+        }
+    }
+
+    /// Gives evicted messages the bodies that a read has brought.
+    pub fn restore(&mut self, page: &[Message]) {
+        for message in page {
+            if let Some(entry) = self.evicted_entries_mut().set_state(message.sequence, Evicted, Ready) {
+                *entry = Message { redeliveries: entry.redeliveries.max(message.redeliveries), ..*message };
+            }
+        }
+    }
+
+    /// Forgets the evicted messages from `first` to before `end`, which the store no longer has.
+    #[inline]
+    pub fn forget_evicted(&mut self, first: u64, end: u64) {
+        while let sequence = self.entries.first_from(first, Evicted)
+            && sequence < end
+        {
+            self.evicted_entries_mut().remove(sequence, Evicted);
+        }
+    }
+
+    fn evicted_entries_mut(&mut self) -> &mut Entries {
+        self.revision += 1;
+        &mut self.entries
+    }
+}

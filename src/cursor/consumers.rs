@@ -1,0 +1,80 @@
+//! What a cursor knows of its consumers. The host does not register them, so pulls and evictions have to tell.
+//!
+//! | event | `Paused` | `Active` | `Left` | `Returning` |
+//! |---|---|---|---|---|
+//! | a pull asks for messages | `Active` | | `Returning` | |
+//! | a pull gets a message | | | | `Active` |
+//! | a pull of 0, with nothing in flight | `Left` | `Left` | | `Left` |
+//! | a pull of 0, with messages in flight | | `Paused` | `Paused` | `Paused` |
+//! | `evict` frees bytes | | `Paused` | | `Left` |
+
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    /// Nobody has pulled yet, or nobody can take messages at the moment. New ones are cached only while the broker has plenty of
+    /// memory. The queue keeps all that it has borrowed, also after the last acknowledgement: only a pull of 0 *then* leads to `Left`.
+    Paused,
+    Active,
+    /// Like `Paused`, and the queue keeps few borrowed bytes, also of a page that arrives later.
+    Left,
+    /// Like `Active`, but its borrowed page is small: these consumers may take one message and leave again.
+    Returning,
+}
+
+pub(super) struct Consumers {
+    state: State,
+    /// Messages up to this sequence were in memory when consumers left. No later departure evicts them, or a consumer that
+    /// comes and goes would have them read without end.
+    last_offered_for_eviction: u64,
+}
+
+impl Consumers {
+    pub fn new() -> Consumers {
+        Consumers { state: State::Paused, last_offered_for_eviction: 0 }
+    }
+
+    #[inline]
+    pub fn are_present(&self) -> bool {
+        matches!(self.state, State::Active | State::Returning)
+    }
+
+    pub fn have_left(&self) -> bool {
+        self.state == State::Left
+    }
+
+    pub fn are_returning(&self) -> bool {
+        self.state == State::Returning
+    }
+
+    pub fn last_offered_for_eviction(&self) -> u64 {
+        self.last_offered_for_eviction
+    }
+
+    #[inline]
+    pub fn note_pull(&mut self) {
+        self.state = match self.state {
+            State::Paused | State::Active => State::Active,
+            State::Left | State::Returning => State::Returning,
+        };
+    }
+
+    #[inline]
+    pub fn note_delivery(&mut self) {
+        self.state = State::Active;
+    }
+
+    pub fn note_pull_of_none(&mut self, in_flight_bytes: u64) {
+        self.state = if in_flight_bytes == 0 { State::Left } else { State::Paused };
+    }
+
+    /// The host wants this queue's memory. Until the next pull, new messages must not fill it again.
+    pub fn note_eviction_by_host(&mut self) {
+        self.state = match self.state {
+            State::Paused | State::Active => State::Paused,
+            State::Left | State::Returning => State::Left,
+        };
+    }
+
+    pub fn note_offered_for_eviction(&mut self, last: u64) {
+        self.last_offered_for_eviction = self.last_offered_for_eviction.max(last);
+    }
+}

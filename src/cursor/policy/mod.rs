@@ -1,0 +1,196 @@
+//! The rules that decide what is in memory. They know no store, no tracker and no clock.
+//!
+//! 1. Any queue caches new messages while the parent is below 70 %. One whose consumers are less than a page behind does so up
+//!    to 94 %. Pages may use free memory up to 95 %.
+//! 2. Beyond that a queue borrows from the *budget*, a tenth of the limit. Its *share* is the budget divided by the queues.
+//! 3. Queues take turns at the first half of the budget. Beyond that, a queue may borrow while enough is left for every queue
+//!    to borrow half as much as its consumers hold.
+//! 4. A queue whose consumers hold nothing always gets one message, unless it has a hard limit.
+//!
+//! A broker that keeps its own cursors, and in which borrowed bytes count against the limit, can use the public methods of
+//! [`Parent`]. Their marks are 70 % for any queue, 90 % for consumers that are less than a page or a share behind, and 98 % for
+//! those within half a share. Our cursor uses these marks for messages that a producer has reserved.
+//!
+//! ```
+//! use queuecore::cursor::policy::{Demand, Parent};
+//!
+//! let broker = Parent::new(1_000_000, 10);
+//! let mut queue = Demand::default();
+//! assert_eq!(broker.cache_mark(&queue), 70);
+//! queue.has_consumers = true;
+//! assert_eq!((broker.cache_mark(&queue), broker.share()), (98, 10_000));
+//! ```
+
+// # For those who change it
+// Each rule is a pure function: it gets numbers, and returns a decision. The rest of the cursor carries that out.
+//
+//   caching.rs      does a new message stay in memory, and does it stay after its commit?
+//   reading.rs      may a read start, how large is its page, and how much of it fits when it has arrived?
+//   lending.rs      what does a queue ask its parent for, and how much may it borrow?
+//   thresholds.rs   each number in these rules, with its reason
+//   legacy.rs       released functions that the cursor does not use
+//
+// This file has the public types. Their released names say *budget* for the reserve pool, *share* for the fair share, *held*
+// for in flight, and *mark* for a threshold.
+
+pub(super) mod caching;
+mod legacy;
+pub(super) mod lending;
+pub(super) mod reading;
+#[cfg(all(test, not(loom)))]
+mod tests;
+pub(super) mod thresholds;
+
+use crate::error::{Error, Result};
+use thresholds::{
+    MOST_PAGE_BYTES, MOST_PAGE_MESSAGES, POOL_DIVISOR, RESERVED_BEHIND_PERCENT, RESERVED_KEEPING_UP_PERCENT,
+};
+
+/// How a cursor uses memory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Options {
+    /// Memory takes new messages and pages until the queue's usage reaches this percentage of its limit.
+    pub high_percent: u32,
+    /// The most messages of a page.
+    pub page_messages: usize,
+    /// The most bytes of a page. A page has at least one message, whatever its size.
+    pub page_bytes: u64,
+    /// Load only as many messages as a pull asks for.
+    pub lazy_dispatch: bool,
+    /// Keep no new message in memory.
+    pub bypass_cache: bool,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Options {
+            high_percent: 70,
+            page_messages: 200,
+            page_bytes: 1 << 20,
+            lazy_dispatch: false,
+            bypass_cache: false,
+        }
+    }
+}
+
+impl Options {
+    /// Checks the options, and limits the size of a page.
+    pub(super) fn check(self) -> Result<Options> {
+        if !(1..=100).contains(&self.high_percent) {
+            return Err(Error::Invalid {
+                argument: "high_percent",
+                value: self.high_percent.into(),
+                expected: "from 1 to 100",
+            });
+        }
+        if self.page_messages == 0 {
+            return Err(Error::Invalid { argument: "page_messages", value: 0, expected: "at least 1" });
+        }
+        Ok(Options {
+            page_messages: self.page_messages.min(MOST_PAGE_MESSAGES),
+            page_bytes: self.page_bytes.min(MOST_PAGE_BYTES),
+            ..self
+        })
+    }
+}
+
+/// What a pull that returned nothing waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Wait {
+    /// A new message. Consumers hold all others.
+    Messages,
+    /// The store: the next message is not committed yet, or an asynchronous read has not finished.
+    Commit,
+    /// The queue's usage reached the high mark, and is not yet below 7/8 of it; or the next message does not fit.
+    Memory,
+    /// A parent has no memory for pages, and the queue cannot borrow from its budget.
+    Parent,
+}
+
+/// What a queue has, and what it asks for. Start from the default.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Demand {
+    /// Somebody takes messages from the queue.
+    pub has_consumers: bool,
+    /// The messages in memory that no consumer holds.
+    pub cached_bytes: u64,
+    /// The messages that consumers hold.
+    pub held_bytes: u64,
+    /// The message that is to be cached, or the likely size of the next one to be read; 0: unknown.
+    pub message_bytes: u64,
+    /// The messages that consumers ask for now; `None`: their size is unknown.
+    pub wanted_bytes: Option<u64>,
+    /// A whole page; 1 MiB by default.
+    pub page_bytes: u64,
+}
+
+impl Default for Demand {
+    #[inline]
+    fn default() -> Self {
+        Demand {
+            has_consumers: false,
+            cached_bytes: 0,
+            held_bytes: 0,
+            message_bytes: 0,
+            wanted_bytes: None,
+            page_bytes: Options::default().page_bytes,
+        }
+    }
+}
+
+/// A limit that several queues share. Where a queue has more than one, the strictest answer counts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Parent {
+    limit: u64,
+    queues: u64,
+}
+
+impl Parent {
+    /// A limit in bytes (0: unlimited), and the number of queues below it.
+    #[inline]
+    pub fn new(limit: u64, queues: u64) -> Parent {
+        Parent { limit: if limit == 0 { u64::MAX } else { limit }, queues: queues.max(1) }
+    }
+
+    /// How many bytes all queues together may borrow beyond the limit.
+    pub fn budget(self) -> u64 {
+        self.limit / POOL_DIVISOR
+    }
+
+    /// One queue's part of the budget.
+    pub fn share(self) -> u64 {
+        self.budget() / self.queues
+    }
+
+    /// A new message may be cached while the usage is below this percentage of the limit; 0: never.
+    #[inline]
+    pub fn cache_mark(self, queue: &Demand) -> u32 {
+        caching::threshold_by_lag(self, queue, RESERVED_KEEPING_UP_PERCENT, RESERVED_BEHIND_PERCENT)
+    }
+
+    /// A parent with the lower limit and the smaller fair share of the two.
+    pub(super) fn stricter(self, other: Parent) -> Parent {
+        let limit = self.limit.min(other.limit);
+        let limit_per_queue = (self.limit / self.queues).min(other.limit / other.queues).max(1);
+        Parent::new(limit, limit / limit_per_queue)
+    }
+}
+
+/// The bytes from a usage up to a percentage of a limit.
+fn bytes_below(usage: u64, limit: u64, percent: u32) -> u64 {
+    let threshold = u128::from(limit) * u128::from(percent) / 100;
+    u64::try_from(threshold).unwrap_or(u64::MAX).saturating_sub(usage)
+}
+
+/// The percentage of a limit below which so many bytes fit. `None`: there is no limit, or no usage is low enough.
+fn percent_to_fit(bytes: u64, limit: u64) -> Option<u32> {
+    if limit == 0 {
+        return None;
+    }
+    let needed_percent = bytes.saturating_mul(100).div_ceil(limit);
+    if needed_percent >= 100 {
+        return None;
+    }
+    Some(100 - needed_percent as u32)
+}

@@ -1,0 +1,223 @@
+//! May a read start, how large is its page, and how much of it fits when it has arrived? This file has the options and the
+//! queue's own limit. What the parents allow is in `lending.rs`.
+//!
+//! # Why a read has fewer messages than `page_messages`
+//! The store gets a range, a number of messages and a number of bytes, and the lowest bound wins. In the order in which
+//! `Cursor::start_read` applies them:
+//!
+//! | bound | where | applies |
+//! |---|---|---|
+//! | the range | `Cursor::next_range` | it ends at the next message in memory, and before the oldest uncommitted write |
+//! | messages: a part of the last page | [`most_messages_after`] | after a failed read |
+//! | messages: what the pull asks for | [`plan_page`] | with `lazy_dispatch`, and while a parent is nearly full and no size is known, as after a restart |
+//! | bytes: `page_bytes` | [`plan_page`] | always |
+//! | bytes: a multiple of the expected size | [`plan_page`] | it matters only if the messages have grown |
+//! | bytes: what the queue's limit leaves | [`queue_free_bytes`] | if the queue has a limit |
+//! | bytes: what the parents have free or lend | `lending::borrowed_page_bytes`, which has examples, then `lending::page_bytes` | if the page does not fit below `FREE_END_PERCENT` |
+//!
+//! The store may return less than that. When the page has arrived, [`fit_page`] cuts it if producers have used the queue's
+//! bytes meanwhile; the statistic `loaded` counts only what is left.
+
+use super::thresholds::{
+    FILLED_BY_PRODUCERS_PERCENT, FIRST_PAGE_PERCENT, LOW_WATERMARK_DIVISOR, PAGE_HEADROOM_FACTOR,
+    QUEUE_OVERDRAFT_PERCENT, RETRY_PAGE_DIVISOR,
+};
+use super::{Demand, Options, bytes_below, percent_to_fit};
+use crate::cursor::Message;
+
+/// Where a queue's usage is, between its watermarks.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Fill {
+    NotFull,
+    /// It has reached the high watermark, and has not been below the low one since. Or its next message does not fit.
+    Full,
+}
+
+impl Fill {
+    /// The percentage of the queue's limit from which it is full now.
+    #[inline]
+    pub fn watermark(self, options: &Options) -> u32 {
+        match self {
+            Fill::NotFull => options.high_percent,
+            Fill::Full => options.high_percent - options.high_percent / LOW_WATERMARK_DIVISOR,
+        }
+    }
+
+    /// The next state. `is_below` compares the queue's usage with a percentage.
+    #[inline(always)]
+    pub fn next(self, options: &Options, is_below: impl FnOnce(u32) -> bool) -> Fill {
+        if is_below(self.watermark(options)) { Fill::NotFull } else { Fill::Full }
+    }
+}
+
+/// A queue that has to read.
+#[derive(Clone, Copy, Debug)]
+pub struct Need {
+    pub queue: Demand,
+    /// The size of the next message, if a read has brought it and it did not fit.
+    pub refused_bytes: Option<u64>,
+    /// The smallest of the messages that were seen lately; 0: unknown.
+    pub smallest_bytes: u64,
+    /// The cache has a committed message that is not in flight.
+    pub can_evict: bool,
+    pub has_hard_limit: bool,
+}
+
+impl Need {
+    /// Whether an acknowledgement or an eviction can free bytes of this queue.
+    pub fn can_free_bytes(&self) -> bool {
+        self.queue.held_bytes > 0 || self.can_evict
+    }
+
+    /// Whether the queue may load one message that no parent has bytes for. No acknowledgement of its own would free any.
+    pub fn may_overdraw(&self) -> bool {
+        self.queue.held_bytes == 0 && !self.has_hard_limit
+    }
+}
+
+/// What the queue's own limit says to a read.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Start {
+    Now,
+    WhenBelow { percent: u32 },
+}
+
+/// A full queue waits for its consumers, if they have anything in flight. So does a queue whose next message does not fit,
+/// if it can free bytes. `limit` and `is_below` are those of the queue's tracker. Also returns the next [`Fill`].
+pub fn may_start(
+    options: &Options,
+    need: &Need,
+    fill: Fill,
+    limit: u64,
+    is_below: impl Fn(u32) -> bool,
+) -> (Start, Fill) {
+    let mut resume_percent = Fill::Full.watermark(options);
+    if let Some(fits_below) = need.refused_bytes.and_then(|bytes| percent_to_fit(bytes, limit)) {
+        resume_percent = resume_percent.min(fits_below);
+        if !is_below(fits_below) && need.can_free_bytes() {
+            return (Start::WhenBelow { percent: resume_percent }, Fill::Full);
+        }
+    }
+    let fill = fill.next(options, is_below);
+    if fill == Fill::Full && need.queue.held_bytes > 0 {
+        return (Start::WhenBelow { percent: resume_percent }, fill);
+    }
+    (Start::Now, fill)
+}
+
+/// What is known of a read before it starts.
+#[derive(Clone, Copy, Debug)]
+pub struct PageFacts {
+    /// How many messages the pull asks for.
+    pub wanted_messages: u64,
+    /// The sequences of the range, and how many messages it has at most.
+    pub range_sequences: u64,
+    pub range_max_messages: u64,
+    /// See [`most_messages_after`].
+    pub most_messages: usize,
+    /// The largest of the messages that were seen lately. `None`: none was read, evicted or left to the store yet.
+    pub largest_bytes: Option<u64>,
+    /// See [`queue_free_bytes`].
+    pub queue_free_bytes: u64,
+}
+
+/// A page, before the parents have been asked for its bytes.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct PagePlan {
+    pub max_messages: usize,
+    pub max_bytes: u64,
+    /// The part that consumers ask for now. `None`: it is unknown. `u64::MAX`: all of it, whatever its size.
+    pub wanted_bytes: Option<u64>,
+}
+
+/// `are_parents_below` compares the usage of all parents with a percentage.
+pub fn plan_page(
+    options: &Options,
+    facts: &PageFacts,
+    are_parents_below: impl FnOnce(u32) -> bool,
+) -> PagePlan {
+    let prefetches =
+        !options.lazy_dispatch && (facts.largest_bytes.is_some() || are_parents_below(FIRST_PAGE_PERCENT));
+    let mut messages = facts.range_sequences.min(options.page_messages.min(facts.most_messages) as u64);
+    if !prefetches {
+        messages = messages.min(facts.wanted_messages);
+    }
+
+    let mut max_bytes = options.page_bytes.min(facts.queue_free_bytes);
+    if let Some(largest) = facts.largest_bytes {
+        let expected_messages = messages.min(facts.range_max_messages);
+        max_bytes = max_bytes.min(largest.saturating_mul(PAGE_HEADROOM_FACTOR * expected_messages));
+    }
+
+    let wanted_bytes = match facts.largest_bytes {
+        Some(largest) => Some(largest.saturating_mul(facts.wanted_messages)),
+        None if prefetches => None,
+        None => Some(u64::MAX),
+    };
+    PagePlan { max_messages: messages as usize, max_bytes, wanted_bytes }
+}
+
+/// How many bytes a queue evicts, if later messages have the memory that the read of a range needs.
+pub fn bytes_to_evict(options: &Options, largest_bytes: Option<u64>, range_max_messages: u64) -> u64 {
+    let range_bytes = largest_bytes.map_or(u64::MAX, |largest| largest.saturating_mul(range_max_messages));
+    range_bytes.min(options.page_bytes).max(1)
+}
+
+/// How a read has ended.
+#[derive(Clone, Copy, Debug)]
+pub enum Outcome {
+    Loaded { messages: usize },
+    Failed { asked_messages: usize },
+}
+
+/// The most messages for the next read, if that bound was `most` for the last one.
+pub fn most_messages_after(most: usize, outcome: Outcome) -> usize {
+    match outcome {
+        Outcome::Loaded { .. } => most.saturating_mul(RETRY_PAGE_DIVISOR),
+        Outcome::Failed { asked_messages } => (asked_messages / RETRY_PAGE_DIVISOR).max(1),
+    }
+}
+
+/// How many bytes a queue's own limit (0: none) leaves for a page.
+pub fn queue_free_bytes(usage: u64, limit: u64, can_free_bytes: bool) -> u64 {
+    if limit == 0 {
+        return u64::MAX;
+    }
+    let is_filled_by_producers =
+        !can_free_bytes && bytes_below(usage, limit, FILLED_BY_PRODUCERS_PERCENT) == 0;
+    if is_filled_by_producers {
+        return bytes_below(usage.max(limit), limit, QUEUE_OVERDRAFT_PERCENT);
+    }
+    bytes_below(usage, limit, 100)
+}
+
+/// How many messages of a page come in although the parents have no bytes for it. `is_next`: consumers have nothing before it.
+pub fn unpaid_messages(need: &Need, is_next: bool) -> usize {
+    if is_next && need.may_overdraw() { 1 } else { 0 }
+}
+
+/// The first messages of a page.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub struct Fit {
+    pub messages: usize,
+    pub bytes: u64,
+}
+
+/// The part of a page that the queue's own limit (0: none) lets in. The first message comes in at any size, unless a wait can
+/// make it fit.
+pub fn fit_page(page: &[Message], usage: u64, limit: u64, can_free_bytes: bool) -> Fit {
+    let free_bytes = queue_free_bytes(usage, limit, can_free_bytes);
+    let mut fit = Fit::default();
+    for message in page {
+        let size = u64::from(message.size_bytes);
+        if fit.bytes + size > free_bytes {
+            let can_wait = fit.messages > 0 || (can_free_bytes && percent_to_fit(size, limit).is_some());
+            if can_wait {
+                break;
+            }
+        }
+        fit.messages += 1;
+        fit.bytes += size;
+    }
+    fit
+}

@@ -1,0 +1,24 @@
+//! The frozen results of the released functions that the cursor does not use.
+
+use super::*;
+
+#[test]
+fn how_much_a_parent_lets_a_queue_read() {
+    // usage, held, wanted -> from free memory, from the budget
+    let rows = [
+        (0, 0, Some(10), 5_000, 1_000),
+        (88_000, 500, Some(10), 2_000, 500),
+        (95_000, 501, Some(10), 1_000, 0),
+        (95_000, 501, Some(4_000), 4_000, 0),
+        (95_000, 0, None, 3_000, 1_000),
+        (99_900, 800, Some(4_000), 100, 0),
+        (99_901, 800, Some(4_000), 0, 0),
+        (99_000, 90_000, Some(4_000), 1_000, 0),
+        (u64::MAX, 0, Some(10), 0, 1_000),
+    ];
+    for row @ (usage, held_bytes, wanted_bytes, free, budget) in rows {
+        let queue = Demand { held_bytes, wanted_bytes, ..queue() };
+        assert_eq!(PARENT.read_from_free(usage, &queue), free, "{row:?}");
+        assert_eq!(PARENT.read_from_budget(&queue), budget, "{row:?}");
+    }
+}

@@ -1,0 +1,130 @@
+//! What does a queue ask its parent for, and how much may it borrow?
+
+use super::*;
+use crate::cursor::policy::lending::*;
+use crate::usage::{Goal, Reservations};
+
+const SMALL: Shortfall = Shortfall { missing: 10, worthwhile: 50 };
+
+fn pool(lent: u64, lent_in_turns: u64) -> PoolUsage {
+    PoolUsage { parent: PARENT, lent, lent_in_turns }
+}
+
+/// `FREE_END_PERCENT`
+#[test]
+fn pages_leave_the_last_5_percent_to_producers() {
+    assert_eq!([94_000, 95_000].map(|usage| free_page_bytes(PARENT, usage)), [1_000, 0]);
+    assert_eq!(free_goal(PARENT, 10, SMALL), Goal::Page { bytes: 50, start: 94, end: 95 });
+}
+
+/// `FIFO_HALF_DIVISOR`
+#[test]
+fn one_queue_gets_at_most_half_of_the_pool_on_its_turn() {
+    let greedy = Demand { wanted_bytes: Some(u64::MAX), ..with_in_flight(0) };
+    assert_eq!(borrowed_page_bytes(pool(0, 0), &greedy), 5_000);
+}
+
+#[test]
+fn only_a_message_that_is_too_large_for_the_fifo_half_takes_the_last_free_bytes() {
+    assert!(matches!(free_goal(PARENT, 5_000, SMALL), Goal::Page { .. }));
+    assert_eq!(free_goal(PARENT, 5_001, SMALL), Goal::Reserve(10));
+}
+
+/// `WORTHWHILE_READ_DIVISOR`
+#[test]
+fn one_acknowledgement_of_many_does_not_cause_a_read() {
+    assert_eq!(worthwhile_bytes(PARENT, &with_in_flight(800)), 100);
+}
+
+/// `LEAST_READ_CAP_DIVISOR`
+#[test]
+fn no_queue_insists_on_more_than_fits_when_a_read_may_start() {
+    assert_eq!(worthwhile_bytes(PARENT, &with_in_flight(80_000)), 1_000);
+    assert_eq!(least_bytes(PARENT, &Need { smallest_bytes: 4_000, ..need(1) }), 1_000);
+    assert_eq!(least_bytes(PARENT, &Need { has_hard_limit: true, ..need(1) }), 1_000);
+    assert_eq!(
+        least_bytes(PARENT, &Need { refused_bytes: Some(4_000), ..need(1) }),
+        4_000,
+        "unless it knows the size"
+    );
+}
+
+/// `OUT_OF_TURN_DIVISOR`
+#[test]
+fn a_queue_that_borrows_out_of_turn_leaves_half_as_much_for_each_other_one() {
+    // 10 queues × 800 / 2, and a worthwhile read of 100, are 41 % of the pool.
+    let goal = pool_goal(PARENT, &with_in_flight(800), SMALL, false);
+    assert_eq!(goal, PoolGoal::OutOfTurn(Goal::Page { bytes: 50, start: 59, end: 100 }));
+}
+
+#[test]
+fn a_queue_with_a_turn_or_with_nothing_in_flight_may_take_the_last_bytes_of_the_pool() {
+    assert_eq!(pool_goal(PARENT, &with_in_flight(800), SMALL, true), PoolGoal::Entitled(Goal::Reserve(10)));
+    assert_eq!(pool_goal(PARENT, &with_in_flight(0), SMALL, false), PoolGoal::Entitled(Goal::Reserve(10)));
+}
+
+/// `QUEUES_PER_READER`
+#[test]
+fn pages_out_of_turn_shrink_as_the_pool_runs_out() {
+    let page = |lent| borrowed_page_bytes(pool(lent, 5_000), &with_in_flight(0));
+    assert_eq!([5_000, 8_000, 9_500].map(page), [1_000, 400, 100]);
+}
+
+/// `FEWEST_READERS`
+#[test]
+fn no_page_out_of_turn_takes_all_that_is_left() {
+    let alone = PoolUsage { parent: Parent::new(100_000, 1), ..pool(8_000, 5_000) };
+    assert_eq!(borrowed_page_bytes(alone, &with_in_flight(0)), 1_000);
+}
+
+/// `HARD_LIMIT_PAGE_DIVISOR`
+#[test]
+fn reservations_against_large_messages_do_not_make_all_pages_tiny() {
+    let reserved = Reservations { free: 0, pool: 800, turn: 0 };
+    let offer = Offer { borrowed_bytes: 1, reserved, returning_idle_bytes: None };
+    assert_eq!(
+        [true, false].map(|has_hard_limit| page_bytes(PARENT, &queue(), offer, has_hard_limit)),
+        [100, 800]
+    );
+}
+
+/// `IDLE_SHARE_DIVISOR`
+#[test]
+fn consumers_that_come_back_find_half_a_fair_share_in_memory() {
+    assert_eq!(idle_bytes(pool(0, 0), 0), 500);
+}
+
+/// `IDLE_POOL_PERCENT`
+#[test]
+fn idle_queues_and_the_fifo_half_leave_a_tenth_of_the_pool() {
+    assert_eq!([8_900, 9_000].map(|lent| idle_bytes(pool(lent, 5_000), 0)), [100, 0]);
+}
+
+#[test]
+fn a_queue_with_a_hard_limit_waits_with_only_the_turn_that_it_needs() {
+    let hard = Need { has_hard_limit: true, ..need(1) };
+    let reserved = Reservations { free: 1, pool: 2, turn: 3 };
+    assert_eq!(surplus_before_wait(&hard, reserved, true), Reservations { turn: 0, ..reserved });
+    assert_eq!(surplus_before_wait(&hard, reserved, false), reserved);
+    assert_eq!(surplus_before_wait(&Need { has_hard_limit: true, ..need(0) }, reserved, true), reserved);
+    assert!(surplus_before_wait(&Need { can_evict: true, ..hard }, reserved, true).is_empty());
+    assert!(surplus_before_wait(&need(1), reserved, true).is_empty());
+}
+
+/// The example in the comment of `borrowed_page_bytes`.
+#[test]
+fn pages_of_a_broker_with_100_queues() {
+    const MESSAGE: u64 = 4 << 10;
+    const MIB: u64 = 1 << 20;
+    let messages = |lent, in_flight: u64, wanted: u64| {
+        let pool = PoolUsage { parent: Parent::new(100 * MIB, 100), lent, lent_in_turns: lent };
+        let queue = Demand {
+            held_bytes: in_flight * MESSAGE,
+            wanted_bytes: Some(wanted * MESSAGE),
+            ..Demand::default()
+        };
+        borrowed_page_bytes(pool, &queue) / MESSAGE
+    };
+    assert_eq!([messages(0, 0, 10), messages(0, 0, 50)], [25, 50]);
+    assert_eq!([messages(5 * MIB, 10, 10), messages(5 * MIB - 1, 160, 10)], [25, 20]);
+}

@@ -1,0 +1,110 @@
+//! May a read start, and how large is its page?
+
+use super::*;
+use crate::Heap;
+use crate::cursor::policy::reading::*;
+use crate::cursor::reader::{Read, Reader};
+use crate::cursor::{Fetch, Message};
+
+/// A pull of 10 messages from a long backlog, with messages of 100 bytes.
+const FACTS: PageFacts = PageFacts {
+    wanted_messages: 10,
+    range_sequences: 1_000_000,
+    range_max_messages: 1_000_000,
+    most_messages: usize::MAX,
+    largest_bytes: Some(100),
+    queue_free_bytes: u64::MAX,
+};
+
+/// For a queue with a limit of 1,000 bytes.
+fn start(need: &Need, fill: Fill, usage_percent: u32) -> Start {
+    may_start(&Options::default(), need, fill, 1_000, |percent| usage_percent < percent).0
+}
+
+/// `LOW_WATERMARK_DIVISOR`
+#[test]
+fn a_full_queue_resumes_below_its_high_mark() {
+    assert_eq!([Fill::NotFull, Fill::Full].map(|fill| fill.watermark(&Options::default())), [70, 62]);
+    assert_eq!(Fill::Full.watermark(&Options { high_percent: 100, ..Options::default() }), 88);
+    assert_eq!(start(&need(1), Fill::NotFull, 69), Start::Now);
+    assert_eq!(start(&need(1), Fill::Full, 69), Start::WhenBelow { percent: 62 });
+}
+
+#[test]
+fn a_full_queue_waits_only_if_it_can_free_bytes_itself() {
+    assert_eq!(start(&need(0), Fill::Full, 100), Start::Now);
+    let large = Need { refused_bytes: Some(600), ..need(0) };
+    assert_eq!(start(&large, Fill::NotFull, 50), Start::Now);
+    assert_eq!(
+        start(&Need { can_evict: true, ..large }, Fill::NotFull, 50),
+        Start::WhenBelow { percent: 40 }
+    );
+}
+
+/// `FILLED_BY_PRODUCERS_PERCENT`
+#[test]
+fn a_queue_that_producers_nearly_fill_does_not_read_tiny_pages() {
+    assert_eq!([979, 980].map(|usage| queue_free_bytes(usage, 1_000, false)), [21, 100]);
+}
+
+/// `QUEUE_OVERDRAFT_PERCENT`
+#[test]
+fn a_queue_that_producers_fill_may_read_a_tenth_more() {
+    assert_eq!([1_000, 1_099, 1_100].map(|usage| queue_free_bytes(usage, 1_000, false)), [100, 1, 0]);
+}
+
+/// `FIRST_PAGE_PERCENT`
+#[test]
+fn after_a_restart_a_nearly_full_broker_prefetches_nothing() {
+    let first = PageFacts { largest_bytes: None, ..FACTS };
+    let messages = |usage_percent| {
+        plan_page(&Options::default(), &first, |percent| usage_percent < percent).max_messages
+    };
+    assert_eq!([89, 90].map(messages), [200, 10]);
+    assert_eq!(plan_page(&Options::default(), &FACTS, |_| false).max_messages, 200, "later pages are whole");
+}
+
+/// `PAGE_HEADROOM_FACTOR`
+#[test]
+fn a_page_stays_whole_if_its_messages_are_twice_as_large_as_the_last_ones() {
+    assert_eq!(plan_page(&Options::default(), &FACTS, |_| true).max_bytes, 200 * 200);
+}
+
+/// `RETRY_PAGE_DIVISOR`
+#[test]
+fn a_few_failed_reads_find_an_unreadable_message_and_a_few_good_ones_restore_the_page() {
+    let after_failure = |asked_messages| most_messages_after(usize::MAX, Outcome::Failed { asked_messages });
+    assert_eq!([200, 50, 12, 3].map(after_failure), [50, 12, 3, 1]);
+    assert_eq!(most_messages_after(50, Outcome::Loaded { messages: 50 }), 200);
+}
+
+/// `MOST_REMOVED_DURING_READ`
+#[test]
+fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
+    let is_stale_after = |removed: u64| {
+        let mut reader = Reader::new();
+        reader.keep(Read::new(Fetch { first: 1, last: 1 << 40, max_bytes: 1 }, 1, &Heap::default()));
+        (1..=removed).for_each(|sequence| reader.note_deleted(sequence));
+        reader.take_read().unwrap().is_stale()
+    };
+    assert_eq!([65_536, 65_537].map(is_stale_after), [false, true]);
+}
+
+#[test]
+fn the_first_message_of_a_page_exceeds_the_limit_only_if_no_wait_can_help() {
+    let fitting = |size_bytes, can_free_bytes| {
+        let page = [Message { size_bytes, ..Message::default() }; 3];
+        fit_page(&page, 500, 1_000, can_free_bytes).messages
+    };
+    assert_eq!(
+        [fitting(250, true), fitting(600, true), fitting(600, false), fitting(995, true)],
+        [2, 0, 1, 1]
+    );
+}
+
+#[test]
+fn how_much_its_own_limit_lets_a_queue_read() {
+    for (usage, held, room) in [(0, 0, 1_000), (950, 0, 50), (990, 1, 10), (990, 0, 100), (1_070, 0, 30)] {
+        assert_eq!(queue_free_bytes(usage, 1_000, held > 0), room, "{usage} {held}");
+    }
+}

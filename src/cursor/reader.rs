@@ -1,0 +1,262 @@
+//! The one read that a cursor can have, and what earlier reads have taught about the next.
+
+use super::policy::reading::{self, Outcome};
+use super::policy::thresholds::MOST_REMOVED_DURING_READ;
+use super::store::{Fetch, Message};
+use crate::error::{Error, Result};
+use crate::memory::{Heap, reserve};
+use allocator_api2::vec::Vec;
+use std::mem::replace;
+
+/// What the store is asked for, and what has happened to that range since.
+pub(super) struct Read {
+    fetch: Fetch,
+    max_messages: usize,
+    deleted: Deleted,
+}
+
+/// The messages that the host has deleted during a read. The store may have read them before.
+enum Deleted {
+    These(Vec<u64, Heap>),
+    /// Any of them. The page is dropped, and what is left of the range is read again.
+    Unknown,
+}
+
+impl Read {
+    pub fn new(fetch: Fetch, max_messages: usize, heap: &Heap) -> Read {
+        Read { fetch, max_messages, deleted: Deleted::These(Vec::new_in(heap.clone())) }
+    }
+
+    pub fn fetch(&self) -> &Fetch {
+        &self.fetch
+    }
+
+    pub fn max_messages(&self) -> usize {
+        self.max_messages
+    }
+
+    /// Whether nothing of its page can be trusted to exist.
+    pub fn is_stale(&self) -> bool {
+        matches!(self.deleted, Deleted::Unknown)
+    }
+
+    /// The messages of its page that the host has not deleted meanwhile.
+    pub fn not_deleted<'a>(&'a mut self, page: &'a [Message]) -> impl Iterator<Item = &'a Message> {
+        let (page, deleted): (&[Message], &[u64]) = match &mut self.deleted {
+            Deleted::These(sequences) => {
+                sequences.sort_unstable();
+                (page, sequences)
+            }
+            Deleted::Unknown => (&[], &[]),
+        };
+        page.iter().filter(|message| deleted.binary_search(&message.sequence).is_err())
+    }
+
+    fn note_deleted(&mut self, sequence: u64) {
+        let Deleted::These(sequences) = &mut self.deleted else { return };
+        if sequence < self.fetch.first || sequence > self.fetch.last {
+            return;
+        }
+        if sequences.len() < MOST_REMOVED_DURING_READ && reserve(sequences, 1).is_ok() {
+            sequences.push(sequence);
+        } else {
+            self.deleted = Deleted::Unknown;
+        }
+    }
+}
+
+enum State {
+    /// A store that answers at once never leaves this state.
+    Idle,
+    /// The store has returned `FETCH_STARTED`.
+    Reading(Read),
+    /// Such a read has failed. The next pull that needs a read returns the error.
+    Failed(Error),
+}
+
+/// The sizes of the last page's messages, and of those that have been left to the store since. The next ones are likely alike.
+#[derive(Clone, Copy)]
+struct Sizes {
+    smallest: u32,
+    largest: u32,
+}
+
+/// What the reads have done since the cursor was created.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Totals {
+    pub fetches: u64,
+    pub failed_fetches: u64,
+    pub loaded: u64,
+}
+
+pub(super) struct Reader {
+    state: State,
+    sizes: Option<Sizes>,
+    /// The next message of the queue, if a read has brought it and it did not fit. The next read waits for its exact size.
+    refused: Option<Message>,
+    /// See [`reading::most_messages_after`].
+    most_messages: usize,
+    totals: Totals,
+    /// See `Cursor::paging_revision`. A read begins with `note_fetch` and ends with `note_outcome`, which both count.
+    revision: u64,
+}
+
+/// The read.
+impl Reader {
+    pub fn new() -> Reader {
+        Reader {
+            state: State::Idle,
+            sizes: None,
+            refused: None,
+            most_messages: usize::MAX,
+            totals: Totals::default(),
+            revision: 0,
+        }
+    }
+
+    /// What the read in progress has asked for.
+    #[inline]
+    pub fn current(&self) -> Option<&Fetch> {
+        match &self.state {
+            State::Reading(read) => Some(&read.fetch),
+            State::Idle | State::Failed(_) => None,
+        }
+    }
+
+    #[inline]
+    pub fn is_reading(&self) -> bool {
+        matches!(self.state, State::Reading(_))
+    }
+
+    pub fn has_failed(&self) -> bool {
+        matches!(self.state, State::Failed(_))
+    }
+
+    pub fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    #[cfg(all(feature = "capi", not(loom)))]
+    #[inline]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// The store is about to be called.
+    pub fn note_fetch(&mut self) {
+        self.totals.fetches += 1;
+        self.revision += 1;
+    }
+
+    /// The store goes on with the read in the background.
+    pub fn keep(&mut self, read: Read) {
+        self.state = State::Reading(read);
+    }
+
+    /// The store has finished that read.
+    pub fn take_read(&mut self) -> Result<Read> {
+        match replace(&mut self.state, State::Idle) {
+            State::Reading(read) => Ok(read),
+            other => {
+                self.state = other;
+                Err(Error::Misuse("cursor", "has no read in progress"))
+            }
+        }
+    }
+
+    pub fn note_outcome(&mut self, outcome: Outcome) {
+        match outcome {
+            Outcome::Loaded { messages } => self.totals.loaded += messages as u64,
+            Outcome::Failed { .. } => self.totals.failed_fetches += 1,
+        }
+        self.most_messages = reading::most_messages_after(self.most_messages, outcome);
+        self.revision += 1;
+    }
+
+    /// Keeps the error of a read in the background for a pull.
+    pub fn keep_failure(&mut self, error: Error) {
+        self.state = State::Failed(error);
+    }
+
+    /// Returns that error, once.
+    #[inline]
+    pub fn report_failure(&mut self) -> Result<()> {
+        let State::Failed(error) = self.state else { return Ok(()) };
+        self.state = State::Idle;
+        Err(error)
+    }
+
+    /// The host has deleted a message.
+    #[inline]
+    pub fn note_deleted(&mut self, sequence: u64) {
+        if let State::Reading(read) = &mut self.state {
+            read.note_deleted(sequence);
+        }
+    }
+
+    /// The host has deleted all messages that a read could be for.
+    pub fn note_all_deleted(&mut self) {
+        match &mut self.state {
+            State::Reading(read) => read.deleted = Deleted::Unknown,
+            State::Failed(_) => self.state = State::Idle,
+            State::Idle => {}
+        }
+    }
+}
+
+/// What the next read can expect.
+impl Reader {
+    pub fn most_messages(&self) -> usize {
+        self.most_messages
+    }
+
+    pub fn smallest_bytes(&self) -> Option<u64> {
+        self.sizes.map(|sizes| sizes.smallest.into())
+    }
+
+    pub fn largest_bytes(&self) -> Option<u64> {
+        self.sizes.map(|sizes| sizes.largest.into())
+    }
+
+    pub fn refused(&self) -> Option<&Message> {
+        self.refused.as_ref()
+    }
+
+    /// Whether the read in progress is likely to bring so many messages.
+    pub fn is_reading_at_least(&self, messages: u64) -> bool {
+        match (self.current(), self.largest_bytes()) {
+            (Some(fetch), Some(largest)) => largest.saturating_mul(messages) <= fetch.max_bytes,
+            _ => false,
+        }
+    }
+
+    /// A message is left to the store.
+    #[inline]
+    pub fn note_size(&mut self, message: &Message) {
+        let size = message.size_bytes;
+        let sizes = self.sizes.get_or_insert(Sizes { smallest: size, largest: size });
+        sizes.smallest = sizes.smallest.min(size);
+        sizes.largest = sizes.largest.max(size);
+    }
+
+    /// An evicted message may come before the refused one, which then is not the next.
+    pub fn note_evicted(&mut self, message: &Message) {
+        self.note_size(message);
+        self.refused = None;
+    }
+
+    /// A page has arrived.
+    pub fn note_page(&mut self, page: &[Message], refused: Option<Message>) {
+        self.refused = refused;
+        let sizes = page.iter().map(|message| message.size_bytes);
+        if let (Some(smallest), Some(largest)) = (sizes.clone().min(), sizes.max()) {
+            self.sizes = Some(Sizes { smallest, largest });
+        }
+    }
+
+    /// The messages are gone from which the sizes were learnt.
+    pub fn forget_sizes(&mut self) {
+        self.sizes = None;
+        self.refused = None;
+    }
+}

@@ -1,0 +1,78 @@
+//! The messages whose write to the store is still in progress. The public interface calls such a write *open*.
+//!
+//! Each of these messages is also in the cache or in the backlog, unless the host has removed it. Nothing from the oldest one
+//! on is delivered or read. And none is evicted, since the store could not bring it back.
+
+use super::entries::{Entries, State::Ready};
+use super::store::{END, Message};
+use crate::error::Result;
+use crate::memory::Heap;
+
+pub(super) struct Uncommitted {
+    /// All are `Ready`. A message that did not stay in memory has the size 0 here.
+    writes: Entries,
+    /// The sum of those sizes.
+    cached_bytes: u64,
+    /// The last message that stayed beyond the thresholds. The commit of each one up to it asks again whether it stays.
+    last_beyond_thresholds: u64,
+}
+
+impl Uncommitted {
+    pub fn new(heap: &Heap) -> Uncommitted {
+        Uncommitted { writes: Entries::new(heap), cached_bytes: 0, last_beyond_thresholds: 0 }
+    }
+
+    /// [`END`] if there is none.
+    #[inline]
+    pub fn first_sequence(&self) -> u64 {
+        self.writes.front().map_or(END, |write| write.sequence)
+    }
+
+    #[inline]
+    pub fn count(&self) -> usize {
+        self.writes.len(Ready)
+    }
+
+    pub fn cached_bytes(&self) -> u64 {
+        self.cached_bytes
+    }
+
+    pub fn contains(&mut self, sequence: u64) -> bool {
+        self.writes.contains(sequence, Ready)
+    }
+
+    /// Makes sure that the next `push` needs no memory.
+    #[inline]
+    pub fn prepare_push(&mut self) -> Result<()> {
+        self.writes.reserve(0)
+    }
+
+    #[inline]
+    pub fn push(&mut self, sequence: u64, cached_bytes: u32) {
+        self.writes.push(Message { sequence, size_bytes: cached_bytes, ..Message::default() });
+        self.cached_bytes += u64::from(cached_bytes);
+    }
+
+    /// A write is committed or aborted.
+    #[inline]
+    pub fn finish(&mut self, sequence: u64) -> Result<()> {
+        let write = self.writes.remove(sequence, Ready).ok_or(super::not_found(sequence))?;
+        self.cached_bytes -= u64::from(write.size_bytes);
+        Ok(())
+    }
+
+    pub fn note_beyond_thresholds(&mut self, sequence: u64) {
+        self.last_beyond_thresholds = sequence;
+    }
+
+    #[inline]
+    pub fn may_be_beyond_thresholds(&self, sequence: u64) -> bool {
+        sequence <= self.last_beyond_thresholds
+    }
+
+    pub fn check_invariants(&self) {
+        if let Some(bytes) = self.writes.bytes_if_few(Ready) {
+            assert_eq!(self.cached_bytes, bytes, "the bytes of the uncommitted writes");
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! The wait of a pull that returned nothing: its reason, its requests at the trackers, and the host's callback.
+//!
+//! Only two things end a wait: a call of this cursor (`end_of_call.rs`), or the *answer* to a request, on whichever thread frees
+//! the memory. That thread only calls `on_ready`. What it has granted stays in the request until this cursor's next call collects it.
+
+use super::account::Account;
+use super::borrowing::{self, Attempt, Goals};
+use super::policy::lending::surplus_before_wait;
+use super::policy::reading::{self, Fill, Need, Start};
+use super::policy::{Options, Wait};
+use super::ready::{Callback, Notifier};
+use crate::error::Result;
+use crate::memory::{Heap, Shared};
+use crate::usage::{Asker, Goal, Pending, PerSource, Source};
+
+/// Whether a read has the memory to start.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Memory {
+    Reserved,
+    /// The queue has made requests, and has to wait.
+    Requested(Wait),
+}
+
+pub(super) struct Waiter {
+    /// A queue that waits for its own watermark has that request in the place of `free`.
+    requests: PerSource<Option<Pending>>,
+    notifier: Shared<Notifier>,
+    /// What the last pull waits for, if it returned nothing. It stays after `on_ready`, until the next pull.
+    reason: Option<Wait>,
+}
+
+/// The host's side.
+impl Waiter {
+    pub fn new() -> Result<Waiter> {
+        // Not from the cursor's heap: other threads may have the notifier when the cursor and its allocator are gone.
+        let notifier = Shared::new(Notifier::default(), &Heap::default())?;
+        Ok(Waiter { requests: PerSource::default(), notifier, reason: None })
+    }
+
+    /// Whether a call of `on_ready` is still to come.
+    #[inline]
+    pub fn is_waiting(&self) -> bool {
+        self.notifier.is_waiting()
+    }
+
+    #[inline]
+    pub fn reason(&self) -> Option<Wait> {
+        self.reason
+    }
+
+    /// Whether there is a callback or a future.
+    pub fn has_listener(&self) -> bool {
+        self.notifier.has_listener()
+    }
+
+    pub fn set_callback(&self, callback: Option<Callback>) {
+        self.notifier.set_callback(callback);
+    }
+
+    pub fn future(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.notifier.future()
+    }
+
+    /// Begins a wait, as the last step of a pull. Returns false if a request has its answer already: that has called nobody, so
+    /// the pull has to try again.
+    pub fn try_begin(&mut self, reason: Wait) -> bool {
+        // The flag first. A thread that answers after the check below then finds it, and calls `on_ready`.
+        self.notifier.set_waiting(true);
+        if self.has_answer() {
+            self.notifier.set_waiting(false);
+            return false;
+        }
+        self.reason = Some(reason);
+        true
+    }
+
+    /// A new pull ends the wait without a call of `on_ready`. The requests keep their places. Returns whether there was a wait.
+    #[inline]
+    pub fn end_for_pull(&mut self) -> bool {
+        self.reason = None;
+        let was_waiting = self.notifier.is_waiting();
+        if was_waiting {
+            self.notifier.set_waiting(false);
+        }
+        was_waiting
+    }
+
+    /// That pull does not wait again.
+    pub fn complete_futures(&self) {
+        self.notifier.complete_futures();
+    }
+
+    /// Ends the wait, if there is one, with a call of `on_ready`.
+    pub fn notify(&self) {
+        self.notifier.notify();
+    }
+
+    /// If the last pull returned nothing, it would now do so for another reason.
+    pub fn change_reason(&mut self, reason: Wait) {
+        if self.reason.is_some() {
+            self.reason = Some(reason);
+        }
+    }
+
+    pub fn set_reason(&mut self, reason: Wait) {
+        self.reason = Some(reason);
+    }
+}
+
+/// The trackers' side.
+impl Waiter {
+    #[inline]
+    pub fn has_request(&self) -> bool {
+        self.requests.free.is_some() || self.requests.pool.is_some() || self.requests.turn.is_some()
+    }
+
+    pub fn has_answer(&self) -> bool {
+        let is_answered =
+            |request: &Option<Pending>| request.as_ref().is_some_and(|it| it.outcome().is_some());
+        is_answered(&self.requests.free)
+            || is_answered(&self.requests.pool)
+            || is_answered(&self.requests.turn)
+    }
+
+    /// Reserves the least memory that a read needs, or makes requests for it. No read may be in progress. A request that is still
+    /// exactly right keeps its place in line.
+    pub fn reserve_or_request(
+        &mut self,
+        account: &mut Account,
+        fill: &mut Fill,
+        options: &Options,
+        need: &Need,
+    ) -> Result<Memory> {
+        loop {
+            // Another thread's `set_limit` ends the requests, but not one that this thread is still computing from the old limit.
+            let limit_changes = account.usage().limit_changes();
+            self.end_requests(account, |_, request| request.outcome().is_some());
+
+            let usage = account.usage();
+            let start;
+            (start, *fill) =
+                reading::may_start(options, need, *fill, usage.limit(), |percent| usage.is_below(percent));
+            let (wait, goals) = match start {
+                Start::WhenBelow { percent } => {
+                    (Wait::Memory, Goals { free: Some(Goal::Below(percent as i32)), pool: None, turn: None })
+                }
+                Start::Now => match borrowing::reserve_least(account, need)? {
+                    Attempt::Refused(goals) => (Wait::Parent, goals),
+                    Attempt::Reserved => {
+                        self.end_all_requests(account);
+                        return Ok(Memory::Reserved);
+                    }
+                },
+            };
+
+            self.end_requests(account, |source, request| goals[source] != Some(request.goal()));
+            if wait == Wait::Parent {
+                let surplus =
+                    |account: &Account| surplus_before_wait(need, account.reserved(), goals.pool.is_some());
+                // The goals are for the rest of these bytes, so without them the queue needs new goals.
+                if surplus(account).bytes() > 0 {
+                    self.end_all_requests(account);
+                    account.give_back_up_to(surplus(account));
+                    continue;
+                }
+                account.give_back_up_to(surplus(account));
+            }
+            self.make_requests(account, wait, &goals)?;
+            if account.usage().limit_changes() == limit_changes && !self.has_answer() {
+                return Ok(Memory::Requested(wait));
+            }
+        }
+    }
+
+    /// What the requests were granted goes to the account.
+    #[inline]
+    pub fn end_all_requests(&mut self, account: &mut Account) {
+        self.end_requests(account, |_, _| true);
+    }
+
+    #[inline]
+    fn end_requests(&mut self, account: &mut Account, is_chosen: impl Fn(Source, &Pending) -> bool) {
+        for source in Source::ALL {
+            if let Some(mut ended) = self.requests[source].take_if(|request| is_chosen(source, request)) {
+                account.add_granted(source, ended.take());
+            }
+        }
+    }
+
+    /// Makes a request for each goal that has none.
+    fn make_requests(&mut self, account: &Account, wait: Wait, goals: &Goals) -> Result<()> {
+        for source in Source::ALL {
+            if let Some(goal) = goals[source]
+                && self.requests[source].is_none()
+            {
+                let asker = Asker::Cursor { is_for_parent: wait == Wait::Parent && source == Source::Free };
+                let notifier = self.notifier.clone();
+                let request =
+                    Pending::new(account.tracker_to_ask(source), goal, asker, move || notifier.notify())?;
+                self.requests[source] = Some(request);
+            }
+        }
+        Ok(())
+    }
+}

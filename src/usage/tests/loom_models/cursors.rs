@@ -1,0 +1,94 @@
+//! The pages of cursors, and the bytes that they abandon.
+
+use super::*;
+
+#[test]
+fn a_page_and_a_producer_do_not_take_the_same_room() {
+    model(2, || {
+        let usage = tracker(10, None);
+        usage.change(10);
+        let (goal, asker) =
+            (Goal::Page { bytes: 8, start: 50, end: 100 }, Asker::Cursor { is_for_parent: false });
+        let mut page = Pending::new(&usage, goal, asker, || ()).unwrap();
+        let other = spawn(1, &usage, |usage| usage.change(-10));
+        let reserved = usage.try_reserve(4).map_or(0, |()| 4);
+        let taken = page.take() as i64;
+        drop(page);
+        other.join().unwrap();
+        assert!(reserved + taken <= 10);
+        usage.check(reserved + taken);
+    });
+}
+
+#[test]
+fn two_pages_leave_the_last_memory() {
+    model(2, || {
+        let usage = tracker(100, None);
+        usage.change(90);
+        let other = spawn(1, &usage, |usage| _ = usage.reserve_up_to(4, 95));
+        usage.reserve_up_to(4, 95);
+        other.join().unwrap();
+        usage.check(95);
+    });
+}
+
+/// One thread abandons room while the request that waits for it is cancelled, and both threads collect.
+#[test]
+fn abandoned_room_goes_back_once() {
+    model(1, || {
+        let usage = tracker(10, None);
+        let lender = Lender::new(&usage).unwrap();
+        usage.change(10);
+        let ticket = usage.reserve_async(10, |_| {}).unwrap().unwrap();
+        let other = spawn(1, &usage, move |usage| {
+            usage.cancel(ticket).unwrap();
+            usage.tick();
+        });
+        let mut room = Reservations::default();
+        room[Source::Free] = 4;
+        lender.abandon(room);
+        lender.return_abandoned();
+        other.join().unwrap();
+        usage.check(6);
+    });
+}
+
+/// A tenant's last cursor abandons room and is dropped, and the host destroys the tenant, while another thread ticks at the root.
+#[test]
+fn a_tick_returns_the_room_of_a_tenant_that_is_being_destroyed() {
+    model(1, || {
+        let root = tracker(10, None);
+        let tenant = tracker(0, Some(&root));
+        let lender = Lender::new(&tenant).unwrap();
+        tenant.change(10);
+        root.reserve_async(4, |_| {}).unwrap().unwrap();
+        let other = spawn(1, &root, Shared::tick);
+        lender.abandon(Reservations { free: 4, ..Reservations::default() });
+        lender.return_abandoned_for_good();
+        drop(lender);
+        tenant.close();
+        drop(tenant);
+        assert!(root.bytes() <= 4, "the host has had the last pointer");
+        other.join().unwrap();
+        root.check(4);
+    });
+}
+
+/// One thread abandons room at a tenant that is on the list already, while another one takes it off.
+#[test]
+fn abandoned_room_is_found_by_the_next_tick() {
+    model(2, || {
+        let root = tracker(10, None);
+        let tenant = tracker(0, Some(&root));
+        let lender = Lender::new(&tenant).unwrap();
+        tenant.change(10);
+        let ticket = root.reserve_async(10, |_| {}).unwrap().unwrap();
+        lender.abandon(Reservations { free: 1, ..Reservations::default() });
+        let other = spawn(1, &root, |root| root.tick_pools());
+        lender.abandon(Reservations { free: 2, ..Reservations::default() });
+        other.join().unwrap();
+        root.tick_pools();
+        assert_eq!(root.bytes(), 7);
+        root.cancel(ticket).unwrap();
+    });
+}

@@ -1,0 +1,163 @@
+//! Futures, and the timer that is their clock.
+
+use super::*;
+use crate::sync::AtomicU64;
+use crate::usage::waiting::timer;
+use std::sync::Arc;
+
+/// Notes that a task was woken.
+#[derive(Default)]
+struct Task(AtomicU64);
+
+impl std::task::Wake for Task {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, SeqCst);
+    }
+}
+
+#[test]
+fn a_future_that_moves_to_another_task_sees_its_outcome_or_is_woken() {
+    model(2, || {
+        let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
+        usage.change(10);
+        let future = Pending::with_waker(&usage, Goal::Reserve(4), std::task::Waker::noop().clone()).unwrap();
+        let other = spawn(1, &usage, |usage| usage.change(-10));
+        let outcome = future.poll(&task.clone().into());
+        other.join().unwrap();
+        assert!(outcome.is_some() || task.0.load(SeqCst) == 1);
+        drop(future);
+        usage.check(0);
+    });
+}
+
+/// One thread begins a hold and rings, while the last future is dropped.
+#[test]
+fn the_timer_keeps_no_tracker_without_futures() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(10);
+        let futures = [8, 2]
+            .map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), std::task::Waker::noop().clone()));
+        let other = spawn(1, &usage, |usage| {
+            usage.change(-4);
+            timer::ring_all();
+        });
+        drop(futures);
+        other.join().unwrap();
+        assert!(!timer::ring_all());
+        usage.check(6);
+    });
+}
+
+/// One thread only: a model is the one place where no timer runs by itself.
+#[test]
+fn the_timer_rings_twice_as_many_futures_each_time() {
+    model(1, || {
+        let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
+        usage.change(10);
+        let _futures = [8, 2, 2, 2, 2, 2, 2, 2]
+            .map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), task.clone().into()));
+        usage.change(-4);
+        for rung in [1, 3, 7] {
+            timer::ring_all();
+            assert_eq!(task.0.load(SeqCst), rung);
+        }
+    });
+}
+
+/// Another thread takes the free bytes for a moment, while the future answers.
+#[test]
+fn a_future_that_has_answered_is_rung_again() {
+    model(1, || {
+        let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
+        usage.change(10);
+        let ticket = usage.reserve_async(8, |_| {}).unwrap().unwrap();
+        let future = Pending::with_waker(&usage, Goal::Reserve(2), task.clone().into()).unwrap();
+        usage.change(-4);
+        timer::ring_all();
+        let other = spawn(1, &usage, |usage| {
+            usage.change(4);
+            usage.tick();
+            usage.change(-4);
+            usage.tick();
+        });
+        assert_eq!(future.poll(&task.clone().into()), None);
+        other.join().unwrap();
+        timer::ring_all();
+        assert_eq!(task.0.load(SeqCst), 2);
+        drop(future);
+        usage.cancel(ticket).unwrap();
+    });
+}
+
+/// Futures of these sizes that wait at a full tracker of 10 bytes.
+fn waiting_futures<const N: usize>(sizes: [i64; N], task: &Arc<Task>) -> (Shared<Usage>, [Pending; N]) {
+    let usage = tracker(10, None);
+    usage.change(10);
+    let futures =
+        sizes.map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), task.clone().into()).unwrap());
+    (usage, futures)
+}
+
+/// The first future is dropped before, during or after its grant.
+#[test]
+fn a_future_that_leaves_makes_way_for_the_next_one() {
+    model(2, || {
+        let (usage, [first, second]) = waiting_futures([2, 2], &Arc::default());
+        let other = spawn(1, &usage, |usage| usage.change(-10));
+        drop(first);
+        other.join().unwrap();
+        assert!(second.is_granted());
+        drop(second);
+        usage.check(0);
+    });
+}
+
+/// The last one is polled while the memory is freed. Nobody polls the others.
+#[test]
+fn all_futures_that_fit_are_granted_and_woken() {
+    model(1, || {
+        let (usage, forgotten) = waiting_futures([2, 2], &Arc::default());
+        let task = Arc::new(Task::default());
+        let last = Pending::with_waker(&usage, Goal::Reserve(2), task.clone().into()).unwrap();
+        let other = spawn(1, &usage, |usage| usage.change(-10));
+        let outcome = last.poll(&task.clone().into());
+        other.join().unwrap();
+        assert!(outcome.is_some() || task.0.load(SeqCst) > 0);
+        assert!(last.is_granted());
+        drop((forgotten, last));
+        usage.check(0);
+    });
+}
+
+/// The timer finds nothing to do and stops, while another thread frees memory that is then held for the large future.
+#[test]
+fn the_timer_stops_while_no_future_fits_and_starts_again() {
+    model(2, || {
+        let (usage, _futures) = waiting_futures([8, 2], &Arc::default());
+        usage.change(-2);
+        assert!(timer::is_running());
+        usage.change(2);
+        usage.tick();
+        let other = spawn(1, &usage, |usage| usage.change(-4));
+        timer::ring_all();
+        other.join().unwrap();
+        assert!(timer::is_running());
+        assert_eq!(timer::watched_trackers(), 1);
+    });
+}
+
+/// Otherwise each period would take longer with each queue that has ever had a hold.
+#[test]
+fn the_timer_watches_only_trackers_that_wait_for_the_clock() {
+    model(1, || {
+        let [(held, _futures), (full, _more_futures)] =
+            [(); 2].map(|()| waiting_futures([8, 2], &Arc::default()));
+        held.change(-2);
+        full.change(-2);
+        full.change(2);
+        full.tick();
+        assert!(timer::ring_all());
+        assert_eq!(timer::watched_trackers(), 1);
+    });
+}

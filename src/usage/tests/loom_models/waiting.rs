@@ -1,0 +1,335 @@
+//! Requests that wait, listeners, and trackers that go meanwhile.
+
+use super::*;
+use crate::sync::{AtomicU64, Mutex};
+use std::sync::Arc;
+
+#[test]
+fn the_ticket_is_stored_before_the_callback_runs() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(8);
+        let ticket = Arc::new(AtomicU64::new(0));
+        let seen = ticket.clone();
+        let other = spawn(1, &usage, |usage| usage.change(-8));
+        let callback = move |_| assert_ne!(seen.load(SeqCst), 0);
+        usage.call_back(Goal::Reserve(5), callback, |number| ticket.store(number, SeqCst)).unwrap();
+        other.join().unwrap();
+        usage.check(5);
+    });
+}
+
+/// The older request never fits. Only the alarm of the sleeping thread can notice the stall.
+#[test]
+fn a_sleeper_goes_on_after_a_stall() {
+    let_time_run();
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(10);
+        let ticket = usage.reserve_async(8, |_| {}).unwrap().unwrap();
+        let other = spawn(1, &usage, |usage| usage.change(-4));
+        usage.reserve(3, None).unwrap();
+        other.join().unwrap();
+        usage.cancel(ticket).unwrap();
+        usage.check(9);
+    });
+}
+
+fn a_release_wakes() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(8);
+        let other = spawn(1, &usage, |usage| {
+            usage.change(-1);
+            usage.change(-3);
+        });
+        usage.reserve(5, None).unwrap();
+        other.join().unwrap();
+        usage.check(9);
+    });
+}
+
+#[test]
+fn a_release_wakes_a_young_sleeper() {
+    a_release_wakes();
+}
+
+#[test]
+fn a_release_wakes_an_old_sleeper() {
+    let_time_run();
+    a_release_wakes();
+}
+
+#[test]
+fn a_release_into_a_shard_wakes() {
+    let_time_run();
+    model(1, || {
+        let usage = with_credit();
+        usage.change(4);
+        let other = spawn(1, &usage, |usage| {
+            usage.change(-3);
+            usage.change(-2);
+        });
+        usage.reserve(BIG as u64 - 1, None).unwrap();
+        other.join().unwrap();
+        usage.check(BIG);
+    });
+}
+
+/// Two requests wait, and the thread that ends the first one has to look after the other.
+#[test]
+fn a_release_is_enough_for_two() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(10);
+        let is_pending = usage.reserve_async(4, |result| result.unwrap()).unwrap().is_some();
+        assert!(is_pending);
+        let other = spawn(1, &usage, |usage| usage.reserve(4, None).unwrap());
+        usage.change(-9);
+        other.join().unwrap();
+        usage.check(9);
+    });
+}
+
+#[test]
+fn a_sleeper_that_was_overtaken_is_woken_again() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(5);
+        let other = spawn(1, &usage, |usage| usage.reserve(8, None).unwrap());
+        usage.change(-5);
+        if usage.try_reserve(4).is_ok() {
+            usage.change(-4);
+        }
+        other.join().unwrap();
+        usage.check(8);
+    });
+}
+
+/// Both levels are full. The child gets room last, and its decrease frees the parent, too.
+#[test]
+fn a_sleeper_moves_between_two_levels() {
+    model(1, || {
+        let parent = tracker(10, None);
+        let child = tracker(8, Some(&parent));
+        child.change(6);
+        parent.change(3);
+        let other = spawn(1, &child, |child| {
+            let parent = child.parent().unwrap();
+            parent.change(-3);
+            child.change(-6);
+        });
+        child.reserve(8, None).unwrap();
+        other.join().unwrap();
+        child.check(8);
+        parent.check(8);
+    });
+}
+
+/// The child counts what its parent refuses for a moment, and that may make somebody wait at the child.
+#[test]
+fn a_refusal_by_the_parent_wakes_at_the_child() {
+    model(1, || {
+        let parent = tracker(10, None);
+        let child = tracker(10, Some(&parent));
+        parent.change(4);
+        let other = spawn(1, &child, |child| assert!(child.try_reserve(7).is_err()));
+        child.reserve(5, None).unwrap();
+        other.join().unwrap();
+        child.check(5);
+        parent.check(9);
+    });
+}
+
+#[test]
+fn a_listener_sees_a_chain_of_values() {
+    model(1, || {
+        let usage = tracker(10, None);
+        let last = Arc::new(AtomicU64::new(0));
+        let seen = last.clone();
+        let listener = move |old: i32, new: i32| assert_eq!(seen.swap(new as u64, SeqCst), old as u64);
+        usage.listen(listener).unwrap();
+        let other = spawn(1, &usage, |usage| {
+            usage.change(1);
+            usage.change(-1);
+        });
+        usage.change(2);
+        other.join().unwrap();
+        assert_eq!(last.load(SeqCst), 20);
+        usage.check(2);
+    });
+}
+
+/// The host holds a lock that only the request's callback takes.
+#[test]
+fn removing_a_listener_waits_for_its_call_alone() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(10);
+        let host = Arc::new((Mutex::new(()), AtomicU64::new(0)));
+        let (locking, listening) = (host.clone(), host.clone());
+        usage.reserve_async(1, move |_| drop(sync::lock(&locking.0))).unwrap();
+        usage
+            .listen(move |_, _| {
+                assert_eq!(listening.1.fetch_add(1, SeqCst) & 8, 0, "a call after the end");
+            })
+            .unwrap();
+        let other = spawn(1, &usage, |usage| usage.change(-5));
+        // Otherwise this thread may have to run the request's callback itself.
+        let held = (host.1.load(SeqCst) > 0).then(|| sync::lock(&host.0));
+        usage.stop_listening();
+        host.1.fetch_add(8, SeqCst);
+        drop(held);
+        other.join().unwrap();
+        usage.check(6);
+    });
+}
+
+/// Either the callback runs and has returned, or `cancel` has prevented it.
+#[test]
+fn a_request_is_cancelled_while_it_succeeds() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(8);
+        let calls = Arc::new(AtomicU64::new(0));
+        let counter = calls.clone();
+        let callback = move |result: Result<()>| {
+            result.unwrap();
+            counter.fetch_add(1, SeqCst);
+        };
+        let ticket = usage.reserve_async(5, callback).unwrap().unwrap();
+        let other = spawn(1, &usage, |usage| usage.change(-8));
+        let is_cancelled = usage.cancel(ticket).is_ok();
+        assert_eq!(calls.load(SeqCst), u64::from(!is_cancelled));
+        other.join().unwrap();
+        usage.check(if is_cancelled { 0 } else { 5 });
+    });
+}
+
+/// A request above the new limit must not look as if it fitted when the usage is negative.
+#[test]
+fn the_limit_is_lowered_below_a_request() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(8);
+        let calls = Arc::new(AtomicU64::new(0));
+        let counter = calls.clone();
+        let callback = move |result: Result<()>| _ = counter.fetch_add(1 + u64::from(result.is_ok()), SeqCst);
+        usage.reserve_async(9, callback).unwrap().unwrap();
+        let other = spawn(1, &usage, |usage| usage.change(-20));
+        usage.set_limit(5).unwrap();
+        other.join().unwrap();
+        usage.check(if calls.load(SeqCst) == 2 { -3 } else { -12 });
+    });
+}
+
+#[test]
+fn a_notice_is_not_lost() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(8);
+        let calls = Arc::new(AtomicU64::new(0));
+        let counter = calls.clone();
+        let other = spawn(1, &usage, |usage| usage.change(-4));
+        let request = usage.notify_below(50, move |_| _ = counter.fetch_add(1, SeqCst)).unwrap();
+        other.join().unwrap();
+        assert_eq!(calls.load(SeqCst), u64::from(request.is_some()));
+        usage.check(4);
+    });
+}
+
+#[test]
+fn a_wait_ends_when_its_parent_stops() {
+    model(1, || {
+        let parent = tracker(10, None);
+        let child = tracker(5, Some(&parent));
+        child.change(5);
+        let other = spawn(1, &parent, |parent| parent.stop());
+        assert_eq!(child.reserve(1, None), Err(Error::Stopped));
+        other.join().unwrap();
+        child.check(5);
+    });
+}
+
+#[test]
+fn a_dropped_request_keeps_no_bytes() {
+    model(2, || {
+        let usage = tracker(10, None);
+        usage.change(10);
+        let pending = Pending::new(&usage, Goal::Reserve(4), Asker::Host, || ()).unwrap();
+        let other = spawn(1, &usage, |usage| usage.change(-10));
+        drop(pending);
+        other.join().unwrap();
+        usage.check(0);
+    });
+}
+
+/// Whatever a call on the root does with a request of the leaf, the host drops the last pointers: the bytes are gone.
+#[test]
+fn no_visitor_outlasts_a_closed_tracker() {
+    let calls: [fn(&Shared<Usage>); 3] =
+        [|root| root.change(-9), Shared::stop, |root| root.set_limit(2).unwrap()];
+    for (call, left) in calls.into_iter().zip([0, 9, 9]) {
+        model(1, move || {
+            let root = tracker(10, None);
+            let middle = tracker(0, Some(&root));
+            let leaf = tracker(0, Some(&middle));
+            root.change(9);
+            middle.change(1);
+            leaf.reserve_async(4, |_| {}).unwrap();
+            let other = spawn(1, &root, call);
+            [middle, leaf].into_iter().for_each(|level| level.close());
+            assert_eq!(root.bytes() % 9, 0);
+            other.join().unwrap();
+            root.check(left);
+        });
+    }
+}
+
+#[test]
+fn the_older_of_two_admits_is_granted() {
+    model(1, || {
+        let parent = tracker(10, None);
+        let child = tracker(10, Some(&parent));
+        child.change(10);
+        let ask = |usage| Pending::new(usage, Goal::Admit(10), Asker::Host, || ()).unwrap();
+        let (older, younger) = (ask(&parent), ask(&child));
+        let other = spawn(1, &child, |child| child.change(-1));
+        child.change(-1);
+        other.join().unwrap();
+        assert!(older.is_granted() && !younger.is_granted());
+    });
+}
+
+#[test]
+fn a_child_that_is_dropped_during_a_grant_leaves_no_bytes() {
+    model(1, || {
+        let parent = tracker(10, None);
+        let child = tracker(0, Some(&parent));
+        parent.change(9);
+        child.change(1);
+        child.reserve_async(4, |_| {}).unwrap();
+        let other = spawn(1, &parent, |parent| parent.change(-9));
+        drop(child);
+        other.join().unwrap();
+        parent.check(0);
+    });
+}
+
+#[test]
+fn light_children_share_one_sixteenth() {
+    model(1, || {
+        let parent = tracker(256, None);
+        let children = [(); 17].map(|()| tracker(0, Some(&parent)));
+        parent.change(256);
+        let ticket = parent.reserve_async(200, |_| {}).unwrap().unwrap();
+        assert!(parent.try_reserve(1).is_err());
+        parent.change(-100);
+        children[2..].iter().for_each(|child| child.try_reserve(1).unwrap());
+        let other = spawn(1, &children[0], |child| _ = child.try_reserve(1));
+        _ = children[1].try_reserve(1);
+        other.join().unwrap();
+        parent.cancel(ticket).unwrap();
+        parent.check(156 + 16);
+    });
+}
