@@ -1,5 +1,6 @@
 //! A queue of a broker, for tests with real sizes. Its store computes the messages.
 
+use crate::common::Random;
 use crate::tracker;
 use queuecore::cursor::{Cursor, FETCH_STARTED, Fetch, Message, Options, Pull, Store, Wait};
 use queuecore::usage::Usage;
@@ -146,4 +147,26 @@ pub fn take_first_half(broker: &Shared<Usage>) -> Queue {
 
 pub fn borrowed(broker: &Shared<Usage>) -> u64 {
     broker.detailed_stats().borrowed_bytes
+}
+
+/// A queue whose consumers have all that it has loaded in flight, and whose other messages are in the store.
+pub fn holding(mut queue: Queue, messages: usize) -> Queue {
+    (0..messages).for_each(|_| assert_eq!(queue.pull(1), Ok(1)));
+    queue.cursor.evict(u64::MAX);
+    queue
+}
+
+/// Consumers take all that they get, and acknowledge one message at a time. Returns the numbers of wake-ups and reads.
+pub fn prefetch(queues: &mut [Queue], messages: u64) -> (u64, u64) {
+    let reads = |queues: &[Queue]| queues.iter().map(Queue::fetches).sum::<u64>();
+    while queues.iter_mut().filter_map(|queue| queue.pull(50).ok()).count() > 0 {}
+    let (mut random, mut wake_ups, before) = (Random::new(1), 0, reads(queues));
+    for _ in 0..messages {
+        queues[random.below(queues.len() as u64) as usize].ack(1);
+        while let Some(queue) = queues.iter_mut().find(|queue| queue.is_ready()) {
+            queue.pull_all();
+            wake_ups += 1;
+        }
+    }
+    (wake_ups, reads(queues) - before)
 }

@@ -1,11 +1,11 @@
-//! With a hard limit, no queue may overdraw. Many queues with messages above a page must not wait for each other.
+//! With a hard limit, no queue may overdraw. All wait in turn, and none for ever.
 
-use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues};
+use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues, holding, take_first_half};
 use crate::common::{Random, rounds};
 use crate::{bytes, tracker};
-use queuecore::Shared;
 use queuecore::cursor::{Options, Wait};
 use queuecore::usage::Usage;
+use queuecore::{Error, Shared};
 
 /// Answers each `on_ready`, and acknowledges each batch as soon as it is complete.
 struct Consumer {
@@ -120,6 +120,121 @@ fn a_queue_keeps_its_turn_while_it_waits_for_the_loan() {
     assert!(!batches[0].is_ready() && !batches[1].is_ready());
     stalled[1].ack_all();
     assert_eq!(batches[0].pull(1), Ok(1));
+}
+
+#[test]
+fn with_a_hard_limit_queues_are_served_in_turn() {
+    for used in [0, GIB] {
+        let broker = broker(used);
+        let mut queues: Vec<_> = (0..10_000).map(|_| Queue::new(&broker, 9, MIB).with_hard_limit()).collect();
+        let served = queues.iter_mut().filter_map(|queue| queue.pull(1).ok()).count();
+        assert_eq!(bytes(&broker) * 100 / GIB, if used == 0 { 104 } else { 109 });
+        let mut next = served;
+        for oldest in 0..10_000 {
+            // It asks for more at once, but the others have waited for longer.
+            queues[oldest].ack(1);
+            assert!(next > 9_990 || queues[oldest].pull(1) == Err(Wait::Parent));
+            while let Some(queue) = queues.get_mut(next).filter(|queue| queue.is_ready()) {
+                assert_eq!(queue.pull(1), Ok(1), "a queue was woken in vain");
+                next += 1;
+            }
+            assert!(bytes(&broker) <= GIB + GIB / 10);
+        }
+    }
+}
+
+#[test]
+fn a_turn_that_nobody_needs_is_passed_on() {
+    let broker = tracker(10 * KIB, None);
+    broker.increase(10 * KIB).unwrap();
+    let mut queues: Vec<_> = (0..6).map(|_| Queue::new(&broker, 0, KIB).with_hard_limit()).collect();
+    for queue in &mut queues {
+        queue.push(1);
+        _ = queue.pull(1);
+    }
+    let ways: [fn(&mut Queue); 5] = [
+        Queue::ack_all,
+        |queue| _ = queue.pull(0),
+        |queue| _ = queue.cursor.evict(1),
+        |queue| queue.cursor.clear(),
+        |queue| *queue = Queue::new(&tracker(0, None), 0, 1),
+    ];
+    for (at, leave) in ways.into_iter().enumerate() {
+        assert_eq!(queues[at + 1].pull(1), Err(Wait::Parent));
+        leave(&mut queues[at]);
+        assert!(queues[at + 1].is_ready(), "{at}");
+    }
+}
+
+#[test]
+fn a_message_that_can_never_fit_a_hard_limit_is_an_error() {
+    let broker = tracker(MIB, None);
+    let mut queue = Queue::new(&broker, 1, 2 * MIB).with_hard_limit();
+    assert!(matches!(queue.cursor.pull(1, |_| ()), Err(Error::Full { .. })));
+    assert_eq!(bytes(&broker), 0);
+    broker.set_limit(2 * MIB).unwrap();
+    assert_eq!(queue.pull(1), Ok(1));
+}
+
+#[test]
+fn a_hard_limit_claims_a_page_but_loads_only_its_share() {
+    let broker = broker(GIB);
+    let mut queues: Vec<_> =
+        (0..1_000).map(|_| Queue::new(&broker, 999, 8 * KIB).with_hard_limit()).collect();
+    let _stalled = take_first_half(&broker);
+    for queue in &mut queues[..400] {
+        queue.pull_all();
+        assert!((1..=GIB / 10_000).contains(&bytes(&queue.usage)));
+    }
+}
+
+#[test]
+fn a_hard_limit_does_not_wait_for_the_size_of_a_later_message() {
+    let mut queue = Queue::new(&broker(GIB), 0, KIB).with_hard_limit();
+    let mut stalled = Queue::new(queue.usage.parent().unwrap(), 9, MIB);
+    stalled.pull_all();
+    queue.push(10);
+    queue.disk.message_bytes.set(100 * MIB);
+    queue.push(1);
+    queue.disk.message_bytes.set(KIB);
+    assert_eq!(queue.pull(10), Ok(10));
+}
+
+#[test]
+fn a_hard_limit_reads_into_free_memory_when_the_budget_is_spent() {
+    let broker = tracker(100 * MIB, None);
+    broker.increase(100 * MIB).unwrap();
+    let _stalled = holding(Queue::new(&broker, 1, 9_500 * KIB).with_hard_limit(), 1);
+    let mut queue = Queue::new(&broker, 1_000, KIB).with_hard_limit();
+    assert_eq!(queue.pull(1), Err(Wait::Parent));
+    broker.decrease(17 * MIB).unwrap();
+    assert!(queue.is_ready());
+    assert_eq!(queue.pull(1), Ok(1));
+}
+
+#[test]
+fn a_hard_limit_waits_for_a_message_as_large_as_the_limit() {
+    let broker = tracker(MIB, None);
+    broker.increase(MIB / 2).unwrap();
+    let mut queue = Queue::new(&broker, 1, MIB).with_hard_limit();
+    assert_eq!(queue.pull(1), Err(Wait::Parent));
+    broker.decrease(MIB / 2).unwrap();
+    assert_eq!(queue.pull(1), Ok(1));
+}
+
+/// Each queue reserves a little for the read that shows it the size of its message.
+#[test]
+fn queues_with_a_hard_limit_keep_no_room_while_they_wait_for_a_large_message() {
+    let broker = tracker(10_000, None);
+    broker.increase(5_000).unwrap();
+    let mut queues: Vec<_> = (0..40).map(|_| Queue::new(&broker, 1, 9_000).with_hard_limit()).collect();
+    queues.iter_mut().for_each(|queue| assert_eq!(queue.pull(1), Err(Wait::Parent)));
+    broker.decrease(5_000).unwrap();
+    while !queues.is_empty() {
+        let mut queue = queues.remove(queues.iter().position(Queue::is_ready).expect("a queue that goes on"));
+        assert_eq!(queue.pull(1), Ok(1));
+        queue.ack_all();
+    }
 }
 
 /// Each batch has 50 of its 80 messages. A turn for the whole large message would leave none to them.

@@ -3,23 +3,27 @@
 #![cfg_attr(fuzzing, no_main, allow(unused, reason = "only the random test runs"))]
 
 mod async_store;
+mod borrowing;
 mod broker;
-mod budget;
+mod caching;
 #[path = "../common/mod.rs"]
 mod common;
+mod departures;
 mod eviction;
 mod field_cases;
 mod hard_limit;
-mod limits;
-mod pressure;
+mod page_sizes;
+mod producers;
 mod promises;
+mod queue_limit;
 mod random;
+mod reserved_writes;
 mod stalls;
 mod store;
 mod threads;
 #[path = "../common/trackers.rs"]
 mod trackers;
-mod waits;
+mod wake_ups;
 
 use queuecore::usage::Usage;
 use trackers::tracker;

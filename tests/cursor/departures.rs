@@ -1,4 +1,4 @@
-//! Borrowed pages block no producer, and go back when the consumers leave.
+//! Consumers leave, and their memory goes to others.
 
 use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues, take_first_half};
 use crate::trackers::tracker_in;
@@ -7,56 +7,25 @@ use queuecore::Heap;
 use queuecore::cursor::Wait;
 
 #[test]
-fn borrowed_bytes_are_shown_but_do_not_count_against_the_limit() {
-    let root = tracker(100 * MIB, None);
-    let tenant = tracker(100 * MIB, Some(&root));
-    tenant.increase(96 * MIB).unwrap();
-    let queue = take_first_half(&tenant);
-    for level in [&root, &tenant] {
-        let stats = level.detailed_stats();
-        assert_eq!(
-            (stats.borrowed_bytes, bytes(level)),
-            (bytes(&queue.usage), 96 * MIB + bytes(&queue.usage))
-        );
-        assert_eq!((stats.totals.bytes, stats.totals.percent), (level.bytes(), 96));
-        assert!(level.percent() == 96 && level.is_below(97) && !level.is_full());
-        drop(level.try_acquire(4 * MIB).unwrap());
-        level.try_admit(1).and_then(|()| level.decrease(1)).unwrap();
+fn a_pull_of_nothing_discards_nothing() {
+    let mut queue = Queue::new(&broker(GIB / 100 * 99), 10_000, KIB);
+    for _ in 0..10_000 {
+        assert_eq!(queue.pull(1), Ok(1));
+        queue.ack_all();
+        queue.pull(0).unwrap();
     }
-    drop(queue);
-    assert_eq!([&root, &tenant].map(|level| (bytes(level), borrowed(level))), [(96 * MIB, 0); 2]);
+    assert_eq!(queue.cursor.stats().loaded, 10_000);
 }
 
 #[test]
-fn consumers_that_prefetch_and_leave_block_no_producer() {
+fn messages_that_leaving_consumers_return_do_not_keep_the_broker_full() {
     let broker = broker(0);
-    let mut queues: Vec<_> = (0..200).map(|_| Queue::new(&broker, 1_000, 64 * KIB)).collect();
+    let mut queues: Vec<_> = (0..30).map(|_| Queue::new(&broker, 1_000, 64 * KIB)).collect();
     queues.iter_mut().for_each(Queue::pull_all);
     queues.iter_mut().for_each(Queue::leave);
-    assert_eq!(broker.try_reserve(GIB / 20), Ok(()));
-}
-
-#[test]
-fn transactions_that_fit_together_all_end() {
-    let broker = broker(GIB / 100 * 70);
-    let mut queues: Vec<_> = (0..42).map(|_| Queue::new(&broker, 300, 64 * KIB)).collect();
-    while queues.iter_mut().filter_map(|queue| queue.pull(1).ok()).count() > 0 {
-        queues.iter_mut().filter(|queue| queue.held.len() == 100).for_each(Queue::ack_all);
-    }
-    assert!(queues.iter_mut().all(|queue| queue.pull(1) == Err(Wait::Messages)));
-}
-
-#[test]
-fn new_messages_for_consumers_that_keep_up_are_not_read_back_at_a_full_broker() {
-    let broker = broker(GIB);
-    let mut queue = Queue::new(&broker, 0, KIB);
-    for _ in 0..100 {
-        queue.pull_all();
-        queue.ack_all();
-        queue.push(10);
-        assert_eq!(borrowed(&broker), 10 * KIB);
-    }
-    assert_eq!(queue.fetches(), 0);
+    assert!(broker.percent() < 98);
+    queues[0].pull(1).unwrap();
+    assert_eq!((queues[0].held[0].sequence, queues[0].held[0].redeliveries), (1, 1));
 }
 
 #[test]
@@ -203,35 +172,4 @@ fn consumers_that_return_most_of_their_prefetch_load_each_message_twice_at_most(
         }
     }
     assert!(queues.iter().all(|queue| queue.cursor.stats().loaded <= 2 * 500));
-}
-
-/// Two queues that hold a message of the `first` size, and whose next one the rest of the budget is too small for.
-fn waiting_for_large_messages(first: u64, sizes: [u64; 2]) -> [Queue; 2] {
-    let broker = tracker(100 * MIB, None);
-    broker.increase(100 * MIB).unwrap();
-    let mut queues = sizes.map(|_| Queue::new(&broker, 1, first));
-    queues.iter_mut().for_each(Queue::pull_all);
-    for (queue, size) in queues.iter_mut().zip(sizes) {
-        queue.disk.message_bytes.set(size);
-        queue.push(1);
-        assert_eq!(queue.pull(1), Err(Wait::Parent));
-    }
-    queues
-}
-
-#[test]
-fn calls_of_waiting_queues_do_not_wake_each_other() {
-    let mut queues = waiting_for_large_messages(MIB / 2, [9_500 * KIB; 2]);
-    for at in [0, 1, 0] {
-        queues[at].push(1);
-        assert!(!queues.iter().any(Queue::is_ready));
-    }
-}
-
-#[test]
-fn a_message_beyond_the_budget_takes_no_turn() {
-    let queues = waiting_for_large_messages(KIB, [20 * MIB; 2]);
-    let broker = queues[0].usage.parent().unwrap();
-    let _others = empty_queues(broker, 100, KIB);
-    take_first_half(broker);
 }
