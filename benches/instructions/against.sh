@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# against.sh [COMMIT]: the instructions of the cursor's and the tracker's steps, with the library of a commit (0.2.2) and
+# against.sh [COMMIT]: the instructions of the cursor's and the tracker's steps, with the library of a commit (0.2.3) and
 # with today's. Counts show differences of a few percent, which times on shared processors cannot. Needs valgrind.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=${CARGO_TARGET_DIR:-$PWD/target}
-commit=$(git rev-parse --short "${1:-df1ae55}")
+commit=$(git rev-parse --short "${1:-9180b0a}")
 old=$target/bench-build/release-$commit
 mkdir -p "$old"
 git archive "$commit" | tar -x -C "$old"

@@ -40,6 +40,51 @@ struct Batches : queuecore::Store {
     }
 };
 
+// The paths of a busy broker. The store answers later.
+struct Busy : queuecore::Store {
+    queuecore::Usage broker{1 << 30}, memory{0, &broker};
+    queuecore::Cursor cursor{memory, *this};
+    std::array<qc_message, 32> page{};
+    std::uint64_t last = 0;
+
+    explicit Busy(std::size_t /*size*/) {}
+    std::size_t fetch(std::uint64_t first, std::uint64_t, std::size_t, std::uint64_t, qc_message*) override {
+        for (qc_message& message : page) message = {first++, 0, body_bytes, 0};
+        return QC_FETCH_STARTED;
+    }
+    void consume_one() {
+        qc_message message{};
+        require(cursor.pull(&message, 1) == 1 && cursor.ack(message.sequence));
+    }
+    void commit() {
+        queuecore::Reservation bytes = memory.try_acquire(body_bytes);
+        require(cursor.push_reserved({++last, 0, body_bytes, 0}, bytes, true));
+        cursor.committed(last);
+        consume_one();
+    }
+    void push_behind_backlog() {
+        if (last == 0) cursor.open(1, last = 1'000);
+        require(!cursor.push({++last, 0, body_bytes, 0}));
+    }
+    void borrow_for_push() {
+        if (last == 0) broker.increase(1 << 30);
+        qc_message none{};
+        require(cursor.pull(&none, 1) == 0 && cursor.push({++last, 0, body_bytes, 0}));
+        consume_one();
+    }
+    void borrow_page() {
+        if (last == 0) {
+            broker.increase(1 << 30);
+            cursor.open(1, last = 1 << 30);
+        }
+        std::array<qc_message, 32> batch{};
+        require(cursor.pull(batch.data(), batch.size()) == 0);
+        cursor.fetched(page.data(), page.size());
+        require(cursor.pull(batch.data(), batch.size()) == batch.size());
+        for (const qc_message& message : batch) require(cursor.ack(message.sequence));
+    }
+};
+
 struct Trackers {
     queuecore::Usage broker, queue{0, &broker};
 
@@ -74,6 +119,10 @@ int main() {
     count("32 cached messages", &Batches::cached);
     count("32 messages of a backlog", &Batches::stored);
     count("push, pull, ack", &IdleQueues::pass);
+    count("reserve, push, commit, ack", &Busy::commit);
+    count("push behind a backlog", &Busy::push_behind_backlog);
+    count("wait, borrow for a push, ack", &Busy::borrow_for_push);
+    count("32 borrowed, read later", &Busy::borrow_page);
     count("create, destroy", &IdleQueues::create);
     count("read, ack and wait, in turn", &WaitingQueues::serve);
     count("end a wait, wait again", &WaitingQueues::wait_again);
