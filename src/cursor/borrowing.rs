@@ -34,7 +34,7 @@
 //! together. A single message is a batch too. Then:
 //!
 //! 1. **A queue with nothing in flight never waits for a parent.** It overdraws by one message. With a hard limit it waits in the
-//!    pool's line instead. It keeps neither bytes nor a turn meanwhile, so nobody waits for it.
+//!    pool's line instead. It keeps neither bytes nor a turn meanwhile, so no two such queues wait for each other.
 //! 2. **Each turn comes.** All other queues give their part of the FIFO half back, so it gets a free byte again and again, and each
 //!    goes to the oldest request. A queue loses its place only if its needs change, mostly by an acknowledgement, which is progress
 //!    too. Bytes that are borrowed out of turn do not count in that half, so no traffic can keep it full.
@@ -59,6 +59,9 @@ use crate::usage::{Goal, PerSource, Source, full};
 
 /// What a queue waits for at each source. Any one of them is worth another try.
 pub(super) type Goals = PerSource<Option<Goal>>;
+
+/// The smallest request. A turn grows with the page that follows it.
+const ONE_BYTE: Shortfall = Shortfall { missing: 1, worthwhile: 1 };
 
 pub(super) enum Attempt {
     Reserved,
@@ -104,10 +107,13 @@ pub(super) fn reserve_page(
 
     // One byte tells whether the queue may borrow at all, and gets it a turn if there is one.
     if account.reserved().pool == 0
-        && let Attempt::Refused(_) =
-            try_borrow(account, parent, queue, Shortfall { missing: 1, worthwhile: 1 })
+        && let Attempt::Refused(_) = try_borrow(account, parent, queue, ONE_BYTE)
     {
         return account.reserved().free;
+    }
+
+    if rules::takes_late_turn(queue, account.reserved(), has_hard_limit) {
+        account.try_reserve(Source::Turn, rules::turn_goal(ONE_BYTE));
     }
 
     let reserved = account.reserved();

@@ -262,3 +262,20 @@ fn many_large_messages_that_wait_do_not_block_a_batch() {
     consumers.push(batch);
     assert_eq!(count_starved(&broker, &mut consumers), 0);
 }
+
+/// Out of turn, its 45 MiB would use up all that idle queues may keep.
+#[test]
+fn a_large_message_that_has_waited_leaves_their_pages_to_consumers_that_come_and_go() {
+    let broker = broker(GIB);
+    let [mut first, mut large] = [60, 45].map(|size| Queue::new(&broker, 1, size * MIB).with_hard_limit());
+    assert_eq!([first.pull(1), large.pull(1)], [Ok(1), Err(Wait::Parent)]);
+    first.ack_all();
+    assert_eq!(large.pull(1), Ok(1));
+    let mut polled = Queue::new(&broker, 1_000, 20 * KIB).with_hard_limit();
+    for _ in 0..100 {
+        assert_eq!(polled.pull(1), Ok(1));
+        polled.ack_all();
+        polled.leave();
+    }
+    assert!(polled.fetches() <= 5, "{}", polled.fetches());
+}

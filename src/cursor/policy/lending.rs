@@ -121,6 +121,12 @@ pub fn surplus_before_wait(need: &Need, reserved: Reservations, waits_for_pool: 
     if needs_turn { Reservations { turn: 0, ..reserved } } else { reserved }
 }
 
+/// Whether a queue that may have waited without a turn takes one when its read starts, if there is one. Out of turn, large messages
+/// would use up the part of the pool that idle queues may keep, and consumers that come and go would need a read for each message.
+pub fn takes_late_turn(queue: &Demand, reserved: Reservations, has_hard_limit: bool) -> bool {
+    has_hard_limit && queue.held_bytes == 0 && reserved.turn == 0
+}
+
 /// The bytes of a borrowed page at one parent. `lent_in_turns` must leave out this queue's own turn.
 ///
 /// A broker of 100 MiB with 100 queues has a pool of 10 MiB, and a fair share of 102 KiB. Messages have 4 KiB.
