@@ -210,7 +210,9 @@ impl Account {
 
     #[inline]
     fn give_back(&self, reserved: Reservations) {
-        if let Some(lender) = &self.lender {
+        if let Some(lender) = &self.lender
+            && !reserved.is_empty()
+        {
             lender.give_back(reserved);
         }
     }
