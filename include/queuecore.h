@@ -319,7 +319,7 @@ typedef struct qc_usage_stats {
     int64_t bytes;
     // 0: unlimited.
     uint64_t limit_bytes;
-    // Requests that wait for space now, here or below.
+    // Requests that wait for space now, here or below. A cursor at its own high-water mark counts only at its own tracker.
     uint64_t waiting;
     // Requests that have waited for space until now, and how long all of them have waited together.
     uint64_t waits;

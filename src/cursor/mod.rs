@@ -106,7 +106,7 @@
 // | `borrowing.rs`                                  | the steps of getting bytes from the parents                       |
 // | `end_of_call.rs`                                | the end of each public call that changes anything                 |
 //
-// `make test-trace` fails if a change makes any difference that a host can see.
+// `make test-trace` fails if a change makes a difference that a host can see in one of its seeded brokers.
 
 mod account;
 mod backlog;

@@ -16,14 +16,49 @@ use super::tracker::Usage;
 use super::waiting::keys::QUEUED;
 use crate::memory::Shared;
 use crate::sync::{self, AtomicU64, Mutex, Ordering::*};
+use std::mem::{replace, take};
 
 /// What the cursors of one tracker's children have abandoned.
 #[derive(Default)]
 pub(super) struct Abandoned {
     bytes: PerSource<AtomicU64>,
-    /// At the root: the first tracker on the list.
-    list: Mutex<Option<Lender>>,
+    /// Only that of a root is used.
+    list: Mutex<List>,
     link: Mutex<Link>,
+}
+
+/// Trackers in the order in which they have joined.
+#[derive(Default)]
+struct List {
+    first: Option<Lender>,
+    last: Option<Lender>,
+    /// How many have ever joined, and how many of them have left.
+    joined: u64,
+    left: u64,
+}
+
+impl List {
+    /// Does nothing if the tracker is on the list.
+    fn push(&mut self, tracker: &Lender) {
+        if replace(&mut sync::lock(&tracker.abandoned().link).is_listed, true) {
+            return;
+        }
+        match self.last.replace(tracker.clone()) {
+            Some(before) => sync::lock(&before.abandoned().link).next = Some(tracker.clone()),
+            None => self.first = Some(tracker.clone()),
+        }
+        self.joined += 1;
+    }
+
+    fn pop(&mut self) -> Option<Lender> {
+        let first = self.first.take()?;
+        self.first = take(&mut *sync::lock(&first.abandoned().link)).next;
+        if self.first.is_none() {
+            self.last = None;
+        }
+        self.left += 1;
+        Some(first)
+    }
 }
 
 /// A tracker's place on the list of its root.
@@ -77,13 +112,17 @@ impl Lender {
         }
     }
 
-    /// Gives back the bytes of all trackers on the list. Only a root has any.
+    /// Gives back the bytes of the trackers that are on this root's list now. Pulls on other threads may add more than this thread
+    /// can serve, so those wait for the next call.
     pub(super) fn return_abandoned_below(&self) {
         let root = self.tracker(Source::Free);
+        let joined_before = sync::lock(&self.abandoned().list).joined;
         loop {
             let mut list = sync::lock(&self.abandoned().list);
-            let Some(first) = list.take() else { return };
-            *list = std::mem::take(&mut *sync::lock(&first.abandoned().link)).next;
+            if list.left >= joined_before {
+                return;
+            }
+            let Some(first) = list.pop() else { return };
             // The host knows nothing of this thread at that tracker, and may be destroying it.
             let visited = root.enter(Some(first.tracker(Source::Free)));
             drop(list);
@@ -108,11 +147,8 @@ impl Lender {
     }
 
     fn join_list(&self) {
-        let Some(root) = self.root_above() else { return };
-        let mut list = sync::lock(&root.abandoned().list);
-        let mut link = sync::lock(&self.abandoned().link);
-        if !link.is_listed {
-            *link = Link { is_listed: true, next: list.replace(self.clone()) };
+        if let Some(root) = self.root_above() {
+            sync::lock(&root.abandoned().list).push(self);
         }
     }
 

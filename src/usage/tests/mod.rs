@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 #[cfg(not(loom))]
+mod abandoned;
+#[cfg(not(loom))]
 mod fairness;
 #[cfg(not(loom))]
 mod lifecycle;

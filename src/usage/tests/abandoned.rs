@@ -1,0 +1,33 @@
+//! The list of the trackers with abandoned bytes.
+
+use super::*;
+
+const ONE_BYTE: Reservations = Reservations { free: 1, pool: 0, turn: 0 };
+
+/// The listener stands in for other threads: whenever the tick has given a byte back, a pull abandons the next one.
+#[test]
+fn a_tick_serves_all_that_were_listed_before_it_and_ends_although_more_keep_coming() {
+    let root = tracker(100, None);
+    let [quiet, busy] = [(); 2].map(|()| tracker(0, Some(&root)));
+    let [quiet_lender, busy_lender] = [&quiet, &busy].map(|tenant| Lender::new(tenant).unwrap());
+    quiet.change(50);
+    busy.change(50);
+    let hopeless = root.reserve_async(100, drop).unwrap().unwrap();
+    quiet_lender.abandon(ONE_BYTE);
+    busy_lender.abandon(ONE_BYTE);
+    let (tenant, lender) = (busy.clone(), busy_lender.clone());
+    let abandon_more = move |_, _| {
+        if tenant.bytes() > 10 {
+            lender.abandon(ONE_BYTE);
+        }
+    };
+    root.listen(abandon_more).unwrap();
+
+    root.tick();
+    root.stop_listening();
+    // The busy tenant was still on the list when it abandoned its second byte.
+    assert_eq!((quiet.bytes(), busy.bytes()), (49, 48));
+    root.tick();
+    assert_eq!(busy.bytes(), 47);
+    root.cancel(hopeless).unwrap();
+}
