@@ -25,7 +25,7 @@ demo: build-demo ## Replay the three incidents; writes target/demo/index.html. A
 
 test: test-rust test-cpp test-trace test-java ## Run the quick tests
 
-test-slow: test-docs test-demo test-loom test-portable test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
+test-slow: test-docs test-demo test-group test-loom test-portable test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
 
 ##@ Build
 .PHONY: build build-demo header install clean deps
@@ -53,14 +53,14 @@ deps: ## Install the Debian packages for all targets. The targets install what t
 	@scripts/install-deps.sh cpp demo java bench lint valgrind compat install
 
 ##@ Single test suites
-.PHONY: test-portable test-java-slow test-rust test-loom test-cpp test-trace test-sanitizers test-docs test-demo test-java test-compat test-install
+.PHONY: test-portable test-java-slow test-rust test-loom test-cpp test-trace test-group test-sanitizers test-docs test-demo test-java test-compat test-install
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
 	@cargo test --locked --quiet --features async
 
 test-portable: ## The same without the calls of Linux, as on other systems
 	@RUSTFLAGS="--cfg portable" CARGO_TARGET_DIR=$(target)/portable cargo test --locked --quiet --features async --tests
 
-test-loom: ## Models of src/usage and src/cursor, in every order of their threads with few preemptions
+test-loom: ## Models of src/usage, src/cursor and src/group, in every order of their threads with few preemptions
 	@RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR=$(target)/loom cargo test --lib --locked --quiet loom
 
 test-cpp: build ## C and C++: the promises of the headers, through the shared library
@@ -75,12 +75,16 @@ test-trace: build ## The cursor's rules: seeded brokers give the digests of test
 	@cargo build --profile test --locked --quiet --features async
 	@LIBRARY=$(target)/debug/libqueuecore.so scripts/trace.sh check
 
+test-group: build ## Seeded brokers with groups against bare cursors. BROKERS sets their number
+	@scripts/install-deps.sh cpp python
+	@scripts/test-group.sh
+
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
 fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)
 asan_flags := "-O1 -g1 -fsanitize=address"
 # AddressSanitizer runs threads in parallel, but of the library it sees only the calls of the C library. Valgrind sees each
 # access, but is slow and runs one thread at a time.
-valgrind_tests := $(foreach part,history usage cursor,$(part)_test_c $(part)_test_cpp)
+valgrind_tests := $(foreach part,history usage cursor group,$(part)_test_c $(part)_test_cpp)
 test-sanitizers: test-cpp ## C and C++ programs with AddressSanitizer, Valgrind and ThreadSanitizer, on the ordinary library
 	@scripts/install-deps.sh valgrind
 	@$(call cmake,tests,asan-hosts,-DCMAKE_C_FLAGS_RELEASE=$(asan_flags) -DCMAKE_CXX_FLAGS_RELEASE=$(asan_flags))

@@ -39,7 +39,7 @@ mod header {
     use super::*;
 
     /// In the order of the header.
-    const PARTS: [&str; 4] = ["common", "history", "usage", "cursor"];
+    const PARTS: [&str; 5] = ["common", "history", "usage", "cursor", "group"];
 
     pub fn write() -> Result<(), Box<dyn Error>> {
         println!("cargo::rerun-if-changed=cbindgen.toml");

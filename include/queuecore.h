@@ -4,12 +4,13 @@
  *   qc_history   a map of live messages that remembers erased ones for a time window, to reject duplicates
  *   qc_usage     a memory counter with a limit, for any number of threads
  *   qc_cursor    decides which messages of a stored queue are kept in memory
+ *   qc_group     the stored queues of one thread, which share memory without tuning: prefer it to bare cursors
  *
  * Errors    Functions return QC_OK or an error code. Unless it says otherwise, a call that fails writes no output and
  *           leaves your messages and bytes as they were; statistics and the cleanup of expired keys may advance.
  *           qc_last_error() describes the calling thread's last failure in a sentence.
- * Threads   A qc_history or a qc_cursor may be used by one thread at a time. A qc_usage may be used by all threads at
- *           any time. No thread may use an object while or after it is destroyed. Destroying NULL does nothing.
+ * Threads   A qc_history, a qc_cursor or a qc_group may be used by one thread at a time. A qc_usage may be used by all
+ *           threads at any time. No thread may use an object while or after it is destroyed. Destroying NULL does nothing.
  * Options   Zero-initialise the struct, set struct_size to its sizeof, then set what you need. 0 always means the
  *           default, and NULL instead of the struct means defaults for everything. Statistics work the same way: set
  *           struct_size before the call.
@@ -73,7 +74,7 @@ typedef enum qc_status {
 // Your allocator, for all memory that grows with use. Both functions or none. Any thread may call them. alloc may
 // return NULL: the call that needed the memory then fails with QC_ERR_NO_MEMORY. Other blocks must be aligned to align.
 // The functions and ctx stay valid until the object, and all that keep it alive, are destroyed. They must not throw, and must
-// not use the history or cursor that calls them.
+// not use the history, cursor or group that calls them.
 typedef struct qc_allocator {
     void *(*alloc)(void *ctx, size_t size, size_t align);
     void (*free)(void *ctx, void *block, size_t size, size_t align);
@@ -491,7 +492,7 @@ typedef struct qc_message {
     uint32_t redeliveries;
 } qc_message;
 
-// Where you keep the messages. The thread that uses the cursor calls these functions. They must not use the cursor.
+// Where you keep the messages. The thread that uses the cursor or the group calls these functions. They must not use it.
 typedef struct qc_store {
     size_t struct_size;
     void *ctx;
@@ -500,7 +501,7 @@ typedef struct qc_store {
     // and stays so only if there are none.
     // Returns 0. If the store cannot be read, frees the bodies that it has loaded, and returns a code of yours.
     // A store that must not block starts the read, and returns QC_FETCH_STARTED, or 0 with that in *count;
-    // qc_cursor_fetched() must follow. out is valid only during this call. A cursor has one read at a time.
+    // qc_cursor_fetched() or qc_group_fetched() must follow. out is valid only during this call. A queue has one read at a time.
     int (*fetch)(void *ctx,
                  uint64_t first,
                  uint64_t last,
@@ -659,6 +660,190 @@ qc_status qc_cursor_evict(qc_cursor *cursor,
 
 // Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
 qc_status qc_cursor_get_stats(const qc_cursor *cursor, qc_cursor_stats *out);
+
+
+// ------------------------------------------------------------------------------------------------------------ group
+
+// The stored queues of one dispatcher thread. They share the memory of a tracker with each other, and with those of other
+// groups. You write a qc_store, and this loop:
+//
+//     handle your events:  qc_group_push(), qc_group_ack() ...; qc_group_pull() when a consumer arrives or gets credit
+//     every 10 to 100 ms:  qc_group_tick()
+//     then:                qc_group_next_ready(), and qc_group_pull() at that queue, until none is ready
+//     then:                sleep until an event, the timer or the group's signal
+//
+// From 70 % of the tracker's limit on, the queues that read share a quarter of it for their pages. From 85 % on, and for a
+// reservation that waits, the group evicts undelivered messages: first at queues without consumers, then what exceeds a
+// page. It does so in pull, next_ready, tick and consumers_left, which therefore may call qc_store.discard of any queue.
+//
+// Its functions return QC_ERR_MISUSE for a queue that was removed or is of another group, and from inside another one of them:
+// from a store, or from the callback of a reservation that gets freed bytes. Let such a callback post a task to your loop.
+typedef struct qc_group qc_group;
+
+// Options of a group.
+typedef struct qc_group_options {
+    size_t struct_size;
+    // Also for the trackers of its queues. Any thread that uses such a tracker may call it.
+    qc_allocator allocator;
+} qc_group_options;
+
+// Options of a queue. The defaults suit most.
+typedef struct qc_queue_options {
+    size_t struct_size;
+    // The limit of the queue's own tracker; 0: none.
+    uint64_t limit_bytes;
+    // The others are those of qc_cursor_options. The group may make a page smaller than these, but never larger.
+    uint32_t high_percent;
+    uint32_t page_messages;
+    uint64_t page_bytes;
+    uint32_t lazy_dispatch;
+    uint32_t bypass_cache;
+    // The group gives back a turn that no pull uses.
+    uint64_t hard_limit;
+} qc_queue_options;
+
+// Names a queue of a group. It is never 0, and is not used again after its queue has been removed.
+typedef uint64_t qc_queue_id;
+
+// What a group has now, and what it has done since it was created.
+typedef struct qc_group_stats {
+    size_t struct_size;
+    uint64_t queues;
+    // Those that have consumers and a backlog in the store.
+    uint64_t reading;
+    // Those whose last pull waits for memory: QC_WAIT_MEMORY or QC_WAIT_PARENT.
+    uint64_t waiting;
+    // The messages that the group has evicted, and their size.
+    uint64_t evicted;
+    uint64_t evicted_bytes;
+} qc_group_stats;
+
+// Creates a group without queues. parent counts their memory: the tracker of the broker, or of a tenant. Several groups may
+// have the same one, and you may destroy it first.
+qc_status qc_group_create(qc_usage *parent,
+                          const qc_group_options *options,
+                          qc_group **out);
+
+// Destroys a group, and removes its queues as qc_group_remove_queue() does.
+void qc_group_destroy(qc_group *group);
+
+// Adds an empty queue without consumers, and creates its tracker. store is copied. Let its ctx point to your own data of this
+// queue: qc_group_next_ready() returns it.
+qc_status qc_group_add_queue(qc_group *group,
+                             const qc_store *store,
+                             const qc_queue_options *options,
+                             qc_queue_id *out);
+
+// Removes a queue, and destroys its tracker: reservations that wait there end with QC_ERR_STOPPED. Discards the messages in
+// memory; those that consumers hold are yours, and so is the result of a read in progress. Like each destroy, it waits for
+// callbacks that other threads are running, the signal included.
+qc_status qc_group_remove_queue(qc_group *group,
+                                qc_queue_id queue);
+
+// Returns the tracker of a queue. Producers on any thread may reserve there, and qc_usage_set_limit() changes the queue's
+// limit. The pointer stays the same until the queue is removed. Do not destroy it.
+qc_status qc_group_get_usage(qc_group *group,
+                             qc_queue_id queue,
+                             qc_usage **out);
+
+// Returns the next queue that can go on, and the ctx of its store: pull there with the credit of its consumers, even if that
+// is 0. After each pull with credit, the queue is returned once, as soon as another pull may return something. Queues take
+// turns in FIFO order. This call also evicts what other threads need.
+// *queue = 0 and *ctx = NULL: none is ready, and you may sleep until the signal. ctx may be NULL.
+qc_status qc_group_next_ready(qc_group *group,
+                              qc_queue_id *queue,
+                              void **ctx);
+
+// Sets the signal for a thread that sleeps; NULL: none. It is called once after qc_group_next_ready() has found nothing, when
+// there is something to do: by any thread, inside a call of a tracker or of another group. It only wakes your thread: it
+// writes to an eventfd, or sets a flag under a mutex and notifies a condition variable.
+// No call of this group runs it. Any of them that changes the group cancels it, so ask qc_group_next_ready() again before you
+// sleep. A broker whose only thread uses one group needs no signal.
+qc_status qc_group_on_signal(qc_group *group,
+                             void (*signal)(void *ctx),
+                             void *ctx);
+
+// Call it every 10 to 100 ms, and qc_group_next_ready() afterwards. It does qc_usage_tick() for the parent and the queues, evicts
+// for producers that still wait, makes a queue ready again whose pull has failed, and gives back memory that was reserved
+// for a pull which has not come.
+qc_status qc_group_tick(qc_group *group);
+
+// After a restart, tells a new queue that the store holds messages from first to last. last = 0: it is empty.
+qc_status qc_group_open(qc_group *group, qc_queue_id queue, uint64_t first, uint64_t last);
+
+// Adds a new message, which you also write to the store. open = 1: that write is in progress, and qc_group_committed() or
+// qc_group_aborted() must follow.
+// *kept = 1: the body is the group's now. 0: free it as soon as it is stored. kept may be NULL.
+qc_status qc_group_push(qc_group *group,
+                        qc_queue_id queue,
+                        const qc_message *message,
+                        int open,
+                        int *kept);
+
+// Same as qc_group_push(), for a message whose bytes you have reserved, so that they count once. usage must be the queue's
+// tracker, and reserved_bytes the size of the message. *kept = 1: the group has taken them over. Otherwise they are still
+// yours: decrease them when you free the body.
+qc_status qc_group_push_reserved(qc_group *group,
+                                 qc_queue_id queue,
+                                 const qc_message *message,
+                                 qc_usage *usage,
+                                 uint64_t reserved_bytes,
+                                 int open,
+                                 int *kept);
+
+// The write of a message is complete. Writes may be committed in any order; until then, a write holds back all later messages.
+qc_status qc_group_committed(qc_group *group,
+                             qc_queue_id queue,
+                             uint64_t sequence);
+
+// The write of a message failed. The group forgets the message, and discards it if it was kept.
+qc_status qc_group_aborted(qc_group *group, qc_queue_id queue, uint64_t sequence);
+
+// Writes up to max messages to out, in order; consumers hold them now. With max = 0 it does nothing. Otherwise the queue has
+// consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads one page at most, so *count may be
+// less than max although the queue has more.
+// Errors are those of qc_cursor_pull(). They lose no message, and the queue is ready again within two ticks.
+qc_status qc_group_pull(qc_group *group,
+                        qc_queue_id queue,
+                        size_t max,
+                        qc_message *out,
+                        size_t *count);
+
+// Finishes a read for which qc_store.fetch has returned QC_FETCH_STARTED. code = 0: these are its messages, by the rules of
+// fetch, and the group takes over their bodies. Otherwise the read has failed, and messages is ignored. The next pull that
+// needs a failed or wrong page returns the error.
+// QC_ERR_MISUSE: no read is in progress, or the queue was removed. The bodies are still yours then.
+qc_status qc_group_fetched(qc_group *group,
+                           qc_queue_id queue,
+                           int code,
+                           const qc_message *messages,
+                           size_t count);
+
+// A consumer is done with a message: releases its memory. Free the body, and delete the message from the store.
+// QC_ERR_NOT_FOUND: consumers do not hold it.
+qc_status qc_group_ack(qc_group *group, qc_queue_id queue, uint64_t sequence);
+
+// A consumer returns a message. It goes back to its place in the queue, and its body is the group's again.
+// QC_ERR_NOT_FOUND: consumers do not hold it.
+qc_status qc_group_requeue(qc_group *group, qc_queue_id queue, uint64_t sequence);
+
+// The last consumer of a queue has left. Requeues all messages that consumers hold, so do not free their bodies. Queues that
+// wait get what this one has borrowed, and its cache is among the first to be evicted.
+qc_status qc_group_consumers_left(qc_group *group,
+                                  qc_queue_id queue);
+
+// Forgets a message that you have removed from the store, for example because it has expired. It may be in memory, held
+// by a consumer, or neither. If a consumer holds it, free its body when the consumer is done; ack will not find it.
+qc_status qc_group_remove_message(qc_group *group, qc_queue_id queue, uint64_t sequence);
+
+// Forgets all committed messages of a queue that consumers do not hold, after you have removed them from the store.
+qc_status qc_group_clear(qc_group *group, qc_queue_id queue);
+
+// Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
+qc_status qc_group_get_stats(const qc_group *group, qc_group_stats *out);
+
+// Returns the statistics of one queue. Only the thread that uses the group may call it.
+qc_status qc_group_get_queue_stats(qc_group *group, qc_queue_id queue, qc_cursor_stats *out);
 
 #ifdef __cplusplus
 }

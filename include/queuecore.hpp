@@ -11,6 +11,7 @@
 #endif
 
 #include "queuecore/cursor.hpp"
+#include "queuecore/group.hpp"
 #include "queuecore/history.hpp"
 #include "queuecore/usage.hpp"
 

@@ -17,8 +17,8 @@ for source in docs/examples/*.rs; do
         --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$target/release/deps"
 done
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
-echo "shell scripts" && shellcheck -x scripts/*.sh benches/usage/*.sh .ci/run
-echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo}/*.py
+echo "shell scripts" && shellcheck -x scripts/*.sh benches/{instructions,usage}/*.sh .ci/run
+echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,seeded_groups}/*.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# test-compat.sh [waits] [brokers] [abi] [headers] [api] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
+# test-compat.sh [waits] [groups] [brokers] [abi] [headers] [api] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
 # working. Without arguments, it runs all checks. They need `make build` and scripts/build-java.sh.
 # RELEASES selects some of them by version. BROKERS is the number of random brokers of each kind, 2,000 by default.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 today=$PWD
-(($#)) || set -- waits brokers abi headers api rust java
+(($#)) || set -- waits groups brokers abi headers api rust java
 
 # Large requests starve no more than the manual says. This needs no release.
 if [[ " $* " == *" waits "* ]]; then
@@ -16,20 +16,33 @@ if [[ " $* " == *" waits "* ]]; then
     pass "random waits"
 fi
 
-# Each other check runs in a copy of the release's sources.
-
-# play_brokers FOLDER OF A LIBRARY: prints the results of brokers with the calls of 0.2.0, and with all calls.
+# play_brokers PROGRAM FOLDER OF A LIBRARY: prints the results of brokers with the calls of 0.2.0, and with all calls.
 play_brokers() {
     local first
-    for first in 0 1000000; do LD_LIBRARY_PATH=$1 timeout 900 ../brokers $first $((first + ${BROKERS:-2000})); done
+    for first in 0 1000000; do LD_LIBRARY_PATH=$2 timeout 900 "$1" $first $((first + ${BROKERS:-2000})); done
 }
+
+# Random brokers do no worse with groups than with bare cursors. This needs no release either.
+if [[ " $* " == *" groups "* ]]; then
+    mkdir -p "$target/compat"
+    build=(g++ -std=c++17 -O2 -rdynamic -Iinclude tests/compat/random_brokers.cpp -L"$target/release" -lqueuecore)
+    "${build[@]}" -o "$target/compat/bare"
+    "${build[@]}" -o "$target/compat/groups" -DWITH_GROUPS
+    play_brokers "$target/compat/bare" "$target/release" >"$target/compat/bare.txt" &
+    play_brokers "$target/compat/groups" "$target/release" >"$target/compat/groups.txt"
+    wait $!
+    tests/compat/compare_brokers.py groups "$target"/compat/{bare,groups}.txt
+    pass "random brokers with groups"
+fi
+
+# Each other check runs in a copy of the release's sources.
 
 # Random brokers do no worse with today's library than with the release's.
 check_brokers() {
     quietly cargo build --release --locked --target-dir ../library
     g++ -std=c++17 -O2 -rdynamic -Iinclude "$today/tests/compat/random_brokers.cpp" -L../library/release -lqueuecore -o ../brokers
-    play_brokers ../library/release >../brokers-release.txt &
-    play_brokers "$target/release" >../brokers-today.txt
+    play_brokers ../brokers ../library/release >../brokers-release.txt &
+    play_brokers ../brokers "$target/release" >../brokers-today.txt
     wait $!
     "$today/tests/compat/compare_brokers.py" "$release" ../brokers-{release,today}.txt
 }
@@ -116,7 +129,7 @@ while read -r -u 3 release commit; do
     done
     cd "$sources"
     for check in "$@"; do
-        [[ $check != waits ]] || continue
+        [[ $check != waits && $check != groups ]] || continue
         "check_$check"
         pass "programs of $release: $check"
     done

@@ -148,7 +148,12 @@ class Usage {
     qc_usage* c_ptr() const noexcept { return usage_.get(); }
 
   private:
+    friend class Group; // it lends out trackers that the library destroys
+
     using Listener = detail::Callback<std::int32_t, std::int32_t>;
+
+    // With three parameters, so that no call of a public constructor becomes ambiguous.
+    Usage(qc_usage* lent, std::nullptr_t /*unused*/, std::nullptr_t /*unused*/) noexcept : usage_(lent) {}
 
     static qc_usage_options with(std::uint64_t limit_bytes, const Usage* parent) {
         qc_usage_options options{};

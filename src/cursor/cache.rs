@@ -150,6 +150,13 @@ impl Cache {
         Ok(())
     }
 
+    pub fn requeue_all(&mut self) {
+        let mut sequence = self.entries.first_from(0, InFlight);
+        while self.requeue(sequence).is_ok() {
+            sequence = self.entries.first_from(sequence + 1, InFlight);
+        }
+    }
+
     #[inline(always)]
     pub fn remove_in_flight(&mut self, sequence: u64) -> Option<Message> {
         let message = self.entries.remove(sequence, InFlight)?;
@@ -193,16 +200,21 @@ impl Cache {
     }
 
     /// The newest message that may be evicted, among those whose sequence is above `after` and below `end`.
-    pub fn newest_evictable(&self, after: u64, mut end: u64, uncommitted: &mut Uncommitted) -> Option<u64> {
+    pub fn newest_evictable(
+        &self,
+        after: u64,
+        mut end: u64,
+        uncommitted: &mut Uncommitted,
+    ) -> Option<Message> {
         loop {
-            let sequence = self.entries.last_before(end, Ready)?.sequence;
-            if sequence <= after {
+            let message = self.entries.last_before(end, Ready)?;
+            if message.sequence <= after {
                 return None;
             }
-            if !uncommitted.contains(sequence) {
-                return Some(sequence);
+            if !uncommitted.contains(message.sequence) {
+                return Some(message);
             }
-            end = sequence;
+            end = message.sequence;
         }
     }
 

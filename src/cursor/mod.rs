@@ -102,6 +102,7 @@
 // | what connects them                              |                                                                   |
 // |-------------------------------------------------|-------------------------------------------------------------------|
 // | this file, `stats.rs`, `store.rs`               | the public interface                                              |
+// | `layer.rs`                                      | what a layer above the cursor needs besides                       |
 // | `push.rs`, `pull.rs`                            | the steps of a push and a commit; those of a pull and a read      |
 // | `borrowing.rs`                                  | the steps of getting bytes from the parents                       |
 // | `end_of_call.rs`                                | the end of each public call that changes anything                 |
@@ -115,6 +116,7 @@ mod cache;
 mod consumers;
 mod end_of_call;
 mod entries;
+mod layer;
 pub mod policy;
 mod pull;
 mod push;
@@ -125,8 +127,10 @@ mod store;
 mod uncommitted;
 mod waiter;
 
+pub(crate) use layer::Evicted;
 pub use policy::{Options, Wait};
 pub use ready::DeferReady;
+pub(crate) use ready::{Callback, Notifier, callback};
 pub use stats::{DetailedStats, Stats};
 pub use store::{FETCH_STARTED, Fetch, Message, Store};
 
@@ -467,7 +471,8 @@ impl<S: Store> Cursor<S> {
     fn evict_newest(&mut self, bytes: u64, after: u64) -> u64 {
         let (mut freed, mut end) = (0, END);
         while freed < bytes
-            && let Some(sequence) = self.cache.newest_evictable(after, end, &mut self.uncommitted)
+            && let Some(Message { sequence, .. }) =
+                self.cache.newest_evictable(after, end, &mut self.uncommitted)
         {
             freed += self.evict_one(sequence);
             end = sequence;

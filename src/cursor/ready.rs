@@ -19,10 +19,10 @@ use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, replace, take};
 use std::pin::Pin;
 
-pub(super) type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
+pub(crate) type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
 
 #[derive(Default)]
-pub(super) struct Notifier {
+pub(crate) struct Notifier {
     /// The last pull returned nothing, and the callback was not called since.
     is_waiting: AtomicBool,
     calls: Mutex<Calls>,
@@ -102,7 +102,7 @@ impl Drop for DeferReady {
 }
 
 impl Shared<Notifier> {
-    pub(super) fn future(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub(crate) fn future(&self) -> impl Future<Output = ()> + Send + use<> {
         let (sender, mut receiver) = oneshot::channel();
         // Under the lock, as in `notify`: the end of the wait is either seen here or finds the sender.
         let mut calls = lock(&self.calls);
@@ -119,7 +119,7 @@ impl Shared<Notifier> {
     }
 
     /// Calls the callback if a pull is waiting.
-    pub(super) fn notify(&self) {
+    pub(crate) fn notify(&self) {
         let mut calls = lock(&self.calls);
         if !calls.has_listener() {
             // Nobody listens, so the wait goes on for a later callback or future.
@@ -192,7 +192,7 @@ impl Notifier {
 }
 
 /// Moves a closure into memory from a heap.
-pub(super) fn callback(closure: impl Fn() + Send + Sync + 'static, heap: &Heap) -> Result<Callback> {
+pub(crate) fn callback(closure: impl Fn() + Send + Sync + 'static, heap: &Heap) -> Result<Callback> {
     let closure = Box::try_new_in(closure, heap.clone()).map_err(|_| Error::NoMemory)?;
     Shared::new(allocator_api2::unsize_box!(closure), heap)
 }

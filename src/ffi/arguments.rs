@@ -1,6 +1,7 @@
 //! Reading and writing through the caller's pointers.
 
 use crate::error::{Error, Result};
+use std::ffi::c_void;
 use std::mem::MaybeUninit;
 use std::ptr::NonNull;
 
@@ -58,6 +59,28 @@ pub(super) unsafe fn output_array<'a, T>(
         (true, _) => Err(Error::Misuse(argument, "is NULL")),
         // SAFETY: as the caller promises.
         (false, _) => Ok(unsafe { std::slice::from_raw_parts_mut(pointer.cast(), count) }),
+    }
+}
+
+/// A function of the host, with its argument.
+///
+/// # Safety
+/// Any thread may call the function with `ctx`, for as long as the result exists.
+pub(super) unsafe fn closure(
+    function: unsafe extern "C" fn(ctx: *mut c_void),
+    ctx: *mut c_void,
+) -> impl Fn() + Send + Sync + 'static {
+    struct Context(*mut c_void);
+    // SAFETY: as the caller promises.
+    unsafe impl Send for Context {}
+    // SAFETY: as above.
+    unsafe impl Sync for Context {}
+
+    let ctx = Context(ctx);
+    move || {
+        let Context(ctx) = &ctx;
+        // SAFETY: as above.
+        unsafe { function(*ctx) };
     }
 }
 

@@ -120,7 +120,7 @@ pub extern "C" fn qc_version() -> u32 {
 /// Your allocator, for all memory that grows with use. Both functions or none. Any thread may call them. alloc may
 /// return NULL: the call that needed the memory then fails with QC_ERR_NO_MEMORY. Other blocks must be aligned to align.
 /// The functions and ctx stay valid until the object, and all that keep it alive, are destroyed. They must not throw, and must
-/// not use the history or cursor that calls them.
+/// not use the history, cursor or group that calls them.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_allocator {

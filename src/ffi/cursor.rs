@@ -1,6 +1,6 @@
 //! The C functions of `cursor`.
 
-use super::arguments::{Growing, GrowingOutput, Output, array, end_of, input, options};
+use super::arguments::{Growing, GrowingOutput, Output, array, closure, end_of, input, options};
 use super::common::{qc_allocator, qc_status};
 use super::cursor_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, shared};
@@ -67,7 +67,26 @@ const _: () = assert!(
         && std::mem::offset_of!(qc_message, redeliveries) == std::mem::offset_of!(Message, redeliveries)
 );
 
-/// Where you keep the messages. The thread that uses the cursor calls these functions. They must not use the cursor.
+/// Writes the messages of a pull to the caller's array, one after the other.
+///
+/// # Safety
+/// `out` is NULL or has room for `max` messages, and the result is called no more often.
+#[inline(always)]
+pub(super) unsafe fn message_writer(out: *mut qc_message, max: usize) -> Result<impl FnMut(Message)> {
+    if out.is_null() && max > 0 {
+        return Err(Error::Misuse("out", "is NULL"));
+    }
+    let mut next = out.cast::<Message>();
+    Ok(move |message| {
+        // SAFETY: as the caller promises.
+        unsafe {
+            next.write(message);
+            next = next.add(1);
+        }
+    })
+}
+
+/// Where you keep the messages. The thread that uses the cursor or the group calls these functions. They must not use it.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_store {
@@ -78,7 +97,7 @@ pub struct qc_store {
     /// and stays so only if there are none.
     /// Returns 0. If the store cannot be read, frees the bodies that it has loaded, and returns a code of yours.
     /// A store that must not block starts the read, and returns QC_FETCH_STARTED, or 0 with that in *count;
-    /// qc_cursor_fetched() must follow. out is valid only during this call. A cursor has one read at a time.
+    /// qc_cursor_fetched() or qc_group_fetched() must follow. out is valid only during this call. A queue has one read at a time.
     pub fetch: Option<
         unsafe extern "C" fn(
             ctx: *mut c_void,
@@ -100,11 +119,20 @@ unsafe impl Growing for qc_store {
 }
 const _: () = qc_store::HAS_NO_PADDING_AT_END;
 
+impl qc_store {
+    pub(super) fn check(&self) -> Result<()> {
+        if self.fetch.is_none() {
+            return Err(Error::Misuse("store", "must have a function fetch"));
+        }
+        Ok(())
+    }
+}
+
 impl Store for qc_store {
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> std::result::Result<usize, i32> {
         let (Fetch { first, last, max_bytes }, out) = (*fetch, page.as_mut_ptr().cast());
         let mut count = 0;
-        // `qc_cursor_create` has checked that there is a function.
+        // `check` has made sure that there is a function.
         let code = self.fetch.map_or(0, |function| {
             // SAFETY: as the host promises. `out` has room for so many messages.
             unsafe { function(self.ctx, first, last, page.len(), max_bytes, out, &mut count) }
@@ -181,9 +209,7 @@ pub unsafe extern "C" fn qc_cursor_create(
         let (usage, out) = unsafe { (shared("usage", usage)?.0.clone(), Output::new("out", out)?) };
         // SAFETY: as above.
         let (store, given) = unsafe { (self::options(store)?, self::options(options)?) };
-        if store.fetch.is_none() {
-            return Err(Error::Misuse("store", "must have a function fetch"));
-        }
+        store.check()?;
         let heap = given.allocator.heap()?;
         let mut cursor = Cursor::new(usage, store, given.into(), &heap)?;
         cursor.set_hard_limit(given.hard_limit != 0);
@@ -332,18 +358,8 @@ pub unsafe extern "C" fn qc_cursor_pull(
 ) -> qc_status {
     let pull = |cursor: &mut Cursor<qc_store>| {
         // SAFETY: as the caller promises.
-        let count = unsafe { Output::new("count", count)? };
-        if out.is_null() && max > 0 {
-            return Err(Error::Misuse("out", "is NULL"));
-        }
-        let mut next = out.cast::<Message>();
-        let pulled = cursor.pull(max, |message| {
-            // SAFETY: the caller promises room for `max` messages, and `pull` returns no more.
-            unsafe {
-                next.write(message);
-                next = next.add(1);
-            }
-        })?;
+        let (count, write) = unsafe { (Output::new("count", count)?, message_writer(out, max)?) };
+        let pulled = cursor.pull(max, write)?;
         let (pulled, reason) = match pulled {
             Pull::Messages(pulled) => (pulled, qc_wait::QC_WAIT_NONE),
             Pull::Nothing(wait) => (0, wait.into()),
@@ -386,19 +402,9 @@ pub unsafe extern "C" fn qc_cursor_on_ready(
     ready: Option<unsafe extern "C" fn(ctx: *mut c_void)>,
     ctx: *mut c_void,
 ) -> qc_status {
-    struct Context(*mut c_void);
-    // SAFETY: the host promises that any thread may call the function with its context.
-    unsafe impl Send for Context {}
-    // SAFETY: as above.
-    unsafe impl Sync for Context {}
-
-    let ctx = Context(ctx);
     let set = |cursor: &mut Cursor<qc_store>| match ready {
-        Some(ready) => cursor.on_ready(move || {
-            let Context(ctx) = &ctx;
-            // SAFETY: as the host promises.
-            unsafe { ready(*ctx) };
-        }),
+        // SAFETY: as the host promises.
+        Some(ready) => cursor.on_ready(unsafe { closure(ready, ctx) }),
         None => Ok(cursor.remove_on_ready()),
     };
     // SAFETY: as the caller promises.

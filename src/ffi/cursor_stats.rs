@@ -1,7 +1,7 @@
 //! The statistics of a `qc_cursor`, where any thread can read them. Each call that changes the cursor updates them.
 
 use super::cursor::{qc_cursor_stats, qc_store, qc_wait};
-use crate::cursor::Cursor;
+use crate::cursor::{Cursor, DetailedStats};
 use crate::sync::{AtomicU64, Ordering::Relaxed};
 
 #[derive(Default)]
@@ -85,6 +85,28 @@ impl Published {
             pending_read: self.pending_read.load(Relaxed),
             oldest_open_write: if oldest_open_write == u64::MAX { 0 } else { oldest_open_write },
             last_wait: self.last_wait.load(Relaxed),
+        }
+    }
+}
+
+impl From<DetailedStats> for qc_cursor_stats {
+    fn from(stats: DetailedStats) -> qc_cursor_stats {
+        let (first_stored, last_stored) = stats.only_stored.unwrap_or(0..=0).into_inner();
+        qc_cursor_stats {
+            struct_size: 0,
+            in_memory: stats.totals.in_memory,
+            held: stats.totals.held,
+            bytes: stats.totals.bytes,
+            not_kept: stats.totals.not_kept,
+            loaded: stats.totals.loaded,
+            fetches: stats.totals.fetches,
+            failed_fetches: stats.totals.failed_fetches,
+            evicted: stats.evicted,
+            first_stored,
+            last_stored,
+            pending_read: stats.pending_read.unwrap_or(0),
+            oldest_open_write: stats.oldest_open_write.unwrap_or(0),
+            last_wait: stats.last_wait.map_or(qc_wait::QC_WAIT_NONE, qc_wait::from) as u64,
         }
     }
 }

@@ -11,6 +11,8 @@ mod arguments;
 mod common;
 mod cursor;
 mod cursor_stats;
+mod group;
+mod group_state;
 mod history;
 mod object;
 mod usage;

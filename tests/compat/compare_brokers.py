@@ -3,6 +3,9 @@
 
 Where the release ends, today's library must end too, and at most 1 % of the brokers may need over twice the reads. Each
 exemption names a rule of the manual.
+
+With the version "groups", the files are from bare cursors and from groups. Then no exemption counts: at most 0.2 % of the brokers may
+newly hang, and none within the manual's promise.
 """
 import sys
 from collections import Counter
@@ -12,6 +15,7 @@ Run = dict[str, int]
 
 BOTH_END = "both end"
 MORE_READS = "over twice the reads"
+HANGS_WITH_GROUPS = "only bare cursors end, beyond the promise"
 
 
 def read(path: str) -> dict[int, Run]:
@@ -39,7 +43,11 @@ def verdict(version: str, old: Run, new: Run) -> str:
     if not (new["ended"] or new["awaited"] >= 5 or new["own_limit"] or new["result"]):
         return "FAILED: hangs, although batches and stalled consumers take less than 5 %"
     if not old["ended"]:
-        return "only today's library ends" if new["ended"] else "neither ends"
+        if not new["ended"]:
+            return "neither ends"
+        return "only groups end" if version == "groups" else "only today's library ends"
+    if not new["ended"] and version == "groups":
+        return HANGS_WITH_GROUPS
     if not new["ended"]:
         rule = exemption(version, new)
         return f"exempt: {rule}" if rule else "FAILED: hangs"
@@ -57,6 +65,7 @@ def main() -> int:
     for text, count in counts.most_common():
         print(f"{count:6} {text} (first: seed {next(seed for seed in verdicts if verdicts[seed] == text)})")
     has_failed = not verdicts or any(text.startswith("FAILED") for text in counts)
+    has_failed |= 500 * counts[HANGS_WITH_GROUPS] > len(verdicts)
     return int(has_failed or 99 * counts[MORE_READS] > counts[BOTH_END])
 
 

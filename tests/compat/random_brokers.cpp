@@ -1,6 +1,10 @@
 // random_brokers FIRST END: seeded random brokers on one thread. Prints a line for each, which compare_brokers.py compares
 // between two libraries. Seeds below 1,000,000 use only the calls of 0.2.0; the others also those of later releases.
+// With -DWITH_GROUPS, the same brokers use groups, as their manual says: they always tick, and never evict by themselves.
 #include "../check.h"
+#ifdef WITH_GROUPS
+#include "grouped_cursor.hpp"
+#endif
 #include "played_clock.hpp"
 #include <queuecore.hpp>
 
@@ -29,6 +33,12 @@ struct Broker {
     queuecore::Usage memory{limit};
     const bool has_hard_limit = later(4), ticks = later(3), evicts = later(3), has_tenants = later(3);
     std::list<queuecore::Usage> tenants;
+#ifdef WITH_GROUPS
+    Groups groups;
+    const bool has_timer = true;
+#else
+    const bool has_timer = ticks;
+#endif
     bool is_in_pull = false, has_deadlock = false; // on_ready takes a lock that is held during pulls
     bool is_short = false;                         // a pull waits for a parent
     std::uint64_t loaded = 0, reads = 0, refused_by_cache = 0;
@@ -60,6 +70,9 @@ class Queue : queuecore::Store {
 
     // Returns whether anything has happened.
     bool step() {
+#ifdef WITH_GROUPS
+        broker.groups.ask();
+#endif
         int steps = static_cast<int>(finish_read());
         for (std::uint64_t i = 0; i < send_rate; ++i) steps += static_cast<int>(produce());
         if (pause > 0) return --pause, true;
@@ -69,7 +82,7 @@ class Queue : queuecore::Store {
         return steps > 0 || started;
     }
     bool evict_if_idle() {
-#if HAS_LATER_CALLS
+#if HAS_LATER_CALLS && !defined(WITH_GROUPS)
         return (receive_rate == 0 || is_gone) && cursor.evict(broker.limit / 20) > 0;
 #else
         return false;
@@ -93,7 +106,7 @@ class Queue : queuecore::Store {
     bool push(const qc_message& next) {
 #if HAS_LATER_CALLS
         if (reserves) {
-            if (auto room = memory.try_acquire(next.size_bytes)) return cursor.push_reserved(next, room, true);
+            if (auto room = usage().try_acquire(next.size_bytes)) return cursor.push_reserved(next, room, true);
         }
 #endif
         return cursor.push(next, true);
@@ -124,9 +137,15 @@ class Queue : queuecore::Store {
     // After each 100 messages the consumer disconnects, for a while or for ever.
     bool leave() {
         if (!leaves || acknowledged < left_at + 100) return false;
+#ifdef WITH_GROUPS
+        cursor.consumers_left();
+        held = 0;
+        may_pull = true;
+#else
         for (; held > 0; --held) cursor.requeue(acknowledged + held);
         std::vector<qc_message> nothing;
         pull_into(nothing);
+#endif
         left_at = acknowledged, pause = 20, is_gone = !returns;
         return true;
     }
@@ -164,8 +183,14 @@ class Queue : queuecore::Store {
     const std::uint64_t per_pull = broker.one_of({1, 50}), open_writes = broker.one_of({0, 0, 10});
     const bool is_async = broker.later(3), reserves = broker.later(3), is_stalled = broker.later(16);
     const bool leaves = broker.later(4), returns = broker.later(2);
+#ifdef WITH_GROUPS
+    GroupedCursor cursor{broker.groups, broker.new_parent(), limit, *this};
+    queuecore::Usage& usage() { return cursor.usage(); }
+#else
     queuecore::Usage memory{limit, &broker.new_parent()};
     queuecore::Cursor cursor{memory, *this};
+    queuecore::Usage& usage() { return memory; }
+#endif
     std::vector<std::uint32_t> sizes;
     std::optional<std::vector<qc_message>> started;
     std::uint64_t pushed = 0, committed = 0, acknowledged = 0, held = 0, left_at = 0, pause = 0;
@@ -180,7 +205,11 @@ bool play_round(Broker& broker, std::list<Queue>& queues) {
     if (broker.evicts && std::exchange(broker.is_short, false)) {
         for (Queue& queue : queues) has_moved |= queue.evict_if_idle();
     }
-#if HAS_LATER_CALLS
+#ifdef WITH_GROUPS
+    played_ms += 10;
+    broker.groups.tick();
+    has_moved |= broker.groups.ask();
+#elif HAS_LATER_CALLS
     if (broker.ticks) {
         played_ms += 10;
         broker.memory.tick();
@@ -198,7 +227,7 @@ void play(int seed) {
     for (auto count = broker.one_of({1, 2, 4, 10, 25}); count > 0; --count) queues.emplace_back(broker);
     const auto has_ended = [&] { return std::all_of(queues.begin(), queues.end(), [](const Queue& it) { return it.is_done(); }); };
     // Ticks end a hold after 10 s at the latest.
-    for (int calm = 0; calm <= (broker.ticks && !has_ended() ? 1'100 : 0);) calm = play_round(broker, queues) ? 0 : calm + 1;
+    for (int calm = 0; calm <= (broker.has_timer && !has_ended() ? 1'100 : 0);) calm = play_round(broker, queues) ? 0 : calm + 1;
 
     Bytes awaited = 0, lowest_limit = broker.limit;
     bool own_limit = false, result = false, stalled = false, reserves = false;

@@ -127,6 +127,11 @@ impl Shared<Usage> {
             _ => request.access().attempt(None).1,
         };
         self.serve(service);
+        if matches!(request.goal, Goal::Reserve(_) | Goal::Admit(_)) {
+            for level in self.levels() {
+                level.call_watchers();
+            }
+        }
         Ok(request)
     }
 

@@ -1,0 +1,93 @@
+// The same brokers as in setups.hpp, with a group. Each member function is a step that can be repeated.
+#pragma once
+
+#include "setups.hpp"
+
+#include <array>
+
+struct GroupedQueue : InstantStore {
+    queuecore::Group& group;
+    qc_queue_id id;
+    std::uint64_t pushed = 0;
+
+    explicit GroupedQueue(queuecore::Group& owner, qc_queue_options options = {}) : group(owner), id(group.add_queue(*this, options)) {}
+    void push() { require(group.push(id, {++pushed, 0, body_bytes, 0})); }
+    // The sequence, or 0.
+    std::uint64_t pull() {
+        qc_message message{};
+        group.pull(id, &message, 1);
+        return message.sequence;
+    }
+};
+
+// Queues with a cached message each.
+struct IdleGroup {
+    queuecore::Usage broker{1 << 30};
+    std::deque<GroupedQueue> queues;
+    queuecore::Group group{broker};
+
+    explicit IdleGroup(std::size_t count) {
+        while (queues.size() < count) queues.emplace_back(group).push();
+    }
+    void pass() {
+        queues[0].push();
+        require(group.ack(queues[0].id, queues[0].pull()));
+    }
+    void create() {
+        group.remove_queue(queues.emplace_back(group).id);
+        queues.pop_back();
+    }
+    void tick() {
+        group.tick();
+        static_cast<void>(group.next_ready());
+    }
+};
+
+// Queues without consumers fill the broker beyond 85 %. Each step makes the group evict at one of them.
+struct FullGroup {
+    queuecore::Usage broker{0};
+    std::deque<GroupedQueue> queues;
+    queuecore::Group group{broker};
+
+    explicit FullGroup(std::size_t count) {
+        while (queues.size() < count) queues.emplace_back(group).push();
+        // The first queue has a larger cache than the others, so it is the one that gives way.
+        queues[0].push();
+        broker.set_limit((count + 1) * body_bytes * 100 / 85);
+        require(!broker.is_below(85));
+    }
+    // Its consumer takes two messages, which may have to be read, and leaves without an acknowledgement.
+    void come_and_go() {
+        const std::uint64_t evicted = group.stats().evicted;
+        require(queues[0].pull() == 1 && queues[0].pull() == 2);
+        group.consumers_left(queues[0].id);
+        require(group.stats().evicted > evicted);
+    }
+};
+
+// Queues with a hard limit wait at a full broker, whose reserve pool is one message.
+struct WaitingGroup {
+    queuecore::Usage broker{std::uint64_t{10} * body_bytes};
+    std::deque<GroupedQueue> queues;
+    queuecore::Group group{broker};
+
+    explicit WaitingGroup(std::size_t count) {
+        qc_queue_options options{};
+        options.hard_limit = 1;
+        broker.increase(std::uint64_t{10} * body_bytes);
+        while (queues.size() < count) {
+            GroupedQueue& queue = queues.emplace_back(group, options);
+            require(!group.push(queue.id, {1, 0, body_bytes, 0}));
+            group.open(queue.id, 2, 1'000'000);
+            queue.pull();
+        }
+        group.ack(queues[0].id, 1);
+    }
+    void serve() {
+        for (;;) {
+            const auto ready = group.next_ready();
+            require(static_cast<bool>(ready));
+            if (group.ack(ready.queue, static_cast<GroupedQueue*>(ready.store)->pull())) return;
+        }
+    }
+};

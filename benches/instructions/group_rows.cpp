@@ -1,0 +1,104 @@
+// The way of a cached message through a bare cursor and through a group, for group.sh: Callgrind counts the instructions of each row.
+#include "../cursor/group_setups.hpp"
+
+#include <valgrind/callgrind.h>
+
+namespace {
+
+constexpr std::size_t batch_size = 32;
+
+// A queue in a broker with 1,000 others, and the calls that both have.
+struct Bare {
+    IdleQueues others{1'000};
+    InstantStore store;
+    queuecore::Usage usage{0, &others.broker};
+    queuecore::Cursor cursor{usage, store};
+    std::array<qc_message, batch_size> out{};
+    std::uint64_t last = 0;
+    bool is_ready = false;
+
+    Bare() {
+        cursor.on_ready([this] { is_ready = true; });
+    }
+    void push() { require(cursor.push({++last, 0, body_bytes, 0})); }
+    void push_reserved_and_commit() {
+        queuecore::Reservation bytes = usage.try_acquire(body_bytes);
+        require(cursor.push_reserved({++last, 0, body_bytes, 0}, bytes, true));
+        cursor.committed(last);
+    }
+    std::size_t consume(std::size_t credit) {
+        const std::size_t count = cursor.pull(out.data(), credit);
+        for (std::size_t i = 0; i < count; ++i) require(cursor.ack(out[i].sequence));
+        return count;
+    }
+    // All that the thread does between two sleeps.
+    void dispatch() {
+        require(std::exchange(is_ready, false));
+        while (consume(batch_size) > 0) {
+        }
+    }
+};
+
+struct Grouped {
+    InstantStore store;
+    IdleGroup others{1'000};
+    queuecore::Group& group = others.group;
+    qc_queue_id id = group.add_queue(store);
+    queuecore::Usage& usage = group.usage(id);
+    std::array<qc_message, batch_size> out{};
+    std::uint64_t last = 0;
+
+    Grouped() {
+        group.on_signal([] {});
+    }
+    void push() { require(group.push(id, {++last, 0, body_bytes, 0})); }
+    void push_reserved_and_commit() {
+        queuecore::Reservation bytes = usage.try_acquire(body_bytes);
+        require(group.push_reserved(id, {++last, 0, body_bytes, 0}, bytes, true));
+        group.committed(id, last);
+    }
+    std::size_t consume(std::size_t credit) {
+        const std::size_t count = group.pull(id, out.data(), credit);
+        for (std::size_t i = 0; i < count; ++i) require(group.ack(id, out[i].sequence));
+        return count;
+    }
+    void dispatch() {
+        while (group.next_ready()) require(consume(batch_size) == 1);
+    }
+};
+
+template <typename Engine, typename Step>
+void count(const char* name, Step step) {
+    Engine engine;
+    require(engine.consume(1) == 0); // a consumer arrives
+    CALLGRIND_ZERO_STATS;
+    for (int done = 0; done < 10'000; ++done) step(engine);
+    CALLGRIND_DUMP_STATS_AT(name);
+}
+
+template <typename Step>
+void compare(const char* name, Step step) {
+    count<Bare>(name, step);
+    count<Grouped>(name, step);
+}
+
+} // namespace
+
+int main() {
+    compare("push, pull, ack", [](auto& engine) {
+        engine.push();
+        require(engine.consume(1) == 1);
+    });
+    compare("reserve, push, commit, pull, ack", [](auto& engine) {
+        engine.push_reserved_and_commit();
+        require(engine.consume(1) == 1);
+    });
+    compare("32 pushes, one pull, 32 acks", [](auto& engine) {
+        for (std::size_t i = 0; i < batch_size; ++i) engine.push();
+        require(engine.consume(batch_size) == batch_size);
+    });
+    compare("push to a consumer that waits", [](auto& engine) {
+        engine.push();
+        engine.dispatch();
+    });
+}

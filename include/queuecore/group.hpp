@@ -1,0 +1,194 @@
+// queuecore::Group. Programs include <queuecore.hpp>.
+
+#ifndef QUEUECORE_GROUP_HPP
+#define QUEUECORE_GROUP_HPP
+
+#include "cursor.hpp"
+
+#include <map>
+
+namespace queuecore {
+
+// The stored queues of one dispatcher thread, which share memory without tuning. One thread at a time. queuecore.h has the loop
+// that you write, and more about each call.
+//
+// A call throws an Error with QC_ERR_MISUSE for a queue that was removed or is of another group, from inside a store, and after the
+// group was moved from. pull(), next_ready(), tick() and consumers_left() may call Store::discard() of any queue.
+class Group {
+  public:
+    // `parent` counts the memory of all queues. Several groups may have the same one, and it may be destroyed first.
+    explicit Group(const Usage& parent, qc_group_options options = {}) : state_(new State) {
+        options = detail::sized(options);
+        detail::check(qc_group_create(parent.c_ptr(), &options, &state_->group));
+    }
+
+    // Adds an empty queue without consumers, and creates its tracker. The store must live until the queue is removed, or the group
+    // is destroyed.
+    qc_queue_id add_queue(Store& store, qc_queue_options options = {}) {
+        // All that can throw comes before the library has the queue.
+        Queues added;
+        auto node = added.extract(added.try_emplace(0, store, state_.get()).first);
+        auto functions = detail::sized<qc_store>();
+        functions.ctx = &node.mapped();
+        functions.fetch = fetch;
+        functions.discard = discard;
+        options = detail::sized(options);
+        detail::check(qc_group_add_queue(c_ptr(), &functions, &options, &node.key()));
+        return state_->queues.insert(std::move(node)).position->first;
+    }
+    // Discards its messages in memory; those that consumers hold are yours, and so is the result of a read in progress. Destroys
+    // its tracker, so release each Reservation of it first.
+    void remove_queue(qc_queue_id queue) {
+        detail::check(qc_group_remove_queue(c_ptr(), queue));
+        state_->queues.erase(queue);
+    }
+    // Whether the queue is of this group, and has not been removed.
+    bool contains(qc_queue_id queue) const noexcept { return state_ && state_->queues.count(queue) != 0; }
+    // The tracker of a queue, until that is removed. Producers on any thread may reserve there. Do not move it, or assign to it.
+    Usage& usage(qc_queue_id queue) {
+        qc_usage* lent = nullptr;
+        detail::check(qc_group_get_usage(c_ptr(), queue, &lent));
+        std::unique_ptr<Usage>& usage = state_->queues.at(queue).usage;
+        if (!usage) usage.reset(new Usage(lent, nullptr, nullptr));
+        return *usage;
+    }
+
+    // A queue that can go on, and its store. False if there is none.
+    struct Ready {
+        qc_queue_id queue = 0;
+        Store* store = nullptr;
+        explicit operator bool() const noexcept { return queue != 0; }
+    };
+    // Pull at the returned queue with the credit of its consumers, even if that is 0. Call it until there is none before you sleep.
+    Ready next_ready() {
+        Ready ready;
+        void* queue = nullptr;
+        detail::check(qc_group_next_ready(c_ptr(), &ready.queue, &queue));
+        if (ready) ready.store = &static_cast<Queue*>(queue)->store;
+        return ready;
+    }
+    // Any thread calls `signal` once after next_ready() has found nothing, when there is something to do. It only wakes your thread.
+    // No call of this group runs it. Any of them that changes the group cancels it, so ask next_ready() again before you sleep.
+    void on_signal(std::function<void()> signal) {
+        detail::Callback<> next(std::move(signal));
+        detail::check(qc_group_on_signal(c_ptr(), next.function(), next.context()));
+        state_->signal = std::move(next);
+    }
+    // Call it every 10 to 100 ms, and next_ready() afterwards.
+    void tick() { detail::check(qc_group_tick(c_ptr())); }
+
+    // After a restart: the store holds messages from first to last.
+    void open(qc_queue_id queue, std::uint64_t first, std::uint64_t last) { detail::check(qc_group_open(c_ptr(), queue, first, last)); }
+    // Adds a message. If its write is still open, committed() or aborted() must follow. Returns false if the group does not refer to
+    // the body: free it as soon as it is stored.
+    bool push(qc_queue_id queue, const qc_message& message, bool is_open = false) {
+        int kept = 0;
+        detail::check(qc_group_push(c_ptr(), queue, &message, static_cast<int>(is_open), &kept));
+        return kept != 0;
+    }
+    // Same as push(), for a message whose size you have reserved at usage(queue), so that it counts once. If the group keeps the
+    // message, it takes the reservation over. Otherwise keep that until you free the body.
+    bool push_reserved(qc_queue_id queue, const qc_message& message, Reservation& reservation, bool is_open = false) {
+        int kept = 0;
+        detail::check(qc_group_push_reserved(c_ptr(), queue, &message, reservation.c_ptr(), reservation.bytes(),
+                                             static_cast<int>(is_open), &kept));
+        if (kept != 0) reservation.detach();
+        return kept != 0;
+    }
+    void committed(qc_queue_id queue, std::uint64_t sequence) { detail::check(qc_group_committed(c_ptr(), queue, sequence)); }
+    void aborted(qc_queue_id queue, std::uint64_t sequence) { detail::check(qc_group_aborted(c_ptr(), queue, sequence)); }
+
+    // Writes up to `max` messages to `out`, in order, and returns how many; consumers hold them now. With max = 0 it does nothing.
+    // Otherwise next_ready() returns the queue when it can go on; after an exception, within two ticks.
+    std::size_t pull(qc_queue_id queue, qc_message* out, std::size_t max) {
+        std::size_t count = 0;
+        const qc_status status = qc_group_pull(c_ptr(), queue, max, out, &count);
+        if (status == QC_ERR_STORE && state_->error) std::rethrow_exception(std::exchange(state_->error, nullptr));
+        detail::check(status);
+        return count;
+    }
+    // Finishes a read that the store has started. The group takes over the bodies, unless this throws, as for a removed queue. If the
+    // page is wrong or the read has failed, the next pull() that needs it throws an Error with QC_ERR_STORE.
+    void fetched(qc_queue_id queue, const qc_message* messages, std::size_t count) {
+        detail::check(qc_group_fetched(c_ptr(), queue, 0, messages, count));
+    }
+    void fetch_failed(qc_queue_id queue, int code = -1) {
+        detail::check(qc_group_fetched(c_ptr(), queue, code != 0 ? code : -1, nullptr, 0));
+    }
+
+    // A consumer is done with a message, or returns it to its place in the queue. Both return false if consumers do not hold it.
+    bool ack(qc_queue_id queue, std::uint64_t sequence) {
+        return detail::check_unless(QC_ERR_NOT_FOUND, qc_group_ack(c_ptr(), queue, sequence));
+    }
+    bool requeue(qc_queue_id queue, std::uint64_t sequence) {
+        return detail::check_unless(QC_ERR_NOT_FOUND, qc_group_requeue(c_ptr(), queue, sequence));
+    }
+    // The last consumer has left. Requeues all messages that consumers hold, so do not free their bodies.
+    void consumers_left(qc_queue_id queue) { detail::check(qc_group_consumers_left(c_ptr(), queue)); }
+    // You have removed a message from the store, or all that are committed and not held. If a consumer holds the message, free its
+    // body when the consumer is done.
+    void remove_message(qc_queue_id queue, std::uint64_t sequence) { detail::check(qc_group_remove_message(c_ptr(), queue, sequence)); }
+    void clear(qc_queue_id queue) { detail::check(qc_group_clear(c_ptr(), queue)); }
+
+    // Any thread.
+    qc_group_stats stats() const {
+        auto stats = detail::sized<qc_group_stats>();
+        detail::check(qc_group_get_stats(c_ptr(), &stats));
+        return stats;
+    }
+    qc_cursor_stats queue_stats(qc_queue_id queue) const {
+        auto stats = detail::sized<qc_cursor_stats>();
+        detail::check(qc_group_get_queue_stats(c_ptr(), queue, &stats));
+        return stats;
+    }
+    qc_group* c_ptr() const noexcept { return state_ ? state_->group : nullptr; }
+
+  private:
+    struct State;
+
+    struct Queue {
+        Queue(Store& messages, State* owner) : store(messages), state(owner) {}
+        Queue(const Queue&) = delete;
+        Queue& operator=(const Queue&) = delete;
+        ~Queue() {
+            if (usage) static_cast<void>(usage->usage_.release()); // the library has destroyed it
+        }
+
+        Store& store;
+        State* state;
+        std::unique_ptr<Usage> usage;
+    };
+    using Queues = std::map<qc_queue_id, Queue>;
+
+    // Keeps its address when the group is moved.
+    struct State {
+        State() = default;
+        State(const State&) = delete;
+        State& operator=(const State&) = delete;
+        ~State() { qc_group_destroy(group); }
+
+        Queues queues;
+        std::exception_ptr error;
+        detail::Callback<> signal;
+        qc_group* group = nullptr;
+    };
+
+    static int fetch(void* context, std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
+                     qc_message* out, std::size_t* count) noexcept {
+        const Queue& queue = *static_cast<Queue*>(context);
+        try {
+            *count = queue.store.fetch(first, last, max_messages, max_bytes, out);
+            return 0;
+        } catch (...) {
+            queue.state->error = std::current_exception();
+            return -1;
+        }
+    }
+    static void discard(void* queue, const qc_message* message) noexcept { static_cast<Queue*>(queue)->store.discard(*message); }
+
+    std::unique_ptr<State> state_;
+};
+
+} // namespace queuecore
+
+#endif

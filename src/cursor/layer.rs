@@ -1,0 +1,133 @@
+//! What a layer above the cursor needs besides the public methods: facts that cost nothing to read, and a few steps that would
+//! take a host many calls.
+
+use super::end_of_call::Notify;
+use super::store::END;
+use super::{Cursor, Store, Wait};
+use crate::memory::Shared;
+use crate::usage::Usage;
+
+/// What an eviction has discarded.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Evicted {
+    pub messages: u64,
+    pub bytes: u64,
+}
+
+/// Facts.
+impl<S: Store> Cursor<S> {
+    #[inline]
+    pub(crate) fn usage(&self) -> &Shared<Usage> {
+        self.account.usage()
+    }
+
+    #[inline]
+    pub(crate) fn in_flight_bytes(&self) -> u64 {
+        self.cache.in_flight_bytes()
+    }
+
+    /// The bytes of the committed messages in the cache. Too few while a message that was removed during its write is uncommitted.
+    #[inline]
+    pub(crate) fn evictable_bytes(&self) -> u64 {
+        (self.account.charged_bytes() - self.cache.in_flight_bytes())
+            .saturating_sub(self.uncommitted.cached_bytes())
+    }
+
+    /// An eviction repays these before it frees anything below a parent's limit.
+    pub(crate) fn borrowed_bytes(&self) -> u64 {
+        self.account.borrowed_bytes()
+    }
+
+    #[inline]
+    pub(crate) fn has_cached(&self) -> bool {
+        self.cache.ready_count() > 0
+    }
+
+    /// Whether any message is only in the store: in the backlog, or evicted.
+    #[inline]
+    pub(crate) fn has_stored(&self) -> bool {
+        self.backlog.range_count() > 0 || self.cache.evicted_count() > 0
+    }
+
+    /// Whether a pull would turn to the store, since the cache lacks the next message.
+    #[inline]
+    pub(crate) fn has_to_read(&self) -> bool {
+        self.has_stored() && !self.has_next() && !self.reader.is_reading()
+    }
+
+    /// Whether a read is in progress, or the cache has the next message.
+    pub(crate) fn has_read_or_next(&self) -> bool {
+        self.reader.is_reading() || self.has_next()
+    }
+
+    pub(crate) fn page_bytes(&self) -> u64 {
+        self.options.page_bytes
+    }
+
+    /// What the last pull waits for, if it returned nothing.
+    #[inline]
+    pub(crate) fn last_wait(&self) -> Option<Wait> {
+        self.waiter.reason()
+    }
+
+    /// The likely size of the next messages; 0: unknown.
+    pub(crate) fn expected_message_bytes(&self) -> u64 {
+        self.reader.largest_bytes().unwrap_or(0)
+    }
+
+    /// Whether bytes are reserved for a pull that has not come yet.
+    pub(crate) fn has_unused_grant(&self) -> bool {
+        self.waiter.has_answer()
+    }
+}
+
+/// Steps.
+impl<S: Store> Cursor<S> {
+    /// Changes the option for the next pull. Does nothing while the queue waits for memory: its requests are for a page of the old
+    /// size, and would lose their places in line.
+    pub(crate) fn set_page_bytes(&mut self, bytes: u64) {
+        if !self.waiter.has_request() {
+            self.call(Notify::Never, |cursor| cursor.options.page_bytes = bytes);
+        }
+    }
+
+    /// Like `evict`, but at least `keep_bytes` of the committed messages stay in the cache.
+    pub(crate) fn evict_beyond(&mut self, keep_bytes: u64, bytes: u64) -> Evicted {
+        self.call(Notify::IfReady, |cursor| {
+            let most_bytes = cursor.evictable_bytes().saturating_sub(keep_bytes);
+            let (mut evicted, mut end) = (Evicted::default(), END);
+            while evicted.bytes < bytes
+                && let Some(message) = cursor.cache.newest_evictable(0, end, &mut cursor.uncommitted)
+                && evicted.bytes + u64::from(message.size_bytes) <= most_bytes
+            {
+                evicted.bytes += cursor.evict_one(message.sequence);
+                evicted.messages += 1;
+                end = message.sequence;
+            }
+            if evicted.messages > 0 {
+                cursor.move_evicted_to_backlog();
+                cursor.account.release(evicted.bytes);
+                cursor.consumers.note_eviction_by_host();
+            }
+            evicted
+        })
+    }
+
+    /// Requeues each message that is in flight.
+    pub(crate) fn requeue_all(&mut self) {
+        self.call(Notify::IfReady, |cursor| cursor.cache.requeue_all());
+    }
+
+    /// Gives back the bytes that are reserved for a pull which has not come, and ends the wait.
+    pub(crate) fn give_back_unused_grant(&mut self) {
+        if self.has_unused_grant() {
+            self.call(Notify::Always, |_| {});
+        }
+    }
+
+    /// Gives the bytes that a pull has abandoned to those who wait for them.
+    #[inline]
+    pub(crate) fn hand_on_abandoned(&self) {
+        self.account.give_back_abandoned();
+    }
+}

@@ -1,0 +1,465 @@
+//! The C functions of `group`.
+
+use super::arguments::{Growing, GrowingOutput, Output, array, closure, end_of, input, options};
+use super::common::{qc_allocator, qc_status};
+use super::cursor::{message_writer, qc_cursor_options, qc_cursor_stats, qc_message, qc_store};
+use super::group_state::{HostQueue, Published};
+use super::object::{Opaque, call, call_alone, create, destroy, published, read_alone, shared};
+use super::usage::qc_usage;
+use crate::cursor::Message;
+use crate::error::Result;
+use crate::group::{Group, QueueId, QueueOptions, unknown_queue};
+use std::ffi::{c_int, c_void};
+
+/// The stored queues of one dispatcher thread. They share the memory of a tracker with each other, and with those of other
+/// groups. You write a qc_store, and this loop:
+///
+///     handle your events:  qc_group_push(), qc_group_ack() ...; qc_group_pull() when a consumer arrives or gets credit
+///     every 10 to 100 ms:  qc_group_tick()
+///     then:                qc_group_next_ready(), and qc_group_pull() at that queue, until none is ready
+///     then:                sleep until an event, the timer or the group's signal
+///
+/// From 70 % of the tracker's limit on, the queues that read share a quarter of it for their pages. From 85 % on, and for a
+/// reservation that waits, the group evicts undelivered messages: first at queues without consumers, then what exceeds a
+/// page. It does so in pull, next_ready, tick and consumers_left, which therefore may call qc_store.discard of any queue.
+///
+/// Its functions return QC_ERR_MISUSE for a queue that was removed or is of another group, and from inside another one of them:
+/// from a store, or from the callback of a reservation that gets freed bytes. Let such a callback post a task to your loop.
+pub struct qc_group(());
+
+impl Opaque for qc_group {
+    type Value = Group<HostQueue>;
+    type Published = Published;
+    const TAG: u32 = 0x7163_0004;
+
+    #[inline]
+    fn publish(group: &Group<HostQueue>, published: &Published) {
+        published.update(group.stats());
+    }
+}
+
+/// Names a queue of a group. It is never 0, and is not used again after its queue has been removed.
+pub type qc_queue_id = u64;
+
+#[inline(always)]
+fn queue_id(queue: qc_queue_id) -> Result<QueueId> {
+    QueueId::from_bits(queue).ok_or_else(unknown_queue)
+}
+
+/// Runs a call for one queue.
+///
+/// # Safety
+/// See `call_alone`.
+#[inline(always)]
+unsafe fn change(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    body: impl FnOnce(&mut Group<HostQueue>, QueueId) -> Result<()>,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { call_alone("group", group, |group| body(group, queue_id(queue)?)) }
+}
+
+/// Options of a group.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct qc_group_options {
+    pub struct_size: usize,
+    /// Also for the trackers of its queues. Any thread that uses such a tracker may call it.
+    pub allocator: qc_allocator,
+}
+
+// SAFETY: `repr(C)`, the size first, and all fields may be 0.
+unsafe impl Growing for qc_group_options {
+    const END: usize = end_of!(allocator);
+}
+const _: () = qc_group_options::HAS_NO_PADDING_AT_END;
+
+/// Options of a queue. The defaults suit most.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct qc_queue_options {
+    pub struct_size: usize,
+    /// The limit of the queue's own tracker; 0: none.
+    pub limit_bytes: u64,
+    /// The others are those of qc_cursor_options. The group may make a page smaller than these, but never larger.
+    pub high_percent: u32,
+    pub page_messages: u32,
+    pub page_bytes: u64,
+    pub lazy_dispatch: u32,
+    pub bypass_cache: u32,
+    /// The group gives back a turn that no pull uses.
+    pub hard_limit: u64,
+}
+
+// SAFETY: `repr(C)`, the size first, and all fields may be 0.
+unsafe impl Growing for qc_queue_options {
+    const END: usize = end_of!(hard_limit);
+}
+const _: () = qc_queue_options::HAS_NO_PADDING_AT_END;
+
+impl From<qc_queue_options> for QueueOptions {
+    fn from(given: qc_queue_options) -> QueueOptions {
+        let cursor = qc_cursor_options {
+            struct_size: 0,
+            high_percent: given.high_percent,
+            page_messages: given.page_messages,
+            page_bytes: given.page_bytes,
+            lazy_dispatch: given.lazy_dispatch,
+            bypass_cache: given.bypass_cache,
+            allocator: qc_allocator { alloc: None, free: None, ctx: std::ptr::null_mut() },
+            hard_limit: given.hard_limit,
+        };
+        QueueOptions::default()
+            .with_limit(given.limit_bytes)
+            .with_cursor_options(cursor.into())
+            .with_hard_limit(given.hard_limit != 0)
+    }
+}
+
+/// Creates a group without queues. parent counts their memory: the tracker of the broker, or of a tenant. Several groups may
+/// have the same one, and you may destroy it first.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_create(
+    parent: *mut qc_usage,
+    options: *const qc_group_options,
+    out: *mut *mut qc_group,
+) -> qc_status {
+    call(|| {
+        // SAFETY: as the caller promises.
+        let (parent, given, out) = unsafe {
+            (shared("parent", parent)?.0.clone(), self::options(options)?, Output::new("out", out)?)
+        };
+        let heap = given.allocator.heap()?;
+        out.write(create(Group::new(parent, &heap)?, &heap)?);
+        Ok(())
+    })
+}
+
+/// Destroys a group, and removes its queues as qc_group_remove_queue() does.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_destroy(group: *mut qc_group) {
+    // SAFETY: as the caller promises.
+    unsafe { destroy("group", group) }
+}
+
+/// Adds an empty queue without consumers, and creates its tracker. store is copied. Let its ctx point to your own data of this
+/// queue: qc_group_next_ready() returns it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_add_queue(
+    group: *mut qc_group,
+    store: *const qc_store,
+    options: *const qc_queue_options,
+    out: *mut qc_queue_id,
+) -> qc_status {
+    let add = |group: &mut Group<HostQueue>| {
+        // SAFETY: as the caller promises.
+        let (store, given, out) =
+            unsafe { (self::options(store)?, self::options(options)?, Output::new("out", out)?) };
+        store.check()?;
+        Ok(out.write(group.add_queue(HostQueue::new(store), given.into())?.to_bits()))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { call_alone("group", group, add) }
+}
+
+/// Removes a queue, and destroys its tracker: reservations that wait there end with QC_ERR_STOPPED. Discards the messages in
+/// memory; those that consumers hold are yours, and so is the result of a read in progress. Like each destroy, it waits for
+/// callbacks that other threads are running, the signal included.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_remove_queue(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, Group::remove_queue) }
+}
+
+/// Returns the tracker of a queue. Producers on any thread may reserve there, and qc_usage_set_limit() changes the queue's
+/// limit. The pointer stays the same until the queue is removed. Do not destroy it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_get_usage(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    out: *mut *mut qc_usage,
+) -> qc_status {
+    let get = |group: &mut Group<HostQueue>, queue| {
+        // SAFETY: as the caller promises.
+        let out = unsafe { Output::new("out", out)? };
+        let usage = group.usage(queue)?.clone();
+        Ok(out.write(group.store_mut(queue)?.pointer_to(usage)?))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, get) }
+}
+
+/// Returns the next queue that can go on, and the ctx of its store: pull there with the credit of its consumers, even if that
+/// is 0. After each pull with credit, the queue is returned once, as soon as another pull may return something. Queues take
+/// turns in FIFO order. This call also evicts what other threads need.
+/// *queue = 0 and *ctx = NULL: none is ready, and you may sleep until the signal. ctx may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_next_ready(
+    group: *mut qc_group,
+    queue: *mut qc_queue_id,
+    ctx: *mut *mut c_void,
+) -> qc_status {
+    let next = |group: &mut Group<HostQueue>| {
+        // SAFETY: as the caller promises.
+        let (queue, ctx) = unsafe { (Output::new("queue", queue)?, ctx.as_mut()) };
+        let ready = group.next_ready();
+        queue.write(ready.map_or(0, QueueId::to_bits));
+        if let Some(ctx) = ctx {
+            *ctx = ready.and_then(|id| group.store(id).ok()).map_or(std::ptr::null_mut(), HostQueue::ctx);
+        }
+        Ok(())
+    };
+    // SAFETY: as the caller promises.
+    unsafe { call_alone("group", group, next) }
+}
+
+/// Sets the signal for a thread that sleeps; NULL: none. It is called once after qc_group_next_ready() has found nothing, when
+/// there is something to do: by any thread, inside a call of a tracker or of another group. It only wakes your thread: it
+/// writes to an eventfd, or sets a flag under a mutex and notifies a condition variable.
+/// No call of this group runs it. Any of them that changes the group cancels it, so ask qc_group_next_ready() again before you
+/// sleep. A broker whose only thread uses one group needs no signal.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_on_signal(
+    group: *mut qc_group,
+    signal: Option<unsafe extern "C" fn(ctx: *mut c_void)>,
+    ctx: *mut c_void,
+) -> qc_status {
+    let set = |group: &mut Group<HostQueue>| match signal {
+        // SAFETY: as the host promises.
+        Some(signal) => group.on_signal(unsafe { closure(signal, ctx) }),
+        None => Ok(group.set_signal(None)),
+    };
+    // SAFETY: as the caller promises.
+    unsafe { call_alone("group", group, set) }
+}
+
+/// Call it every 10 to 100 ms, and qc_group_next_ready() afterwards. It does qc_usage_tick() for the parent and the queues, evicts
+/// for producers that still wait, makes a queue ready again whose pull has failed, and gives back memory that was reserved
+/// for a pull which has not come.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_tick(group: *mut qc_group) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { call_alone("group", group, |group| Ok(group.tick())) }
+}
+
+/// After a restart, tells a new queue that the store holds messages from first to last. last = 0: it is empty.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_open(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    first: u64,
+    last: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.open(queue, first, last)) }
+}
+
+/// Adds a new message, which you also write to the store. open = 1: that write is in progress, and qc_group_committed() or
+/// qc_group_aborted() must follow.
+/// *kept = 1: the body is the group's now. 0: free it as soon as it is stored. kept may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_push(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    message: *const qc_message,
+    open: c_int,
+    kept: *mut c_int,
+) -> qc_status {
+    let push = |group: &mut Group<HostQueue>, queue| {
+        // SAFETY: as the caller promises.
+        let message = unsafe { *input("message", message.cast::<Message>())? };
+        let is_kept = group.push(queue, message, open != 0)?;
+        // SAFETY: as the caller promises.
+        _ = unsafe { kept.as_mut() }.map(|kept| *kept = is_kept.into());
+        Ok(())
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, push) }
+}
+
+/// Same as qc_group_push(), for a message whose bytes you have reserved, so that they count once. usage must be the queue's
+/// tracker, and reserved_bytes the size of the message. *kept = 1: the group has taken them over. Otherwise they are still
+/// yours: decrease them when you free the body.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_push_reserved(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    message: *const qc_message,
+    usage: *mut qc_usage,
+    reserved_bytes: u64,
+    open: c_int,
+    kept: *mut c_int,
+) -> qc_status {
+    let push = |group: &mut Group<HostQueue>, queue| {
+        // SAFETY: as the caller promises.
+        let (message, kept) =
+            unsafe { (*input("message", message.cast::<Message>())?, Output::new("kept", kept)?) };
+        let is_kept = group.change(queue, |cursor| {
+            // SAFETY: as the caller promises. If the tracker is the right one, nothing destroys it during this call.
+            let usage = unsafe { shared("usage", usage)? };
+            cursor.push_reserved_bytes(message, &usage.0, reserved_bytes, open != 0)
+        })?;
+        Ok(kept.write(is_kept.into()))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, push) }
+}
+
+/// The write of a message is complete. Writes may be committed in any order; until then, a write holds back all later messages.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_committed(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.committed(queue, sequence)) }
+}
+
+/// The write of a message failed. The group forgets the message, and discards it if it was kept.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_aborted(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.aborted(queue, sequence)) }
+}
+
+/// Writes up to max messages to out, in order; consumers hold them now. With max = 0 it does nothing. Otherwise the queue has
+/// consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads one page at most, so *count may be
+/// less than max although the queue has more.
+/// Errors are those of qc_cursor_pull(). They lose no message, and the queue is ready again within two ticks.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_pull(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    max: usize,
+    out: *mut qc_message,
+    count: *mut usize,
+) -> qc_status {
+    let pull = |group: &mut Group<HostQueue>, queue| {
+        // SAFETY: as the caller promises.
+        let (count, write) = unsafe { (Output::new("count", count)?, message_writer(out, max)?) };
+        Ok(count.write(group.pull(queue, max, write)?))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, pull) }
+}
+
+/// Finishes a read for which qc_store.fetch has returned QC_FETCH_STARTED. code = 0: these are its messages, by the rules of
+/// fetch, and the group takes over their bodies. Otherwise the read has failed, and messages is ignored. The next pull that
+/// needs a failed or wrong page returns the error.
+/// QC_ERR_MISUSE: no read is in progress, or the queue was removed. The bodies are still yours then.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_fetched(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    code: c_int,
+    messages: *const qc_message,
+    count: usize,
+) -> qc_status {
+    let finish = |group: &mut Group<HostQueue>, queue| match code {
+        // SAFETY: as the caller promises.
+        0 => group.fetched(queue, Ok(unsafe { array("messages", messages.cast::<Message>(), count)? })),
+        _ => group.fetched(queue, Err(code)),
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, finish) }
+}
+
+/// A consumer is done with a message: releases its memory. Free the body, and delete the message from the store.
+/// QC_ERR_NOT_FOUND: consumers do not hold it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, sequence: u64) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.ack(queue, sequence).map(|_| ())) }
+}
+
+/// A consumer returns a message. It goes back to its place in the queue, and its body is the group's again.
+/// QC_ERR_NOT_FOUND: consumers do not hold it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_requeue(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.requeue(queue, sequence)) }
+}
+
+/// The last consumer of a queue has left. Requeues all messages that consumers hold, so do not free their bodies. Queues that
+/// wait get what this one has borrowed, and its cache is among the first to be evicted.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_consumers_left(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, Group::consumers_left) }
+}
+
+/// Forgets a message that you have removed from the store, for example because it has expired. It may be in memory, held
+/// by a consumer, or neither. If a consumer holds it, free its body when the consumer is done; ack will not find it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_remove_message(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.remove_message(queue, sequence)) }
+}
+
+/// Forgets all committed messages of a queue that consumers do not hold, after you have removed them from the store.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, Group::clear) }
+}
+
+/// What a group has now, and what it has done since it was created.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct qc_group_stats {
+    pub struct_size: usize,
+    pub queues: u64,
+    /// Those that have consumers and a backlog in the store.
+    pub reading: u64,
+    /// Those whose last pull waits for memory: QC_WAIT_MEMORY or QC_WAIT_PARENT.
+    pub waiting: u64,
+    /// The messages that the group has evicted, and their size.
+    pub evicted: u64,
+    pub evicted_bytes: u64,
+}
+
+// SAFETY: `repr(C)`, the size first, and all fields may be 0.
+unsafe impl Growing for qc_group_stats {
+    const END: usize = end_of!(evicted_bytes);
+}
+const _: () = qc_group_stats::HAS_NO_PADDING_AT_END;
+
+/// Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_get_stats(group: *const qc_group, out: *mut qc_group_stats) -> qc_status {
+    call(|| {
+        // SAFETY: as the caller promises.
+        let (published, out) = unsafe { (published("group", group)?, GrowingOutput::new(out)?) };
+        Ok(out.write(&published.read()))
+    })
+}
+
+/// Returns the statistics of one queue. Only the thread that uses the group may call it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_get_queue_stats(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    out: *mut qc_cursor_stats,
+) -> qc_status {
+    let get = |group: &Group<HostQueue>| {
+        // SAFETY: as the caller promises.
+        let out = unsafe { GrowingOutput::new(out)? };
+        Ok(out.write(&group.queue_stats(queue_id(queue)?)?.into()))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { read_alone("group", group, get) }
+}

@@ -1,0 +1,140 @@
+//! The steps of the host's loop: a pull, the question which queue is next, and a tick.
+
+use super::Group;
+use super::inbox::Post;
+use super::lists::Slot;
+use super::queue::Report;
+use super::rules::MOST_VISITS;
+use super::slots::QueueId;
+use crate::cursor::{Message, Store};
+use crate::error::Result;
+
+impl<S: Store> Group<S> {
+    /// A pull of one message or more.
+    #[inline(always)]
+    pub(super) fn pull_messages(
+        &mut self,
+        id: QueueId,
+        max: usize,
+        deliver: impl FnMut(Message),
+    ) -> Result<usize> {
+        let mut queue = self.queues.get_mut(id)?;
+        let has_to_read = queue.cursor.has_to_read();
+        if has_to_read {
+            self.prepare_read(id, max)?;
+            queue = self.queues.get_mut(id)?;
+        }
+
+        let pulled = queue.pull(max, deliver);
+        queue.report = match pulled {
+            Ok(0) => Report::NotDue,
+            Ok(_) => Report::WhenNotEmpty,
+            Err(_) => {
+                self.timer.remind(id.slot());
+                Report::AfterFailure
+            }
+        };
+        if has_to_read {
+            queue.cursor.hand_on_abandoned();
+        }
+        queue.post_if_ready(&self.inbox);
+        self.ledger.update(queue);
+        pulled
+    }
+
+    /// Makes room for a page, and chooses its size.
+    #[inline(never)]
+    fn prepare_read(&mut self, id: QueueId, max: usize) -> Result<()> {
+        // First, so that the queue counts as a reader, and does not evict as one without consumers.
+        let queue = self.queues.get_mut(id)?;
+        queue.note_demand(max);
+        self.ledger.update(queue);
+
+        self.evict_above_threshold();
+        self.inbox.set_highest_rank(self.ledger.caches().highest_rank());
+        self.ask_other_groups();
+        let fair_page = self.fair_page();
+        self.queues.get_mut(id)?.set_fair_page(fair_page);
+        Ok(())
+    }
+
+    /// Handles the posts up to the first ready queue.
+    #[inline]
+    pub(super) fn take_ready(&mut self) -> Option<QueueId> {
+        self.evict_above_threshold();
+        let mut visits = 0;
+        loop {
+            self.inbox.set_highest_rank(self.ledger.caches().highest_rank());
+            // Other threads may post requests faster than this one handles them. That must not keep the ready queues waiting.
+            match self.inbox.take_or_arm(visits < MOST_VISITS)? {
+                Post::Shortage => {
+                    self.evict_above_threshold();
+                    self.evict_for_requests();
+                }
+                Post::Request(slot) => self.attend_requests(slot),
+                Post::Ready(slot) => {
+                    if let Some(id) = self.hand_out(slot) {
+                        return Some(id);
+                    }
+                }
+            }
+            visits += 1;
+        }
+    }
+
+    /// `None`: the post is from another thread, and has crossed the departure of the consumers or the removal of the queue.
+    #[inline]
+    fn hand_out(&mut self, slot: Slot) -> Option<QueueId> {
+        let queue = self.queues.at(slot)?;
+        queue.is_posted = false;
+        if queue.cursor.has_unused_grant() {
+            // The consumers may have lost their credit meanwhile, and then no pull follows.
+            queue.grant_handed_out_at = Some(self.timer.now());
+            self.timer.remind(slot);
+        }
+        queue.has_consumers().then_some(queue.id)
+    }
+
+    /// Evicts for the reservations that wait at a queue's own limit, and keeps an eye on them.
+    #[inline(never)]
+    fn attend_requests(&mut self, slot: Slot) {
+        self.evict_for_requests_at(slot);
+        let Some(queue) = self.queues.at(slot) else { return };
+        if queue.cursor.usage().limit() > 0 && queue.cursor.usage().has_waiting_request() {
+            self.timer.remind(slot);
+        }
+    }
+
+    pub(super) fn run_tick(&mut self) {
+        self.timer.tick();
+        self.ledger.parent().tick();
+        self.evict_above_threshold();
+        self.evict_for_requests();
+        for _ in 0..MOST_VISITS {
+            let Some(slot) = self.timer.take_due() else { break };
+            self.follow_reminder(slot);
+        }
+    }
+
+    /// A reminder does not say why it was set, so this looks for each of the reasons.
+    fn follow_reminder(&mut self, slot: Slot) {
+        let Some(queue) = self.queues.at(slot) else { return };
+        if queue.report == Report::AfterFailure {
+            queue.report = Report::WhenNotEmpty;
+            queue.post_if_ready(&self.inbox);
+        }
+        if let Some(tick) = queue.grant_handed_out_at {
+            if self.timer.is_a_tick_ago(tick) {
+                queue.grant_handed_out_at = None;
+                queue.cursor.give_back_unused_grant();
+                self.ledger.update(queue);
+            } else {
+                self.timer.remind(slot);
+            }
+        }
+        if queue.cursor.usage().limit() > 0 {
+            queue.cursor.usage().tick();
+            self.attend_requests(slot);
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! All that other threads may touch: what the group has to look at, and the signal that wakes its thread.
+//!
+//! # Invariants
+//! 1. The signal is *armed* only under the lock, and only while the inbox is empty. So a thread that posts either comes before that,
+//!    and the group finds its post; or it comes after, and gives the signal.
+//! 2. Each call of the group that can post disarms the signal first. So none runs its own group's signal. Nor can the calls of two
+//!    groups wait for each other in their signals: a signal begins only while its group is in no call.
+//! 3. No code of the host runs under the lock, not even its allocator.
+
+use super::caches::Rank;
+use super::lists::{Lists, Slot};
+use super::rules::{EVICTION_PERCENT, fair_page};
+use crate::cursor::{Callback, Notifier};
+use crate::error::Result;
+use crate::memory::{Heap, Shared};
+use crate::sync::{self, AtomicU8, Mutex, Ordering::Relaxed};
+use crate::usage::Usage;
+use std::mem::{replace, take};
+
+/// One thing to look at.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Post {
+    /// A parent of the group is short of bytes.
+    Shortage,
+    /// A reservation has begun to wait at the tracker of this queue.
+    Request(Slot),
+    /// A pull may return something.
+    Ready(Slot),
+}
+
+/// Each post is there once at most.
+struct Posts {
+    has_shortage: bool,
+    requests: Lists<1>,
+    ready: Lists<1>,
+}
+
+impl Posts {
+    fn new(heap: &Heap) -> Posts {
+        Posts { has_shortage: false, requests: Lists::new(heap), ready: Lists::new(heap) }
+    }
+
+    fn is_empty(&self) -> bool {
+        !self.has_shortage && self.requests.first(0).is_none() && self.ready.first(0).is_none()
+    }
+}
+
+pub struct Inbox {
+    posts: Mutex<Posts>,
+    signal: Shared<Notifier>,
+    /// That of the group's caches, when it last asked for a post. It spares a group that has nothing to give a wake-up.
+    highest_rank: AtomicU8,
+}
+
+/// The side of any thread.
+impl Inbox {
+    pub fn post(&self, post: Post) {
+        let mut posts = sync::lock(&self.posts);
+        match post {
+            Post::Shortage => posts.has_shortage = true,
+            Post::Request(slot) => posts.requests.push(0, slot),
+            Post::Ready(slot) => posts.ready.push(0, slot),
+        }
+        let is_armed = self.signal.is_waiting();
+        drop(posts);
+        if is_armed {
+            self.signal.notify();
+        }
+    }
+
+    /// Posts a shortage if this parent has one, and rule 2 can do something about it. If the rank is outdated because the group's
+    /// thread is just falling asleep, its next tick finds the shortage.
+    pub fn check_parent(&self, parent: &Usage) {
+        let highest_rank = Rank::from_bits(self.highest_rank.load(Relaxed));
+        if highest_rank > Rank::beyond_window(fair_page(parent.limit(), parent.readers()))
+            && parent.limit() > 0
+            && (!parent.is_below(EVICTION_PERCENT) || parent.shortage().is_some())
+        {
+            self.post(Post::Shortage);
+        }
+    }
+}
+
+/// The side of the group's thread.
+impl Inbox {
+    /// The inbox itself is not in the host's heap: other threads may have it when the group and its allocator are gone.
+    pub fn new(heap: &Heap) -> Result<Shared<Inbox>> {
+        let signal = Shared::new(Notifier::default(), &Heap::default())?;
+        let highest_rank = AtomicU8::new(Rank::WITHIN_WINDOW.to_bits());
+        Shared::new(Inbox { posts: Mutex::new(Posts::new(heap)), signal, highest_rank }, &Heap::default())
+    }
+
+    /// Makes room for at least so many slots.
+    pub fn grow(&self, slots: usize, heap: &Heap) -> Result<()> {
+        if slots <= sync::lock(&self.posts).ready.slots() {
+            return Ok(());
+        }
+        let mut larger = Posts::new(heap);
+        larger.requests.grow(slots.next_power_of_two())?;
+        larger.ready.grow(slots.next_power_of_two())?;
+
+        let mut posts = sync::lock(&self.posts);
+        larger.has_shortage = posts.has_shortage;
+        larger.requests.copy_from(&posts.requests);
+        larger.ready.copy_from(&posts.ready);
+        let _dropped_after_the_lock = replace(&mut *posts, larger);
+        drop(posts);
+        Ok(())
+    }
+
+    pub fn set_highest_rank(&self, rank: Rank) {
+        self.highest_rank.store(rank.to_bits(), Relaxed);
+    }
+
+    /// Returns the next post, or else arms the signal. Requests of queues wait for a later call unless `takes_requests`.
+    #[inline]
+    pub fn take_or_arm(&self, takes_requests: bool) -> Option<Post> {
+        let mut posts = sync::lock(&self.posts);
+        if takes_requests || posts.ready.first(0).is_none() {
+            if take(&mut posts.has_shortage) {
+                return Some(Post::Shortage);
+            }
+            if let Some(slot) = posts.requests.pop(0) {
+                return Some(Post::Request(slot));
+            }
+        }
+        let ready = posts.ready.pop(0).map(Post::Ready);
+        if ready.is_none() {
+            self.signal.set_waiting(true);
+        }
+        ready
+    }
+
+    /// Completes when there is a post, or at the next `disarm`.
+    pub fn future(&self) -> impl Future<Output = ()> + Send + use<> {
+        let posts = sync::lock(&self.posts);
+        let is_empty = posts.is_empty();
+        self.signal.set_waiting(is_empty);
+        drop(posts);
+        if !is_empty {
+            // The thread that has posted may be about to complete the earlier ones, and would now find the signal disarmed.
+            self.complete_futures();
+        }
+        self.signal.future()
+    }
+
+    #[inline]
+    pub fn is_armed(&self) -> bool {
+        self.signal.is_waiting()
+    }
+
+    pub fn disarm(&self) {
+        self.signal.set_waiting(false);
+    }
+
+    pub fn complete_futures(&self) {
+        self.signal.complete_futures();
+    }
+
+    /// Waits until a running call of the old one has returned, except from inside it.
+    pub fn set_signal(&self, signal: Option<Callback>) {
+        self.signal.set_callback(signal);
+    }
+
+    /// The consumers of a queue have left.
+    pub fn remove_ready(&self, slot: Slot) {
+        sync::lock(&self.posts).ready.remove(slot);
+    }
+
+    /// A queue is removed.
+    pub fn remove_all(&self, slot: Slot) {
+        let mut posts = sync::lock(&self.posts);
+        posts.requests.remove(slot);
+        posts.ready.remove(slot);
+    }
+
+    /// The group is dropped. Frees what is in the host's heap.
+    pub fn close(&self) {
+        let _dropped_after_the_lock = replace(&mut *sync::lock(&self.posts), Posts::new(&Heap::default()));
+    }
+}

@@ -1,0 +1,123 @@
+//! What a group knows of all its queues together. Each call brings it up to date for the queue that it has changed, so that no call
+//! has to look at the others.
+
+use super::caches::{Caches, Rank};
+use super::lists::Slot;
+use super::queue::Queue;
+use crate::cursor::{Evicted, Store};
+use crate::error::Result;
+use crate::memory::{Heap, Shared};
+use crate::usage::Usage;
+use std::mem::{replace, take};
+
+/// What a group has now, and what it has done since it was created.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Stats {
+    /// All its queues.
+    pub queues: u64,
+    /// Those that have consumers and a backlog in the store.
+    pub reading: u64,
+    /// Those whose last pull waits for memory, of their own or of a parent.
+    pub waiting: u64,
+    /// Messages that the group has evicted.
+    pub evicted: u64,
+    /// Their size.
+    pub evicted_bytes: u64,
+}
+
+/// The entry of one queue.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub struct Standing {
+    pub rank: Rank,
+    pub is_reader: bool,
+    pub is_waiting: bool,
+}
+
+pub struct Ledger {
+    caches: Caches,
+    stats: Stats,
+    /// It counts the readers of all groups below it, and so do its parents.
+    parent: Shared<Usage>,
+}
+
+impl Ledger {
+    pub fn new(parent: Shared<Usage>, heap: &Heap) -> Ledger {
+        Ledger { caches: Caches::new(heap), stats: Stats::default(), parent }
+    }
+
+    #[inline]
+    pub fn parent(&self) -> &Shared<Usage> {
+        &self.parent
+    }
+
+    #[inline]
+    pub fn caches(&self) -> &Caches {
+        &self.caches
+    }
+
+    #[inline]
+    pub fn stats(&self) -> Stats {
+        self.stats
+    }
+
+    pub fn grow(&mut self, slots: usize) -> Result<()> {
+        self.caches.grow(slots)
+    }
+
+    pub fn add(&mut self) {
+        self.stats.queues += 1;
+    }
+
+    pub fn remove<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.enter(queue.id.slot(), &mut queue.standing, Standing::default());
+        self.stats.queues -= 1;
+    }
+
+    #[inline(always)]
+    pub fn update<S: Store>(&mut self, queue: &mut Queue<S>) {
+        let actual = queue.actual_standing();
+        self.enter(queue.id.slot(), &mut queue.standing, actual);
+    }
+
+    /// The same after an eviction.
+    pub fn count_eviction<S: Store>(&mut self, queue: &mut Queue<S>, evicted: Evicted) {
+        self.stats.evicted += evicted.messages;
+        self.stats.evicted_bytes += evicted.bytes;
+        self.update(queue);
+    }
+
+    /// Takes a queue out of the order of evictions, until its next `update`.
+    pub fn pass_over<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.caches.change(queue.id.slot(), take(&mut queue.standing.rank), Rank::NO_CACHE);
+    }
+
+    #[inline(always)]
+    fn enter(&mut self, slot: Slot, old: &mut Standing, new: Standing) {
+        if old.rank != new.rank {
+            self.caches.change(slot, replace(&mut old.rank, new.rank), new.rank);
+        }
+        if old.is_reader != new.is_reader || old.is_waiting != new.is_waiting {
+            self.count(old, new.is_reader, new.is_waiting);
+        }
+    }
+
+    #[cold]
+    fn count(&mut self, standing: &mut Standing, is_reader: bool, is_waiting: bool) {
+        let was_reader = replace(&mut standing.is_reader, is_reader);
+        let was_waiting = replace(&mut standing.is_waiting, is_waiting);
+        if was_reader != is_reader {
+            self.parent.count_reader(is_reader);
+        }
+        self.stats.reading = self.stats.reading + u64::from(is_reader) - u64::from(was_reader);
+        self.stats.waiting = self.stats.waiting + u64::from(is_waiting) - u64::from(was_waiting);
+    }
+}
+
+impl Drop for Ledger {
+    fn drop(&mut self) {
+        for _ in 0..self.stats.reading {
+            self.parent.count_reader(false);
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! FIFO lists of a group's queues. A queue is known by its slot, and is on one of the lists at most. Only adding a slot needs memory.
+
+use crate::error::Result;
+use crate::memory::{Heap, reserve};
+use allocator_api2::vec::Vec;
+
+pub type Slot = u32;
+
+const NONE: u32 = u32::MAX;
+
+#[derive(Clone, Copy)]
+struct Link {
+    list: u32,
+    previous: Slot,
+    next: Slot,
+}
+
+const UNLISTED: Link = Link { list: NONE, previous: NONE, next: NONE };
+
+#[derive(Clone, Copy)]
+struct Ends {
+    first: Slot,
+    last: Slot,
+}
+
+pub struct Lists<const COUNT: usize> {
+    links: Vec<Link, Heap>,
+    ends: [Ends; COUNT],
+}
+
+impl<const COUNT: usize> Lists<COUNT> {
+    pub fn new(heap: &Heap) -> Self {
+        Lists { links: Vec::new_in(heap.clone()), ends: [Ends { first: NONE, last: NONE }; COUNT] }
+    }
+
+    pub fn slots(&self) -> usize {
+        self.links.len()
+    }
+
+    /// Makes room for at least so many slots.
+    pub fn grow(&mut self, slots: usize) -> Result<()> {
+        let more = slots.saturating_sub(self.links.len());
+        reserve(&mut self.links, more)?;
+        self.links.resize(self.links.len() + more, UNLISTED);
+        Ok(())
+    }
+
+    /// Takes the contents of lists with fewer slots.
+    pub fn copy_from(&mut self, smaller: &Self) {
+        self.links[..smaller.links.len()].copy_from_slice(&smaller.links);
+        self.ends = smaller.ends;
+    }
+
+    #[inline]
+    pub fn first(&self, list: usize) -> Option<Slot> {
+        Some(self.ends[list].first).filter(|first| *first != NONE)
+    }
+
+    pub fn contains(&self, slot: Slot) -> bool {
+        self.links.get(slot as usize).is_some_and(|link| link.list != NONE)
+    }
+
+    /// Does nothing if the slot is on any list already, or does not exist.
+    #[inline]
+    pub fn push(&mut self, list: usize, slot: Slot) {
+        let Some(link) = self.links.get_mut(slot as usize).filter(|link| link.list == NONE) else { return };
+        let ends = &mut self.ends[list];
+        *link = Link { list: list as u32, previous: ends.last, next: NONE };
+        match self.links.get_mut(ends.last as usize) {
+            Some(last) => last.next = slot,
+            None => ends.first = slot,
+        }
+        ends.last = slot;
+    }
+
+    /// Does nothing if the slot is on no list.
+    #[inline]
+    pub fn remove(&mut self, slot: Slot) {
+        let Some(link) = self.links.get_mut(slot as usize).filter(|link| link.list != NONE) else { return };
+        let Link { list, previous, next } = std::mem::replace(link, UNLISTED);
+        let ends = &mut self.ends[list as usize];
+        match self.links.get_mut(previous as usize) {
+            Some(link) => link.next = next,
+            None => ends.first = next,
+        }
+        match self.links.get_mut(next as usize) {
+            Some(link) => link.previous = previous,
+            None => ends.last = previous,
+        }
+    }
+
+    #[inline]
+    pub fn pop(&mut self, list: usize) -> Option<Slot> {
+        let first = self.first(list)?;
+        self.remove(first);
+        Some(first)
+    }
+}

@@ -1,0 +1,33 @@
+//! The settings of a queue.
+
+use crate::cursor;
+
+/// The settings of a new queue. The default suits most: no limit of its own, and the default options of a cursor.
+///
+/// ```
+/// let options = queuecore::group::QueueOptions::default().with_limit(64 << 20);
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[must_use]
+pub struct QueueOptions {
+    pub(super) limit: u64,
+    pub(super) cursor: cursor::Options,
+    pub(super) has_hard_limit: bool,
+}
+
+impl QueueOptions {
+    /// The limit of the queue's tracker, in bytes; 0: none.
+    pub fn with_limit(self, bytes: u64) -> QueueOptions {
+        QueueOptions { limit: bytes, ..self }
+    }
+
+    /// The options of its cursor. The group may make a page smaller than these, but never larger.
+    pub fn with_cursor_options(self, options: cursor::Options) -> QueueOptions {
+        QueueOptions { cursor: options, ..self }
+    }
+
+    /// See [`Cursor::set_hard_limit`](cursor::Cursor::set_hard_limit). The group gives back a turn that no pull uses.
+    pub fn with_hard_limit(self, has_hard_limit: bool) -> QueueOptions {
+        QueueOptions { has_hard_limit, ..self }
+    }
+}

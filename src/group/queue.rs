@@ -1,0 +1,214 @@
+//! One queue of a group: its cursor, and what the group knows of its consumers.
+
+use super::caches::Rank;
+use super::inbox::{Inbox, Post};
+use super::ledger::Standing;
+use super::options::QueueOptions;
+use super::rules;
+use super::slots::QueueId;
+use crate::cursor::{Cursor, Evicted, Message, Pull, Store, Wait};
+use crate::error::Result;
+use crate::memory::{Heap, Shared};
+use crate::usage::{self, Usage, Watch};
+
+#[derive(Clone, Copy, PartialEq)]
+enum Consumers {
+    /// Nobody has pulled yet, or they have left.
+    Absent,
+    /// They have left while a read for them was in progress. Its first message stays in the cache: a consumer that comes for a moment
+    /// at a time would otherwise never get one.
+    LeftDuringRead,
+    Present,
+}
+
+/// What makes the queue ready, after a pull. If that pull has returned nothing, its cursor's `on_ready` does.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Report {
+    NotDue,
+    /// The last pull has emptied the queue, and its cursor does not know that anybody waits.
+    WhenNotEmpty,
+    /// The last pull has failed. A reminder follows.
+    AfterFailure,
+}
+
+pub struct Queue<S: Store> {
+    pub id: QueueId,
+    pub cursor: Cursor<S>,
+    consumers: Consumers,
+    pub report: Report,
+    /// The group has posted that the queue is ready, and has not taken that post yet.
+    pub is_posted: bool,
+    /// What the ledger has for it.
+    pub standing: Standing,
+    /// The option. The cursor's own may be smaller.
+    page_bytes: u64,
+    /// What consumers held and asked for at the last pull.
+    window_bytes: u64,
+    /// The part of the cache that the last eviction had to leave beyond the page, since it takes only whole messages.
+    overhang_bytes: u64,
+    /// The tick at which the host has learnt that the queue is ready, if bytes are reserved for a pull that has not come since.
+    pub grant_handed_out_at: Option<u64>,
+    /// It is dropped after the cursor.
+    tracker: Tracker,
+}
+
+/// The queue's tracker, which posts each reservation that begins to wait there.
+struct Tracker(Watch);
+
+impl Drop for Tracker {
+    /// The host may free its allocator next, so this waits for other threads that still work at the tracker.
+    fn drop(&mut self) {
+        self.0.usage().close();
+    }
+}
+
+impl<S: Store> Queue<S> {
+    pub fn new(
+        id: QueueId,
+        store: S,
+        options: QueueOptions,
+        parent: &Shared<Usage>,
+        inbox: &Shared<Inbox>,
+        heap: &Heap,
+    ) -> Result<Queue<S>> {
+        let tracker = usage::Options { parent: Some(parent.clone()), limit: options.limit, percent_step: 0 };
+        let usage = Usage::new(tracker, heap)?;
+        let (slot, for_requests, for_ready) = (id.slot(), inbox.clone(), inbox.clone());
+        let requests = Watch::new(&usage, move |usage| {
+            if usage.limit() > 0 {
+                for_requests.post(Post::Request(slot));
+            }
+        })?;
+        let mut cursor = Cursor::new(usage, store, options.cursor, heap)?;
+        cursor.set_hard_limit(options.has_hard_limit);
+        cursor.on_ready(move || for_ready.post(Post::Ready(slot)))?;
+        Ok(Queue {
+            id,
+            page_bytes: cursor.page_bytes(),
+            cursor,
+            consumers: Consumers::Absent,
+            report: Report::NotDue,
+            is_posted: false,
+            standing: Standing::default(),
+            window_bytes: 0,
+            overhang_bytes: 0,
+            grant_handed_out_at: None,
+            tracker: Tracker(requests),
+        })
+    }
+
+    /// Ends the waits at its tracker, and refuses new ones.
+    pub fn stop_producers(&self) {
+        self.tracker.0.usage().stop();
+    }
+
+    #[inline]
+    pub fn has_consumers(&self) -> bool {
+        self.consumers == Consumers::Present
+    }
+
+    #[inline(always)]
+    pub fn post_if_ready(&mut self, inbox: &Inbox) {
+        if self.report == Report::WhenNotEmpty && (self.cursor.has_cached() || self.cursor.has_stored()) {
+            self.report = Report::NotDue;
+            if !self.is_posted {
+                self.is_posted = true;
+                inbox.post(Post::Ready(self.id.slot()));
+            }
+        }
+    }
+
+    /// What the ledger should have for it.
+    #[inline(always)]
+    pub fn actual_standing(&self) -> Standing {
+        Standing {
+            rank: self.rank(),
+            is_reader: self.cursor.has_stored() && self.has_consumers(),
+            is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
+        }
+    }
+
+    #[inline(always)]
+    fn rank(&self) -> Rank {
+        let evictable = self.cursor.evictable_bytes();
+        if evictable == 0 {
+            return Rank::NO_CACHE;
+        }
+        let bytes = evictable.saturating_sub(self.overhang_bytes);
+        if bytes <= self.window_bytes {
+            Rank::WITHIN_WINDOW
+        } else if self.has_consumers() {
+            Rank::beyond_window(bytes)
+        } else {
+            Rank::without_consumers(bytes)
+        }
+    }
+
+    /// Consumers ask for so many messages, which the cache lacks.
+    pub fn note_demand(&mut self, messages: usize) {
+        self.consumers = Consumers::Present;
+        self.note_window(messages);
+    }
+
+    /// Rule 1, for the next read.
+    pub fn set_fair_page(&mut self, fair_page: u64) {
+        self.cursor.set_page_bytes(rules::page(fair_page, self.window_bytes).min(self.page_bytes));
+    }
+
+    /// Returns the number of messages. `max` is not 0.
+    #[inline(always)]
+    pub fn pull(&mut self, max: usize, deliver: impl FnMut(Message)) -> Result<usize> {
+        self.consumers = Consumers::Present;
+        self.overhang_bytes = 0;
+        self.grant_handed_out_at = None;
+        let count = match self.cursor.pull(max, deliver)? {
+            Pull::Messages(count) => count,
+            Pull::Nothing(_) => 0,
+        };
+        self.note_window(max - count);
+        Ok(count)
+    }
+
+    #[inline(always)]
+    fn note_window(&mut self, asked_messages: usize) {
+        let asked_bytes = self.cursor.expected_message_bytes().saturating_mul(asked_messages as u64);
+        self.window_bytes = rules::window(self.cursor.in_flight_bytes(), asked_bytes, self.page_bytes);
+    }
+
+    pub fn note_departure(&mut self) {
+        if self.has_consumers() {
+            let has_read = self.cursor.last_wait().is_some() && self.cursor.has_read_or_next();
+            self.consumers = if has_read { Consumers::LeftDuringRead } else { Consumers::Absent };
+        }
+        self.report = Report::NotDue;
+        self.grant_handed_out_at = None;
+        self.window_bytes = 0;
+        self.overhang_bytes = 0;
+        self.cursor.requeue_all();
+        // A pull of 0 messages cannot fail.
+        _ = self.cursor.pull(0, |_| {});
+        self.cursor.hand_on_abandoned();
+    }
+
+    /// Rule 2: evicts about so many bytes, as far as they exceed the queue's page.
+    pub fn evict_beyond_page(&mut self, fair_page: u64, bytes: u64) -> Evicted {
+        let keep_bytes = match self.consumers {
+            Consumers::Absent => 0,
+            Consumers::LeftDuringRead => 1,
+            Consumers::Present => rules::page(fair_page, self.window_bytes),
+        };
+        let evicted = self.cursor.evict_beyond(keep_bytes, bytes);
+        if evicted.bytes < bytes {
+            // Without this, the queue would keep its rank, and be asked again without end.
+            let page_bytes = if self.has_consumers() { fair_page.max(self.window_bytes) } else { 0 };
+            self.overhang_bytes = self.cursor.evictable_bytes().saturating_sub(page_bytes);
+        }
+        evicted
+    }
+
+    /// Evicts at least so many bytes if there are, also those of the page.
+    pub fn evict_page(&mut self, bytes: u64) -> Evicted {
+        self.overhang_bytes = 0;
+        self.cursor.evict_beyond(0, bytes)
+    }
+}

@@ -1,0 +1,48 @@
+//! The two rules of a group, as pure functions, and each of their numbers with its reason.
+
+/// Rule 1 applies from this percentage of a parent's limit on. Below it, any cursor may cache what it likes.
+pub const SHARED_PAGES_PERCENT: u32 = 70;
+
+/// The pages of all readers together take this part of the limit. The rest is for the messages in flight, which earn the rate.
+const PAGES_DIVISOR: u64 = 4;
+
+/// Rule 2 applies from here on. It leaves a tenth of the limit for reads, before cursors have to borrow and their pages shrink.
+pub const EVICTION_PERCENT: u32 = 85;
+
+/// One step of rule 2 evicts this part of the limit: enough for many reads, and little to read again.
+const STEP_DIVISOR: u64 = 100;
+
+/// But no more than a default page, so that a large broker does not pause.
+const MOST_STEP_BYTES: u64 = 1 << 20;
+
+/// A call looks at no more queues than these for one job. What is left goes on in the next call, or the next tick.
+pub const MOST_VISITS: usize = 1024;
+
+/// If evictions could not make a reservation fit, the group tries again after as many ticks as that has waited, or after these.
+const MOST_TICKS_BETWEEN_ATTEMPTS: u64 = 256;
+
+/// A reader's part of a limit.
+pub fn fair_page(limit: u64, readers: u64) -> u64 {
+    limit / PAGES_DIVISOR / readers.max(1)
+}
+
+/// What a queue's consumers hold and ask for, up to the option `page_bytes`.
+#[inline]
+pub fn window(in_flight_bytes: u64, asked_bytes: u64, option_bytes: u64) -> u64 {
+    in_flight_bytes.saturating_add(asked_bytes).min(option_bytes)
+}
+
+/// The size of a page by rule 1, before the option `page_bytes`. It is also what rule 2 leaves in the cache. That is never nothing:
+/// an asynchronous read would otherwise be evicted before its pull, again and again.
+pub fn page(fair_page: u64, window: u64) -> u64 {
+    fair_page.max(window).max(1)
+}
+
+pub fn eviction_step(limit: u64) -> u64 {
+    (limit / STEP_DIVISOR).clamp(1, MOST_STEP_BYTES)
+}
+
+/// A request that can never fit would otherwise have each page read again at each tick.
+pub fn ticks_until_next_attempt(waited_ticks: u64) -> u64 {
+    waited_ticks.clamp(1, MOST_TICKS_BETWEEN_ATTEMPTS)
+}

@@ -1,0 +1,123 @@
+//! Finds a queue by its ID, and notices an ID that is not of this group, or not any more.
+
+use super::lists::Slot;
+use crate::error::{Error, Result};
+use crate::memory::{Heap, reserve};
+use crate::sync;
+use allocator_api2::boxed::Box;
+use allocator_api2::vec::Vec;
+use std::num::NonZeroU64;
+
+/// Names a queue of a [`Group`](super::Group). The ID of a removed queue is not used again.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct QueueId(NonZeroU64);
+
+/// The lower bits of an ID are its slot. The others are from a counter of the process, which repeats only after 2^39 steps.
+const SLOT_BITS: u32 = 24;
+const MOST_QUEUES: usize = 1 << SLOT_BITS;
+
+impl QueueId {
+    /// As a number, which is never 0.
+    pub fn to_bits(self) -> u64 {
+        self.0.get()
+    }
+
+    /// The ID that `to_bits` has returned. `None` for 0.
+    pub fn from_bits(bits: u64) -> Option<QueueId> {
+        NonZeroU64::new(bits).map(QueueId)
+    }
+
+    fn new(slot: Slot) -> QueueId {
+        // The highest bit is set, so that no small number, such as a sequence, is taken for an ID.
+        const HIGHEST_BIT: NonZeroU64 = NonZeroU64::new(1 << 63).unwrap();
+        QueueId(HIGHEST_BIT | sync::next_number() << SLOT_BITS | u64::from(slot))
+    }
+
+    #[inline]
+    pub(super) fn slot(self) -> Slot {
+        (self.0.get() % MOST_QUEUES as u64) as Slot
+    }
+}
+
+type Occupant<T> = (QueueId, Box<T, Heap>);
+
+pub(super) struct Slots<T> {
+    slots: Vec<Option<Occupant<T>>, Heap>,
+    /// It has room for all slots, so that a removal cannot fail.
+    free: Vec<Slot, Heap>,
+}
+
+impl<T> Slots<T> {
+    pub fn new(heap: &Heap) -> Slots<T> {
+        Slots { slots: Vec::new_in(heap.clone()), free: Vec::new_in(heap.clone()) }
+    }
+
+    /// How many there are, the free ones included.
+    pub fn count(&self) -> usize {
+        self.slots.len()
+    }
+
+    /// Returns an ID for the next `insert`, which then needs no memory.
+    pub fn prepare_insert(&mut self) -> Result<QueueId> {
+        if let Some(slot) = self.free.last() {
+            return Ok(QueueId::new(*slot));
+        }
+        let count = self.slots.len();
+        if count == MOST_QUEUES {
+            return Err(Error::Full { limit: "the queues of a group", value: MOST_QUEUES as u64 });
+        }
+        reserve(&mut self.slots, 1)?;
+        reserve(&mut self.free, count + 1)?;
+        self.slots.push(None);
+        self.free.push(count as Slot);
+        Ok(QueueId::new(count as Slot))
+    }
+
+    pub fn insert(&mut self, id: QueueId, value: Box<T, Heap>) {
+        let slot = self.free.pop();
+        debug_assert_eq!(slot, Some(id.slot()), "the ID is that of the last `prepare_insert`");
+        self.slots[id.slot() as usize] = Some((id, value));
+    }
+
+    pub fn remove(&mut self, id: QueueId) -> Result<Box<T, Heap>> {
+        self.get(id)?;
+        self.free.push(id.slot());
+        self.slots[id.slot() as usize].take().map(|(_, value)| value).ok_or_else(unknown_queue)
+    }
+
+    #[inline(always)]
+    pub fn get(&self, id: QueueId) -> Result<&T> {
+        match self.slots.get(id.slot() as usize) {
+            Some(Some((found, value))) if *found == id => Ok(value),
+            _ => Err(unknown_queue()),
+        }
+    }
+
+    #[inline(always)]
+    pub fn get_mut(&mut self, id: QueueId) -> Result<&mut T> {
+        match self.slots.get_mut(id.slot() as usize) {
+            Some(Some((found, value))) if *found == id => Ok(value),
+            _ => Err(unknown_queue()),
+        }
+    }
+
+    #[inline]
+    pub fn at(&mut self, slot: Slot) -> Option<&mut T> {
+        self.slots.get_mut(slot as usize)?.as_mut().map(|(_, value)| &mut **value)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
+        self.slots.iter().flatten().map(|(_, value)| &**value)
+    }
+
+    pub fn clear(&mut self) {
+        self.slots.clear();
+        self.free.clear();
+    }
+}
+
+/// Not `NotFound`: callers expect that of an `ack`, and would overlook this.
+#[cold]
+pub(crate) fn unknown_queue() -> Error {
+    Error::Misuse("queue", "was removed, or is not of this group")
+}

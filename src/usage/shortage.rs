@@ -1,0 +1,113 @@
+//! How those who cache messages below a tracker learn that somebody else needs its bytes. A tracker cannot take bytes back, so it
+//! only tells its *watchers* to look at it.
+//!
+//! # Invariants
+//! 1. No lock is held while a watcher runs or is dropped.
+//! 2. A watcher keeps its place until it is removed. So a thread that calls them one by one misses none that was there before.
+
+use super::tracker::Usage;
+use super::waiting::keys::{ADMIT, Keys, NO_PLACE};
+use crate::error::{Error, Result};
+use crate::memory::{Heap, Shared};
+use crate::sync::{self, AtomicU32, Mutex, OnceLock, Ordering::Relaxed};
+use allocator_api2::boxed::Box;
+
+type Watcher = Box<dyn Fn(&Usage) + Send + Sync, Heap>;
+
+/// What a tracker knows of the groups of cursors below it.
+#[derive(Default)]
+pub(super) struct Watchers {
+    /// Most trackers never have one, and their requests take no lock here.
+    places: OnceLock<Mutex<Vec<Option<Shared<Watcher>>>>>,
+    /// The queues of all groups that have consumers and a backlog.
+    readers: AtomicU32,
+}
+
+/// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it uses.
+pub(crate) struct Watch {
+    usage: Shared<Usage>,
+    place: usize,
+}
+
+impl Watch {
+    /// Any thread calls `watcher`: when a reservation at this tracker or below it begins to wait, and for `call_watchers`.
+    pub fn new(usage: &Shared<Usage>, watcher: impl Fn(&Usage) + Send + Sync + 'static) -> Result<Watch> {
+        // Not from the host's allocator, which may be gone when another thread drops the last pointer.
+        let heap = Heap::default();
+        let watcher = Box::try_new_in(watcher, heap.clone()).map_err(|_| Error::NoMemory)?;
+        let watcher: Watcher = allocator_api2::unsize_box!(watcher);
+        let watcher = Shared::new(watcher, &heap)?;
+
+        let mut places = sync::lock(usage.watchers.places.get_or_init(Mutex::default));
+        let place = places.iter().position(Option::is_none).unwrap_or(places.len());
+        if place == places.len() {
+            places.try_reserve_exact(1).map_err(|_| Error::NoMemory)?;
+            places.push(None);
+        }
+        places[place] = Some(watcher);
+        Ok(Watch { usage: usage.clone(), place })
+    }
+
+    #[inline]
+    pub fn usage(&self) -> &Shared<Usage> {
+        &self.usage
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        let places = self.usage.watchers.places.get();
+        let _dropped_after_the_lock = places.and_then(|places| sync::lock(places)[self.place].take());
+    }
+}
+
+/// The oldest reservation that a tracker has refused, and that still does not fit.
+#[derive(Clone, Copy)]
+pub(crate) struct Shortage {
+    /// From `sync::next_number`, when the request was made.
+    pub ticket: u64,
+    pub missing_bytes: u64,
+}
+
+impl Usage {
+    /// Tells the watchers of this level to look at it.
+    pub(crate) fn call_watchers(&self) {
+        let Some(places) = self.watchers.places.get() else { return };
+        for place in 0.. {
+            let Some(watcher) = sync::lock(places).get(place).cloned() else { return };
+            if let Some(watcher) = watcher {
+                watcher(self);
+            }
+        }
+    }
+
+    /// This takes the tracker's lock.
+    pub(crate) fn shortage(&self) -> Option<Shortage> {
+        let locked = self.lock();
+        let is_for_bytes = |keys: &Keys| keys.place != NO_PLACE || keys.has(ADMIT);
+        let oldest = locked.waiters.requests.oldest(is_for_bytes)?;
+        let needs = if oldest.keys.has(ADMIT) { 1 } else { oldest.value.bytes() };
+        let missing = self.counter.usage().max(0) + needs - self.counter.limit();
+        (missing > 0).then_some(Shortage { ticket: oldest.ticket, missing_bytes: missing as u64 })
+    }
+
+    /// Whether any request waits for space, here or below. This takes the tracker's lock.
+    pub(crate) fn has_waiting_request(&self) -> bool {
+        self.lock().waiters.waiting > 0
+    }
+
+    pub(crate) fn readers(&self) -> u64 {
+        self.watchers.readers.load(Relaxed).into()
+    }
+
+    /// Counts a queue that has consumers and a backlog, or one less, here and at all parents.
+    pub(crate) fn count_reader(&self, is_reader: bool) {
+        for level in self.levels() {
+            if is_reader {
+                level.watchers.readers.fetch_add(1, Relaxed);
+            } else {
+                level.watchers.readers.fetch_sub(1, Relaxed);
+            }
+        }
+    }
+}
