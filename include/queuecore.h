@@ -667,14 +667,15 @@ qc_status qc_cursor_get_stats(const qc_cursor *cursor, qc_cursor_stats *out);
 // The stored queues of one dispatcher thread. They share the memory of a tracker with each other, and with those of other
 // groups. You write a qc_store, and this loop:
 //
-//     handle your events:  qc_group_push(), qc_group_ack() ...; qc_group_pull() when a consumer arrives or gets credit
-//     every 10 to 100 ms:  qc_group_tick()
-//     then:                qc_group_next_ready(), and qc_group_pull() at that queue, until none is ready
-//     then:                sleep until an event, the timer or the group's signal
+// 1. Handle your events: qc_group_push(), qc_group_ack() and so on; qc_group_pull() when a consumer arrives or gets credit.
+// 2. Every 10 to 100 ms, call qc_group_tick().
+// 3. Call qc_group_next_ready(), and qc_group_pull() at that queue, until none is ready.
+// 4. Sleep until an event, the timer or the group's signal.
 //
 // From 70 % of the tracker's limit on, the queues that read share a quarter of it for their pages. From 85 % on, and for a
 // reservation that waits, the group evicts undelivered messages: first at queues without consumers, then what exceeds a
-// page. It does so in pull, next_ready, tick and consumers_left, which therefore may call qc_store.discard of any queue.
+// page. For a reservation that is refused, only queues without consumers evict, so that a later attempt can succeed.
+// It evicts in pull, next_ready, tick and consumers_left, which therefore may call qc_store.discard of any queue.
 //
 // Its functions return QC_ERR_MISUSE for a queue that was removed or is of another group, and from inside another one of them:
 // from a store, or from the callback of a reservation that gets freed bytes. Let such a callback post a task to your loop.
@@ -683,7 +684,7 @@ typedef struct qc_group qc_group;
 // Options of a group.
 typedef struct qc_group_options {
     size_t struct_size;
-    // Also for the trackers of its queues. Any thread that uses such a tracker may call it.
+    // The trackers of its queues use it too, until they are destroyed.
     qc_allocator allocator;
 } qc_group_options;
 
@@ -698,7 +699,8 @@ typedef struct qc_queue_options {
     uint64_t page_bytes;
     uint32_t lazy_dispatch;
     uint32_t bypass_cache;
-    // The group gives back a turn that no pull uses.
+    // 1: a queue of which consumers hold nothing waits for memory, rather than take a parent beyond 110 % of its limit. Set it at
+    // all queues. Unlike a bare cursor, the queue need not be pulled when it is ready.
     uint64_t hard_limit;
 } qc_queue_options;
 
@@ -709,7 +711,7 @@ typedef uint64_t qc_queue_id;
 typedef struct qc_group_stats {
     size_t struct_size;
     uint64_t queues;
-    // Those that have consumers and a backlog in the store.
+    // Those that have a backlog in the store, and consumers that are present or expected again.
     uint64_t reading;
     // Those whose last pull waits for memory: QC_WAIT_MEMORY or QC_WAIT_PARENT.
     uint64_t waiting;
@@ -729,22 +731,19 @@ void qc_group_destroy(qc_group *group);
 
 // Adds an empty queue without consumers, and creates its tracker. store is copied. Let its ctx point to your own data of this
 // queue: qc_group_next_ready() returns it.
+// *usage is that tracker: producers on any thread may reserve there, and qc_usage_set_limit() changes the queue's limit. Call
+// qc_usage_destroy() when they are done with it, before or after you remove the queue. usage may be NULL if you do not need it.
 qc_status qc_group_add_queue(qc_group *group,
                              const qc_store *store,
                              const qc_queue_options *options,
-                             qc_queue_id *out);
+                             qc_queue_id *queue,
+                             qc_usage **usage);
 
-// Removes a queue, and destroys its tracker: reservations that wait there end with QC_ERR_STOPPED. Discards the messages in
-// memory; those that consumers hold are yours, and so is the result of a read in progress. Like each destroy, it waits for
-// callbacks that other threads are running, the signal included.
+// Removes a queue, and discards its messages in memory. Those that consumers hold are yours, and so is the result of a read in
+// progress. Its tracker is stopped, and loses its listener: reservations that wait there end with QC_ERR_STOPPED. Like a destroy,
+// this waits for callbacks that other threads are running, the signal included.
 qc_status qc_group_remove_queue(qc_group *group,
                                 qc_queue_id queue);
-
-// Returns the tracker of a queue. Producers on any thread may reserve there, and qc_usage_set_limit() changes the queue's
-// limit. The pointer stays the same until the queue is removed. Do not destroy it.
-qc_status qc_group_get_usage(qc_group *group,
-                             qc_queue_id queue,
-                             qc_usage **out);
 
 // Returns the next queue that can go on, and the ctx of its store: pull there with the credit of its consumers, even if that
 // is 0. After each pull with credit, the queue is returned once, as soon as another pull may return something. Queues take
@@ -756,7 +755,8 @@ qc_status qc_group_next_ready(qc_group *group,
 
 // Sets the signal for a thread that sleeps; NULL: none. It is called once after qc_group_next_ready() has found nothing, when
 // there is something to do: by any thread, inside a call of a tracker or of another group. It only wakes your thread: it
-// writes to an eventfd, or sets a flag under a mutex and notifies a condition variable.
+// writes to an eventfd, or sets a flag and notifies a condition variable, under a mutex that you hold only for that flag or
+// for your list of events.
 // No call of this group runs it. Any of them that changes the group cancels it, so ask qc_group_next_ready() again before you
 // sleep. A broker whose only thread uses one group needs no signal.
 qc_status qc_group_on_signal(qc_group *group,
@@ -765,7 +765,7 @@ qc_status qc_group_on_signal(qc_group *group,
 
 // Call it every 10 to 100 ms, and qc_group_next_ready() afterwards. It does qc_usage_tick() for the parent and the queues, evicts
 // for producers that still wait, makes a queue ready again whose pull has failed, and gives back memory that was reserved
-// for a pull which has not come.
+// for a pull which has not come. Without it, producers and queues can wait for ever.
 qc_status qc_group_tick(qc_group *group);
 
 // After a restart, tells a new queue that the store holds messages from first to last. last = 0: it is empty.
@@ -823,12 +823,13 @@ qc_status qc_group_fetched(qc_group *group,
 // QC_ERR_NOT_FOUND: consumers do not hold it.
 qc_status qc_group_ack(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
-// A consumer returns a message. It goes back to its place in the queue, and its body is the group's again.
+// A consumer returns a message. It goes back to its place with one more redelivery, and its body is the group's again.
 // QC_ERR_NOT_FOUND: consumers do not hold it.
 qc_status qc_group_requeue(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
-// The last consumer of a queue has left. Requeues all messages that consumers hold, so do not free their bodies. Queues that
-// wait get what this one has borrowed, and its cache is among the first to be evicted.
+// The last consumer of a queue has left. Does qc_group_requeue() for all messages that consumers hold, so do not free their
+// bodies. Queues that wait get what this one has borrowed, and its cache is among the first to be evicted.
+// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their page so long.
 qc_status qc_group_consumers_left(qc_group *group,
                                   qc_queue_id queue);
 

@@ -44,7 +44,7 @@ struct Grouped {
     IdleGroup others{1'000};
     queuecore::Group& group = others.group;
     qc_queue_id id = group.add_queue(store);
-    queuecore::Usage& usage = group.usage(id);
+    queuecore::Usage& usage = *group.usage(id);
     std::array<qc_message, batch_size> out{};
     std::uint64_t last = 0;
 

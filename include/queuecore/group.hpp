@@ -23,35 +23,33 @@ class Group {
     }
 
     // Adds an empty queue without consumers, and creates its tracker. The store must live until the queue is removed, or the group
-    // is destroyed.
+    // is destroyed: declare it before the group.
     qc_queue_id add_queue(Store& store, qc_queue_options options = {}) {
         // All that can throw comes before the library has the queue.
         Queues added;
-        auto node = added.extract(added.try_emplace(0, store, state_.get()).first);
+        auto node = added.extract(added.emplace(0, Queue{store, state_.get(), std::shared_ptr<Usage>(new Usage(nullptr, nullptr, nullptr))}).first);
         auto functions = detail::sized<qc_store>();
         functions.ctx = &node.mapped();
         functions.fetch = fetch;
         functions.discard = discard;
         options = detail::sized(options);
-        detail::check(qc_group_add_queue(c_ptr(), &functions, &options, &node.key()));
+        qc_usage* tracker = nullptr;
+        detail::check(qc_group_add_queue(c_ptr(), &functions, &options, &node.key(), &tracker));
+        node.mapped().usage->usage_.reset(tracker);
         return state_->queues.insert(std::move(node)).position->first;
     }
-    // Discards its messages in memory; those that consumers hold are yours, and so is the result of a read in progress. Destroys
-    // its tracker, so release each Reservation of it first.
+    // Discards its messages in memory; those that consumers hold are yours, and so is the result of a read in progress. Reservations
+    // that wait at its tracker end with QC_ERR_STOPPED.
     void remove_queue(qc_queue_id queue) {
         detail::check(qc_group_remove_queue(c_ptr(), queue));
         state_->queues.erase(queue);
     }
     // Whether the queue is of this group, and has not been removed.
     bool contains(qc_queue_id queue) const noexcept { return state_ && state_->queues.count(queue) != 0; }
-    // The tracker of a queue, until that is removed. Producers on any thread may reserve there. Do not move it, or assign to it.
-    Usage& usage(qc_queue_id queue) {
-        qc_usage* lent = nullptr;
-        detail::check(qc_group_get_usage(c_ptr(), queue, &lent));
-        std::unique_ptr<Usage>& usage = state_->queues.at(queue).usage;
-        if (!usage) usage.reset(new Usage(lent, nullptr, nullptr));
-        return *usage;
-    }
+    // The tracker of a queue. Producers on any thread may reserve there. Keep the pointer while a producer or a Reservation may
+    // outlive the queue.
+    std::shared_ptr<Usage> usage(qc_queue_id queue) const { return find(queue).usage; }
+    Store& store(qc_queue_id queue) const { return find(queue).store; }
 
     // A queue that can go on, and its store. False if there is none.
     struct Ready {
@@ -123,7 +121,7 @@ class Group {
     bool requeue(qc_queue_id queue, std::uint64_t sequence) {
         return detail::check_unless(QC_ERR_NOT_FOUND, qc_group_requeue(c_ptr(), queue, sequence));
     }
-    // The last consumer has left. Requeues all messages that consumers hold, so do not free their bodies.
+    // The last consumer has left, or a poll is over. Requeues all messages that consumers hold, so do not free their bodies.
     void consumers_left(qc_queue_id queue) { detail::check(qc_group_consumers_left(c_ptr(), queue)); }
     // You have removed a message from the store, or all that are committed and not held. If a consumer holds the message, free its
     // body when the consumer is done.
@@ -147,16 +145,9 @@ class Group {
     struct State;
 
     struct Queue {
-        Queue(Store& messages, State* owner) : store(messages), state(owner) {}
-        Queue(const Queue&) = delete;
-        Queue& operator=(const Queue&) = delete;
-        ~Queue() {
-            if (usage) static_cast<void>(usage->usage_.release()); // the library has destroyed it
-        }
-
         Store& store;
         State* state;
-        std::unique_ptr<Usage> usage;
+        std::shared_ptr<Usage> usage;
     };
     using Queues = std::map<qc_queue_id, Queue>;
 
@@ -173,6 +164,10 @@ class Group {
         qc_group* group = nullptr;
     };
 
+    const Queue& find(qc_queue_id queue) const {
+        if (!contains(queue)) queue_stats(queue); // throws the library's error
+        return state_->queues.at(queue);
+    }
     static int fetch(void* context, std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                      qc_message* out, std::size_t* count) noexcept {
         const Queue& queue = *static_cast<Queue*>(context);

@@ -148,12 +148,12 @@ class Usage {
     qc_usage* c_ptr() const noexcept { return usage_.get(); }
 
   private:
-    friend class Group; // it lends out trackers that the library destroys
+    friend class Group; // it gets the trackers of its queues from the library
 
     using Listener = detail::Callback<std::int32_t, std::int32_t>;
 
-    // With three parameters, so that no call of a public constructor becomes ambiguous.
-    Usage(qc_usage* lent, std::nullptr_t /*unused*/, std::nullptr_t /*unused*/) noexcept : usage_(lent) {}
+    // Without a tracker. It has three parameters, so that no call of a public constructor becomes ambiguous.
+    Usage(std::nullptr_t /*unused*/, std::nullptr_t /*unused*/, std::nullptr_t /*unused*/) noexcept {}
 
     static qc_usage_options with(std::uint64_t limit_bytes, const Usage* parent) {
         qc_usage_options options{};

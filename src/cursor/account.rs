@@ -223,7 +223,7 @@ impl Account {
     /// Charges a new message to the free bytes of all levels, if they have them.
     #[inline(always)]
     pub fn try_charge_free(&mut self, bytes: u64) -> bool {
-        if self.usage.try_reserve(bytes).is_err() {
+        if !self.usage.reserve_for_cache(bytes as i64) {
             return false;
         }
         self.charged_bytes += bytes;

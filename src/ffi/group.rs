@@ -3,9 +3,9 @@
 use super::arguments::{Growing, GrowingOutput, Output, array, closure, end_of, input, options};
 use super::common::{qc_allocator, qc_status};
 use super::cursor::{message_writer, qc_cursor_options, qc_cursor_stats, qc_message, qc_store};
-use super::group_state::{HostQueue, Published};
+use super::group_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, read_alone, shared};
-use super::usage::qc_usage;
+use super::usage::{Handle, qc_usage};
 use crate::cursor::Message;
 use crate::error::Result;
 use crate::group::{Group, QueueId, QueueOptions, unknown_queue};
@@ -14,26 +14,27 @@ use std::ffi::{c_int, c_void};
 /// The stored queues of one dispatcher thread. They share the memory of a tracker with each other, and with those of other
 /// groups. You write a qc_store, and this loop:
 ///
-///     handle your events:  qc_group_push(), qc_group_ack() ...; qc_group_pull() when a consumer arrives or gets credit
-///     every 10 to 100 ms:  qc_group_tick()
-///     then:                qc_group_next_ready(), and qc_group_pull() at that queue, until none is ready
-///     then:                sleep until an event, the timer or the group's signal
+/// 1. Handle your events: qc_group_push(), qc_group_ack() and so on; qc_group_pull() when a consumer arrives or gets credit.
+/// 2. Every 10 to 100 ms, call qc_group_tick().
+/// 3. Call qc_group_next_ready(), and qc_group_pull() at that queue, until none is ready.
+/// 4. Sleep until an event, the timer or the group's signal.
 ///
 /// From 70 % of the tracker's limit on, the queues that read share a quarter of it for their pages. From 85 % on, and for a
 /// reservation that waits, the group evicts undelivered messages: first at queues without consumers, then what exceeds a
-/// page. It does so in pull, next_ready, tick and consumers_left, which therefore may call qc_store.discard of any queue.
+/// page. For a reservation that is refused, only queues without consumers evict, so that a later attempt can succeed.
+/// It evicts in pull, next_ready, tick and consumers_left, which therefore may call qc_store.discard of any queue.
 ///
 /// Its functions return QC_ERR_MISUSE for a queue that was removed or is of another group, and from inside another one of them:
 /// from a store, or from the callback of a reservation that gets freed bytes. Let such a callback post a task to your loop.
 pub struct qc_group(());
 
 impl Opaque for qc_group {
-    type Value = Group<HostQueue>;
+    type Value = Group<qc_store>;
     type Published = Published;
     const TAG: u32 = 0x7163_0004;
 
     #[inline]
-    fn publish(group: &Group<HostQueue>, published: &Published) {
+    fn publish(group: &Group<qc_store>, published: &Published) {
         published.update(group.stats());
     }
 }
@@ -54,7 +55,7 @@ fn queue_id(queue: qc_queue_id) -> Result<QueueId> {
 unsafe fn change(
     group: *mut qc_group,
     queue: qc_queue_id,
-    body: impl FnOnce(&mut Group<HostQueue>, QueueId) -> Result<()>,
+    body: impl FnOnce(&mut Group<qc_store>, QueueId) -> Result<()>,
 ) -> qc_status {
     // SAFETY: as the caller promises.
     unsafe { call_alone("group", group, |group| body(group, queue_id(queue)?)) }
@@ -65,7 +66,7 @@ unsafe fn change(
 #[derive(Clone, Copy)]
 pub struct qc_group_options {
     pub struct_size: usize,
-    /// Also for the trackers of its queues. Any thread that uses such a tracker may call it.
+    /// The trackers of its queues use it too, until they are destroyed.
     pub allocator: qc_allocator,
 }
 
@@ -88,7 +89,8 @@ pub struct qc_queue_options {
     pub page_bytes: u64,
     pub lazy_dispatch: u32,
     pub bypass_cache: u32,
-    /// The group gives back a turn that no pull uses.
+    /// 1: a queue of which consumers hold nothing waits for memory, rather than take a parent beyond 110 % of its limit. Set it at
+    /// all queues. Unlike a bare cursor, the queue need not be pulled when it is ready.
     pub hard_limit: u64,
 }
 
@@ -145,49 +147,46 @@ pub unsafe extern "C" fn qc_group_destroy(group: *mut qc_group) {
 
 /// Adds an empty queue without consumers, and creates its tracker. store is copied. Let its ctx point to your own data of this
 /// queue: qc_group_next_ready() returns it.
+/// *usage is that tracker: producers on any thread may reserve there, and qc_usage_set_limit() changes the queue's limit. Call
+/// qc_usage_destroy() when they are done with it, before or after you remove the queue. usage may be NULL if you do not need it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_add_queue(
     group: *mut qc_group,
     store: *const qc_store,
     options: *const qc_queue_options,
-    out: *mut qc_queue_id,
+    queue: *mut qc_queue_id,
+    usage: *mut *mut qc_usage,
 ) -> qc_status {
-    let add = |group: &mut Group<HostQueue>| {
+    let add = |group: &mut Group<qc_store>| {
         // SAFETY: as the caller promises.
-        let (store, given, out) =
-            unsafe { (self::options(store)?, self::options(options)?, Output::new("out", out)?) };
+        let (store, given, queue, usage) = unsafe {
+            (
+                self::options(store)?,
+                self::options(options)?,
+                Output::new("queue", queue)?,
+                Output::new("usage", usage).ok(),
+            )
+        };
         store.check()?;
-        Ok(out.write(group.add_queue(HostQueue::new(store), given.into())?.to_bits()))
+        let id = group.add_queue(store, given.into())?;
+        if let Some(usage) = usage {
+            let tracker = group.usage(id)?.clone();
+            let heap = tracker.heap().clone();
+            usage.write(create(Handle(tracker), &heap).inspect_err(|_| _ = group.remove_queue(id))?);
+        }
+        Ok(queue.write(id.to_bits()))
     };
     // SAFETY: as the caller promises.
     unsafe { call_alone("group", group, add) }
 }
 
-/// Removes a queue, and destroys its tracker: reservations that wait there end with QC_ERR_STOPPED. Discards the messages in
-/// memory; those that consumers hold are yours, and so is the result of a read in progress. Like each destroy, it waits for
-/// callbacks that other threads are running, the signal included.
+/// Removes a queue, and discards its messages in memory. Those that consumers hold are yours, and so is the result of a read in
+/// progress. Its tracker is stopped, and loses its listener: reservations that wait there end with QC_ERR_STOPPED. Like a destroy,
+/// this waits for callbacks that other threads are running, the signal included.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_remove_queue(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
     // SAFETY: as the caller promises.
     unsafe { change(group, queue, Group::remove_queue) }
-}
-
-/// Returns the tracker of a queue. Producers on any thread may reserve there, and qc_usage_set_limit() changes the queue's
-/// limit. The pointer stays the same until the queue is removed. Do not destroy it.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn qc_group_get_usage(
-    group: *mut qc_group,
-    queue: qc_queue_id,
-    out: *mut *mut qc_usage,
-) -> qc_status {
-    let get = |group: &mut Group<HostQueue>, queue| {
-        // SAFETY: as the caller promises.
-        let out = unsafe { Output::new("out", out)? };
-        let usage = group.usage(queue)?.clone();
-        Ok(out.write(group.store_mut(queue)?.pointer_to(usage)?))
-    };
-    // SAFETY: as the caller promises.
-    unsafe { change(group, queue, get) }
 }
 
 /// Returns the next queue that can go on, and the ctx of its store: pull there with the credit of its consumers, even if that
@@ -200,13 +199,13 @@ pub unsafe extern "C" fn qc_group_next_ready(
     queue: *mut qc_queue_id,
     ctx: *mut *mut c_void,
 ) -> qc_status {
-    let next = |group: &mut Group<HostQueue>| {
+    let next = |group: &mut Group<qc_store>| {
         // SAFETY: as the caller promises.
         let (queue, ctx) = unsafe { (Output::new("queue", queue)?, ctx.as_mut()) };
         let ready = group.next_ready();
         queue.write(ready.map_or(0, QueueId::to_bits));
         if let Some(ctx) = ctx {
-            *ctx = ready.and_then(|id| group.store(id).ok()).map_or(std::ptr::null_mut(), HostQueue::ctx);
+            *ctx = ready.and_then(|id| group.store(id).ok()).map_or(std::ptr::null_mut(), |store| store.ctx);
         }
         Ok(())
     };
@@ -216,7 +215,8 @@ pub unsafe extern "C" fn qc_group_next_ready(
 
 /// Sets the signal for a thread that sleeps; NULL: none. It is called once after qc_group_next_ready() has found nothing, when
 /// there is something to do: by any thread, inside a call of a tracker or of another group. It only wakes your thread: it
-/// writes to an eventfd, or sets a flag under a mutex and notifies a condition variable.
+/// writes to an eventfd, or sets a flag and notifies a condition variable, under a mutex that you hold only for that flag or
+/// for your list of events.
 /// No call of this group runs it. Any of them that changes the group cancels it, so ask qc_group_next_ready() again before you
 /// sleep. A broker whose only thread uses one group needs no signal.
 #[unsafe(no_mangle)]
@@ -225,7 +225,7 @@ pub unsafe extern "C" fn qc_group_on_signal(
     signal: Option<unsafe extern "C" fn(ctx: *mut c_void)>,
     ctx: *mut c_void,
 ) -> qc_status {
-    let set = |group: &mut Group<HostQueue>| match signal {
+    let set = |group: &mut Group<qc_store>| match signal {
         // SAFETY: as the host promises.
         Some(signal) => group.on_signal(unsafe { closure(signal, ctx) }),
         None => Ok(group.set_signal(None)),
@@ -236,7 +236,7 @@ pub unsafe extern "C" fn qc_group_on_signal(
 
 /// Call it every 10 to 100 ms, and qc_group_next_ready() afterwards. It does qc_usage_tick() for the parent and the queues, evicts
 /// for producers that still wait, makes a queue ready again whose pull has failed, and gives back memory that was reserved
-/// for a pull which has not come.
+/// for a pull which has not come. Without it, producers and queues can wait for ever.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_tick(group: *mut qc_group) -> qc_status {
     // SAFETY: as the caller promises.
@@ -266,7 +266,7 @@ pub unsafe extern "C" fn qc_group_push(
     open: c_int,
     kept: *mut c_int,
 ) -> qc_status {
-    let push = |group: &mut Group<HostQueue>, queue| {
+    let push = |group: &mut Group<qc_store>, queue| {
         // SAFETY: as the caller promises.
         let message = unsafe { *input("message", message.cast::<Message>())? };
         let is_kept = group.push(queue, message, open != 0)?;
@@ -291,7 +291,7 @@ pub unsafe extern "C" fn qc_group_push_reserved(
     open: c_int,
     kept: *mut c_int,
 ) -> qc_status {
-    let push = |group: &mut Group<HostQueue>, queue| {
+    let push = |group: &mut Group<qc_store>, queue| {
         // SAFETY: as the caller promises.
         let (message, kept) =
             unsafe { (*input("message", message.cast::<Message>())?, Output::new("kept", kept)?) };
@@ -340,7 +340,7 @@ pub unsafe extern "C" fn qc_group_pull(
     out: *mut qc_message,
     count: *mut usize,
 ) -> qc_status {
-    let pull = |group: &mut Group<HostQueue>, queue| {
+    let pull = |group: &mut Group<qc_store>, queue| {
         // SAFETY: as the caller promises.
         let (count, write) = unsafe { (Output::new("count", count)?, message_writer(out, max)?) };
         Ok(count.write(group.pull(queue, max, write)?))
@@ -361,7 +361,7 @@ pub unsafe extern "C" fn qc_group_fetched(
     messages: *const qc_message,
     count: usize,
 ) -> qc_status {
-    let finish = |group: &mut Group<HostQueue>, queue| match code {
+    let finish = |group: &mut Group<qc_store>, queue| match code {
         // SAFETY: as the caller promises.
         0 => group.fetched(queue, Ok(unsafe { array("messages", messages.cast::<Message>(), count)? })),
         _ => group.fetched(queue, Err(code)),
@@ -378,7 +378,7 @@ pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, 
     unsafe { change(group, queue, |group, queue| group.ack(queue, sequence).map(|_| ())) }
 }
 
-/// A consumer returns a message. It goes back to its place in the queue, and its body is the group's again.
+/// A consumer returns a message. It goes back to its place with one more redelivery, and its body is the group's again.
 /// QC_ERR_NOT_FOUND: consumers do not hold it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_requeue(
@@ -390,8 +390,9 @@ pub unsafe extern "C" fn qc_group_requeue(
     unsafe { change(group, queue, |group, queue| group.requeue(queue, sequence)) }
 }
 
-/// The last consumer of a queue has left. Requeues all messages that consumers hold, so do not free their bodies. Queues that
-/// wait get what this one has borrowed, and its cache is among the first to be evicted.
+/// The last consumer of a queue has left. Does qc_group_requeue() for all messages that consumers hold, so do not free their
+/// bodies. Queues that wait get what this one has borrowed, and its cache is among the first to be evicted.
+/// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their page so long.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_consumers_left(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
     // SAFETY: as the caller promises.
@@ -423,7 +424,7 @@ pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id
 pub struct qc_group_stats {
     pub struct_size: usize,
     pub queues: u64,
-    /// Those that have consumers and a backlog in the store.
+    /// Those that have a backlog in the store, and consumers that are present or expected again.
     pub reading: u64,
     /// Those whose last pull waits for memory: QC_WAIT_MEMORY or QC_WAIT_PARENT.
     pub waiting: u64,
@@ -455,7 +456,7 @@ pub unsafe extern "C" fn qc_group_get_queue_stats(
     queue: qc_queue_id,
     out: *mut qc_cursor_stats,
 ) -> qc_status {
-    let get = |group: &Group<HostQueue>| {
+    let get = |group: &Group<qc_store>| {
         // SAFETY: as the caller promises.
         let out = unsafe { GrowingOutput::new(out)? };
         Ok(out.write(&group.queue_stats(queue_id(queue)?)?.into()))

@@ -46,19 +46,13 @@ const IN_USE: &str = "is in use by another thread, or by the caller of this call
 /// Creates an object, and returns the pointer for the caller.
 #[inline(always)]
 pub(super) fn create<O: Opaque>(value: O::Value, heap: &Heap) -> Result<*mut O> {
-    create_with(|| value, heap)
-}
-
-/// The same for a value that is made only if there is memory for it.
-#[inline(always)]
-pub(super) fn create_with<O: Opaque>(make: impl FnOnce() -> O::Value, heap: &Heap) -> Result<*mut O> {
     // The memory comes first, so that the object is built in its place and not copied there.
     let memory = Box::try_new_uninit_in(heap.clone()).map_err(|_| Error::NoMemory)?;
     let object = Object::<O> {
         tag: AtomicU32::new(O::TAG),
         state: AtomicU32::new(IDLE),
         published: O::Published::default(),
-        value: UnsafeCell::new(make()),
+        value: UnsafeCell::new(value),
         heap: heap.clone(),
     };
     let mut object = Box::write(memory, object);

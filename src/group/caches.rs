@@ -33,14 +33,6 @@ impl Rank {
         let quarter = bytes.max(4) >> (doublings - 2) & 3;
         Rank((u64::from(doublings) * 4 + quarter).min(Rank::LAST_WITH_CONSUMERS.0.into()) as u8)
     }
-
-    pub fn to_bits(self) -> u8 {
-        self.0
-    }
-
-    pub fn from_bits(bits: u8) -> Rank {
-        Rank(bits)
-    }
 }
 
 const RANKS: usize = 256;

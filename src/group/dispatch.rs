@@ -19,6 +19,10 @@ impl<S: Store> Group<S> {
         deliver: impl FnMut(Message),
     ) -> Result<usize> {
         let mut queue = self.queues.get_mut(id)?;
+        if !queue.has_consumers() {
+            queue.note_arrival(self.timer.now());
+            self.timer.end_absence(id.slot());
+        }
         let has_to_read = queue.cursor.has_to_read();
         if has_to_read {
             self.prepare_read(id, max)?;
@@ -47,11 +51,10 @@ impl<S: Store> Group<S> {
     fn prepare_read(&mut self, id: QueueId, max: usize) -> Result<()> {
         // First, so that the queue counts as a reader, and does not evict as one without consumers.
         let queue = self.queues.get_mut(id)?;
-        queue.note_demand(max);
+        queue.note_window(max);
         self.ledger.update(queue);
 
         self.evict_above_threshold();
-        self.inbox.set_highest_rank(self.ledger.caches().highest_rank());
         self.ask_other_groups();
         let fair_page = self.fair_page();
         self.queues.get_mut(id)?.set_fair_page(fair_page);
@@ -61,16 +64,16 @@ impl<S: Store> Group<S> {
     /// Handles the posts up to the first ready queue.
     #[inline]
     pub(super) fn take_ready(&mut self) -> Option<QueueId> {
-        self.evict_above_threshold();
         let mut visits = 0;
         loop {
-            self.inbox.set_highest_rank(self.ledger.caches().highest_rank());
-            // Other threads may post requests faster than this one handles them. That must not keep the ready queues waiting.
-            match self.inbox.take_or_arm(visits < MOST_VISITS)? {
-                Post::Shortage => {
-                    self.evict_above_threshold();
-                    self.evict_for_requests();
-                }
+            // Also if the reservation is older than the caches that can help it.
+            if self.may_have_shortage && self.has_cache_beyond_page() {
+                self.evict_for_requests();
+            }
+            self.evict_above_threshold();
+            // Other threads may post faster than this one handles that. The ready queues must not wait for them.
+            match self.inbox.take_or_arm(self.ledger.caches().highest_rank(), visits >= MOST_VISITS)? {
+                Post::Shortage => self.may_have_shortage = true,
                 Post::Request(slot) => self.attend_requests(slot),
                 Post::Ready(slot) => {
                     if let Some(id) = self.hand_out(slot) {
@@ -100,7 +103,7 @@ impl<S: Store> Group<S> {
     fn attend_requests(&mut self, slot: Slot) {
         self.evict_for_requests_at(slot);
         let Some(queue) = self.queues.at(slot) else { return };
-        if queue.cursor.usage().limit() > 0 && queue.cursor.usage().has_waiting_request() {
+        if queue.cursor.usage().limit() > 0 && queue.cursor.usage().has_request_or_refusal() {
             self.timer.remind(slot);
         }
     }
@@ -108,12 +111,20 @@ impl<S: Store> Group<S> {
     pub(super) fn run_tick(&mut self) {
         self.timer.tick();
         self.ledger.parent().tick();
-        self.evict_above_threshold();
-        self.evict_for_requests();
         for _ in 0..MOST_VISITS {
             let Some(slot) = self.timer.take_due() else { break };
             self.follow_reminder(slot);
         }
+        for _ in 0..MOST_VISITS {
+            let Some(queue) = self.timer.take_long_absent().and_then(|slot| self.queues.at(slot)) else {
+                break;
+            };
+            queue.stop_expecting_consumers();
+            self.ledger.update(queue);
+        }
+        self.evict_for_requests();
+        self.ledger.parent().path().for_each(|parent| parent.forget_refusals());
+        self.evict_above_threshold();
     }
 
     /// A reminder does not say why it was set, so this looks for each of the reasons.
@@ -134,6 +145,7 @@ impl<S: Store> Group<S> {
         }
         if queue.cursor.usage().limit() > 0 {
             queue.cursor.usage().tick();
+            queue.cursor.usage().forget_refusals();
             self.attend_requests(slot);
         }
     }

@@ -3,6 +3,8 @@
 //! A reservation can wait far below that threshold: one of 40 % does not fit beside a cache of 70 %. Rule 2 then frees the bytes
 //! that it lacks. If it still waits after a whole tick, the pages go too. Consumers that have stopped pulling would otherwise keep
 //! them, and the producer would wait for ever.
+//!
+//! A reservation that is refused may never come again. So only queues without consumers evict for it, which costs no read now.
 
 use super::Group;
 use super::caches::Rank;
@@ -98,12 +100,22 @@ impl<S: Store> Group<S> {
 
 /// Reservations that wait.
 impl<S: Store> Group<S> {
+    /// Whether rule 2 could evict anything for any parent.
+    pub(super) fn has_cache_beyond_page(&self) -> bool {
+        let highest_rank = self.ledger.caches().highest_rank();
+        let exceeds_page = |parent: &Parent| highest_rank > Rank::beyond_window(parent.fair_page());
+        self.parents.iter().filter(|parent| parent.usage().limit() > 0).any(exceeds_page)
+    }
+
     /// Evicts what they lack at each parent.
     pub(super) fn evict_for_requests(&mut self) {
+        self.may_have_shortage = false;
         for level in 0..self.parents.len() {
-            for _ in 0..MOST_VISITS {
-                let Some(shortage) = self.parents[level].usage().shortage() else { break };
-                if !self.evict_for_request(level, shortage) {
+            let mut visits = 0;
+            while let Some(shortage) = self.parents[level].usage().shortage() {
+                visits += 1;
+                if visits > MOST_VISITS || !self.evict_for_request(level, shortage) {
+                    self.may_have_shortage = true;
                     break;
                 }
             }
@@ -113,21 +125,26 @@ impl<S: Store> Group<S> {
     /// Visits one queue. Returns false if there is none that could help now.
     fn evict_for_request(&mut self, level: usize, shortage: Shortage) -> bool {
         let (parent, now) = (&self.parents[level], self.timer.now());
-        let unmet = parent.unmet.filter(|unmet| unmet.ticket == shortage.ticket);
         let bytes = shortage.missing_bytes.min(rules::eviction_step(parent.usage().limit()));
+        let Some(ticket) = shortage.ticket else { return self.evict_without_consumers(bytes) };
+        let unmet = parent.unmet.filter(|unmet| unmet.ticket == ticket);
         if unmet.is_some_and(|unmet| now < unmet.next_tick) {
-            return self.evict_beyond_page(u64::MAX, bytes);
+            return self.evict_without_consumers(bytes);
         }
 
         if self.evict_beyond_page(parent.fair_page(), bytes)
-            || self.timer.has_waited_a_tick(shortage.ticket) && self.evict_page(bytes)
+            || self.timer.has_waited_a_tick(ticket) && self.evict_page(bytes)
         {
             return true;
         }
         let first_tick = unmet.map_or(now, |unmet| unmet.first_tick);
         let next_tick = now + rules::ticks_until_next_attempt(now - first_tick);
-        self.parents[level].unmet = Some(Unmet { ticket: shortage.ticket, first_tick, next_tick });
+        self.parents[level].unmet = Some(Unmet { ticket, first_tick, next_tick });
         false
+    }
+
+    fn evict_without_consumers(&mut self, bytes: u64) -> bool {
+        self.evict_beyond_page(u64::MAX, bytes)
     }
 
     /// Frees so many bytes of the parents at the first queue that has a cache. Returns false if none has.
@@ -152,13 +169,13 @@ impl<S: Store> Group<S> {
         while let Some(shortage) = queue.cursor.usage().shortage()
             && shortage.missing_bytes <= queue.cursor.evictable_bytes()
         {
-            let evicted = if self.timer.has_waited_a_tick(shortage.ticket) {
-                queue.evict_page(shortage.missing_bytes)
-            } else {
-                queue.evict_beyond_page(
-                    rules::fair_page(queue.cursor.usage().limit(), 1),
-                    shortage.missing_bytes,
-                )
+            let fair_page = rules::fair_page(queue.cursor.usage().limit(), 1);
+            let evicted = match shortage.ticket {
+                Some(ticket) if self.timer.has_waited_a_tick(ticket) => {
+                    queue.evict_page(shortage.missing_bytes)
+                }
+                None if queue.expects_consumers() => return,
+                _ => queue.evict_beyond_page(fair_page, shortage.missing_bytes),
             };
             self.ledger.count_eviction(queue, evicted);
             if evicted.bytes < shortage.missing_bytes {

@@ -1,8 +1,8 @@
 //! All that other threads may touch: what the group has to look at, and the signal that wakes its thread.
 //!
 //! # Invariants
-//! 1. The signal is *armed* only under the lock, and only while the inbox is empty. So a thread that posts either comes before that,
-//!    and the group finds its post; or it comes after, and gives the signal.
+//! 1. The signal is *armed* only under the lock, and stays so only if the inbox is empty then. So a thread that posts either comes before that,
+//!    and the group finds its post; or it comes after, and gives the signal, unless the group could not help.
 //! 2. Each call of the group that can post disarms the signal first. So none runs its own group's signal. Nor can the calls of two
 //!    groups wait for each other in their signals: a signal begins only while its group is in no call.
 //! 3. No code of the host runs under the lock, not even its allocator.
@@ -13,16 +13,16 @@ use super::rules::{EVICTION_PERCENT, fair_page};
 use crate::cursor::{Callback, Notifier};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicU8, Mutex, Ordering::Relaxed};
+use crate::sync::{self, Mutex};
 use crate::usage::Usage;
 use std::mem::{replace, take};
 
 /// One thing to look at.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Post {
-    /// A parent of the group is short of bytes.
+    /// A parent of the group may be short of bytes.
     Shortage,
-    /// A reservation has begun to wait at the tracker of this queue.
+    /// A reservation has begun to wait at the tracker of this queue, or was refused there.
     Request(Slot),
     /// A pull may return something.
     Ready(Slot),
@@ -33,11 +33,18 @@ struct Posts {
     has_shortage: bool,
     requests: Lists<1>,
     ready: Lists<1>,
+    /// That of the group's caches, when the signal was armed.
+    highest_rank: Rank,
 }
 
 impl Posts {
     fn new(heap: &Heap) -> Posts {
-        Posts { has_shortage: false, requests: Lists::new(heap), ready: Lists::new(heap) }
+        Posts {
+            has_shortage: false,
+            requests: Lists::new(heap),
+            ready: Lists::new(heap),
+            highest_rank: Rank::NO_CACHE,
+        }
     }
 
     fn is_empty(&self) -> bool {
@@ -48,8 +55,6 @@ impl Posts {
 pub struct Inbox {
     posts: Mutex<Posts>,
     signal: Shared<Notifier>,
-    /// That of the group's caches, when it last asked for a post. It spares a group that has nothing to give a wake-up.
-    highest_rank: AtomicU8,
 }
 
 /// The side of any thread.
@@ -68,14 +73,18 @@ impl Inbox {
         }
     }
 
-    /// Posts a shortage if this parent has one, and rule 2 can do something about it. If the rank is outdated because the group's
-    /// thread is just falling asleep, its next tick finds the shortage.
+    /// Posts a shortage. The signal follows only if this parent has one, and rule 2 can do something about it. A group that has nothing
+    /// to give sleeps on, and finds the post when its caches may have grown.
     pub fn check_parent(&self, parent: &Usage) {
-        let highest_rank = Rank::from_bits(self.highest_rank.load(Relaxed));
-        if highest_rank > Rank::beyond_window(fair_page(parent.limit(), parent.readers()))
-            && parent.limit() > 0
-            && (!parent.is_below(EVICTION_PERCENT) || parent.shortage().is_some())
-        {
+        if parent.limit() == 0 {
+            return;
+        }
+        let mut posts = sync::lock(&self.posts);
+        posts.has_shortage = true;
+        let can_help = self.signal.is_waiting()
+            && posts.highest_rank > Rank::beyond_window(fair_page(parent.limit(), parent.readers()));
+        drop(posts);
+        if can_help && (!parent.is_below(EVICTION_PERCENT) || parent.shortage().is_some()) {
             self.post(Post::Shortage);
         }
     }
@@ -86,8 +95,7 @@ impl Inbox {
     /// The inbox itself is not in the host's heap: other threads may have it when the group and its allocator are gone.
     pub fn new(heap: &Heap) -> Result<Shared<Inbox>> {
         let signal = Shared::new(Notifier::default(), &Heap::default())?;
-        let highest_rank = AtomicU8::new(Rank::WITHIN_WINDOW.to_bits());
-        Shared::new(Inbox { posts: Mutex::new(Posts::new(heap)), signal, highest_rank }, &Heap::default())
+        Shared::new(Inbox { posts: Mutex::new(Posts::new(heap)), signal }, &Heap::default())
     }
 
     /// Makes room for at least so many slots.
@@ -108,15 +116,11 @@ impl Inbox {
         Ok(())
     }
 
-    pub fn set_highest_rank(&self, rank: Rank) {
-        self.highest_rank.store(rank.to_bits(), Relaxed);
-    }
-
-    /// Returns the next post, or else arms the signal. Requests of queues wait for a later call unless `takes_requests`.
+    /// Returns the next post, or else arms the signal. Ready queues come last, unless `prefers_ready`.
     #[inline]
-    pub fn take_or_arm(&self, takes_requests: bool) -> Option<Post> {
+    pub fn take_or_arm(&self, highest_rank: Rank, prefers_ready: bool) -> Option<Post> {
         let mut posts = sync::lock(&self.posts);
-        if takes_requests || posts.ready.first(0).is_none() {
+        if !prefers_ready || posts.ready.first(0).is_none() {
             if take(&mut posts.has_shortage) {
                 return Some(Post::Shortage);
             }
@@ -126,22 +130,25 @@ impl Inbox {
         }
         let ready = posts.ready.pop(0).map(Post::Ready);
         if ready.is_none() {
+            posts.highest_rank = highest_rank;
             self.signal.set_waiting(true);
         }
         ready
     }
 
     /// Completes when there is a post, or at the next `disarm`.
-    pub fn future(&self) -> impl Future<Output = ()> + Send + use<> {
-        let posts = sync::lock(&self.posts);
-        let is_empty = posts.is_empty();
-        self.signal.set_waiting(is_empty);
+    pub fn future(&self, highest_rank: Rank) -> impl Future<Output = ()> + Send + use<> {
+        let mut posts = sync::lock(&self.posts);
+        posts.highest_rank = highest_rank;
+        self.signal.set_waiting(true);
         drop(posts);
-        if !is_empty {
-            // The thread that has posted may be about to complete the earlier ones, and would now find the signal disarmed.
+        // The future first. A thread that posts before it exists finds nobody to wake.
+        let future = self.signal.future();
+        if !sync::lock(&self.posts).is_empty() {
+            self.disarm();
             self.complete_futures();
         }
-        self.signal.future()
+        future
     }
 
     #[inline]

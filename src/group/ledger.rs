@@ -16,7 +16,7 @@ use std::mem::{replace, take};
 pub struct Stats {
     /// All its queues.
     pub queues: u64,
-    /// Those that have consumers and a backlog in the store.
+    /// Those that have a backlog in the store, and consumers that are present or expected again.
     pub reading: u64,
     /// Those whose last pull waits for memory, of their own or of a parent.
     pub waiting: u64,

@@ -1,6 +1,6 @@
 //! The stored queues of one dispatcher thread, which share memory without tuning.
 //!
-//! A [`Cursor`](crate::cursor::Cursor) cannot take memory back from another one. So the first queues fill a broker with prefetched
+//! A [`Cursor`] cannot take memory back from another one. So the first queues fill a broker with prefetched
 //! pages, and the others read one message at a time. A [`Group`] owns the cursors of many queues, and adds two rules:
 //!
 //! 1. From 70 % of the broker's limit on, a page is the queue's part of a quarter of that limit, among the queues of all groups that
@@ -8,7 +8,7 @@
 //! 2. From 85 % on, and for a reservation that waits, undelivered messages are evicted: first at queues without consumers, then
 //!    whatever exceeds such a page.
 //!
-//! With several levels of parents, the strictest counts.
+//! With several levels of parents, the strictest counts. Consumers that poll count as present between their polls.
 
 // # For those who change it
 // ## One read at a full broker
@@ -31,7 +31,7 @@
 // ## Words
 // | word      | meaning                                                                                  |
 // |-----------|------------------------------------------------------------------------------------------|
-// | reader    | a queue that has consumers, and messages that are only in the store                      |
+// | reader    | a queue that has consumers or expects them, and messages that are only in the store      |
 // | window    | the bytes that a queue's consumers held and asked for at their last pull                 |
 // | fair page | a quarter of a parent's limit, divided by its readers                                    |
 // | page      | the larger of these two                                                                  |
@@ -46,20 +46,26 @@
 // | `rules.rs`                   | the two rules as pure functions, and each number's reason     |
 // | `dispatch.rs`, `eviction.rs` | the steps of the host's loop; those of taking memory back     |
 // | `queue.rs`, `slots.rs`       | one queue; all of them by ID                                  |
+// | `consumers.rs`               | whether a queue has consumers, or expects them again          |
 // | `ledger.rs`, `caches.rs`     | sums over all queues; their order for evictions               |
 // | `inbox.rs`                   | all that other threads touch, and the signal                  |
 // | `timer.rs`, `lists.rs`       | ticks and reminders; lists of queues that need no allocation  |
 
 mod caches;
+mod consumers;
 mod dispatch;
 mod eviction;
 mod inbox;
 mod ledger;
 mod lists;
+#[cfg(all(test, loom))]
+mod loom_models;
 mod options;
 mod queue;
 mod rules;
 mod slots;
+#[cfg(all(test, not(loom)))]
+mod tests;
 mod timer;
 
 pub use ledger::Stats;
@@ -134,6 +140,8 @@ pub struct Group<S: Store> {
     has_future: bool,
     /// From the group's tracker up to the root.
     parents: Vec<Parent, Heap>,
+    /// A reservation may lack bytes at one of them. Only their locks would tell, so the group looks only while this is set.
+    may_have_shortage: bool,
     timer: Timer,
     heap: Heap,
 }
@@ -156,6 +164,7 @@ impl<S: Store> Group<S> {
             inbox,
             has_future: false,
             parents,
+            may_have_shortage: true,
             timer: Timer::new(heap),
             heap: heap.clone(),
         })
@@ -235,7 +244,7 @@ impl<S: Store> Group<S> {
     }
 
     /// Replaces the signal for a thread that sleeps. It is called once after `next_ready` has returned `None`, when there is something
-    /// to do: by any thread, inside a call of a tracker or of another group. It should only wake the thread.
+    /// to do: by any thread, inside a call of a tracker or of another group. It only wakes the thread, as a channel or an eventfd does.
     ///
     /// No call of this group runs it. Any of them that changes the group cancels it, so ask `next_ready` again before you sleep.
     ///
@@ -249,8 +258,7 @@ impl<S: Store> Group<S> {
     /// group, and may be dropped at any moment.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         self.has_future = true;
-        self.inbox.set_highest_rank(self.ledger.caches().highest_rank());
-        self.inbox.future()
+        self.inbox.future(self.ledger.caches().highest_rank())
     }
 
     /// Call it every 10 to 100 ms, and `next_ready` afterwards. It ticks the trackers, evicts for producers, makes a queue ready again
@@ -274,10 +282,15 @@ impl<S: Store> Group<S> {
 
     /// The last consumer of a queue has left. Requeues all messages that consumers hold, so their bodies are no longer the host's. The
     /// queue's cache is now among the first to be evicted.
+    ///
+    /// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their page so long.
     pub fn consumers_left(&mut self, queue: QueueId) -> Result<()> {
         self.begin_call();
         let left = self.queues.get_mut(queue)?;
-        left.note_departure();
+        left.note_departure(self.timer.now());
+        if left.expects_consumers() {
+            self.timer.begin_absence(queue.slot());
+        }
         left.is_posted = false;
         self.inbox.remove_ready(queue.slot());
         self.ledger.update(left);

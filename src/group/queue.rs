@@ -1,6 +1,7 @@
 //! One queue of a group: its cursor, and what the group knows of its consumers.
 
 use super::caches::Rank;
+use super::consumers::Consumers;
 use super::inbox::{Inbox, Post};
 use super::ledger::Standing;
 use super::options::QueueOptions;
@@ -10,16 +11,6 @@ use crate::cursor::{Cursor, Evicted, Message, Pull, Store, Wait};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
 use crate::usage::{self, Usage, Watch};
-
-#[derive(Clone, Copy, PartialEq)]
-enum Consumers {
-    /// Nobody has pulled yet, or they have left.
-    Absent,
-    /// They have left while a read for them was in progress. Its first message stays in the cache: a consumer that comes for a moment
-    /// at a time would otherwise never get one.
-    LeftDuringRead,
-    Present,
-}
 
 /// What makes the queue ready, after a pull. If that pull has returned nothing, its cursor's `on_ready` does.
 #[derive(Clone, Copy, PartialEq)]
@@ -86,7 +77,7 @@ impl<S: Store> Queue<S> {
             id,
             page_bytes: cursor.page_bytes(),
             cursor,
-            consumers: Consumers::Absent,
+            consumers: Consumers::default(),
             report: Report::NotDue,
             is_posted: false,
             standing: Standing::default(),
@@ -104,7 +95,22 @@ impl<S: Store> Queue<S> {
 
     #[inline]
     pub fn has_consumers(&self) -> bool {
-        self.consumers == Consumers::Present
+        self.consumers.are_present()
+    }
+
+    /// This is what "has consumers" means in the two rules.
+    #[inline]
+    pub fn expects_consumers(&self) -> bool {
+        self.consumers.are_expected()
+    }
+
+    pub fn note_arrival(&mut self, now: u64) {
+        self.consumers.arrive(now);
+    }
+
+    pub fn stop_expecting_consumers(&mut self) {
+        self.consumers.stop_expecting();
+        self.overhang_bytes = 0;
     }
 
     #[inline(always)]
@@ -123,7 +129,7 @@ impl<S: Store> Queue<S> {
     pub fn actual_standing(&self) -> Standing {
         Standing {
             rank: self.rank(),
-            is_reader: self.cursor.has_stored() && self.has_consumers(),
+            is_reader: self.cursor.has_stored() && self.expects_consumers(),
             is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
         }
     }
@@ -137,17 +143,11 @@ impl<S: Store> Queue<S> {
         let bytes = evictable.saturating_sub(self.overhang_bytes);
         if bytes <= self.window_bytes {
             Rank::WITHIN_WINDOW
-        } else if self.has_consumers() {
+        } else if self.expects_consumers() {
             Rank::beyond_window(bytes)
         } else {
             Rank::without_consumers(bytes)
         }
-    }
-
-    /// Consumers ask for so many messages, which the cache lacks.
-    pub fn note_demand(&mut self, messages: usize) {
-        self.consumers = Consumers::Present;
-        self.note_window(messages);
     }
 
     /// Rule 1, for the next read.
@@ -158,7 +158,6 @@ impl<S: Store> Queue<S> {
     /// Returns the number of messages. `max` is not 0.
     #[inline(always)]
     pub fn pull(&mut self, max: usize, deliver: impl FnMut(Message)) -> Result<usize> {
-        self.consumers = Consumers::Present;
         self.overhang_bytes = 0;
         self.grant_handed_out_at = None;
         let count = match self.cursor.pull(max, deliver)? {
@@ -169,17 +168,16 @@ impl<S: Store> Queue<S> {
         Ok(count)
     }
 
+    /// Consumers ask for so many messages that they have not got yet.
     #[inline(always)]
-    fn note_window(&mut self, asked_messages: usize) {
+    pub fn note_window(&mut self, asked_messages: usize) {
         let asked_bytes = self.cursor.expected_message_bytes().saturating_mul(asked_messages as u64);
         self.window_bytes = rules::window(self.cursor.in_flight_bytes(), asked_bytes, self.page_bytes);
     }
 
-    pub fn note_departure(&mut self) {
-        if self.has_consumers() {
-            let has_read = self.cursor.last_wait().is_some() && self.cursor.has_read_or_next();
-            self.consumers = if has_read { Consumers::LeftDuringRead } else { Consumers::Absent };
-        }
+    pub fn note_departure(&mut self, now: u64) {
+        let is_during_read = self.cursor.last_wait().is_some() && self.cursor.has_read_or_next();
+        self.consumers.leave(now, is_during_read);
         self.report = Report::NotDue;
         self.grant_handed_out_at = None;
         self.window_bytes = 0;
@@ -192,15 +190,11 @@ impl<S: Store> Queue<S> {
 
     /// Rule 2: evicts about so many bytes, as far as they exceed the queue's page.
     pub fn evict_beyond_page(&mut self, fair_page: u64, bytes: u64) -> Evicted {
-        let keep_bytes = match self.consumers {
-            Consumers::Absent => 0,
-            Consumers::LeftDuringRead => 1,
-            Consumers::Present => rules::page(fair_page, self.window_bytes),
-        };
+        let page_bytes = if self.expects_consumers() { rules::page(fair_page, self.window_bytes) } else { 0 };
+        let keep_bytes = if self.consumers.are_owed_a_message() { page_bytes.max(1) } else { page_bytes };
         let evicted = self.cursor.evict_beyond(keep_bytes, bytes);
         if evicted.bytes < bytes {
             // Without this, the queue would keep its rank, and be asked again without end.
-            let page_bytes = if self.has_consumers() { fair_page.max(self.window_bytes) } else { 0 };
             self.overhang_bytes = self.cursor.evictable_bytes().saturating_sub(page_bytes);
         }
         evicted

@@ -21,6 +21,10 @@ pub const MOST_VISITS: usize = 1024;
 /// If evictions could not make a reservation fit, the group tries again after as many ticks as that has waited, or after these.
 const MOST_TICKS_BETWEEN_ATTEMPTS: u64 = 256;
 
+/// Consumers that have come back within so many ticks are expected for as long after their next departure. Otherwise each poll at a
+/// full broker would read a whole page, and have it evicted. For slower polls, that costs little.
+pub const POLLING_TICKS: u64 = 1000;
+
 /// A reader's part of a limit.
 pub fn fair_page(limit: u64, readers: u64) -> u64 {
     limit / PAGES_DIVISOR / readers.max(1)

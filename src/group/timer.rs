@@ -1,20 +1,25 @@
-//! A group's clock, which counts the host's ticks, and its *reminders*: the queues to look at again after a whole tick.
+//! A group's clock, which counts the host's ticks, and the queues that it has to look at again later.
 
 use super::lists::{Lists, Slot};
+use super::rules::POLLING_TICKS;
 use crate::error::Result;
 use crate::memory::{Heap, reserve};
 use crate::sync;
 use allocator_api2::vec::Vec;
+use std::mem::replace;
+
+/// The time from one tick to the next has passed only at the second one, since the first may come at once.
+const WHOLE_TICK: u64 = 2;
 
 pub struct Timer {
     now: u64,
     /// Requests with a lower ticket were made before the last tick, and before the one before that.
     last_ticket: u64,
     ticket_before: u64,
-    /// In the order in which they were set.
-    reminders: Lists<1>,
-    /// The tick of each slot's reminder.
-    set_at: Vec<u64, Heap>,
+    /// Each is due after a whole tick.
+    reminders: Deadlines,
+    /// The queues that expect their consumers back.
+    absences: Deadlines,
 }
 
 impl Timer {
@@ -23,17 +28,14 @@ impl Timer {
             now: 0,
             last_ticket: 0,
             ticket_before: 0,
-            reminders: Lists::new(heap),
-            set_at: Vec::new_in(heap.clone()),
+            reminders: Deadlines::new(heap),
+            absences: Deadlines::new(heap),
         }
     }
 
     pub fn grow(&mut self, slots: usize) -> Result<()> {
         self.reminders.grow(slots)?;
-        let more = slots.saturating_sub(self.set_at.len());
-        reserve(&mut self.set_at, more)?;
-        self.set_at.resize(self.set_at.len() + more, 0);
-        Ok(())
+        self.absences.grow(slots)
     }
 
     pub fn now(&self) -> u64 {
@@ -42,36 +44,76 @@ impl Timer {
 
     pub fn tick(&mut self) {
         self.now += 1;
-        self.ticket_before = std::mem::replace(&mut self.last_ticket, sync::next_number());
+        self.ticket_before = replace(&mut self.last_ticket, sync::next_number());
     }
 
-    /// Whether a request has waited from one tick to the next.
+    /// Whether a request has waited for a whole tick.
     pub fn has_waited_a_tick(&self, ticket: u64) -> bool {
         ticket < self.ticket_before
     }
 
-    /// A reminder that is set already stays as it is.
-    pub fn remind(&mut self, slot: Slot) {
-        if !self.reminders.contains(slot) {
-            self.reminders.push(0, slot);
-            self.set_at[slot as usize] = self.now;
-        }
-    }
-
-    pub fn forget(&mut self, slot: Slot) {
-        self.reminders.remove(slot);
-    }
-
-    /// Whether the time from one tick to the next has passed since `now` had this value. That takes two ticks, since the first one may
-    /// come at once.
+    /// Whether a whole tick has passed since `now` had this value.
     pub fn is_a_tick_ago(&self, then: u64) -> bool {
-        then + 2 <= self.now
+        then + WHOLE_TICK <= self.now
+    }
+
+    pub fn remind(&mut self, slot: Slot) {
+        self.reminders.add(slot, self.now + WHOLE_TICK);
     }
 
     pub fn take_due(&mut self) -> Option<Slot> {
-        let first =
-            self.reminders.first(0).filter(|first| self.is_a_tick_ago(self.set_at[*first as usize]))?;
-        self.reminders.remove(first);
+        self.reminders.take_due(self.now)
+    }
+
+    pub fn begin_absence(&mut self, slot: Slot) {
+        self.absences.add(slot, self.now + POLLING_TICKS);
+    }
+
+    pub fn end_absence(&mut self, slot: Slot) {
+        self.absences.order.remove(slot);
+    }
+
+    pub fn take_long_absent(&mut self) -> Option<Slot> {
+        self.absences.take_due(self.now)
+    }
+
+    /// A queue is removed.
+    pub fn forget(&mut self, slot: Slot) {
+        self.reminders.order.remove(slot);
+        self.end_absence(slot);
+    }
+}
+
+/// One tick at most for each slot. They must be added in rising order.
+struct Deadlines {
+    order: Lists<1>,
+    ticks: Vec<u64, Heap>,
+}
+
+impl Deadlines {
+    fn new(heap: &Heap) -> Deadlines {
+        Deadlines { order: Lists::new(heap), ticks: Vec::new_in(heap.clone()) }
+    }
+
+    fn grow(&mut self, slots: usize) -> Result<()> {
+        self.order.grow(slots)?;
+        let more = slots.saturating_sub(self.ticks.len());
+        reserve(&mut self.ticks, more)?;
+        self.ticks.resize(self.ticks.len() + more, 0);
+        Ok(())
+    }
+
+    /// A deadline that the slot has already stays as it is.
+    fn add(&mut self, slot: Slot, tick: u64) {
+        if !self.order.contains(slot) {
+            self.order.push(0, slot);
+            self.ticks[slot as usize] = tick;
+        }
+    }
+
+    fn take_due(&mut self, now: u64) -> Option<Slot> {
+        let first = self.order.first(0).filter(|first| self.ticks[*first as usize] <= now)?;
+        self.order.remove(first);
         Some(first)
     }
 }

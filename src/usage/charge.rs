@@ -39,19 +39,34 @@ impl Shared<Usage> {
     /// Goes on with the result of `reserve_quickly`.
     #[inline(always)]
     pub(crate) fn finish_reservation(&self, goal: Goal, result: Reserved) -> Result<()> {
-        if result == Reserved::Done { Ok(()) } else { self.reserve_slowly(goal, result) }
+        if result == Reserved::Done { Ok(()) } else { self.reserve_for_host(goal, result) }
     }
 
     #[inline(never)]
-    fn reserve_slowly(&self, goal: Goal, result: Reserved) -> Result<()> {
+    fn reserve_for_host(&self, goal: Goal, result: Reserved) -> Result<()> {
+        let Err(refusing) = self.reserve_slowly(goal, result) else { return Ok(()) };
+        let error = full(refusing.counter.limit());
+        refusing.note_refusal(goal);
+        Err(error)
+    }
+
+    /// Like `try_reserve`, for a message that a cursor would like to cache. Nobody evicts for that.
+    #[inline(always)]
+    pub(crate) fn reserve_for_cache(&self, bytes: i64) -> bool {
+        let result = self.reserve_quickly(bytes);
+        result == Reserved::Done || self.reserve_slowly(Goal::Reserve(bytes), result).is_ok()
+    }
+
+    #[inline(never)]
+    fn reserve_slowly(&self, goal: Goal, result: Reserved) -> std::result::Result<(), &Usage> {
         if result == Reserved::NeedsService || goal.bytes() == 0 {
             return Ok(self.serve(Service::Needed));
         }
         self.reserve_exactly(goal)
     }
 
-    /// Reaches a goal at once, also if credit hides the room, or counts a refusal.
-    pub(super) fn reserve_exactly(&self, goal: Goal) -> Result<()> {
+    /// Reaches a goal at once, also if credit hides the room. Otherwise counts a refusal, and returns the level that refuses.
+    pub(super) fn reserve_exactly(&self, goal: Goal) -> std::result::Result<(), &Usage> {
         let (charge, service) = self.charge(goal, None);
         self.serve(service);
         let Charge::RefusedBy(refusing) = charge else { return Ok(()) };
@@ -63,7 +78,7 @@ impl Shared<Usage> {
                 break;
             }
         }
-        Err(full(refusing.counter.limit()))
+        Err(refusing)
     }
 }
 

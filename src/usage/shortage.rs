@@ -6,10 +6,11 @@
 //! 2. A watcher keeps its place until it is removed. So a thread that calls them one by one misses none that was there before.
 
 use super::tracker::Usage;
+use super::waiting::Goal;
 use super::waiting::keys::{ADMIT, Keys, NO_PLACE};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicU32, Mutex, OnceLock, Ordering::Relaxed};
+use crate::sync::{self, AtomicI64, AtomicU32, Mutex, OnceLock, Ordering::Relaxed};
 use allocator_api2::boxed::Box;
 
 type Watcher = Box<dyn Fn(&Usage) + Send + Sync, Heap>;
@@ -21,6 +22,9 @@ pub(super) struct Watchers {
     places: OnceLock<Mutex<Vec<Option<Shared<Watcher>>>>>,
     /// The queues of all groups that have consumers and a backlog.
     readers: AtomicU32,
+    /// The largest reservation that this level has refused lately; 0: none. Only a larger one calls the watchers, so producers that
+    /// poll a full tracker take no lock here.
+    refused_bytes: AtomicI64,
 }
 
 /// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it uses.
@@ -30,7 +34,8 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// Any thread calls `watcher`: when a reservation at this tracker or below it begins to wait, and for `call_watchers`.
+    /// Any thread calls `watcher`: when a reservation at this tracker or below it begins to wait, when this level refuses one, and for
+    /// `call_watchers`.
     pub fn new(usage: &Shared<Usage>, watcher: impl Fn(&Usage) + Send + Sync + 'static) -> Result<Watch> {
         // Not from the host's allocator, which may be gone when another thread drops the last pointer.
         let heap = Heap::default();
@@ -61,11 +66,11 @@ impl Drop for Watch {
     }
 }
 
-/// The oldest reservation that a tracker has refused, and that still does not fit.
+/// A reservation that does not fit at a tracker.
 #[derive(Clone, Copy)]
 pub(crate) struct Shortage {
-    /// From `sync::next_number`, when the request was made.
-    pub ticket: u64,
+    /// From `sync::next_number`, when its request was made. `None`: it was refused, and does not wait.
+    pub ticket: Option<u64>,
     pub missing_bytes: u64,
 }
 
@@ -81,19 +86,56 @@ impl Usage {
         }
     }
 
-    /// This takes the tracker's lock.
+    /// The oldest reservation that waits here if that does not fit, or else the largest one that was refused lately. This takes the
+    /// tracker's lock.
     pub(crate) fn shortage(&self) -> Option<Shortage> {
         let locked = self.lock();
         let is_for_bytes = |keys: &Keys| keys.place != NO_PLACE || keys.has(ADMIT);
-        let oldest = locked.waiters.requests.oldest(is_for_bytes)?;
-        let needs = if oldest.keys.has(ADMIT) { 1 } else { oldest.value.bytes() };
-        let missing = self.counter.usage().max(0) + needs - self.counter.limit();
-        (missing > 0).then_some(Shortage { ticket: oldest.ticket, missing_bytes: missing as u64 })
+        if let Some(oldest) = locked.waiters.requests.oldest(is_for_bytes)
+            && let Some(missing_bytes) = self.missing_for(least_free_bytes(oldest.value.goal))
+        {
+            return Some(Shortage { ticket: Some(oldest.ticket), missing_bytes });
+        }
+        let refused = Some(self.watchers.refused_bytes.load(Relaxed)).filter(|bytes| *bytes > 0)?;
+        let Some(missing_bytes) = self.missing_for(refused) else {
+            self.forget_refusals();
+            return None;
+        };
+        Some(Shortage { ticket: None, missing_bytes })
     }
 
-    /// Whether any request waits for space, here or below. This takes the tracker's lock.
-    pub(crate) fn has_waiting_request(&self) -> bool {
-        self.lock().waiters.waiting > 0
+    fn missing_for(&self, bytes: i64) -> Option<u64> {
+        let missing = self.counter.usage().max(0) + bytes - self.counter.limit();
+        (missing > 0).then_some(missing as u64)
+    }
+
+    /// This level has refused a reservation of the host.
+    pub(super) fn note_refusal(&self, goal: Goal) {
+        let (bytes, refused) = (least_free_bytes(goal), &self.watchers.refused_bytes);
+        if self.watchers.places.get().is_some()
+            && bytes <= self.counter.limit()
+            && refused.load(Relaxed) < bytes
+            && refused.fetch_max(bytes, Relaxed) < bytes
+        {
+            self.call_watchers();
+        }
+    }
+
+    /// A reservation that was refused at once begins to wait. Groups must not evict for it a second time when it has been granted.
+    pub(super) fn forget_refusal_of(&self, goal: Goal) {
+        if self.watchers.refused_bytes.load(Relaxed) == least_free_bytes(goal) {
+            self.forget_refusals();
+        }
+    }
+
+    /// A producer that has given up must not cause evictions for ever. One that tries again calls the watchers again.
+    pub(crate) fn forget_refusals(&self) {
+        self.watchers.refused_bytes.store(0, Relaxed);
+    }
+
+    /// Whether any request waits for space, here or below, or was refused here lately. This takes the tracker's lock.
+    pub(crate) fn has_request_or_refusal(&self) -> bool {
+        self.watchers.refused_bytes.load(Relaxed) > 0 || self.lock().waiters.waiting > 0
     }
 
     pub(crate) fn readers(&self) -> u64 {
@@ -110,4 +152,8 @@ impl Usage {
             }
         }
     }
+}
+
+fn least_free_bytes(goal: Goal) -> i64 {
+    if let Goal::Admit(_) = goal { 1 } else { goal.bytes() }
 }

@@ -53,7 +53,7 @@ class GroupedCursor {
         options.hard_limit = given.hard_limit;
         id_ = group_.add_queue(store_, options);
     }
-    queuecore::Usage& usage() { return group_.usage(id_); }
+    queuecore::Usage& usage() { return *group_.usage(id_); }
     void on_ready(std::function<void()> ready) { groups_.on_ready[id_] = std::move(ready); }
     void open(std::uint64_t first, std::uint64_t last) { group_.open(id_, first, last); }
     bool push(const qc_message& message, bool is_open) { return group_.push(id_, message, is_open); }

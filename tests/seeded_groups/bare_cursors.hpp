@@ -24,7 +24,7 @@ class BareCursors {
         });
         return id;
     }
-    queuecore::Usage& usage(qc_queue_id id) { return queues_[id - 1].usage; }
+    queuecore::Usage* usage(qc_queue_id id) { return &queues_[id - 1].usage; }
     void on_signal(std::function<void()> signal) { signal_ = std::move(signal); }
     void tick() { broker_.tick(); }
 

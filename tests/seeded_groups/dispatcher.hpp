@@ -133,7 +133,7 @@ class Dispatcher {
             engine_.push(queue.id, message, false);
             return;
         }
-        queuecore::Reservation bytes = engine_.usage(queue.id).try_acquire(message.size_bytes);
+        queuecore::Reservation bytes = engine_.usage(queue.id)->try_acquire(message.size_bytes);
         if (bytes) engine_.push_reserved(queue.id, message, bytes, true);
         else engine_.push(queue.id, message, true);
         writes_.push_back({queue.id, message.sequence, std::move(bytes)});

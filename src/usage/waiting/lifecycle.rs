@@ -114,6 +114,7 @@ impl Shared<Usage> {
     fn submit(&self, request: Request) -> Result<OwnRequest> {
         let request = OwnRequest::new(request)?;
         for level in self.path() {
+            level.forget_refusal_of(request.goal);
             if let Err(error) = level.register(request.share()) {
                 self.serve(self.unregister(&request, None));
                 return Err(error);

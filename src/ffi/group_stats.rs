@@ -1,0 +1,36 @@
+//! The statistics of a `qc_group`, where any thread can read them. Each call that changes the group updates them.
+
+use super::group::qc_group_stats;
+use crate::group::Stats;
+use crate::sync::{AtomicU64, Ordering::Relaxed};
+
+#[derive(Default)]
+pub(super) struct Published {
+    queues: AtomicU64,
+    reading: AtomicU64,
+    waiting: AtomicU64,
+    evicted: AtomicU64,
+    evicted_bytes: AtomicU64,
+}
+
+impl Published {
+    #[inline(always)]
+    pub fn update(&self, stats: Stats) {
+        self.queues.store(stats.queues, Relaxed);
+        self.reading.store(stats.reading, Relaxed);
+        self.waiting.store(stats.waiting, Relaxed);
+        self.evicted.store(stats.evicted, Relaxed);
+        self.evicted_bytes.store(stats.evicted_bytes, Relaxed);
+    }
+
+    pub fn read(&self) -> qc_group_stats {
+        qc_group_stats {
+            struct_size: 0,
+            queues: self.queues.load(Relaxed),
+            reading: self.reading.load(Relaxed),
+            waiting: self.waiting.load(Relaxed),
+            evicted: self.evicted.load(Relaxed),
+            evicted_bytes: self.evicted_bytes.load(Relaxed),
+        }
+    }
+}

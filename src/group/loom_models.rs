@@ -1,0 +1,142 @@
+//! The inbox and the watchers, in every order of their threads.
+#![allow(clippy::expect_used, reason = "these are tests")]
+
+use super::caches::Rank;
+use super::inbox::{Inbox, Post};
+use crate::cursor;
+use crate::memory::{Heap, Shared};
+use crate::sync::Ordering::SeqCst;
+use crate::usage::{self, Usage, Watch};
+use loom::sync::atomic::AtomicUsize;
+use loom::sync::{Arc, Mutex};
+use loom::thread;
+use std::task::{Context, Wake, Waker};
+
+fn inbox_with_signal(signal: impl Fn() + Send + Sync + 'static) -> Shared<Inbox> {
+    let inbox = Inbox::new(&Heap::default()).expect("memory");
+    inbox.grow(2, &Heap::default()).expect("memory");
+    inbox.set_signal(Some(cursor::callback(signal, &Heap::default()).expect("memory")));
+    inbox
+}
+
+fn counted_inbox() -> (Shared<Inbox>, Arc<AtomicUsize>) {
+    let signals = Arc::new(AtomicUsize::new(0));
+    let counter = signals.clone();
+    (inbox_with_signal(move || _ = counter.fetch_add(1, SeqCst)), signals)
+}
+
+/// For a group with a cache that it can evict.
+fn next_post(inbox: &Inbox) -> Option<Post> {
+    inbox.take_or_arm(Rank::without_consumers(70), false)
+}
+
+fn post_on_another_thread(inbox: &Shared<Inbox>, post: Post) -> thread::JoinHandle<()> {
+    let inbox = inbox.clone();
+    thread::spawn(move || inbox.post(post))
+}
+
+#[test]
+fn a_thread_that_falls_asleep_finds_a_post_or_gets_one_signal() {
+    loom::model(|| {
+        let (inbox, signals) = counted_inbox();
+        let threads = [Post::Ready(0), Post::Request(1)].map(|post| post_on_another_thread(&inbox, post));
+        let taken = std::iter::from_fn(|| next_post(&inbox)).count();
+        threads.into_iter().for_each(|thread| thread.join().expect("no panic"));
+        assert!(signals.load(SeqCst) == 1 || taken == 2);
+        assert!(signals.load(SeqCst) <= 1);
+    });
+}
+
+#[test]
+fn no_post_is_lost_while_the_inbox_grows() {
+    loom::model(|| {
+        let (inbox, _) = counted_inbox();
+        let thread = post_on_another_thread(&inbox, Post::Ready(1));
+        inbox.grow(5, &Heap::default()).expect("memory");
+        thread.join().expect("no panic");
+        assert_eq!(next_post(&inbox), Some(Post::Ready(1)));
+    });
+}
+
+#[test]
+fn a_future_sees_a_post_or_is_woken() {
+    struct Task(AtomicUsize);
+
+    impl Wake for Task {
+        fn wake(self: std::sync::Arc<Self>) {
+            self.0.fetch_add(1, SeqCst);
+        }
+    }
+
+    loom::model(|| {
+        let inbox = Inbox::new(&Heap::default()).expect("memory");
+        let thread = post_on_another_thread(&inbox, Post::Shortage);
+        let task = std::sync::Arc::new(Task(AtomicUsize::new(0)));
+        let mut future = std::pin::pin!(inbox.future(Rank::NO_CACHE));
+        let poll = future.as_mut().poll(&mut Context::from_waker(&Waker::from(task.clone())));
+        thread.join().expect("no panic");
+        assert!(poll.is_ready() || task.0.load(SeqCst) == 1);
+    });
+}
+
+/// Each signal takes the lock that its own thread holds during calls. Loom reports a deadlock.
+#[test]
+fn two_groups_that_signal_each_other_under_their_locks_do_not_deadlock() {
+    loom::model(|| {
+        let [first, second] = [(); 2].map(|()| {
+            let lock = Arc::new(Mutex::new(()));
+            let for_signal = lock.clone();
+            let inbox = inbox_with_signal(move || drop(for_signal.lock()));
+            assert_eq!(next_post(&inbox), None);
+            (lock, inbox)
+        });
+        let call = |(lock, own): (Arc<Mutex<()>>, Shared<Inbox>), other: Shared<Inbox>| {
+            let _held = lock.lock();
+            own.disarm();
+            own.post(Post::Ready(0));
+            other.post(Post::Shortage);
+        };
+        let (first_inbox, second_inbox) = (first.1.clone(), second.1.clone());
+        let thread = thread::spawn(move || call(second, first_inbox));
+        call(first, second_inbox);
+        thread.join().expect("no panic");
+    });
+}
+
+#[test]
+fn a_reservation_that_waits_reaches_a_group_while_another_one_leaves() {
+    loom::model(|| {
+        let options = usage::Options { limit: 100, ..usage::Options::default() };
+        let broker = Usage::new(options, &Heap::default()).expect("memory");
+        broker.increase(70).expect("a valid amount");
+        let leaving = Watch::new(&broker, |_| {}).expect("memory");
+        let (inbox, signals) = counted_inbox();
+        let for_watcher = inbox.clone();
+        let _staying = Watch::new(&broker, move |level| for_watcher.check_parent(level)).expect("memory");
+        assert_eq!(next_post(&inbox), None);
+
+        let thread = thread::spawn(move || drop(leaving));
+        let ticket = broker.reserve_async(40, |_| {}).expect("memory");
+        thread.join().expect("no panic");
+        assert!(ticket.is_some());
+        assert_eq!((signals.load(SeqCst), next_post(&inbox)), (1, Some(Post::Shortage)));
+    });
+}
+
+#[test]
+fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
+    loom::model(|| {
+        let options = usage::Options { limit: 100, ..usage::Options::default() };
+        let broker = Usage::new(options, &Heap::default()).expect("memory");
+        broker.increase(90).expect("a valid amount");
+        let (inbox, signals) = counted_inbox();
+        assert_eq!(inbox.take_or_arm(Rank::NO_CACHE, false), None);
+
+        let for_watcher = inbox.clone();
+        let thread = thread::spawn(move || for_watcher.check_parent(&broker));
+        inbox.disarm();
+        let post = next_post(&inbox);
+        thread.join().expect("no panic");
+        assert!(post == Some(Post::Shortage) || signals.load(SeqCst) == 1);
+    });
+}

@@ -1,0 +1,62 @@
+//! The lists and the ranks. `tests/group` has the behaviour of a whole group.
+
+use super::caches::{Caches, Rank};
+use super::lists::Lists;
+use crate::memory::Heap;
+use crate::random::Random;
+
+#[test]
+fn lists_agree_with_vectors() {
+    let mut random = Random::new(1);
+    let mut lists = Lists::<3>::new(&Heap::default());
+    let mut model: [Vec<u32>; 3] = Default::default();
+    lists.grow(8).expect("memory");
+    for _ in 0..10_000 {
+        let (list, slot) = (random.below(3) as usize, random.below(8) as u32);
+        let is_listed = model.iter().any(|slots| slots.contains(&slot));
+        assert_eq!(lists.contains(slot), is_listed);
+        match random.below(4) {
+            0 => assert_eq!(lists.pop(list), (!model[list].is_empty()).then(|| model[list].remove(0))),
+            1 => {
+                lists.remove(slot);
+                model.iter_mut().for_each(|slots| slots.retain(|other| *other != slot));
+            }
+            _ => {
+                lists.push(list, slot);
+                model[list].extend((!is_listed).then_some(slot));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_cache_that_is_a_quarter_larger_outranks_a_page() {
+    for page in (4..5000).chain([1 << 20, (1 << 30) - 1, 1 << 40]) {
+        assert!(Rank::beyond_window(page) > Rank::WITHIN_WINDOW);
+        assert!(Rank::beyond_window(page) <= Rank::beyond_window(page + 1));
+        assert!(Rank::beyond_window(page) < Rank::beyond_window(page + page.div_ceil(4)));
+    }
+    assert!(Rank::without_consumers(1) > Rank::beyond_window(u64::MAX));
+    assert!(Rank::without_consumers(u64::MAX) > Rank::without_consumers(1 << 62));
+}
+
+#[test]
+fn caches_come_by_rank_and_then_by_age() {
+    let ranks = [
+        Rank::WITHIN_WINDOW,
+        Rank::beyond_window(1 << 20),
+        Rank::without_consumers(100),
+        Rank::beyond_window(100),
+        Rank::without_consumers(101),
+        Rank::NO_CACHE,
+    ];
+    let mut caches = Caches::new(&Heap::default());
+    caches.grow(ranks.len()).expect("memory");
+    (0..).zip(ranks).for_each(|(slot, rank)| caches.change(slot, Rank::NO_CACHE, rank));
+    let mut order = Vec::new();
+    while let Some(slot) = caches.first() {
+        caches.change(slot, ranks[slot as usize], Rank::NO_CACHE);
+        order.push(slot);
+    }
+    assert_eq!(order, [2, 4, 1, 3, 0]);
+}

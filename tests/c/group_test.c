@@ -1,0 +1,191 @@
+/* The promises of the header for a group: errors, who frees a body, and an allocator that fails. */
+#define _POSIX_C_SOURCE 200112L
+#include "../check.h"
+#include <queuecore.h>
+
+#include <string.h>
+
+enum { SIZE = 1000 };
+
+typedef struct {
+    qc_queue_id id;
+    int is_asynchronous;
+    int calls_group; /* from inside fetch and discard */
+} queue;
+
+static qc_group *group;
+static int bodies;
+
+static qc_message load(uint64_t sequence) {
+    bodies += 1;
+    return (qc_message){sequence, (uintptr_t)malloc(1), SIZE, 0};
+}
+
+static void free_body(const qc_message *message) {
+    bodies -= 1;
+    free((void *)(uintptr_t)message->user);
+}
+
+static void check_that_group_refuses(const queue *from) {
+    qc_queue_id next = 0;
+    qc_group_stats stats = {.struct_size = sizeof stats};
+    if (!from->calls_group) return;
+    CHECK(qc_group_ack(group, from->id, 1) == QC_ERR_MISUSE && qc_group_remove_queue(group, from->id) == QC_ERR_MISUSE);
+    CHECK(qc_group_next_ready(group, &next, NULL) == QC_ERR_MISUSE && strstr(qc_last_error(), "callback") != NULL);
+    qc_group_destroy(group);
+    CHECK(qc_group_get_stats(group, &stats) == QC_OK);
+}
+
+static int fetch(void *ctx, uint64_t first, uint64_t last, size_t max, uint64_t max_bytes, qc_message *out, size_t *count) {
+    check_that_group_refuses(ctx);
+    if (((queue *)ctx)->is_asynchronous) return QC_FETCH_STARTED;
+    for (; first <= last && *count < max && (*count == 0 || (*count + 1) * SIZE <= max_bytes); ++first) out[(*count)++] = load(first);
+    return 0;
+}
+
+static void discard(void *ctx, const qc_message *message) {
+    check_that_group_refuses(ctx);
+    free_body(message);
+}
+
+static qc_status add(queue *added, qc_usage **usage) {
+    const qc_store store = {sizeof store, added, fetch, discard};
+    return qc_group_add_queue(group, &store, NULL, &added->id, usage);
+}
+
+static qc_usage *new_broker(void) {
+    const qc_usage_options options = {.struct_size = sizeof options, .limit_bytes = 100 * SIZE};
+    qc_usage *broker = NULL;
+    CHECK(qc_usage_create(&options, &broker) == QC_OK);
+    return broker;
+}
+
+static void finish(qc_usage *broker) {
+    qc_group_destroy(group);
+    CHECK(bodies == 0 && qc_usage_bytes(broker) == 0);
+    qc_usage_destroy(broker);
+}
+
+static void test_the_loop_and_calls_from_a_store(void) {
+    qc_usage *broker = new_broker();
+    queue idle = {.calls_group = 1}, busy = {.calls_group = 1};
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&idle, NULL) == QC_OK && add(&busy, NULL) == QC_OK);
+    for (uint64_t sequence = 1; sequence <= 70; ++sequence) {
+        const qc_message message = load(sequence);
+        int kept = 0;
+        CHECK(qc_group_push(group, idle.id, &message, 0, &kept) == QC_OK && kept == 1);
+    }
+    CHECK(qc_group_open(group, busy.id, 1, 500) == QC_OK);
+
+    uint64_t acknowledged = 0;
+    void *ctx = &busy;
+    for (qc_queue_id id = busy.id; id != 0;) {
+        qc_message messages[20];
+        size_t count = 0;
+        CHECK(id == busy.id && ctx == &busy && qc_group_pull(group, id, 20, messages, &count) == QC_OK);
+        CHECK(qc_group_next_ready(group, &id, &ctx) == QC_OK);
+        for (size_t i = 0; i < count; ++i) {
+            CHECK(messages[i].sequence == ++acknowledged && qc_group_ack(group, busy.id, acknowledged) == QC_OK);
+            free_body(&messages[i]);
+        }
+    }
+    qc_group_stats stats = {.struct_size = sizeof stats};
+    qc_cursor_stats of_idle = {.struct_size = sizeof of_idle};
+    CHECK(qc_group_get_stats(group, &stats) == QC_OK && qc_group_get_queue_stats(group, idle.id, &of_idle) == QC_OK);
+    CHECK(acknowledged == 500 && ctx == NULL && stats.queues == 2 && stats.reading == 0 && stats.waiting == 0);
+    CHECK(of_idle.evicted > 0 && of_idle.in_memory == 70 - of_idle.evicted);
+    CHECK(stats.evicted >= of_idle.evicted && stats.evicted_bytes == stats.evicted * SIZE);
+    CHECK(qc_group_remove_queue(group, idle.id) == QC_OK);
+    finish(broker);
+}
+
+static void test_a_queue_that_is_removed_during_a_read(void) {
+    qc_usage *broker = new_broker(), *usage = NULL;
+    queue removed = {.is_asynchronous = 1};
+    qc_message message;
+    size_t count = 1;
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&removed, &usage) == QC_OK);
+    CHECK(qc_group_open(group, removed.id, 1, 10) == QC_OK && qc_usage_try_reserve(usage, SIZE) == QC_OK);
+    CHECK(qc_group_pull(group, removed.id, 1, &message, &count) == QC_OK && count == 0);
+    CHECK(qc_group_remove_queue(group, removed.id) == QC_OK);
+
+    message = load(1);
+    CHECK(qc_group_fetched(group, removed.id, 0, &message, 1) == QC_ERR_MISUSE && strstr(qc_last_error(), "was removed") != NULL);
+    CHECK(qc_group_push(group, removed.id, &message, 0, NULL) == QC_ERR_MISUSE && bodies == 1);
+    free_body(&message);
+    /* Its producers still have the tracker. */
+    CHECK(qc_usage_bytes(broker) == SIZE && qc_usage_reserve(usage, 100 * SIZE, -1) == QC_ERR_STOPPED);
+    qc_usage_destroy(usage);
+    finish(broker);
+}
+
+static void test_bad_arguments(void) {
+    qc_usage *broker = new_broker();
+    queue valid = {0};
+    const qc_store without_fetch = {.struct_size = sizeof without_fetch};
+    size_t count = 0;
+    int kept = 0;
+    CHECK(qc_group_create(NULL, NULL, &group) == QC_ERR_MISUSE && qc_group_create(broker, NULL, NULL) == QC_ERR_MISUSE);
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&valid, NULL) == QC_OK);
+    CHECK(qc_group_add_queue(group, &without_fetch, NULL, &valid.id, NULL) == QC_ERR_MISUSE);
+    CHECK(qc_group_add_queue(group, NULL, NULL, &valid.id, NULL) == QC_ERR_MISUSE);
+    CHECK(qc_group_tick(NULL) == QC_ERR_MISUSE && qc_group_tick((qc_group *)broker) == QC_ERR_MISUSE);
+    CHECK(qc_group_clear(group, 0) == QC_ERR_MISUSE && qc_group_ack(group, 1, valid.id) == QC_ERR_MISUSE);
+    CHECK(qc_group_ack(group, valid.id, 1) == QC_ERR_NOT_FOUND && qc_group_fetched(group, valid.id, 0, NULL, 0) == QC_ERR_MISUSE);
+    CHECK(qc_group_pull(group, valid.id, 1, NULL, &count) == QC_ERR_MISUSE && qc_group_pull(group, valid.id, 0, NULL, &count) == QC_OK);
+    const qc_message message = {1, 0, SIZE, 0};
+    CHECK(qc_group_push_reserved(group, valid.id, &message, broker, SIZE, 0, &kept) == QC_ERR_MISUSE);
+    finish(broker);
+}
+
+static long allocations_left, blocks;
+
+static void *allocate(void *ctx, size_t size, size_t align) {
+    void *block = NULL;
+    (void)ctx;
+    if (allocations_left-- == 0) return NULL;
+    CHECK(posix_memalign(&block, align < sizeof(void *) ? sizeof(void *) : align, size) == 0);
+    blocks += 1;
+    return block;
+}
+
+static void release(void *ctx, void *block, size_t size, size_t align) {
+    (void)ctx, (void)size, (void)align;
+    blocks -= 1;
+    free(block);
+}
+
+/* One allocation fails, so the second attempt succeeds. */
+#define AT_SECOND_ATTEMPT(call) CHECK((status = (call)) == QC_OK || (status == QC_ERR_NO_MEMORY && (call) == QC_OK))
+
+static void test_each_allocation_may_fail(void) {
+    const qc_group_options options = {sizeof options, {allocate, release, NULL}};
+    for (long failing = 0; failing == 0 || allocations_left < 0; ++failing) {
+        qc_usage *broker = new_broker(), *usage = NULL;
+        qc_group_stats stats = {.struct_size = sizeof stats};
+        queue queues[5] = {{0}};
+        qc_status status = QC_OK;
+        allocations_left = failing;
+        AT_SECOND_ATTEMPT(qc_group_create(broker, &options, &group));
+        for (queue *added = queues; added < queues + 5; ++added) {
+            qc_message message;
+            size_t count = 0;
+            AT_SECOND_ATTEMPT(add(added, &usage));
+            qc_usage_destroy(usage);
+            AT_SECOND_ATTEMPT(qc_group_open(group, added->id, 1, 100));
+            AT_SECOND_ATTEMPT(qc_group_pull(group, added->id, 1, &message, &count));
+            CHECK(count == 1 && message.sequence == 1 && qc_group_consumers_left(group, added->id) == QC_OK);
+        }
+        CHECK(qc_group_get_stats(group, &stats) == QC_OK && stats.queues == 5);
+        finish(broker);
+        CHECK(blocks == 0);
+    }
+}
+
+int main(void) {
+    test_the_loop_and_calls_from_a_store();
+    test_a_queue_that_is_removed_during_a_read();
+    test_bad_arguments();
+    test_each_allocation_may_fail();
+    return 0;
+}

@@ -1,0 +1,14 @@
+//! The behaviour of a group, by topic. `tests/seeded_groups` compares it with bare cursors.
+#![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
+#![allow(clippy::disallowed_types, reason = "a host has its own locks and atomics")]
+
+mod broker;
+#[path = "../common/mod.rs"]
+mod common;
+mod evictions;
+mod pages;
+mod producers;
+mod queues;
+mod random;
+mod readiness;
+mod threads;

@@ -1,0 +1,172 @@
+//! Caches yield to reservations that wait.
+
+use crate::broker::{Host, KIB, MIB, Producer, filled, tracker};
+use queuecore::group::QueueOptions;
+
+const LIMIT: u64 = 1000 * KIB;
+
+#[test]
+fn an_idle_cache_yields_what_a_large_reservation_lacks_without_a_tick() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let idle = host.add_cached(690);
+    host.ready();
+    let other_queue = tracker(0, Some(&broker));
+    let producer = Producer::waits(&other_queue, 400 * KIB);
+    assert_eq!(host.signals(), 1);
+    host.ready();
+    assert_eq!(producer.result(), Some(Ok(())));
+    assert!(host.cached(idle) > 400, "it evicts for the reservation, and down to 85 %");
+}
+
+#[test]
+fn it_yields_also_if_it_is_newer_than_the_last_question_or_the_reservation() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    host.ready();
+    let queue = host.add_cached(600);
+    let producer = Producer::waits(&broker, 500 * KIB);
+    host.ready();
+    assert_eq!(producer.result(), Some(Ok(())));
+    assert!(broker.is_below(85), "the granted bytes count for rule 2");
+
+    broker.decrease(500 * KIB).unwrap();
+    host.hold(queue, 600);
+    host.ready();
+    let producer = Producer::waits(&broker, 500 * KIB);
+    host.ready();
+    host.group.consumers_left(queue).unwrap();
+    host.ready();
+    assert_eq!(producer.result(), Some(Ok(())));
+}
+
+#[test]
+fn only_a_cache_without_consumers_yields_to_a_reservation_that_is_refused() {
+    for (broker_limit, queue_limit) in [(LIMIT, 0), (0, LIMIT)] {
+        let mut host = Host::new(&tracker(broker_limit, None));
+        let queue = host.add_with(KIB, QueueOptions::default().with_limit(queue_limit));
+        let usage = host.group.usage(queue).unwrap().clone();
+        host.push(queue, 690);
+        host.pull(queue, 1);
+        assert!(usage.try_reserve(400 * KIB).is_err());
+        host.tick(3);
+        host.group.consumers_left(queue).unwrap();
+        host.tick(3);
+        assert_eq!(host.cached(queue), 690, "that producer may have given up");
+
+        assert!(usage.try_reserve(400 * KIB).is_err() && usage.try_reserve(2 * LIMIT).is_err());
+        assert_eq!((host.signals(), host.ready(), host.cached(queue)), (1, vec![], 600));
+        assert_eq!(usage.try_reserve(400 * KIB), Ok(()));
+    }
+}
+
+#[test]
+fn nothing_is_evicted_for_a_push() {
+    let mut host = Host::new(&tracker(100 * MIB, None));
+    let queue = host.add_with(60 * KIB, QueueOptions::default().with_limit(100 * KIB));
+    assert_eq!(host.push(queue, 2), 1);
+    host.tick(3);
+    assert_eq!(host.cached(queue), 1);
+}
+
+#[test]
+fn it_yields_to_admit_too() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    host.add_cached(690);
+    host.ready();
+    broker.try_admit(LIMIT - 690 * KIB).unwrap();
+    assert!(broker.admit_async(KIB, |_| {}).unwrap().is_some());
+    assert_eq!(host.signals(), 1);
+    host.ready();
+    assert_eq!(broker.stats().waiting, 0);
+}
+
+#[test]
+fn the_page_of_a_stalled_consumer_yields_after_a_whole_tick() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let stalled = host.add_backlog(KIB);
+    host.pull(stalled, 1);
+    let producer = Producer::waits(&broker, 900 * KIB);
+    host.tick(1);
+    assert_eq!((producer.result(), host.cached(stalled)), (None, 199));
+    host.tick(1);
+    assert_eq!((producer.result(), host.cached(stalled)), (Some(Ok(())), 99));
+}
+
+#[test]
+fn borrowed_pages_stay_since_they_would_not_help() {
+    let broker = filled(LIMIT, 100);
+    let mut host = Host::new(&broker);
+    let reader = host.add_backlog(KIB);
+    host.pull(reader, 1);
+    let cached = host.cached(reader);
+    let producer = Producer::waits(&broker, KIB);
+    host.tick(10);
+    assert!(cached > 0 && producer.result().is_none());
+    assert_eq!(host.cached(reader), cached);
+}
+
+#[test]
+fn a_reservation_that_cannot_fit_does_not_have_each_page_read_again() {
+    let broker = filled(10 * LIMIT, 50);
+    let mut host = Host::new(&broker);
+    let reader = host.add_backlog(KIB);
+    let producer = Producer::waits(&broker, 6 * LIMIT);
+    for _ in 0..1000 {
+        let held = host.pull(reader, 1);
+        host.ack(reader, &held);
+        host.tick(1);
+    }
+    assert!(host.journal(reader).pages.len() < 20);
+
+    // Now only the page is in its way.
+    broker.decrease(LIMIT + 10 * KIB).unwrap();
+    host.hold(reader, 1);
+    host.tick(256);
+    assert_eq!(producer.result(), Some(Ok(())));
+}
+
+#[test]
+fn a_cache_yields_at_the_limit_of_its_own_queue() {
+    for (has_consumer, bytes, ticks) in [(false, 90, 0), (true, 50, 0), (true, 90, 2)] {
+        let mut host = Host::new(&tracker(100 * MIB, None));
+        let queue = host.add_with(KIB, QueueOptions::default().with_limit(100 * KIB));
+        host.push(queue, 100);
+        host.pull(queue, usize::from(has_consumer));
+        host.ready();
+        let usage = host.group.usage(queue).unwrap().clone();
+        let producer = Producer::waits(&usage, bytes * KIB);
+        assert_eq!(host.signals(), 1);
+        host.ready();
+        assert_eq!(producer.result().is_some(), ticks == 0);
+        host.tick(ticks);
+        assert_eq!((producer.result(), usage.bytes()), (Some(Ok(())), 100 * KIB as i64));
+    }
+}
+
+#[test]
+fn a_queue_keeps_its_cache_until_that_is_all_that_is_in_the_way() {
+    let mut host = Host::new(&tracker(100 * MIB, None));
+    let queue = host.add_with(KIB, QueueOptions::default().with_limit(100 * KIB));
+    host.push(queue, 70);
+    let held = host.pull(queue, 50);
+    let producer = Producer::waits(host.group.usage(queue).unwrap(), 90 * KIB);
+    host.tick(10);
+    assert_eq!((producer.result(), host.cached(queue)), (None, 20));
+    host.ack(queue, &held);
+    host.tick(2);
+    assert_eq!((producer.result(), host.cached(queue)), (Some(Ok(())), 10));
+}
+
+#[test]
+fn a_cache_yields_to_the_read_of_a_large_message() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    host.add_cached(690);
+    let large = host.add_backlog_with(400 * KIB, QueueOptions::default().with_hard_limit(true));
+    assert_eq!(host.pull(large, 1), []);
+    assert_eq!(host.ready(), [large]);
+    assert_eq!(host.pull(large, 1), [1]);
+}

@@ -1,0 +1,316 @@
+//! Random calls of two groups against a simple model: the messages of each queue, and who has each body.
+
+use crate::broker::{KIB, tracker};
+use crate::common::{Random, rounds};
+use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Store, Wait};
+use queuecore::group::{Group, QueueId, QueueOptions};
+use queuecore::usage::Usage;
+use queuecore::{Heap, Shared};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+/// The bodies that are not freed yet. Each has a number of its own.
+#[derive(Clone, Default)]
+struct Bodies(Rc<RefCell<(u64, BTreeSet<u64>)>>);
+
+impl Bodies {
+    fn load(&self, sequence: u64, size_bytes: u32) -> Message {
+        let (last, alive) = &mut *self.0.borrow_mut();
+        *last += 1;
+        alive.insert(*last);
+        Message { sequence, user: *last, size_bytes, redeliveries: 0 }
+    }
+
+    fn free(&self, message: &Message) {
+        assert!(self.0.borrow_mut().1.remove(&message.user), "a body is freed twice");
+    }
+}
+
+/// The model of a queue, which is its store too.
+#[derive(Default)]
+struct Queue {
+    bodies: Bodies,
+    /// The size of each message that is not acknowledged.
+    stored: BTreeMap<u64, u32>,
+    uncommitted: BTreeSet<u64>,
+    held: BTreeMap<u64, Message>,
+    last: u64,
+    is_asynchronous: bool,
+    fails_next: bool,
+    started: Option<Vec<Message>>,
+    has_consumers: bool,
+    /// The statistics are checked during fewer ticks than consumers that have come back are expected for.
+    arrivals: u64,
+    /// It has not been ready since its last pull.
+    expects_report: bool,
+}
+
+impl Queue {
+    fn next(&self) -> Option<u64> {
+        self.stored.keys().copied().find(|sequence| !self.held.contains_key(sequence))
+    }
+}
+
+impl Store for Queue {
+    fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
+        if std::mem::take(&mut self.fails_next) {
+            return Err(1);
+        }
+        let (mut count, mut bytes) = (0, 0);
+        for (sequence, size) in self.stored.range(fetch.first..=fetch.last).take(page.len()) {
+            bytes += u64::from(*size);
+            if count > 0 && bytes > fetch.max_bytes {
+                break;
+            }
+            page[count] = self.bodies.load(*sequence, *size);
+            count += 1;
+        }
+        if self.is_asynchronous {
+            self.started = Some(page[..count].to_vec());
+            return Ok(FETCH_STARTED);
+        }
+        Ok(count)
+    }
+
+    fn discard(&mut self, message: &Message) {
+        self.bodies.free(message);
+    }
+}
+
+impl Drop for Queue {
+    fn drop(&mut self) {
+        self.held.values().chain(self.started.iter().flatten()).for_each(|message| self.bodies.free(message));
+    }
+}
+
+struct Dispatcher {
+    group: Group<Queue>,
+    queues: Vec<QueueId>,
+    bodies: Bodies,
+}
+
+/// The calls.
+impl Dispatcher {
+    fn model(&mut self, id: QueueId) -> &mut Queue {
+        self.group.store_mut(id).unwrap()
+    }
+
+    fn add(&mut self, random: &mut Random) {
+        let mut queue = Queue::default();
+        queue.bodies = self.bodies.clone();
+        queue.is_asynchronous = random.one_in(3);
+        let limit = if random.one_in(3) { 40 * KIB } else { 0 };
+        let options = QueueOptions::default().with_limit(limit).with_hard_limit(random.one_in(4));
+        self.queues.push(self.group.add_queue(queue, options).unwrap());
+    }
+
+    fn push(&mut self, id: QueueId, random: &mut Random) {
+        let most_bytes = if random.one_in(16) { 9000 } else { 1000 };
+        let (size, is_open) = (random.below(most_bytes) as u32, random.one_in(8));
+        let usage = self.group.usage(id).unwrap().clone();
+        let queue = self.model(id);
+        queue.last += 1 + random.below(2);
+        queue.stored.insert(queue.last, size);
+        queue.uncommitted.extend(is_open.then_some(queue.last));
+        let message = queue.bodies.load(queue.last, size);
+        let is_kept = match usage.try_acquire(size.into()) {
+            Ok(bytes) if random.one_in(2) => self.group.push_reserved(id, message, &mut Some(bytes), is_open),
+            _ => self.group.push(id, message, is_open),
+        };
+        if !is_kept.unwrap() {
+            self.bodies.free(&message);
+        }
+    }
+
+    fn finish_writes(&mut self, id: QueueId, random: &mut Random) {
+        while let Some(sequence) = self.model(id).uncommitted.pop_last() {
+            if random.one_in(10) {
+                self.model(id).stored.remove(&sequence);
+                self.group.aborted(id, sequence).unwrap();
+            } else {
+                self.group.committed(id, sequence).unwrap();
+            }
+        }
+    }
+
+    fn finish_read(&mut self, id: QueueId) {
+        if let Some(page) = self.model(id).started.take() {
+            self.group.fetched(id, Ok(&page)).unwrap();
+        }
+    }
+
+    fn pull(&mut self, id: QueueId, credit: usize) {
+        let mut messages = Vec::new();
+        _ = self.group.pull(id, credit, |message| messages.push(message));
+        let queue = self.model(id);
+        queue.arrivals += u64::from(credit > 0 && !queue.has_consumers);
+        queue.has_consumers |= credit > 0;
+        queue.expects_report |= credit > 0;
+        for message in messages {
+            assert_eq!(Some(message.sequence), queue.next());
+            assert!(!queue.uncommitted.contains(&message.sequence));
+            queue.held.insert(message.sequence, message);
+        }
+    }
+
+    fn acknowledge(&mut self, id: QueueId, messages: u64) {
+        for _ in 0..messages {
+            let Some((sequence, message)) = self.model(id).held.pop_first() else { return };
+            self.model(id).stored.remove(&sequence);
+            assert_eq!(self.group.ack(id, sequence).unwrap().user, message.user);
+            self.bodies.free(&message);
+        }
+    }
+
+    fn remove_next(&mut self, id: QueueId) {
+        let queue = self.model(id);
+        if let Some(sequence) = queue.next().filter(|next| !queue.uncommitted.contains(next)) {
+            queue.stored.remove(&sequence);
+            self.group.remove_message(id, sequence).unwrap();
+        }
+    }
+
+    fn clear(&mut self, id: QueueId) {
+        let Queue { stored, held, uncommitted, .. } = self.model(id);
+        stored.retain(|sequence, _| held.contains_key(sequence) || uncommitted.contains(sequence));
+        self.group.clear(id).unwrap();
+    }
+
+    fn leave(&mut self, id: QueueId) {
+        let queue = self.model(id);
+        queue.held.clear();
+        queue.has_consumers = false;
+        queue.expects_report = false;
+        self.group.consumers_left(id).unwrap();
+    }
+
+    fn next_ready(&mut self) -> Option<QueueId> {
+        let id = self.group.next_ready()?;
+        assert!(self.model(id).has_consumers);
+        self.model(id).expects_report = false;
+        Some(id)
+    }
+
+    fn random_call(&mut self, random: &mut Random) {
+        if self.queues.len() < 3 || random.one_in(300) {
+            return self.add(random);
+        }
+        let index = random.below(self.queues.len() as u64) as usize;
+        let id = self.queues[index];
+        match random.below(200) {
+            0 => self.group.remove_queue(self.queues.swap_remove(index)).unwrap(),
+            1 => self.clear(id),
+            2..4 => self.model(id).fails_next = true,
+            4..8 => self.remove_next(id),
+            8..16 => self.leave(id),
+            16..22 => self.group.tick(),
+            22..28 => {
+                _ = self
+                    .model(id)
+                    .held
+                    .pop_last()
+                    .map(|(sequence, _)| self.group.requeue(id, sequence).unwrap())
+            }
+            28..50 => self.finish_writes(id, random),
+            50..70 => self.finish_read(id),
+            70..100 => self.pull(id, random.below(20) as usize),
+            100..130 => self.acknowledge(id, random.below(20)),
+            130..150 => _ = self.next_ready().map(|id| self.pull(id, random.below(20) as usize)),
+            _ => (0..random.below(12)).for_each(|_| self.push(id, random)),
+        }
+    }
+}
+
+/// The checks.
+impl Dispatcher {
+    fn check_stats(&self) {
+        let (mut reading, mut waiting) = (0, 0);
+        for id in &self.queues {
+            let (model, stats) = (self.group.store(*id).unwrap(), self.group.queue_stats(*id).unwrap());
+            assert_eq!(stats.totals.held, model.held.len() as u64);
+            reading += u64::from((model.has_consumers || model.arrivals > 1) && stats.only_stored.is_some());
+            waiting += u64::from(matches!(stats.last_wait, Some(Wait::Memory | Wait::Parent)));
+        }
+        let stats = self.group.stats();
+        assert_eq!(
+            (stats.queues, stats.reading, stats.waiting),
+            (self.queues.len() as u64, reading, waiting)
+        );
+    }
+
+    /// After a whole tick, a queue that has a message and was not reported waits for something.
+    fn check_reports(&mut self) {
+        for _ in 0..2 {
+            self.group.tick();
+            while self.next_ready().is_some() {}
+        }
+        for id in &self.queues {
+            let (model, stats) = (self.group.store(*id).unwrap(), self.group.queue_stats(*id).unwrap());
+            if model.expects_report && model.next().is_some() {
+                assert!(
+                    matches!(stats.last_wait, Some(Wait::Commit | Wait::Memory | Wait::Parent)),
+                    "{stats:?}"
+                );
+            }
+        }
+    }
+
+    /// Each queue gets a consumer, which pulls only when it arrives and when its queue is ready. Returns whether all are empty.
+    fn drain_a_little(&mut self, random: &mut Random) -> bool {
+        self.group.tick();
+        for id in self.queues.clone() {
+            self.finish_writes(id, random);
+            self.finish_read(id);
+            self.acknowledge(id, u64::MAX);
+            if !self.model(id).expects_report {
+                self.pull(id, 10);
+            }
+        }
+        while let Some(id) = self.next_ready() {
+            self.pull(id, 10);
+        }
+        self.queues.iter().all(|id| self.group.store(*id).unwrap().stored.is_empty())
+    }
+}
+
+fn play(seed: u64, bodies: &Bodies, broker: &Shared<Usage>) {
+    let mut random = Random::new(seed);
+    let tenant = tracker(random.below(2) * 150 * KIB, Some(broker));
+    let mut dispatchers = [broker, &tenant].map(|parent| Dispatcher {
+        group: Group::new(parent.clone(), &Heap::default()).unwrap(),
+        queues: Vec::new(),
+        bodies: bodies.clone(),
+    });
+    for _ in 0..2000 {
+        let dispatcher = &mut dispatchers[random.below(2) as usize];
+        dispatcher.random_call(&mut random);
+        dispatcher.check_stats();
+        match random.below(200) {
+            0 => broker.set_limit((100 + random.below(400)) * KIB).unwrap(),
+            1 => {
+                let bytes = random.below(90) * KIB;
+                let payer = broker.clone();
+                let release = move || payer.decrease(bytes).unwrap();
+                let later = release.clone();
+                if broker.reserve_async(bytes, move |_| later()).unwrap().is_none() {
+                    release();
+                }
+            }
+            2..6 => dispatcher.check_reports(),
+            _ => {}
+        }
+    }
+    let is_drained =
+        (0..5000).any(|_| dispatchers.each_mut().map(|it| it.drain_a_little(&mut random)) == [true; 2]);
+    assert!(is_drained, "seed {seed} hangs");
+}
+
+#[test]
+fn random_calls_agree_with_the_model() {
+    for seed in 0..300 * rounds() {
+        let (bodies, broker) = (Bodies::default(), tracker(200 * KIB, None));
+        play(seed, &bodies, &broker);
+        assert_eq!((bodies.0.borrow().1.len(), broker.bytes()), (0, 0), "seed {seed}");
+    }
+}
