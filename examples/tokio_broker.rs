@@ -1,6 +1,7 @@
-//! One queue with all three parts, on tokio: `cargo run --example tokio_broker --features async`.
+//! A few queues with all three parts, on tokio: `cargo run --example tokio_broker --features async`.
 
-use queuecore::cursor::{self, Cursor, Fetch, Message, Pull, Store};
+use queuecore::cursor::{Fetch, Message, Store};
+use queuecore::group::{Group, QueueId, QueueOptions};
 use queuecore::history::{self, History, Key, Presence, key_from_bytes};
 use queuecore::usage::{self, AcquireError, Reservation, Usage};
 use queuecore::{Heap, Result, Shared};
@@ -12,6 +13,7 @@ use tokio::sync::mpsc;
 const SECRET: Key = [42; 16];
 
 struct Publish {
+    queue: QueueId,
     id: String,
     body: Vec<u8>,
     memory: Reservation<'static>,
@@ -19,12 +21,15 @@ struct Publish {
 
 /// Stands in for your database.
 #[derive(Default)]
-struct Journal(BTreeMap<u64, (Message, Vec<u8>)>);
+struct Journal {
+    messages: BTreeMap<u64, (Message, Vec<u8>)>,
+    last_sequence: u64,
+}
 
 impl Store for Journal {
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> std::result::Result<usize, i32> {
         let (mut count, mut bytes) = (0, 0);
-        for (_, (message, _)) in self.0.range(fetch.first..=fetch.last).take(page.len()) {
+        for (_, (message, _)) in self.messages.range(fetch.first..=fetch.last).take(page.len()) {
             bytes += u64::from(message.size_bytes);
             if count > 0 && bytes > fetch.max_bytes {
                 break;
@@ -36,62 +41,101 @@ impl Store for Journal {
     }
 }
 
-/// The channel needs no bound: producers wait for memory.
+/// Each queue comes with its tracker. The channel needs no bound: producers wait for memory.
 async fn produce(
-    memory: Shared<Usage>,
-    queue: mpsc::UnboundedSender<Publish>,
+    queues: Vec<(QueueId, Shared<Usage>)>,
+    dispatcher: mpsc::UnboundedSender<Publish>,
 ) -> std::result::Result<(), AcquireError> {
-    for number in 0..1000 {
+    for (number, (queue, usage)) in (0..1000).zip(queues.iter().cycle()) {
         let size = if number % 100 == 0 { 20_000 } else { 1000 };
-        let memory = memory.acquire_owned(size).await?;
-        _ = queue.send(Publish { id: format!("order-{number}"), body: vec![0; size as usize], memory });
+        let memory = usage.acquire_owned(size).await?;
+        _ = dispatcher.send(Publish {
+            queue: *queue,
+            id: format!("order-{number}"),
+            body: vec![0; size as usize],
+            memory,
+        });
     }
     Ok(())
 }
 
-/// Returns how many messages were delivered, and how many were duplicates.
-async fn run_queue(memory: Shared<Usage>, mut inbox: mpsc::UnboundedReceiver<Publish>) -> Result<(u64, u64)> {
-    let (heap, start) = (Heap::system()?, Instant::now());
-    let mut history = History::with_window(Duration::from_secs(300), &history::Options::default(), &heap)?;
-    let mut cursor = Cursor::new(memory, Journal::default(), cursor::Options::default(), &heap)?;
-    let (mut sequence, mut delivered) = (0, 0);
-    loop {
-        let now = start.elapsed().as_nanos() as i64;
-        tokio::select! {
-            Some(Publish { id, body, memory }) = inbox.recv() => {
-                let put = history.insert(&key_from_bytes(id.as_bytes(), &SECRET), 0, now, now)?;
-                if let (Presence::Absent, Some(entry)) = (put.before, put.entry) {
-                    sequence += 1;
-                    let message = Message { sequence, user: entry.to_bits(), size_bytes: body.len() as u32, redeliveries: 0 };
-                    cursor.store_mut().0.insert(sequence, (message, body));
-                    cursor.push_reserved(message, &mut Some(memory), false)?;
-                }
+struct Dispatcher {
+    group: Group<Journal>,
+    history: History,
+    start: Instant,
+    delivered: u64,
+}
+
+impl Dispatcher {
+    fn publish(&mut self, Publish { queue, id, body, memory }: Publish) -> Result<()> {
+        let now = self.start.elapsed().as_nanos() as i64;
+        let put = self.history.insert(&key_from_bytes(id.as_bytes(), &SECRET), 0, now, now)?;
+        if let (Presence::Absent, Some(entry)) = (put.before, put.entry) {
+            let journal = self.group.store_mut(queue)?;
+            journal.last_sequence += 1;
+            let sequence = journal.last_sequence;
+            let message =
+                Message { sequence, user: entry.to_bits(), size_bytes: body.len() as u32, redeliveries: 0 };
+            journal.messages.insert(sequence, (message, body));
+            self.group.push_reserved(queue, message, &mut Some(memory), false)?;
+        }
+        Ok(())
+    }
+
+    /// The queue's consumer takes up to 50 messages, and acknowledges them at once.
+    fn deliver(&mut self, queue: QueueId) -> Result<()> {
+        let mut batch = Vec::new();
+        self.group.pull(queue, 50, |message| batch.push(message))?;
+        for message in batch {
+            self.delivered += 1;
+            self.group.ack(queue, message.sequence)?;
+            self.group.store_mut(queue)?.messages.remove(&message.sequence);
+            history::Entry::from_bits(message.user).map(|entry| self.history.erase(entry)).transpose()?;
+        }
+        Ok(())
+    }
+
+    /// Runs until the producers are gone. Returns how many messages were delivered, and how many were duplicates.
+    async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Publish>) -> Result<(u64, u64)> {
+        let mut timer = tokio::time::interval(Duration::from_millis(10));
+        loop {
+            while let Some(queue) = self.group.next_ready() {
+                self.deliver(queue)?;
             }
-            () = cursor.ready(), if delivered < sequence => {
-                let mut batch = Vec::new();
-                if let Pull::Messages(count) = cursor.pull(50, |message| batch.push(message))? {
-                    delivered += count as u64;
-                }
-                // The consumer acknowledges at once.
-                for message in batch {
-                    cursor.ack(message.sequence)?;
-                    cursor.store_mut().0.remove(&message.sequence);
-                    history::Entry::from_bits(message.user).map(|entry| history.erase(entry)).transpose()?;
-                }
+            tokio::select! {
+                publish = inbox.recv() => match publish {
+                    Some(publish) => self.publish(publish)?,
+                    None => return Ok((self.delivered, self.history.duplicates())),
+                },
+                _ = timer.tick() => self.group.tick(),
+                () = self.group.ready() => {}
             }
-            else => return Ok((delivered, history.duplicates())),
         }
     }
 }
 
 #[tokio::main]
 async fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {
-    let memory = Usage::new(usage::Options { limit: 100_000, ..Default::default() }, &Heap::default())?;
+    let heap = Heap::system()?;
+    let memory = Usage::new(usage::Options { limit: 100_000, ..Default::default() }, &heap)?;
+    let mut dispatcher = Dispatcher {
+        group: Group::new(memory.clone(), &heap)?,
+        history: History::with_window(Duration::from_secs(300), &history::Options::default(), &heap)?,
+        start: Instant::now(),
+        delivered: 0,
+    };
+    let mut queues = Vec::new();
+    for _ in 0..3 {
+        let queue = dispatcher.group.add_queue(Journal::default(), QueueOptions::default())?;
+        queues.push((queue, dispatcher.group.usage(queue)?.clone()));
+        dispatcher.deliver(queue)?; // its consumer arrives
+    }
+
     let (sender, inbox) = mpsc::unbounded_channel();
-    let queue = tokio::spawn(run_queue(memory.clone(), inbox));
+    let dispatcher = tokio::spawn(dispatcher.run(inbox));
     // The second producer sends the same orders again.
-    tokio::try_join!(produce(memory.clone(), sender.clone()), produce(memory.clone(), sender))?;
-    let (delivered, duplicates) = queue.await??;
+    tokio::try_join!(produce(queues.clone(), sender.clone()), produce(queues, sender))?;
+    let (delivered, duplicates) = dispatcher.await??;
     println!("{delivered} delivered, {duplicates} duplicates, {} bytes in use", memory.bytes());
     assert_eq!((delivered, duplicates, memory.bytes()), (1000, 1000, 0));
     Ok(())

@@ -43,25 +43,26 @@ struct IdleGroup {
     }
 };
 
-// Queues without consumers fill the broker beyond 85 %. Each step makes the group evict at one of them.
+// Queues without consumers fill the broker to just below 85 %.
 struct FullGroup {
+    static constexpr std::uint32_t large = 100 * body_bytes;
     queuecore::Usage broker{0};
     std::deque<GroupedQueue> queues;
     queuecore::Group group{broker};
 
     explicit FullGroup(std::size_t count) {
         while (queues.size() < count) queues.emplace_back(group).push();
-        // The first queue has a larger cache than the others, so it is the one that gives way.
-        queues[0].push();
-        broker.set_limit((count + 1) * body_bytes * 100 / 85);
-        require(!broker.is_below(85));
+        broker.set_limit(count * body_bytes * 100 / 85 + large / 2);
     }
-    // Its consumer takes two messages, which may have to be read, and leaves without an acknowledgement.
-    void come_and_go() {
-        const std::uint64_t evicted = group.stats().evicted;
-        require(queues[0].pull() == 1 && queues[0].pull() == 2);
-        group.consumers_left(queues[0].id);
-        require(group.stats().evicted > evicted);
+    // A new queue gets a large message, which takes the broker beyond the threshold. The group has to find it among the others.
+    void evict() {
+        GroupedQueue queue(group);
+        const std::uint64_t limit = broker.limit(), evicted = group.stats().evicted;
+        broker.set_limit(2 * limit);
+        require(group.push(queue.id, {1, 0, large, 0}));
+        broker.set_limit(limit);
+        require(!group.next_ready() && group.stats().evicted == evicted + 1);
+        group.remove_queue(queue.id);
     }
 };
 
@@ -83,6 +84,7 @@ struct WaitingGroup {
         }
         group.ack(queues[0].id, 1);
     }
+    void tick() { group.tick(); }
     void serve() {
         for (;;) {
             const auto ready = group.next_ready();

@@ -1,7 +1,8 @@
-// Each row works on a few queues or messages among many, so that it shows the algorithm and not cache misses. The two rows
+// Each row works on a few queues or messages among many, so that it shows the algorithm and not cache misses. The rows
 // "in turn" and "oldest" cannot: they go through all of them.
 #include "scaling.hpp"
 
+#include "group_setups.hpp"
 #include "samples.hpp"
 #include "setups.hpp"
 
@@ -40,6 +41,13 @@ double measure_scaling() {
         compare<WaitingQueues>("waiting queues", 10'000,
                                {{"read, ack and wait, in turn", &WaitingQueues::serve},
                                 {"end a wait, wait again", &WaitingQueues::wait_again}}),
+        compare<IdleGroup>("idle queues in a group", 10'000,
+                           {{"push, pull, ack", &IdleGroup::pass},
+                            {"add, remove", &IdleGroup::create},
+                            {"tick, next_ready", &IdleGroup::tick}}),
+        compare<FullGroup>("idle queues in a group at 85 %", 10'000, {{"add, push, evict, remove", &FullGroup::evict}}),
+        compare<WaitingGroup>("waiting queues in a group", 10'000,
+                              {{"read, ack and wait, in turn", &WaitingGroup::serve}, {"tick", &WaitingGroup::tick}}),
         compare<HeldMessages>("held messages", 100'000,
                               {{"push, pull, ack the oldest", &HeldMessages::slide},
                                {"requeue both ends, pull them", &HeldMessages::requeue},

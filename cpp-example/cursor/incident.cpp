@@ -2,30 +2,15 @@
 
 #include "../output/text.hpp"
 #include "../progress.hpp"
+#include "bare_queue.hpp"
 #include "database.hpp"
+#include "many_queues.hpp"
 #include "rivals.hpp"
 
 #include <deque>
 #include <filesystem>
 
 namespace {
-
-// As in the report, a queue has no limit of its own.
-class QueuecoreQueue : public queuecore::Cursor {
-  public:
-    using Memory = queuecore::Usage;
-
-    QueuecoreQueue(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
-        : Cursor(queuecore::Usage(0, &broker), store, options(settings)) {}
-
-  private:
-    static qc_cursor_options options(const CursorSettings& settings) {
-        qc_cursor_options options{};
-        options.page_messages = settings.page;
-        options.page_bytes = settings.page * settings.message_size;
-        return options;
-    }
-};
 
 // Producers send to a queue without consumers, for as long as it keeps their messages in memory.
 template <typename Queue>
@@ -94,6 +79,7 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
                                 database, settings, false);
     const Table beside = compare("beside_an_idle_queue", "The same beside an idle queue that holds 70 % of the limit.",
                                  database, settings, true);
+    const Table many = compare_many_queues(database, settings.with_many_queues());
 
     const auto queues = static_cast<double>(settings.queues), limit = static_cast<double>(settings.limit);
     const auto message_size = static_cast<double>(settings.message_size);
@@ -107,7 +93,7 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
     report.simulated = "the broker, on one thread, and its consumers, which take no time. The store is SQLite, and its reads and "
                        "times are real. queuecore may use 110 % of the limit, and one message for each queue.";
     report.settings = {{"queues", queues}, {"limit", limit}, {"page", settings.page}, {"message_size", message_size}};
-    report.tables = {alone, beside};
+    report.tables = {alone, beside, many};
     report.bar_charts = {{"Reads from the store", {bars_of(alone, 1)}},
                          {"Beside an idle queue that holds 70 %: messages a second", {bars_of(beside, 2)}}};
     return report;

@@ -19,9 +19,20 @@ struct CursorSettings {
 
     // The backlog of all queues together is six times the limit.
     std::uint64_t messages_per_queue() const { return std::max<std::uint64_t>(6 * limit / message_size / queues, 1); }
+
+    // The third table divides that backlog among 1,000 queues, or fewer if it is too small. Their consumers' windows take 42 % of
+    // a limit of its own.
+    static constexpr std::uint64_t window = 20, messages_per_small_queue = 96;
+    CursorSettings with_many_queues() const {
+        CursorSettings many = *this;
+        many.queues = std::clamp<std::uint64_t>(messages_per_queue() * queues / messages_per_small_queue, 1, 1000);
+        many.limit = many.queues * window * message_size * 12 / 5;
+        return many;
+    }
+
     // A page and a message of each queue may come on top of the limit, and each message has its bookkeeping.
     double most_bytes() const {
-        const std::uint64_t in_memory = limit / message_size + page + queues;
+        const std::uint64_t in_memory = std::max(limit, with_many_queues().limit) / message_size + page + queues;
         return static_cast<double>(in_memory) * static_cast<double>(message_size + 100) * 1.1;
     }
 };

@@ -1,4 +1,4 @@
-// All three parts in one queue: an event loop, with SQLite on a worker thread. Link it with -lsqlite3.
+// All three parts in an event loop, with a group, and SQLite on a worker thread. Link it with -lsqlite3.
 #include <queuecore.hpp>
 #include <sqlite3.h>
 
@@ -41,7 +41,7 @@ class Mailbox {
 };
 
 // Runs tasks on the main thread and statements on the worker, both in order. A failed read ends this program; a real broker
-// calls Cursor::fetch_failed().
+// calls Group::fetch_failed().
 class Loop {
   public:
     Loop() { check(sqlite3_open("", &database_)); } // a temporary file
@@ -66,8 +66,10 @@ class Loop {
             }
         });
     }
-    void run_until_idle(const Task& on_timer) {
-        for (auto next = steady_clock::now() + 10ms; pending_ > 0; tasks_.take()()) {
+    void run_until_idle(const Task& on_timer, const Task& before_sleep) {
+        auto next = steady_clock::now() + 10ms;
+        for (before_sleep(); pending_ > 0; before_sleep()) {
+            tasks_.take()();
             if (steady_clock::now() < next) continue;
             on_timer();
             next = steady_clock::now() + 10ms;
@@ -98,7 +100,7 @@ class Loop {
     }
 
     sqlite3* database_ = nullptr;
-    std::atomic<int> pending_ = 0; // on_ready may post from any thread
+    std::atomic<int> pending_ = 0; // any thread may post
     Mailbox tasks_, statements_;
     std::thread worker_{[this] { while (const Task task = statements_.take()) task(); }};
 };
@@ -106,13 +108,16 @@ class Loop {
 enum Answer : std::uint8_t { accepted, duplicate, waits_for_memory };
 
 // The row of a message that is acknowledged or purged stays without its body, so that its ID survives a restart.
-class Queue : queuecore::Store {
+class Queue : public queuecore::Store {
   public:
     // Let the loop become idle before the first message, and before the queue is destroyed.
-    Queue(Loop& loop, const queuecore::Usage& broker) : loop_(loop), memory_(limit, &broker) {
+    Queue(Loop& loop, queuecore::Group& group) : loop_(loop), group_(group) {
         std::random_device random;
         for (auto& byte : secret_.bytes) byte = static_cast<std::uint8_t>(random());
-        cursor_.on_ready([this] { loop_.post([this] { dispatch(); }); });
+        qc_queue_options options{};
+        options.limit_bytes = limit;
+        id_ = group_.add_queue(*this, options);
+        memory_ = group_.usage(id_);
         loop_.sql("DELETE FROM messages WHERE body IS NULL AND time < unixepoch() - ?", {to_string(window / second)});
         loop_.sql("SELECT sequence, id, unixepoch() - time, body IS NULL FROM messages ORDER BY 1", {}, [this](const Rows& rows) {
             for (const Row& row : rows) {
@@ -120,48 +125,60 @@ class Queue : queuecore::Store {
                 const auto put = history_.readmit(key(row[1]), 0, now() - std::stoll(row[2]) * second, now());
                 if (row[3] == "1") history_.erase(put.entry);
             }
-            cursor_.open(1, last_);
+            group_.open(id_, 1, last_);
         });
     }
+    ~Queue() override { group_.remove_queue(id_); }
 
     // Confirm a duplicate to its producer only when the open writes have finished: that of the original may still fail.
     Answer publish(const std::string& id, const std::string& text) {
         if (text.size() > limit) throw std::length_error("the message is larger than its queue's limit");
         if (history_.insert(key(id), 0, now()).is_duplicate()) return duplicate;
-        if (auto room = memory_.try_acquire(text.size())) {
+        if (auto room = memory_->try_acquire(text.size())) {
             write(id, text, std::move(room));
             return accepted;
         }
         loop_.begin();
-        memory_.reserve_async(text.size(), [this, id, text](qc_status status) { // on any thread
+        memory_->reserve_async(text.size(), [this, id, text](qc_status status) { // on any thread
             loop_.finish([this, id, text, status] {
-                if (status == QC_OK) write(id, text, memory_.adopt(text.size()));
+                if (status == QC_OK) write(id, text, memory_->adopt(text.size()));
                 else history_.forget_key(key(id));
             });
         });
         return waits_for_memory;
     }
 
-    void on_timer() {
-        memory_.tick();
-        // A request that waits does not fail, and no consumer will free the cache for it.
-        if (credit_ == 0 && memory_.stats().waiting > 0) cursor_.evict(limit / 4);
-        history_.gc(now(), 1000);
-    }
+    void on_timer() { history_.gc(now(), 1000); }
 
-    void consume(std::size_t credit, std::function<void(const std::string& id, const std::string& text)> consumer) {
+    void attach_consumer(std::size_t credit, std::function<void(const std::string& id, const std::string& text)> consumer) {
         credit_ = credit;
         consumer_ = std::move(consumer);
         dispatch();
     }
+    void detach_consumer() {
+        credit_ = 0;
+        group_.consumers_left(id_);
+    }
+    void dispatch() {
+        std::array<qc_message, 50> messages{};
+        const std::size_t count = group_.pull(id_, messages.data(), std::min(credit_, messages.size()));
+        credit_ -= count;
+        for (std::size_t i = 0; i < count; ++i) {
+            const std::unique_ptr<Body> body(reinterpret_cast<Body*>(messages[i].user));
+            consumer_(body->id, body->text); // acknowledges at once
+            group_.ack(id_, messages[i].sequence);
+            history_.erase(history_.find(key(body->id), now()).entry);
+            loop_.sql("UPDATE messages SET body = NULL WHERE sequence = ?", {to_string(messages[i].sequence)});
+        }
+    }
 
-    // Later messages stay: their writes are still open when the cursor is cleared.
+    // Later messages stay: their writes are still open when the queue is cleared.
     void purge() {
-        loop_.sql("UPDATE messages SET body = NULL", {}, [this](const Rows&) { cursor_.clear(); });
+        loop_.sql("UPDATE messages SET body = NULL", {}, [this](const Rows&) { group_.clear(id_); });
         purge_history(0);
     }
     qc_history_stats stats() const { return history_.stats(); }
-    std::uint64_t reads() const { return cursor_.stats().fetches; }
+    std::uint64_t reads() const { return group_.queue_stats(id_).fetches; }
 
   private:
     static constexpr std::int64_t second = 1'000'000'000, window = 300 * second;
@@ -172,33 +189,19 @@ class Queue : queuecore::Store {
 
     void write(const std::string& id, const std::string& text, queuecore::Reservation room) {
         const qc_message message = load(++last_, id, text);
-        if (!cursor_.push_reserved(message, room, /*is_open=*/true)) discard(message);
-        // What the cursor has not taken over counts until it is written. So a slow disk slows the producers down.
+        if (!group_.push_reserved(id_, message, room, /*is_open=*/true)) discard(message);
+        // What the group has not taken over counts until it is written. So a slow disk slows the producers down.
         const std::uint64_t bytes = room.detach();
         const auto written = [this, sequence = last_, bytes](const Rows&) {
-            memory_.decrease(bytes);
-            cursor_.committed(sequence); // now confirm it to the producer
-            dispatch(); // before more commits pile up beyond the high-water mark
+            memory_->decrease(bytes);
+            group_.committed(id_, sequence); // now confirm it to the producer
         };
         const auto failed = [this, id, sequence = last_, bytes] {
-            memory_.decrease(bytes);
-            cursor_.aborted(sequence);
+            memory_->decrease(bytes);
+            group_.aborted(id_, sequence);
             history_.forget_key(key(id)); // not forget(): a purge may have erased the entry
         };
         loop_.sql("INSERT INTO messages VALUES (?, ?, ?, unixepoch())", {to_string(last_), id, text}, written, failed);
-    }
-    void dispatch() {
-        std::array<qc_message, 50> messages{};
-        const std::size_t count = cursor_.pull(messages.data(), std::min(credit_, messages.size()));
-        credit_ -= count;
-        for (std::size_t i = 0; i < count; ++i) {
-            const std::unique_ptr<Body> body(reinterpret_cast<Body*>(messages[i].user));
-            consumer_(body->id, body->text); // acknowledges at once
-            cursor_.ack(messages[i].sequence);
-            history_.erase(history_.find(key(body->id), now()).entry);
-            loop_.sql("UPDATE messages SET body = NULL WHERE sequence = ?", {to_string(messages[i].sequence)});
-        }
-        if (count > 0) loop_.post([this] { dispatch(); }); // otherwise on_ready does
     }
     void purge_history(std::uint64_t position) {
         if (history_.purge(position, 1000)) loop_.post([this, position] { purge_history(position); });
@@ -214,7 +217,7 @@ class Queue : queuecore::Store {
                   {to_string(first), to_string(last), to_string(max_messages), to_string(max_bytes)}, [this](const Rows& rows) {
                       std::vector<qc_message> page;
                       for (const Row& row : rows) page.push_back(load(std::stoull(row[0]), row[1], row[2]));
-                      cursor_.fetched(page.data(), page.size());
+                      group_.fetched(id_, page.data(), page.size());
                   });
         return QC_FETCH_STARTED;
     }
@@ -226,21 +229,31 @@ class Queue : queuecore::Store {
     static std::int64_t now() { return std::chrono::nanoseconds(steady_clock::now().time_since_epoch()).count(); }
 
     Loop& loop_;
+    queuecore::Group& group_;
+    qc_queue_id id_ = 0;
     qc_key secret_{};
     std::uint64_t last_ = 0;
     std::size_t credit_ = 0;
     std::function<void(const std::string&, const std::string&)> consumer_;
     queuecore::History<std::uint64_t> history_{window};
-    queuecore::Usage memory_;
-    queuecore::Cursor cursor_{memory_, *this};
+    std::shared_ptr<queuecore::Usage> memory_;
 };
 
 int main() {
     Loop loop;
     loop.sql("CREATE TABLE messages (sequence INTEGER PRIMARY KEY, id TEXT, body TEXT CHECK (body != 'bad'), time INTEGER)", {});
     const queuecore::Usage broker(1'000'000);
-    std::optional<Queue> queue(std::in_place, loop, broker);
-    const auto run = [&] { loop.run_until_idle([&] { queue->on_timer(); }); };
+    queuecore::Group group(broker); // for all queues of this loop
+    group.on_signal([&] { loop.post([] {}); });
+    std::optional<Queue> queue(std::in_place, loop, group);
+    const auto on_timer = [&] {
+        group.tick();
+        queue->on_timer();
+    };
+    const auto dispatch = [&] {
+        while (const auto ready = group.next_ready()) static_cast<Queue*>(ready.store)->dispatch();
+    };
+    const auto run = [&] { loop.run_until_idle(on_timer, dispatch); };
     const auto send = [&](int first, int last, std::size_t size = 1000) {
         run();
         for (int id = first; id <= last; ++id) {
@@ -251,9 +264,9 @@ int main() {
     };
     const auto receive = [&](std::size_t credit, const Task& meanwhile) {
         Row ids;
-        queue->consume(credit, [&](const std::string& id, const std::string&) { ids.push_back(id); });
+        queue->attach_consumer(credit, [&](const std::string& id, const std::string&) { ids.push_back(id); });
         meanwhile();
-        queue->consume(0, nullptr); // the consumer leaves
+        queue->detach_consumer();
         const qc_history_stats stats = queue->stats();
         std::cout << "received " << ids.front() << " to " << ids.back() << "; " << stats.live << " left, " << stats.duplicates
                   << " duplicates\n";
@@ -262,7 +275,7 @@ int main() {
     std::cout << queue->reads() << " reads while the consumer keeps up\n";
     send(501, 999);
     send(1000, 1000, 40'000); // needs the room of the cache
-    queue.emplace(loop, broker); // a restart: only the database remains
+    queue.emplace(loop, group); // a restart: only the database remains
     send(1, 1010);
     receive(300, run);
     queue->publish("1011", "bad"); // its write fails after the purge

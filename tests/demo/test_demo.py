@@ -42,6 +42,10 @@ class DemoTest(unittest.TestCase):
         self.assertIn(f"**{ids['queuecore']} million IDs** in memory instead of {ids['batches of 1,000']}", README.read_text())
         reads = {name: row["reads"] for name, row in results["cursor"]["tables"]["backlog"].items()}
         self.assertIn(f"**{reads['queuecore']:,} reads** instead of {reads['what an ack has freed']:,}", README.read_text())
+        pages, bare, group = results["cursor"]["tables"]["many_queues"].values()
+        self.assertEqual([row["delivered"] for row in (pages, bare, group)], [96_000] * 3)
+        self.assertEqual((group["single_reads"], group["round_trips"]), (0, 5))  # 96 messages in windows of 20
+        self.assertTrue(bare["single_reads"] > 0 and min(pages["round_trips"], bare["round_trips"]) > 5)
 
     def test_batches_of_1000_fall_behind_only_if_more_messages_wait(self) -> None:
         # 10,000 a second: a stall of 0.4 s leaves 4,000 messages between two batches, so 3 of 4 IDs stay, from the cleanup at 20 s on.
