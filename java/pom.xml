@@ -8,7 +8,6 @@
   <packaging>pom</packaging>
   <name>queuecore for Java</name>
   <description>The common settings of the Java modules</description>
-  <url>https://example.invalid/queuecore</url>
   <licenses>
     <license>
       <name>Apache-2.0</name>
@@ -20,10 +19,6 @@
       <name>The queuecore developers</name>
     </developer>
   </developers>
-  <scm>
-    <url>https://example.invalid/queuecore</url>
-    <connection>scm:git:https://example.invalid/queuecore.git</connection>
-  </scm>
 
   <modules>
     <module>queuecore</module>

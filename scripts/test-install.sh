@@ -19,7 +19,7 @@ mkdir -p "$sources"
 tar -c --exclude={.git,target,./build,./dist} --exclude-caches-all . | tar -x --no-same-owner -C "$sources"
 git -C "$sources" init --quiet --initial-branch=main
 git -C "$sources" add .
-git -C "$sources" -c user.name=test -c user.email=test@example.invalid -c commit.gpgsign=false commit --quiet -m Sources
+git -C "$sources" -c user.name=test -c user.email= -c commit.gpgsign=false commit --quiet -m Sources
 
 # Makes the next two builds quicker.
 export CARGO_PROFILE_RELEASE_OPT_LEVEL=0

@@ -10,7 +10,6 @@
   <artifactId>queuecore-activemq</artifactId>
   <name>queuecore for ActiveMQ</name>
   <description>A Java agent that lets ActiveMQ Classic count its memory without lock contention, and cures its stuck queues</description>
-  <url>https://example.invalid/queuecore</url>
 
   <properties>
     <agent>${project.build.directory}/${project.build.finalName}.jar</agent>

@@ -10,7 +10,6 @@
   <artifactId>queuecore</artifactId>
   <name>queuecore</name>
   <description>Counts memory against a limit, for any number of threads without contention</description>
-  <url>https://example.invalid/queuecore</url>
 
   <properties>
     <!-- For the JVM of the tests. scripts/test-newest-java.sh sets it. -->
