@@ -4,6 +4,10 @@ file(STRINGS Cargo.toml version REGEX "^version = " LIMIT_COUNT 1)
 string(REGEX MATCH "[0-9.]+" version "${version}")
 project(queuecore VERSION ${version} LANGUAGES NONE)
 
+if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
+  message(FATAL_ERROR "queuecore's C and C++ library supports only Linux, not ${CMAKE_SYSTEM_NAME}. "
+                      "See \"Platforms\" in its docs/packages.md.")
+endif()
 if(CMAKE_CROSSCOMPILING AND NOT CMAKE_SYSTEM_PROCESSOR STREQUAL CMAKE_HOST_SYSTEM_PROCESSOR)
   message(FATAL_ERROR "This builds queuecore for ${CMAKE_HOST_SYSTEM_PROCESSOR} only. "
                       "For ${CMAKE_SYSTEM_PROCESSOR}, use find_package with an archive of `make dist`.")

@@ -25,7 +25,7 @@ demo: build-demo ## Replay the three incidents; writes target/demo/index.html. A
 
 test: test-rust test-cpp test-trace test-java ## Run the quick tests
 
-test-slow: test-docs test-demo test-group test-loom test-portable test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
+test-slow: test-docs test-demo test-group test-loom test-portable test-platforms test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
 
 ##@ Build
 .PHONY: build build-demo header install clean deps
@@ -53,12 +53,16 @@ deps: ## Install the Debian packages for all targets. The targets install what t
 	@scripts/install-deps.sh cpp demo java bench lint valgrind compat install
 
 ##@ Single test suites
-.PHONY: test-portable test-java-slow test-rust test-loom test-cpp test-trace test-group test-sanitizers test-docs test-demo test-java test-compat test-install
+.PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-sanitizers test-docs test-demo test-java test-compat test-install
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
 	@cargo test --locked --quiet --features async
 
 test-portable: ## The same without the calls of Linux, as on other systems
 	@RUSTFLAGS="--cfg portable" CARGO_TARGET_DIR=$(target)/portable cargo test --locked --quiet --features async --tests
+
+test-platforms: ## What Linux can check of macOS and Windows: the crate compiles, CMake stops, Java's portable library works
+	@scripts/install-deps.sh cpp java
+	@scripts/test-platforms.sh
 
 test-loom: ## Models of src/usage, src/cursor and src/group, in every order of their threads with few preemptions
 	@RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR=$(target)/loom cargo test --lib --locked --quiet loom

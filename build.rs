@@ -2,7 +2,6 @@
 
 use std::env;
 use std::error::Error;
-use std::path::Path;
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
@@ -11,8 +10,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     name_library()
 }
 
-/// Programs record the soname when they link, and look for a file of that name when they start. So there is also a link
-/// of that name beside the library, for programs that run in the build tree.
+/// Programs record the soname when they link, and look for a file of that name when they start.
 fn name_library() -> Result<(), Box<dyn Error>> {
     if env::var("CARGO_CFG_TARGET_OS")? != "linux" {
         println!("cargo::rustc-cfg=portable");
@@ -23,9 +21,18 @@ fn name_library() -> Result<(), Box<dyn Error>> {
     let soname = format!("libqueuecore.so.{}", if major == "0" { format!("0.{minor}") } else { major });
     // Not `rustc-cdylib-link-arg`: cargo also passes that to each shared library that depends on this crate.
     println!("cargo::rustc-link-arg=-Wl,-soname,{soname}");
+    // In a build script, `cfg` is about the host, which may build for Linux without being able to run the result.
+    #[cfg(unix)]
+    link_soname(&soname)?;
+    Ok(())
+}
+
+/// Puts a link of that name beside the library, for programs that run in the build tree.
+#[cfg(unix)]
+fn link_soname(soname: &str) -> Result<(), Box<dyn Error>> {
     // OUT_DIR is <profile folder>/build/<package>/out.
     let out = env::var("OUT_DIR")?;
-    if let Some(profile) = Path::new(&out).ancestors().nth(3) {
+    if let Some(profile) = std::path::Path::new(&out).ancestors().nth(3) {
         let link = profile.join(soname);
         if link.symlink_metadata().is_err() {
             std::os::unix::fs::symlink("libqueuecore.so", link)?;

@@ -6,6 +6,12 @@
 #   queuecore_BLAZINGMQ_BACKLOG_DIR   the backlog header
 # It works in an installed tree, and in a checkout after `make build` with -Dqueuecore_DIR=<checkout>/cmake.
 
+if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
+  set(queuecore_FOUND FALSE)
+  set(queuecore_NOT_FOUND_MESSAGE "queuecore's C and C++ library supports only Linux, not ${CMAKE_SYSTEM_NAME}.")
+  return()
+endif()
+
 include(CMakeFindDependencyMacro)
 find_dependency(Threads)
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034 # the scripts that read this file use the variables
-# What the tests of packages and of old programs share. They read it at the top of the repository.
+# What the scripts for packages, platforms and old programs share. They read it at the top of the repository.
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 
@@ -13,6 +13,9 @@ quietly() {
     local output
     output=$("$@" 2>&1) || { printf '%s\n' "$*" "$output" >&2 && return 1; }
 }
+
+# add_rust_target TRIPLE: installs Rust's standard library for it, if that is missing.
+add_rust_target() { [[ -d $(rustc --print target-libdir --target "$1") ]] || quietly rustup target add "$1"; }
 
 soname() { readelf --dynamic "$1" | sed -n 's/.*(SONAME).*\[\(.*\)\]/\1/p'; }
 
