@@ -23,13 +23,20 @@ final class Native {
 
     static {
         NativeLibrary.load();
+    }
+
+    private Native() {
+    }
+
+    /**
+     * Throws unless the library fits this jar. Call {@link NativeLibrary#load} first. Neither may fail in a class initializer:
+     * each later use of the class would be a {@code NoClassDefFoundError} that does not say why.
+     */
+    static void checkVersion() {
         if (layout(Slots.Layout.VERSION) != LAYOUT_VERSION || version() < OLDEST_LIBRARY) {
             throw new UnsatisfiedLinkError("queuecore " + NativeLibrary.version() + " does not fit this jar. Use the library of the"
                     + " same version");
         }
-    }
-
-    private Native() {
     }
 
     static native int version();

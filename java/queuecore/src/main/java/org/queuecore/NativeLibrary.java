@@ -5,7 +5,9 @@ import java.io.InputStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
-import java.util.Locale;
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Collectors;
 
 /**
  * The native library. It is the first of these:
@@ -15,6 +17,8 @@ import java.util.Locale;
  * <li>the one in the jar, which is copied to {@code java.io.tmpdir} and deleted as soon as it is loaded
  * <li>{@code libqueuecore_jni.so} in {@code java.library.path}, if the jar has none for this platform
  * </ol>
+ *
+ * <p>The released jar has libraries for x86-64 and aarch64: for Linux with glibc or musl and, for development, for macOS.
  */
 public final class NativeLibrary {
     private static volatile String source;
@@ -43,7 +47,7 @@ public final class NativeLibrary {
     /**
      * Loads the library, unless it is loaded.
      *
-     * @throws UnsatisfiedLinkError if it is missing, or does not work on this system
+     * @throws UnsatisfiedLinkError if it is missing, or does not work on this system; each call tries again
      */
     public static void load() {
         FirstAttempt.once();
@@ -57,22 +61,35 @@ public final class NativeLibrary {
             return;
         }
         String file = System.getProperty("queuecore.library");
-        String resource = "/native/" + platform() + "/" + System.mapLibraryName("queuecore_jni");
         if (file != null) {
             System.load(Path.of(file).toAbsolutePath().toString());
             source = file;
-        } else if (NativeLibrary.class.getResource(resource) != null) {
-            loadResource(resource);
-            source = "jar:" + resource;
-        } else {
-            System.loadLibrary("queuecore_jni");
-            source = "java.library.path";
+            return;
+        }
+        List<String> platforms = Platform.current();
+        Optional<String> resource = platforms.stream().filter(NativeLibrary::isInJar).findFirst().map(NativeLibrary::resource);
+        try {
+            if (resource.isPresent()) {
+                loadResource(resource.get());
+                source = "jar:" + resource.get();
+            } else {
+                System.loadLibrary("queuecore_jni");
+                source = "java.library.path";
+            }
+        } catch (UnsatisfiedLinkError e) {
+            String packed = Platform.RELEASED.stream().filter(NativeLibrary::isInJar).collect(Collectors.joining(", "));
+            throw (Error) new UnsatisfiedLinkError("queuecore cannot load a native library for " + platforms.get(0)
+                    + ". This jar supports " + (packed.isEmpty() ? "none of " + Platform.RELEASED : packed)
+                    + ". Cause: " + e.getMessage()).initCause(e);
         }
     }
 
-    private static String platform() {
-        String architecture = System.getProperty("os.arch").replace("amd64", "x86_64");
-        return System.getProperty("os.name").toLowerCase(Locale.ROOT).replace(' ', '-') + "-" + architecture;
+    private static String resource(String platform) {
+        return "/native/" + platform + "/" + Platform.libraryFile(platform);
+    }
+
+    private static boolean isInJar(String platform) {
+        return NativeLibrary.class.getResource(resource(platform)) != null;
     }
 
     private static void loadResource(String resource) {
@@ -95,8 +112,10 @@ public final class NativeLibrary {
      * Returns the version of the library.
      *
      * @return for example "0.2.4"
+     * @throws UnsatisfiedLinkError as {@link #load} does
      */
     public static String version() {
+        load();
         int version = Native.version();
         return (version >> 16) + "." + (version >> 8 & 0xff) + "." + (version & 0xff);
     }

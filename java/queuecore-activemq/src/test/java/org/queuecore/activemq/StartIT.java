@@ -131,6 +131,13 @@ class StartIT {
     }
 
     @Test
+    void thePlatformIsNotSupported() throws Exception {
+        String output = start(AGENT, "-Dos.arch=riscv64", "-Dqueuecore.paging=consumers");
+        assertContains(NOT_ACTIVE, output);
+        assertContains("riscv64. This jar supports linux-", output);
+    }
+
+    @Test
     void anotherAgentHasLoadedTheClasses() throws Exception {
         Path jar = folder.resolve("other.jar");
         Manifest manifest = new Manifest();

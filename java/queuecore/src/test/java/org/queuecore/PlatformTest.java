@@ -1,0 +1,121 @@
+package org.queuecore;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.queuecore.SeparateJvm.expect;
+
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Arrays;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Which native library is chosen, and what a program sees if there is none. */
+class PlatformTest {
+    private static final List<String> GLIBC = List.of("linux-x86_64");
+    private static final List<String> MUSL = List.of("linux-musl-x86_64", "linux-x86_64");
+
+    @TempDir
+    private Path folder;
+
+    /** The headers of an ELF program. The path of its loader is far from the start, as after patchelf. */
+    private static byte[] programWith(String loader) {
+        byte[] path = (loader + "\0").getBytes(StandardCharsets.US_ASCII);
+        int table = 64;
+        int second = table + 56;
+        int pathOffset = 10_000;
+        ByteBuffer file = ByteBuffer.allocate(pathOffset + path.length).order(ByteOrder.LITTLE_ENDIAN);
+        file.put(new byte[] {0x7f, 'E', 'L', 'F', 2, 1}).putLong(32, table).putShort(56, (short) 2);
+        file.putInt(table, 6); // PT_PHDR
+        file.putInt(second, 3).putLong(second + 8, pathOffset).putLong(second + 32, path.length); // PT_INTERP
+        return file.position(pathOffset).put(path).array();
+    }
+
+    private List<String> platformsOf(byte[] program) throws IOException {
+        return Platform.of("Linux", "amd64", Files.write(folder.resolve("java"), program).toString());
+    }
+
+    @Test
+    void theLoaderOfTheProgramDecides() throws IOException {
+        assertEquals(MUSL, platformsOf(programWith("/lib/ld-musl-x86_64.so.1")));
+        assertEquals(GLIBC, platformsOf(programWith("/lib64/ld-linux-x86-64.so.2")));
+        assertEquals(GLIBC, platformsOf(programWith("/opt/musl/ld-linux-x86-64.so.2")));
+    }
+
+    @Test
+    void aProgramThatCannotBeReadCountsAsGlibc() throws IOException {
+        assertEquals(GLIBC, Platform.of("Linux", "amd64", folder.resolve("missing").toString()));
+        assertEquals(GLIBC, platformsOf("#!/lib/ld-musl-x86_64.so.1".getBytes(StandardCharsets.US_ASCII)));
+        for (int length : new int[] {0, 40, 130, 10_010}) {
+            assertEquals(GLIBC, platformsOf(Arrays.copyOf(programWith("/lib/ld-musl-x86_64.so.1"), length)));
+        }
+    }
+
+    @Test
+    void anInterruptedThreadGetsTheSameAnswer() throws IOException {
+        String program = Files.write(folder.resolve("java"), programWith("/lib/ld-musl-x86_64.so.1")).toString();
+        Thread.currentThread().interrupt();
+        try {
+            assertEquals(MUSL, Platform.of("Linux", "amd64", program));
+        } finally {
+            Thread.interrupted();
+        }
+    }
+
+    @Test
+    void macOsHasTheNamesOfTheReleasedJar() {
+        assertEquals(List.of("mac-os-x-aarch64"), Platform.of("Mac OS X", "aarch64", ""));
+        assertEquals(List.of("mac-os-x-x86_64"), Platform.of("Mac OS X", "x86_64", ""));
+        assertEquals("libqueuecore_jni.dylib", Platform.libraryFile("mac-os-x-aarch64"));
+    }
+
+    @Test
+    void eachUseOnAnotherPlatformSaysWhy() throws Exception {
+        SeparateJvm.run(OnWindows.class);
+    }
+
+    @Test
+    void eachUseOfAMissingFileSaysWhy() throws Exception {
+        SeparateJvm.run(WithMissingFile.class, "-Dqueuecore.library=/missing.so");
+    }
+
+    static final class OnWindows {
+        public static void main(String[] arguments) {
+            // Not as an option, so that the JDK has set up its file system with the true name.
+            Path.of("");
+            System.setProperty("os.name", "Windows 11");
+            System.setProperty("os.arch", "amd64");
+            Failure.expectInEachUse("for windows-11-x86_64. This jar supports linux-");
+        }
+    }
+
+    static final class WithMissingFile {
+        public static void main(String[] arguments) {
+            Failure.expectInEachUse("/missing.so");
+            // The failures have broken no class.
+            System.clearProperty("queuecore.library");
+            expect(100L, new UsageTracker(100).limit());
+        }
+    }
+
+    private static final class Failure {
+        static void expectInEachUse(String text) {
+            List<Runnable> uses = List.of(() -> new UsageTracker(1), () -> new UsageTracker(1, null), NativeLibrary::version,
+                    NativeLibrary::load, () -> new UsageTracker(1));
+            for (Runnable use : uses) {
+                try {
+                    use.run();
+                    throw new AssertionError("no error");
+                } catch (UnsatisfiedLinkError e) {
+                    if (!e.getMessage().contains(text)) {
+                        throw e;
+                    }
+                }
+            }
+        }
+    }
+}
