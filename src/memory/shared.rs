@@ -11,6 +11,8 @@ use std::ops::Deref;
 use std::ptr::NonNull;
 
 /// A reference-counted pointer like `std::sync::Arc`, but a full heap is an error and does not end the process.
+///
+/// Most methods on this page are those of a tracker. [`Usage`](crate::usage::Usage) lists them by task.
 pub struct Shared<T>(NonNull<Counted<T>>, PhantomData<Counted<T>>);
 
 /// Keeps a value alive like a [`Shared`], but does not prevent its last call. The value itself may own such a pointer, if that
