@@ -10,6 +10,7 @@
 #error "queuecore.hpp needs C++17"
 #endif
 
+#include "queuecore/chrono_history.hpp"
 #include "queuecore/cursor.hpp"
 #include "queuecore/group.hpp"
 #include "queuecore/history.hpp"

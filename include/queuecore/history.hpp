@@ -18,7 +18,17 @@ inline qc_key key_from_bytes(std::string_view id, const qc_key& secret) {
     return key;
 }
 
-// A map of live messages, each with a value of type V, that remembers erased ones for a time window.
+namespace detail {
+
+// What is negative or no number stays invalid, and what is too long does not overflow.
+inline std::int64_t window_nanoseconds(std::chrono::duration<long double, std::nano> window) noexcept {
+    return static_cast<std::int64_t>(window.count() >= 0 ? std::min(window.count(), 9e18L) : -1);
+}
+
+} // namespace detail
+
+// A map of live messages, each with a value of type V, that remembers erased ones for a time window. Times are nanoseconds;
+// ChronoHistory also takes time points and durations.
 //
 // V is any type that can be moved. Small trivial types are stored in the history itself, others with `new`: the
 // allocator of the options and the statistics do not see these. Their destructors must not use the history.
@@ -58,7 +68,7 @@ class History {
     // The same with any duration: History<V> history{5min}.
     template <typename Rep, typename Period>
     explicit History(std::chrono::duration<Rep, Period> window, qc_history_options options = {})
-        : History(nanoseconds(window), options) {}
+        : History(detail::window_nanoseconds(window), options) {}
     History(History&&) noexcept = default;
     History& operator=(History&& other) noexcept {
         // The old values go last: one of them may own `other`.
@@ -235,11 +245,6 @@ class History {
     qc_history* c_ptr() const noexcept { return history_.get(); }
 
   private:
-    // What is negative or no number stays invalid, and what is too long does not overflow.
-    static std::int64_t nanoseconds(std::chrono::duration<long double, std::nano> window) noexcept {
-        return static_cast<std::int64_t>(window.count() >= 0 ? std::min(window.count(), 9e18L) : -1);
-    }
-
     // A value as the history stores it: the value itself, or its address.
     struct Stored {
         std::uint64_t bits = 0;

@@ -113,6 +113,8 @@ class Usage {
     void tick() { detail::check(qc_usage_tick(usage_.get())); }
 
     std::int64_t bytes() const noexcept { return qc_usage_bytes(usage_.get()); }
+    // 0 if there is none. It takes the tracker's lock, as stats() does.
+    std::uint64_t limit() const { return stats().limit_bytes; }
     int percent() const noexcept { return qc_usage_percent(usage_.get()); }
     // Whether this tracker, its parents aside, is below a percentage of its limit. Scales better than percent().
     bool is_below(int percent) const noexcept { return qc_usage_is_below(usage_.get(), percent) != 0; }

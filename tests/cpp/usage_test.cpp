@@ -88,6 +88,13 @@ bool is_misuse(Call call) {
     return false;
 }
 
+void the_limit_can_be_read() {
+    Usage broker(100);
+    CHECK(broker.limit() == 100 && Usage(0, &broker).limit() == 0);
+    broker.set_limit(1ULL << 40);
+    CHECK(broker.limit() == 1ULL << 40);
+}
+
 void wrong_use_is_an_exception() {
     Usage moved(100);
     const Usage usage = std::move(moved);
@@ -105,6 +112,7 @@ int main() {
     waits_end_with_a_value();
     requests_are_answered_once_or_cancelled();
     the_listener_gets_the_last_percentage();
+    the_limit_can_be_read();
     wrong_use_is_an_exception();
     return 0;
 }
