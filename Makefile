@@ -206,11 +206,12 @@ bench-deps:
 
 ##@ Packages
 .PHONY: dist test-dist
-dist: ## Write archives, Debian packages, a Conan recipe and Java artifacts to dist/
+dist: ## Write archives, Debian packages, a Conan recipe, Java artifacts and their SHA-256 sums to dist/
 	@scripts/dist.sh
 
 test-dist: ## Install each package of dist/ into an empty place, and use it there
 	@scripts/test-dist.sh
+	@scripts/test-dist-platforms.sh
 
 ##@ Change the code
 .PHONY: lint fmt

@@ -17,6 +17,15 @@ quietly() {
 # add_rust_target TRIPLE: installs Rust's standard library for it, if that is missing.
 add_rust_target() { [[ -d $(rustc --print target-libdir --target "$1") ]] || quietly rustup target add "$1"; }
 
+# use_zig: puts the compiler and linker for other platforms on the PATH, and installs them if they are missing.
+use_zig() {
+    export PATH=$target/tools/bin:$PATH
+    if ! command -v cargo-zigbuild >/dev/null; then
+        python3 -m venv "$target/tools"
+        "$target/tools/bin/pip" install --quiet cargo-zigbuild ziglang
+    fi
+}
+
 soname() { readelf --dynamic "$1" | sed -n 's/.*(SONAME).*\[\(.*\)\]/\1/p'; }
 
 # page_lines HEADING LANGUAGE [FOLDER]: prints a code block of docs/packages.md, with the folder for /path/to/queuecore.
@@ -57,11 +66,12 @@ build_and_run() {
 # A program can be linked with the plugin, so it needs no function that this glibc lacks.
 check_static_library() {
     "${CROSS_COMPILE:-}gcc" -shared -Wl,--no-undefined,--whole-archive "$1" -Wl,--no-whole-archive -lpthread -ldl -lm -o "$1.plugin"
-    diff <(grep -oP '\bqc_\w+(?=\()' tests/abi.txt | sort -u) <(exports "$1.plugin")
+    diff <(c_functions) <(exports "$1.plugin")
     "${CROSS_COMPILE:-}gcc" -Iinclude docs/examples/usage.c "$1.plugin" -pthread -o "$1.program"
     rm "$1.plugin" "$1.program"
 }
 
+c_functions() { grep -oP '\bqc_\w+(?=\()' tests/abi.txt | sort -u; }
 exports() { "${CROSS_COMPILE:-}nm" --dynamic --defined-only "$1" | awk '{ print $3 }' | sort; }
 
 # check_installed PREFIX FOLDER: uses an installed library as the page says, in a new project in the folder.

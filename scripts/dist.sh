@@ -1,19 +1,21 @@
 #!/usr/bin/env bash
-# Writes the packages to dist/: archives and Debian packages for x86-64 and aarch64 Linux, a Conan recipe, Java artifacts.
+# Writes the packages to dist/: archives, Debian packages, a Conan recipe, Java artifacts, and their SHA-256 sums.
+# docs/packages.md lists the platforms. MAINTAINER is the contact in the Debian packages: a name, then an address in <>.
 #
-# The libraries are linked for glibc 2.28, so they run on RHEL 8, Debian 10 and everything later.
+# The libraries for glibc are linked for version 2.28, so they run on RHEL 8, Debian 10 and everything later.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+source scripts/common.sh
 series=${version%.*}
-target=${CARGO_TARGET_DIR:-$PWD/target}
 stage=$target/dist
+# Debian's format requires an address.
+maintainer=${MAINTAINER:-The queuecore developers <queuecore@example.invalid>}
 
 cat <<NOTICE
 This downloads what is missing of:
   from Debian         a JDK, Maven, python3-venv, and binutils for x86-64 and aarch64
-  from PyPI           cargo-zigbuild and ziglang, a linker for old glibc versions (400 MB in $target/tools)
-  with rustup         Rust's standard library for x86-64 and aarch64
+  from PyPI           cargo-zigbuild and ziglang, a linker for other platforms (400 MB in $target/tools)
+  with rustup         Rust's standard library for glibc, musl and macOS, on x86-64 and aarch64
   from crates.io      the crates in Cargo.lock
   from Maven Central  Maven's plugins, and the dependencies of the jars
 NOTICE
@@ -21,12 +23,7 @@ scripts/install-deps.sh java dist
 rm -rf dist "$stage"
 mkdir -p dist "$stage"
 
-# The linker for old glibc versions and other processors.
-export PATH=$target/tools/bin:$PATH
-if ! command -v cargo-zigbuild >/dev/null; then
-    python3 -m venv "$target/tools"
-    "$target/tools/bin/pip" install --quiet cargo-zigbuild ziglang
-fi
+use_zig
 scripts/notices.py queuecore >"$stage/THIRD-PARTY"
 
 # deb NAME ARCHITECTURE DESCRIPTION DEPENDENCIES: builds a Debian package from the folder $stage/NAME.
@@ -39,7 +36,7 @@ deb() {
 Package: $name
 Version: $version
 Architecture: $architecture
-Maintainer: The queuecore developers <queuecore@example.invalid>
+Maintainer: $maintainer
 Section: libs
 Priority: optional
 Depends: $4
@@ -51,22 +48,44 @@ CONTROL
     rm -r "$root"
 }
 
-for machine in x86_64 aarch64; do
-    triple=$machine-unknown-linux-gnu
-    echo "Building for $machine"
-    [[ -d $(rustc --print target-libdir --target $triple) ]] || rustup target add $triple
-    CARGO_PROFILE_RELEASE_STRIP=symbols cargo zigbuild --release --locked --quiet -p queuecore-jni --target $triple.2.28 \
+# build_jni PLATFORM TRIPLE [GLIBC VERSION]: adds a library for the jars. Platform.java has the names of the platforms.
+build_jni() {
+    local file=libqueuecore_jni.so
+    [[ $2 != *-darwin ]] || file=libqueuecore_jni.dylib
+    echo "Building for $1"
+    add_rust_target "$2"
+    CARGO_PROFILE_RELEASE_STRIP=symbols cargo zigbuild --release --locked --quiet -p queuecore-jni --target "$2${3:+.$3}" \
         --target-dir "$target/jni"
-    install -D -t "$stage/java/native/linux-$machine" "$target/jni/$triple/release/libqueuecore_jni.so"
-    CARGO_PROFILE_RELEASE_STRIP=debuginfo cargo zigbuild --release --locked --quiet -p queuecore --target $triple.2.28
-    built=$target/$triple/release
-    CROSS_COMPILE=$machine-linux-gnu- scripts/hide-symbols.sh "$built/libqueuecore.a"
+    install -D -t "$stage/java/native/$1" "$target/jni/$2/release/$file"
+}
 
-    archive=queuecore-$version-linux-$machine
+# build_linux PLATFORM TRIPLE [GLIBC VERSION]: the same, and writes the archive of the C library.
+build_linux() {
+    local archive=queuecore-$version-$1 built=$target/$2/release
+    build_jni "$@"
+    CARGO_PROFILE_RELEASE_STRIP=debuginfo cargo zigbuild --release --locked --quiet -p queuecore --target "$2${3:+.$3}"
+    CROSS_COMPILE=${2%%-*}-linux-gnu- scripts/hide-symbols.sh "$built/libqueuecore.a"
     BUILT=$built PREFIX='' DESTDIR=$stage/$archive scripts/install.sh >/dev/null
     install -Dm 644 -t "$stage/$archive/share/doc/queuecore" LICENSE "$stage/THIRD-PARTY"
     tar -C "$stage" --owner=0 --group=0 -czf "dist/$archive.tar.gz" "$archive"
+}
 
+# build_macos MACHINE: Rust warns that Apple's SDK is missing. Zig has stubs for the system's libraries instead.
+build_macos() {
+    # Zig's linker ignores the list of exports, so without LTO it would export each function of each crate.
+    # And by default, the library's own name would be its path on this machine.
+    MACOSX_DEPLOYMENT_TARGET=11.0 CARGO_PROFILE_RELEASE_LTO=fat \
+        RUSTFLAGS="${RUSTFLAGS:-} -C link-arg=-Wl,-install_name,@rpath/libqueuecore_jni.dylib" \
+        build_jni "mac-os-x-$1" "$1-apple-darwin"
+}
+
+for machine in x86_64 aarch64; do
+    build_linux linux-$machine $machine-unknown-linux-gnu 2.28
+    # By default, Rust links musl statically, and then builds no shared library.
+    RUSTFLAGS="${RUSTFLAGS:-} -C target-feature=-crt-static" build_linux linux-musl-$machine $machine-unknown-linux-musl
+    build_macos $machine
+
+    built=$target/$machine-unknown-linux-gnu/release
     architecture=amd64
     [[ $machine == x86_64 ]] || architecture=arm64
     lib=lib/$machine-linux-gnu
@@ -84,4 +103,8 @@ sed "s/@VERSION@/$version/" scripts/conanfile.py.in >dist/conan/conanfile.py
 echo "Building for Java"
 NATIVE_DIR=$stage/java/native scripts/build-java.sh deploy -DskipTests -Prelease \
     "-DaltDeploymentRepository=dist::default::file://$PWD/dist/maven"
+
+(cd dist && find . -type f -printf '%P\0' | LC_ALL=C sort -z | xargs -0 sha256sum) >"$stage/SHA256SUMS"
+mv "$stage/SHA256SUMS" dist
 ls -1 dist
+[[ -n ${MAINTAINER:-} ]] || echo "The Debian packages have a placeholder as their maintainer. Set MAINTAINER to publish them."

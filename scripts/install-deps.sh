@@ -57,6 +57,7 @@ for part in "$@"; do
     test-dist)
         command -v debootstrap >/dev/null || missing+=(debootstrap)
         command -v aarch64-linux-gnu-g++ >/dev/null || missing+=(g++-aarch64-linux-gnu)
+        command -v llvm-objdump >/dev/null || missing+=(llvm)
         command -v qemu-aarch64-static >/dev/null || missing+=(qemu-user-static)
         ;;
     esac

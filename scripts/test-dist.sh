@@ -29,7 +29,11 @@ check_platform() {
     [[ $(printf '%s\nGLIBC_2.28\n' "$newest" | sort -V | tail -n 1) == GLIBC_2.28 ]]
 }
 
-# --- The libraries in the archives and the jars
+page_script 'Check the sums' | quietly sh
+diff <(cut -c 67- "$dist/SHA256SUMS" | sort) <(find "$dist" -type f -not -name SHA256SUMS -printf '%P\n' | sort)
+pass "SHA256SUMS has the sum of each file"
+
+# --- The libraries for glibc in the archives and the jars
 for machine in x86_64 aarch64; do
     archive=queuecore-$version-linux-$machine
     tar -C "$scratch" -xzf "$dist/$archive.tar.gz"

@@ -115,6 +115,8 @@
                     <exclude>module-info.class</exclude>
                     <exclude>META-INF/MANIFEST.MF</exclude>
                     <exclude>META-INF/maven/**</exclude>
+                    <!-- The libraries for macOS are meant for development, not for brokers. -->
+                    <exclude>native/mac-os-x-*/**</exclude>
                   </excludes>
                 </filter>
               </filters>

@@ -67,7 +67,7 @@ public final class NativeLibrary {
             return;
         }
         List<String> platforms = Platform.current();
-        Optional<String> resource = platforms.stream().filter(NativeLibrary::isInJar).findFirst().map(NativeLibrary::resource);
+        Optional<String> resource = resourceFor(platforms);
         try {
             if (resource.isPresent()) {
                 loadResource(resource.get());
@@ -82,6 +82,11 @@ public final class NativeLibrary {
                     + ". This jar supports " + (packed.isEmpty() ? "none of " + Platform.RELEASED : packed)
                     + ". Cause: " + e.getMessage()).initCause(e);
         }
+    }
+
+    /** Returns the path of the library for the first of these platforms that the jar has one for. */
+    static Optional<String> resourceFor(List<String> platforms) {
+        return platforms.stream().filter(NativeLibrary::isInJar).findFirst().map(NativeLibrary::resource);
     }
 
     private static String resource(String platform) {

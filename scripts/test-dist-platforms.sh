@@ -1,0 +1,93 @@
+#!/usr/bin/env bash
+# Checks the libraries of dist/ for musl and macOS. Those for musl run with Debian's musl, aarch64 in an emulator.
+# Those for macOS are only inspected.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+dist=$PWD/dist
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+scripts/install-deps.sh java dist test-dist
+use_zig
+
+jar_of() { echo "$dist/maven/org/queuecore/$1/$version/$1-$version.jar"; }
+for module in queuecore queuecore-activemq; do
+    mkdir "$scratch/$module"
+    env --chdir="$scratch/$module" jar xf "$(jar_of $module)" native
+done
+javac -cp "$(jar_of queuecore)" -d "$scratch/classes" tests/dist/ChosenLibrary.java
+# chosen_library MODULE OS.NAME OS.ARCH PROGRAM: prints the path in the jar.
+chosen_library() { java -cp "$(jar_of "$1"):$scratch/classes" org.queuecore.ChosenLibrary "${@:2}"; }
+
+# --- musl
+# unpack_musl ARCHITECTURE FOLDER: with package lists of its own, so that this system gets no new architecture.
+unpack_musl() {
+    local apt=(apt-get -o APT::Architecture="$1" -o APT::Architectures="$1" -o Dir::State::lists="$2/lists" -o Dir::Cache="$2/cache"
+        -o Dir::State::status=/dev/null)
+    mkdir -p "$2"/{lists/partial,cache}
+    quietly "${apt[@]}" update
+    quietly env --chdir="$2" "${apt[@]}" download musl
+    dpkg-deb --extract "$2"/musl_*.deb "$2"
+}
+musl_cc() { quietly cargo-zigbuild zig cc -- -target "$machine-linux-musl" -dynamic -std=gnu99 -O1 -I"$prefix/include" "$@" -o "$program"; }
+# tests/played_cpus.h would restart the program to set the variable, without this loader.
+on_musl() { GLIBC_TUNABLES=glibc.pthread.rseq=0 "${emulator[@]}" "$loader" --library-path "$prefix/lib" "$program" "$@"; }
+
+program=$scratch/program
+for machine in x86_64 aarch64; do
+    architecture=amd64 os_arch=amd64 emulator=()
+    [[ $machine == x86_64 ]] || architecture=arm64 os_arch=aarch64 emulator=(qemu-aarch64-static)
+    unpack_musl $architecture "$scratch/$architecture"
+    loader=$(find "$scratch/$architecture" -name libc.so -type f)
+    prefix=$scratch/musl-$machine
+    mkdir "$prefix"
+    page_script Alpine | sed "s|/usr/local|$prefix|; s|\$(uname -m)|$machine|" | quietly sh
+
+    [[ $(soname "$prefix/lib/libqueuecore.so") == "libqueuecore.so.${version%.*}" ]]
+    diff <(c_functions) <(exports "$prefix/lib/libqueuecore.so")
+    # A plain Alpine has no libgcc_s.
+    for library in "$prefix/lib/libqueuecore.so" "$scratch"/*/native/linux-musl-"$machine"/*.so; do
+        [[ $(readelf --dynamic "$library" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p') == libc.so ]]
+    done
+    pass "musl on $machine: the libraries need only libc"
+    for source in tests/c/*.c; do
+        musl_cc "$source" -L"$prefix/lib" -lqueuecore
+        on_musl
+        pass "musl on $machine, $source"
+    done
+    musl_cc tests/c/usage_test.c "$prefix/lib/libqueuecore.a" -lunwind
+    on_musl
+    pass "musl on $machine, static library"
+
+    musl_cc tests/dist/load_jni.c
+    for module in queuecore queuecore-activemq; do
+        library=$(chosen_library $module Linux $os_arch "$program")
+        [[ $library == /native/linux-musl-$machine/* ]]
+        on_musl "$scratch/$module$library"
+        pass "musl on $machine: $module.jar chooses its library for a program of musl, and musl loads it"
+    done
+done
+
+# --- macOS
+# Without the few symbols of runtimes that Zig's linker cannot hide. They clash with nothing: macOS binds a symbol by its library.
+macos_exports() {
+    llvm-objdump --macho --exports-trie "$1" | awk '/^0x/ { print substr($2, 2) }' |
+        grep -vE '^(__dso_handle|_mh_dylib_header|rust_eh_personality|_R.*EMPTY_PANIC|__is.*VersionAtLeast)$' | sort
+}
+native_methods=$(exports "$scratch/queuecore/native/linux-x86_64/libqueuecore_jni.so")
+[[ $native_methods == *Java_org_queuecore_Native_create* ]]
+for machine in x86_64 aarch64; do
+    library=$scratch/queuecore$(chosen_library queuecore 'Mac OS X' $machine '')
+    headers=$(llvm-objdump --macho --private-headers "$library")
+    grep -qi "MH_MAGIC_64 *${machine/aarch/arm} .* DYLIB .*TWOLEVEL" <<<"$headers"
+    # Apple's processors run no code without a signature.
+    [[ $machine == x86_64 || $headers == *LC_CODE_SIGNATURE* ]]
+    grep -q 'minos 11.0$' <<<"$headers"
+    diff <(echo "$native_methods") <(macos_exports "$library")
+    llvm-nm -m --undefined-only "$library" | awk '!/\(from libSystem\)$/ { print; exit 1 }'
+    llvm-objdump --macho --dylibs-used "$library" | awk 'NR > 1 && $1 !~ /^(\/usr\/lib|@rpath)\// { print; exit 1 }'
+    pass "macOS on $machine: the library exports the native methods, and imports only from the system"
+    [[ $(chosen_library queuecore-activemq 'Mac OS X' $machine '') == none ]]
+    pass "macOS on $machine: the agent has no library"
+done
+echo "$passed passed, 0 failed"
