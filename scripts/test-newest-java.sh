@@ -37,3 +37,12 @@ fi
 echo "The tracker's tests on Java $newest_version, with virtual threads"
 scripts/build-java.sh test --projects queuecore "-Djvm=$newest/bin/java" -Dthreads=virtual \
     -Djvm.options=--enable-native-access=org.queuecore
+
+# With the options of the manual, Java prints no warning.
+declare -A path_options=([class]="--class-path" [module]="--add-modules org.queuecore --module-path")
+for path in class module; do
+    access=$(grep -oP "^\| the $path path \| .\K[-\w=.]+" docs/usage.md)
+    # shellcheck disable=SC2086 # several options
+    "$newest/bin/java" "$access" ${path_options[$path]} java/queuecore/target/classes docs/examples/Readme.java 2>&1 |
+        diff <(sed -n 's|^// prints: ||p' docs/examples/Readme.java) -
+done
