@@ -18,6 +18,11 @@ for source in docs/examples/*.rs; do
 done
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
 echo "shell scripts" && shellcheck -x scripts/*.sh benches/{instructions,usage}/*.sh .ci/run
+if command -v actionlint >/dev/null; then
+    echo "workflows" && actionlint
+else
+    echo "SKIPPED: the workflows, since actionlint is not installed"
+fi
 echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,seeded_groups}/*.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
