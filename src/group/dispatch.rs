@@ -1,6 +1,7 @@
 //! The steps of the host's loop: a pull, the question which queue is next, and a tick.
 
 use super::Group;
+use super::eviction::Parent;
 use super::inbox::Post;
 use super::lists::Slot;
 use super::queue::Report;
@@ -123,7 +124,7 @@ impl<S: Store> Group<S> {
             self.ledger.update(queue);
         }
         self.evict_for_requests();
-        self.ledger.parent().path().for_each(|parent| parent.forget_refusals());
+        self.parents.iter_mut().for_each(Parent::tick);
         self.evict_above_threshold();
     }
 

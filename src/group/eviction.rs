@@ -19,6 +19,8 @@ pub struct Parent {
     watch: Watch,
     /// The last reservation here that evictions could not make fit.
     unmet: Option<Unmet>,
+    /// It had refused a reservation at the last tick.
+    had_refusal: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -31,7 +33,15 @@ struct Unmet {
 
 impl Parent {
     pub fn new(watch: Watch) -> Parent {
-        Parent { watch, unmet: None }
+        Parent { watch, unmet: None, had_refusal: false }
+    }
+
+    /// A refusal is forgotten only after a whole tick, so that the other groups have time to see it.
+    pub fn tick(&mut self) {
+        if self.had_refusal {
+            self.usage().forget_refusals();
+        }
+        self.had_refusal = self.usage().has_refusal();
     }
 
     #[inline]

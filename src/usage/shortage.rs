@@ -133,9 +133,13 @@ impl Usage {
         self.watchers.refused_bytes.store(0, Relaxed);
     }
 
+    pub(crate) fn has_refusal(&self) -> bool {
+        self.watchers.refused_bytes.load(Relaxed) > 0
+    }
+
     /// Whether any request waits for space, here or below, or was refused here lately. This takes the tracker's lock.
     pub(crate) fn has_request_or_refusal(&self) -> bool {
-        self.watchers.refused_bytes.load(Relaxed) > 0 || self.lock().waiters.waiting > 0
+        self.has_refusal() || self.lock().waiters.waiting > 0
     }
 
     pub(crate) fn readers(&self) -> u64 {

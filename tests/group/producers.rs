@@ -61,6 +61,17 @@ fn only_a_cache_without_consumers_yields_to_a_reservation_that_is_refused() {
 }
 
 #[test]
+fn the_tick_of_one_group_does_not_hide_a_refusal_from_another() {
+    let broker = tracker(LIMIT, None);
+    let (mut first, mut second) = (Host::new(&broker), Host::new(&broker));
+    second.add_cached(690);
+    assert!(broker.try_reserve(400 * KIB).is_err());
+    first.tick(1);
+    second.tick(1);
+    assert_eq!(broker.try_reserve(400 * KIB), Ok(()));
+}
+
+#[test]
 fn nothing_is_evicted_for_a_push() {
     let mut host = Host::new(&tracker(100 * MIB, None));
     let queue = host.add_with(60 * KIB, QueueOptions::default().with_limit(100 * KIB));
