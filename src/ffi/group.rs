@@ -6,7 +6,7 @@ use super::cursor::{message_writer, qc_cursor_options, qc_cursor_stats, qc_messa
 use super::group_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, read_alone, shared};
 use super::usage::{Handle, qc_usage};
-use crate::cursor::Message;
+use crate::cursor::{Fetch, Message, Store};
 use crate::error::Result;
 use crate::group::{Group, QueueId, QueueOptions, unknown_queue};
 use std::ffi::{c_int, c_void};
@@ -29,13 +29,27 @@ use std::ffi::{c_int, c_void};
 pub struct qc_group(());
 
 impl Opaque for qc_group {
-    type Value = Group<qc_store>;
+    type Value = Group<QueueStore>;
     type Published = Published;
     const TAG: u32 = 0x7163_0004;
 
     #[inline]
-    fn publish(group: &Group<qc_store>, published: &Published) {
+    fn publish(group: &Group<QueueStore>, published: &Published) {
         published.update(group.stats());
+    }
+}
+
+/// A type of its own, so that the compiler makes the cursor's code anew for groups. With two callers it would inline less, and a
+/// message would take a tenth more instructions, also with a bare cursor.
+pub(super) struct QueueStore(qc_store);
+
+impl Store for QueueStore {
+    fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> std::result::Result<usize, i32> {
+        self.0.fetch(fetch, page)
+    }
+
+    fn discard(&mut self, message: &Message) {
+        self.0.discard(message);
     }
 }
 
@@ -55,7 +69,7 @@ fn queue_id(queue: qc_queue_id) -> Result<QueueId> {
 unsafe fn change(
     group: *mut qc_group,
     queue: qc_queue_id,
-    body: impl FnOnce(&mut Group<qc_store>, QueueId) -> Result<()>,
+    body: impl FnOnce(&mut Group<QueueStore>, QueueId) -> Result<()>,
 ) -> qc_status {
     // SAFETY: as the caller promises.
     unsafe { call_alone("group", group, |group| body(group, queue_id(queue)?)) }
@@ -157,7 +171,7 @@ pub unsafe extern "C" fn qc_group_add_queue(
     queue: *mut qc_queue_id,
     usage: *mut *mut qc_usage,
 ) -> qc_status {
-    let add = |group: &mut Group<qc_store>| {
+    let add = |group: &mut Group<QueueStore>| {
         // SAFETY: as the caller promises.
         let (store, given, queue, usage) = unsafe {
             (
@@ -168,7 +182,7 @@ pub unsafe extern "C" fn qc_group_add_queue(
             )
         };
         store.check()?;
-        let id = group.add_queue(store, given.into())?;
+        let id = group.add_queue(QueueStore(store), given.into())?;
         if let Some(usage) = usage {
             let tracker = group.usage(id)?.clone();
             let heap = tracker.heap().clone();
@@ -199,13 +213,14 @@ pub unsafe extern "C" fn qc_group_next_ready(
     queue: *mut qc_queue_id,
     ctx: *mut *mut c_void,
 ) -> qc_status {
-    let next = |group: &mut Group<qc_store>| {
+    let next = |group: &mut Group<QueueStore>| {
         // SAFETY: as the caller promises.
         let (queue, ctx) = unsafe { (Output::new("queue", queue)?, ctx.as_mut()) };
         let ready = group.next_ready();
         queue.write(ready.map_or(0, QueueId::to_bits));
         if let Some(ctx) = ctx {
-            *ctx = ready.and_then(|id| group.store(id).ok()).map_or(std::ptr::null_mut(), |store| store.ctx);
+            *ctx =
+                ready.and_then(|id| group.store(id).ok()).map_or(std::ptr::null_mut(), |store| store.0.ctx);
         }
         Ok(())
     };
@@ -225,7 +240,7 @@ pub unsafe extern "C" fn qc_group_on_signal(
     signal: Option<unsafe extern "C" fn(ctx: *mut c_void)>,
     ctx: *mut c_void,
 ) -> qc_status {
-    let set = |group: &mut Group<qc_store>| match signal {
+    let set = |group: &mut Group<QueueStore>| match signal {
         // SAFETY: as the host promises.
         Some(signal) => group.on_signal(unsafe { closure(signal, ctx) }),
         None => Ok(group.set_signal(None)),
@@ -266,7 +281,7 @@ pub unsafe extern "C" fn qc_group_push(
     open: c_int,
     kept: *mut c_int,
 ) -> qc_status {
-    let push = |group: &mut Group<qc_store>, queue| {
+    let push = |group: &mut Group<QueueStore>, queue| {
         // SAFETY: as the caller promises.
         let message = unsafe { *input("message", message.cast::<Message>())? };
         let is_kept = group.push(queue, message, open != 0)?;
@@ -291,7 +306,7 @@ pub unsafe extern "C" fn qc_group_push_reserved(
     open: c_int,
     kept: *mut c_int,
 ) -> qc_status {
-    let push = |group: &mut Group<qc_store>, queue| {
+    let push = |group: &mut Group<QueueStore>, queue| {
         // SAFETY: as the caller promises.
         let (message, kept) =
             unsafe { (*input("message", message.cast::<Message>())?, Output::new("kept", kept)?) };
@@ -340,7 +355,7 @@ pub unsafe extern "C" fn qc_group_pull(
     out: *mut qc_message,
     count: *mut usize,
 ) -> qc_status {
-    let pull = |group: &mut Group<qc_store>, queue| {
+    let pull = |group: &mut Group<QueueStore>, queue| {
         // SAFETY: as the caller promises.
         let (count, write) = unsafe { (Output::new("count", count)?, message_writer(out, max)?) };
         Ok(count.write(group.pull(queue, max, write)?))
@@ -361,7 +376,7 @@ pub unsafe extern "C" fn qc_group_fetched(
     messages: *const qc_message,
     count: usize,
 ) -> qc_status {
-    let finish = |group: &mut Group<qc_store>, queue| match code {
+    let finish = |group: &mut Group<QueueStore>, queue| match code {
         // SAFETY: as the caller promises.
         0 => group.fetched(queue, Ok(unsafe { array("messages", messages.cast::<Message>(), count)? })),
         _ => group.fetched(queue, Err(code)),
@@ -456,7 +471,7 @@ pub unsafe extern "C" fn qc_group_get_queue_stats(
     queue: qc_queue_id,
     out: *mut qc_cursor_stats,
 ) -> qc_status {
-    let get = |group: &Group<qc_store>| {
+    let get = |group: &Group<QueueStore>| {
         // SAFETY: as the caller promises.
         let out = unsafe { GrowingOutput::new(out)? };
         Ok(out.write(&group.queue_stats(queue_id(queue)?)?.into()))
