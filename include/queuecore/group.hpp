@@ -5,7 +5,7 @@
 
 #include "cursor.hpp"
 
-#include <map>
+#include <unordered_map>
 
 namespace queuecore {
 
@@ -25,9 +25,10 @@ class Group {
     // Adds an empty queue without consumers, and creates its tracker. The store must live until the queue is removed, or the group
     // is destroyed: declare it before the group.
     qc_queue_id add_queue(Store& store, qc_queue_options options = {}) {
-        // All that can throw comes before the library has the queue.
-        Queues added;
-        auto node = added.extract(added.emplace(0, Queue{store, state_.get(), std::shared_ptr<Usage>(new Usage(nullptr, nullptr, nullptr))}).first);
+        // All that can throw comes before the library has the queue. After this, the map has room for the node.
+        const std::shared_ptr<Usage> usage(new Usage(nullptr, nullptr, nullptr));
+        if (!state_) tick(); // throws the library's error
+        auto node = state_->queues.extract(state_->queues.emplace(0, Queue{store, state_.get(), usage}).first);
         auto functions = detail::sized<qc_store>();
         functions.ctx = &node.mapped();
         functions.fetch = fetch;
@@ -35,7 +36,7 @@ class Group {
         options = detail::sized(options);
         qc_usage* tracker = nullptr;
         detail::check(qc_group_add_queue(c_ptr(), &functions, &options, &node.key(), &tracker));
-        node.mapped().usage->usage_.reset(tracker);
+        usage->usage_.reset(tracker);
         return state_->queues.insert(std::move(node)).position->first;
     }
     // Discards its messages in memory; those that consumers hold are yours, and so is the result of a read in progress. Reservations
@@ -97,7 +98,7 @@ class Group {
     void aborted(qc_queue_id queue, std::uint64_t sequence) { detail::check(qc_group_aborted(c_ptr(), queue, sequence)); }
 
     // Writes up to `max` messages to `out`, in order, and returns how many; consumers hold them now. With max = 0 it does nothing.
-    // Otherwise next_ready() returns the queue when it can go on; after an exception, within two ticks.
+    // Otherwise next_ready() returns the queue when it can go on; after an exception, two ticks later.
     std::size_t pull(qc_queue_id queue, qc_message* out, std::size_t max) {
         std::size_t count = 0;
         const qc_status status = qc_group_pull(c_ptr(), queue, max, out, &count);
@@ -149,7 +150,7 @@ class Group {
         State* state;
         std::shared_ptr<Usage> usage;
     };
-    using Queues = std::map<qc_queue_id, Queue>;
+    using Queues = std::unordered_map<qc_queue_id, Queue>;
 
     // Keeps its address when the group is moved.
     struct State {
@@ -158,9 +159,9 @@ class Group {
         State& operator=(const State&) = delete;
         ~State() { qc_group_destroy(group); }
 
-        Queues queues;
-        std::exception_ptr error;
-        detail::Callback<> signal;
+        Queues queues{};
+        std::exception_ptr error{};
+        detail::Callback<> signal{};
         qc_group* group = nullptr;
     };
 

@@ -155,7 +155,7 @@ class Usage {
     using Listener = detail::Callback<std::int32_t, std::int32_t>;
 
     // Without a tracker. It has three parameters, so that no call of a public constructor becomes ambiguous.
-    Usage(std::nullptr_t /*unused*/, std::nullptr_t /*unused*/, std::nullptr_t /*unused*/) noexcept {}
+    Usage(std::nullptr_t /*unused*/, std::nullptr_t /*unused*/, std::nullptr_t /*unused*/) noexcept : listener_(), usage_() {}
 
     static qc_usage_options with(std::uint64_t limit_bytes, const Usage* parent) {
         qc_usage_options options{};

@@ -20,9 +20,8 @@ use std::ffi::{c_int, c_void};
 /// 4. Sleep until an event, the timer or the group's signal.
 ///
 /// From 70 % of the tracker's limit on, the queues that read share a quarter of it for their pages. From 85 % on, and for a
-/// reservation that waits, the group evicts undelivered messages: first at queues without consumers, then what exceeds a
-/// page. For a reservation that is refused, only queues without consumers evict, so that a later attempt can succeed.
-/// It evicts in pull, next_ready, tick and consumers_left, which therefore may call qc_store.discard of any queue.
+/// reservation that waits or was refused, the group evicts undelivered messages: first at queues without consumers, then what
+/// exceeds a page. It evicts in pull, next_ready, tick and consumers_left, so these may call qc_store.discard of any queue.
 ///
 /// Its functions return QC_ERR_MISUSE for a queue that was removed or is of another group, and from inside another one of them:
 /// from a store, or from the callback of a reservation that gets freed bytes. Let such a callback post a task to your loop.
@@ -346,7 +345,7 @@ pub unsafe extern "C" fn qc_group_aborted(
 /// Writes up to max messages to out, in order; consumers hold them now. With max = 0 it does nothing. Otherwise the queue has
 /// consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads one page at most, so *count may be
 /// less than max although the queue has more.
-/// Errors are those of qc_cursor_pull(). They lose no message, and the queue is ready again within two ticks.
+/// Errors are those of qc_cursor_pull(). They lose no message, and the queue is ready again after two ticks; later if thousands fail.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_pull(
     group: *mut qc_group,

@@ -1,7 +1,7 @@
 //! The steps of the host's loop: a pull, the question which queue is next, and a tick.
 
 use super::Group;
-use super::eviction::Parent;
+use super::eviction::Reach;
 use super::inbox::Post;
 use super::lists::Slot;
 use super::queue::Report;
@@ -24,6 +24,7 @@ impl<S: Store> Group<S> {
             queue.note_arrival(self.timer.now());
             self.timer.end_absence(id.slot());
         }
+        queue.used_at = self.timer.now();
         let has_to_read = queue.cursor.has_to_read();
         if has_to_read {
             self.prepare_read(id, max)?;
@@ -69,13 +70,16 @@ impl<S: Store> Group<S> {
         loop {
             // Also if the reservation is older than the caches that can help it.
             if self.may_have_shortage && self.has_cache_beyond_page() {
-                self.evict_for_requests();
+                self.evict_for_reservations();
             }
             self.evict_above_threshold();
             // Other threads may post faster than this one handles that. The ready queues must not wait for them.
             match self.inbox.take_or_arm(self.ledger.caches().highest_rank(), visits >= MOST_VISITS)? {
                 Post::Shortage => self.may_have_shortage = true,
-                Post::Request(slot) => self.attend_requests(slot),
+                Post::Request(slot) => {
+                    self.evict_for_reservations_at(slot, Reach::BeyondPages);
+                    self.watch_reservations(slot);
+                }
                 Post::Ready(slot) => {
                     if let Some(id) = self.hand_out(slot) {
                         return Some(id);
@@ -99,10 +103,8 @@ impl<S: Store> Group<S> {
         queue.has_consumers().then_some(queue.id)
     }
 
-    /// Evicts for the reservations that wait at a queue's own limit, and keeps an eye on them.
-    #[inline(never)]
-    fn attend_requests(&mut self, slot: Slot) {
-        self.evict_for_requests_at(slot);
+    /// A queue's tracker gets reminders for as long as reservations wait there.
+    fn watch_reservations(&mut self, slot: Slot) {
         let Some(queue) = self.queues.at(slot) else { return };
         if queue.cursor.usage().limit() > 0 && queue.cursor.usage().has_request_or_refusal() {
             self.timer.remind(slot);
@@ -123,8 +125,7 @@ impl<S: Store> Group<S> {
             queue.stop_expecting_consumers();
             self.ledger.update(queue);
         }
-        self.evict_for_requests();
-        self.parents.iter_mut().for_each(Parent::tick);
+        self.evict_for_reservations_in_tick();
         self.evict_above_threshold();
     }
 
@@ -136,18 +137,21 @@ impl<S: Store> Group<S> {
             queue.post_if_ready(&self.inbox);
         }
         if let Some(tick) = queue.grant_handed_out_at {
-            if self.timer.is_a_tick_ago(tick) {
+            if self.timer.is_two_ticks_ago(tick) {
                 queue.grant_handed_out_at = None;
                 queue.cursor.give_back_unused_grant();
-                self.ledger.update(queue);
             } else {
                 self.timer.remind(slot);
             }
         }
+        // It may have been passed over.
+        self.ledger.update(queue);
         if queue.cursor.usage().limit() > 0 {
-            queue.cursor.usage().tick();
-            queue.cursor.usage().forget_refusals();
-            self.attend_requests(slot);
+            let usage = queue.cursor.usage().clone();
+            usage.tick();
+            self.evict_for_reservations_at(slot, Reach::StalledPagesToo);
+            usage.forget_refusals();
+            self.watch_reservations(slot);
         }
     }
 }

@@ -1,15 +1,13 @@
-//! How a group takes memory back: when a parent reaches the threshold of rule 2, and when a reservation waits.
+//! How a group takes memory back: when a parent reaches the threshold of rule 2, and when a reservation does not fit.
 //!
-//! A reservation can wait far below that threshold: one of 40 % does not fit beside a cache of 70 %. Rule 2 then frees the bytes
-//! that it lacks. If it still waits after a whole tick, the pages go too. Consumers that have stopped pulling would otherwise keep
-//! them, and the producer would wait for ever.
-//!
-//! A reservation that is refused may never come again. So only queues without consumers evict for it, which costs no read now.
+//! That can be far below the threshold: a reservation of 40 % does not fit beside a cache of 70 %. Rule 2 then frees the bytes that it
+//! lacks. If it still lacks some after two ticks, the pages of *stalled* queues go too: those that have neither pulled nor read for as
+//! long. They would otherwise keep the producer waiting for ever. The other pages are being used up, and stay.
 
 use super::Group;
 use super::caches::Rank;
 use super::lists::Slot;
-use super::rules::{self, EVICTION_PERCENT, MOST_VISITS, SHARED_PAGES_PERCENT};
+use super::rules::{self, EVICTION_PERCENT, MOST_VISITS, Pause, SHARED_PAGES_PERCENT};
 use crate::cursor::Store;
 use crate::memory::Shared;
 use crate::usage::{Shortage, Usage, Watch};
@@ -17,31 +15,14 @@ use crate::usage::{Shortage, Usage, Watch};
 /// The tracker of the group, or one above it.
 pub struct Parent {
     watch: Watch,
-    /// The last reservation here that evictions could not make fit.
-    unmet: Option<Unmet>,
-    /// It had refused a reservation at the last tick.
-    had_refusal: bool,
-}
-
-#[derive(Clone, Copy)]
-struct Unmet {
-    ticket: u64,
-    first_tick: u64,
-    /// Until then, only queues without consumers evict for it.
-    next_tick: u64,
+    /// A reservation has lacked bytes here at the last tick.
+    was_short: bool,
+    pause: Pause,
 }
 
 impl Parent {
     pub fn new(watch: Watch) -> Parent {
-        Parent { watch, unmet: None, had_refusal: false }
-    }
-
-    /// A refusal is forgotten only after a whole tick, so that the other groups have time to see it.
-    pub fn tick(&mut self) {
-        if self.had_refusal {
-            self.usage().forget_refusals();
-        }
-        self.had_refusal = self.usage().has_refusal();
+        Parent { watch, was_short: false, pause: Pause::default() }
     }
 
     #[inline]
@@ -52,6 +33,13 @@ impl Parent {
     fn fair_page(&self) -> u64 {
         rules::fair_page(self.usage().limit(), self.usage().readers())
     }
+}
+
+/// What a reservation may take.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Reach {
+    BeyondPages,
+    StalledPagesToo,
 }
 
 /// Rule 1.
@@ -79,7 +67,9 @@ impl<S: Store> Group<S> {
     fn evict_for_all_parents(&mut self) {
         for _ in 0..MOST_VISITS {
             let above = self.parents.iter().find(|parent| !parent.usage().is_below(EVICTION_PERCENT));
-            let Some(limit) = above.map(|parent| parent.usage().limit()) else { return };
+            let Some(limit) = above.map(|parent| parent.usage().limit()) else {
+                return self.parents.iter().for_each(|parent| parent.usage().announce_threshold(false));
+            };
             if !self.evict_beyond_page(self.fair_page(), rules::eviction_step(limit)) {
                 return;
             }
@@ -89,9 +79,7 @@ impl<S: Store> Group<S> {
     /// A queue has to read, and this group has evicted what it could. Tells the others to do the same.
     pub(super) fn ask_other_groups(&self) {
         for parent in &self.parents {
-            if !parent.usage().is_below(EVICTION_PERCENT) {
-                parent.usage().call_watchers();
-            }
+            parent.usage().announce_threshold(!parent.usage().is_below(EVICTION_PERCENT));
         }
     }
 
@@ -108,7 +96,7 @@ impl<S: Store> Group<S> {
     }
 }
 
-/// Reservations that wait.
+/// Reservations that wait, or were refused.
 impl<S: Store> Group<S> {
     /// Whether rule 2 could evict anything for any parent.
     pub(super) fn has_cache_beyond_page(&self) -> bool {
@@ -117,78 +105,100 @@ impl<S: Store> Group<S> {
         self.parents.iter().filter(|parent| parent.usage().limit() > 0).any(exceeds_page)
     }
 
-    /// Evicts what they lack at each parent.
-    pub(super) fn evict_for_requests(&mut self) {
+    /// Evicts what they lack at each parent, as far as that exceeds pages.
+    pub(super) fn evict_for_reservations(&mut self) {
         self.may_have_shortage = false;
         for level in 0..self.parents.len() {
-            let mut visits = 0;
-            while let Some(shortage) = self.parents[level].usage().shortage() {
-                visits += 1;
-                if visits > MOST_VISITS || !self.evict_for_request(level, shortage) {
-                    self.may_have_shortage = true;
-                    break;
-                }
-            }
+            self.may_have_shortage |= self.evict_at_parent(level, Reach::BeyondPages);
         }
     }
 
-    /// Visits one queue. Returns false if there is none that could help now.
-    fn evict_for_request(&mut self, level: usize, shortage: Shortage) -> bool {
-        let (parent, now) = (&self.parents[level], self.timer.now());
-        let bytes = shortage.missing_bytes.min(rules::eviction_step(parent.usage().limit()));
-        let Some(ticket) = shortage.ticket else { return self.evict_without_consumers(bytes) };
-        let unmet = parent.unmet.filter(|unmet| unmet.ticket == ticket);
-        if unmet.is_some_and(|unmet| now < unmet.next_tick) {
-            return self.evict_without_consumers(bytes);
+    /// The same in a tick.
+    pub(super) fn evict_for_reservations_in_tick(&mut self) {
+        self.may_have_shortage = false;
+        for level in 0..self.parents.len() {
+            let was_short = self.parents[level].was_short;
+            let is_short = self
+                .evict_at_parent(level, if was_short { Reach::StalledPagesToo } else { Reach::BeyondPages });
+            // Not at the first tick, which could hide a refusal from the other groups.
+            if was_short {
+                self.parents[level].usage().forget_refusals();
+            }
+            self.parents[level].was_short = is_short && self.parents[level].usage().shortage().is_some();
+            self.may_have_shortage |= is_short;
         }
+    }
 
-        if self.evict_beyond_page(parent.fair_page(), bytes)
-            || self.timer.has_waited_a_tick(ticket) && self.evict_page(bytes)
-        {
-            return true;
+    /// Returns whether a reservation still lacks bytes there.
+    fn evict_at_parent(&mut self, level: usize, reach: Reach) -> bool {
+        // The reservation for which a queue with consumers has evicted last.
+        let mut paid_for: Option<Shortage> = None;
+        for _ in 0..MOST_VISITS {
+            let (parent, now) = (&mut self.parents[level], self.timer.now());
+            let shortage = parent.usage().shortage();
+            if paid_for.take_if(|paid| shortage.is_none_or(|next| next.ticket != paid.ticket)).is_some() {
+                parent.pause = Pause::default();
+            }
+            let Some(shortage) = shortage else { return false };
+            let bytes = shortage.missing_bytes.min(rules::eviction_step(parent.usage().limit()));
+            let (fair_page, is_paused) = (parent.fair_page(), parent.pause.applies(shortage.bytes, now));
+            if self.evict_without_consumers(bytes) {
+                continue;
+            }
+            if is_paused {
+                return true;
+            }
+
+            let evicted_before = self.ledger.stats().evicted;
+            let has_visited = self.evict_beyond_page(fair_page, bytes)
+                || reach == Reach::StalledPagesToo && self.evict_stalled_page(bytes);
+            if !has_visited {
+                if paid_for.is_some() {
+                    self.parents[level].pause = self.parents[level].pause.next(shortage.bytes, now);
+                }
+                return true;
+            }
+            if self.ledger.stats().evicted > evicted_before {
+                paid_for = Some(shortage);
+            }
         }
-        let first_tick = unmet.map_or(now, |unmet| unmet.first_tick);
-        let next_tick = now + rules::ticks_until_next_attempt(now - first_tick);
-        self.parents[level].unmet = Some(Unmet { ticket, first_tick, next_tick });
-        false
+        true
     }
 
     fn evict_without_consumers(&mut self, bytes: u64) -> bool {
         self.evict_beyond_page(u64::MAX, bytes)
     }
 
-    /// Frees so many bytes of the parents at the first queue that has a cache. Returns false if none has.
-    fn evict_page(&mut self, bytes: u64) -> bool {
+    /// Visits the first queue that has a cache, and frees so many bytes of the parents if it is stalled. Returns false if none has one.
+    fn evict_stalled_page(&mut self, bytes: u64) -> bool {
         let Some(queue) = self.ledger.caches().first().and_then(|slot| self.queues.at(slot)) else {
             return false;
         };
+        // Borrowed bytes would go to the reserve pool, where no producer gets them.
         let borrowed = queue.cursor.borrowed_bytes();
-        if queue.cursor.evictable_bytes() <= borrowed {
-            // Its bytes would go to the reserve pool, where no producer gets them.
-            self.ledger.pass_over(queue);
-        } else {
+        if self.timer.is_two_ticks_ago(queue.used_at) && queue.cursor.evictable_bytes() > borrowed {
             let evicted = queue.evict_page(borrowed + bytes);
             self.ledger.count_eviction(queue, evicted);
+        } else {
+            self.ledger.pass_over(queue);
+            self.timer.remind(queue.id.slot());
         }
         true
     }
 
-    /// The same for the limit of one queue. Only that queue can help, so it evicts only if that makes the reservation fit.
-    pub(super) fn evict_for_requests_at(&mut self, slot: Slot) {
+    /// The same for the limit of one queue. Only that queue can help, so it evicts only if its cache is enough.
+    pub(super) fn evict_for_reservations_at(&mut self, slot: Slot, reach: Reach) {
         let Some(queue) = self.queues.at(slot) else { return };
-        while let Some(shortage) = queue.cursor.usage().shortage()
-            && shortage.missing_bytes <= queue.cursor.evictable_bytes()
+        while let Some(Shortage { missing_bytes, .. }) = queue.cursor.usage().shortage()
+            && missing_bytes <= queue.cursor.evictable_bytes()
         {
-            let fair_page = rules::fair_page(queue.cursor.usage().limit(), 1);
-            let evicted = match shortage.ticket {
-                Some(ticket) if self.timer.has_waited_a_tick(ticket) => {
-                    queue.evict_page(shortage.missing_bytes)
-                }
-                None if queue.expects_consumers() => return,
-                _ => queue.evict_beyond_page(fair_page, shortage.missing_bytes),
+            let evicted = if reach == Reach::StalledPagesToo && self.timer.is_two_ticks_ago(queue.used_at) {
+                queue.evict_page(missing_bytes)
+            } else {
+                queue.evict_beyond_page(rules::fair_page(queue.cursor.usage().limit(), 1), missing_bytes)
             };
             self.ledger.count_eviction(queue, evicted);
-            if evicted.bytes < shortage.missing_bytes {
+            if evicted.bytes < missing_bytes {
                 return;
             }
         }

@@ -136,7 +136,7 @@ impl Inbox {
         ready
     }
 
-    /// Completes when there is a post, or at the next `disarm`.
+    /// Completes when there is a post, or at `complete_futures`.
     pub fn future(&self, highest_rank: Rank) -> impl Future<Output = ()> + Send + use<> {
         let mut posts = sync::lock(&self.posts);
         posts.highest_rank = highest_rank;

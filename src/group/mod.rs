@@ -5,7 +5,7 @@
 //!
 //! 1. From 70 % of the broker's limit on, a page is the queue's part of a quarter of that limit, among the queues of all groups that
 //!    have consumers and a backlog. It is at least what its consumers hold and ask for.
-//! 2. From 85 % on, and for a reservation that waits, undelivered messages are evicted: first at queues without consumers, then
+//! 2. From 85 % on, and for a reservation that does not fit, undelivered messages are evicted: first at queues without consumers, then
 //!    whatever exceeds such a page.
 //!
 //! With several levels of parents, the strictest counts. Consumers that poll count as present between their polls.
@@ -15,13 +15,14 @@
 // The broker has 64 MiB, of which 86 % are in use, and two groups with 500 readers each. A fair page is 16 KiB.
 // 1. The host pulls 20 messages of 1 KiB at a queue whose cache is empty: `dispatch.rs`. Its window is 20 KiB.
 // 2. `eviction.rs` asks `Caches` for the highest rank: a queue without consumers. That evicts 1 % of the limit.
-// 3. If the broker were still at 85 %, and no cache of this group exceeded its page, the watchers of the broker would be called. The
+// 3. If the broker were still at 85 %, and no cache of this group exceeded its page, the broker would call its watchers, once. The
 //    other group's `Inbox` would get a post, and signal its thread. That one evicts when its host asks for the next ready queue.
 // 4. The cursor reads a page of 20 KiB, the larger of the fair page and the window, and delivers it.
 // 5. The queue has more messages, so it is posted as ready. The `Ledger` enters its new rank, and that it is a reader.
 //
 // ## Invariants
-// 1. Between two calls, the ledger has each queue's actual standing, except for the rank of one that it has passed over.
+// 1. Between two calls, the ledger has each queue's actual standing, except for the rank of one that it has passed over. That
+//    one has a reminder.
 // 2. After a pull with credit, and until its consumers leave, a queue that has a message to deliver or to read has been returned by
 //    `next_ready`, or is in the inbox, or will be posted: by its cursor's `on_ready`, or by its reminder.
 // 3. No step of an eviction is repeated without end: it frees bytes, or lowers the queue's rank to that of a fair page.
@@ -36,6 +37,8 @@
 // | fair page | a quarter of a parent's limit, divided by its readers                                    |
 // | page      | the larger of these two                                                                  |
 // | rank      | a queue's place in the order of evictions                                                |
+// | overhang  | what an eviction had to leave beyond the page, since it takes only whole messages        |
+// | pass over | to leave a queue out of the order of evictions for two ticks, since it cannot help now   |
 // | slot      | a queue's index in the group; a later queue may get the same                             |
 // | post      | an entry of the inbox                                                                    |
 //
@@ -270,7 +273,7 @@ impl<S: Store> Group<S> {
 
     /// Passes the next messages to `deliver`, at most `max`, and returns their number. Consumers hold them now. With a `max` of 0,
     /// it does nothing. Otherwise the queue has consumers from now on, and `next_ready` returns it when it can go on; after an error,
-    /// within two ticks. It reads one page at most, so it may return fewer messages than the queue has.
+    /// after two ticks. It reads one page at most, so it may return fewer messages than the queue has.
     #[inline]
     pub fn pull(&mut self, queue: QueueId, max: usize, deliver: impl FnMut(Message)) -> Result<usize> {
         if max == 0 {
@@ -337,7 +340,9 @@ impl<S: Store> Group<S> {
 
     /// See [`Cursor::fetched`]. If the queue was removed meanwhile, the bodies remain the caller's.
     pub fn fetched(&mut self, queue: QueueId, page: std::result::Result<&[Message], i32>) -> Result<()> {
-        self.change(queue, |cursor| cursor.fetched(page))
+        self.change(queue, |cursor| cursor.fetched(page))?;
+        self.queues.get_mut(queue)?.used_at = self.timer.now();
+        Ok(())
     }
 
     /// See [`Cursor::ack`].
@@ -391,6 +396,7 @@ impl<S: Store> Group<S> {
         self.begin_call();
         let queue = self.queues.get_mut(id)?;
         let result = work(&mut queue.cursor)?;
+        queue.forget_overhang();
         queue.post_if_ready(&self.inbox);
         self.ledger.update(queue);
         Ok(result)

@@ -16,7 +16,7 @@ use crate::usage::{self, Usage, Watch};
 #[derive(Clone, Copy, PartialEq)]
 pub enum Report {
     NotDue,
-    /// The last pull has emptied the queue, and its cursor does not know that anybody waits.
+    /// The last pull has delivered messages, so its cursor will not call back.
     WhenNotEmpty,
     /// The last pull has failed. A reminder follows.
     AfterFailure,
@@ -37,6 +37,8 @@ pub struct Queue<S: Store> {
     window_bytes: u64,
     /// The part of the cache that the last eviction had to leave beyond the page, since it takes only whole messages.
     overhang_bytes: u64,
+    /// The tick of its last pull, or of the end of its last read.
+    pub used_at: u64,
     /// The tick at which the host has learnt that the queue is ready, if bytes are reserved for a pull that has not come since.
     pub grant_handed_out_at: Option<u64>,
     /// It is dropped after the cursor.
@@ -83,6 +85,7 @@ impl<S: Store> Queue<S> {
             standing: Standing::default(),
             window_bytes: 0,
             overhang_bytes: 0,
+            used_at: 0,
             grant_handed_out_at: None,
             tracker: Tracker(requests),
         })
@@ -148,6 +151,12 @@ impl<S: Store> Queue<S> {
         } else {
             Rank::without_consumers(bytes)
         }
+    }
+
+    /// The cache has changed, so the last eviction says nothing about it any more.
+    #[inline]
+    pub fn forget_overhang(&mut self) {
+        self.overhang_bytes = 0;
     }
 
     /// Rule 1, for the next read.

@@ -18,8 +18,8 @@ const MOST_STEP_BYTES: u64 = 1 << 20;
 /// A call looks at no more queues than these for one job. What is left goes on in the next call, or the next tick.
 pub const MOST_VISITS: usize = 1024;
 
-/// If evictions could not make a reservation fit, the group tries again after as many ticks as that has waited, or after these.
-const MOST_TICKS_BETWEEN_ATTEMPTS: u64 = 256;
+/// The longest pause after evictions that were in vain. A reservation that they can help by then waits no longer than this.
+const MOST_PAUSE_TICKS: u64 = 256;
 
 /// Consumers that have come back within so many ticks are expected for as long after their next departure. Otherwise each poll at a
 /// full broker would read a whole page, and have it evicted. For slower polls, that costs little.
@@ -46,7 +46,24 @@ pub fn eviction_step(limit: u64) -> u64 {
     (limit / STEP_DIVISOR).clamp(1, MOST_STEP_BYTES)
 }
 
-/// A request that can never fit would otherwise have each page read again at each tick.
-pub fn ticks_until_next_attempt(waited_ticks: u64) -> u64 {
-    waited_ticks.clamp(1, MOST_TICKS_BETWEEN_ATTEMPTS)
+/// After evictions that could not make a reservation fit, queues with consumers evict for none as large. Otherwise a reservation that
+/// cannot fit, or a producer that tries again and again, would have each page read again at each tick.
+#[derive(Clone, Copy, Default)]
+pub struct Pause {
+    bytes: u64,
+    ticks: u64,
+    end: u64,
+}
+
+impl Pause {
+    pub fn applies(self, bytes: u64, now: u64) -> bool {
+        bytes >= self.bytes && now < self.end
+    }
+
+    /// It is twice as long as this one, unless that is long over.
+    pub fn next(self, bytes: u64, now: u64) -> Pause {
+        let ticks =
+            if now < self.end + MOST_PAUSE_TICKS { (2 * self.ticks).clamp(1, MOST_PAUSE_TICKS) } else { 1 };
+        Pause { bytes, ticks, end: now + ticks }
+    }
 }

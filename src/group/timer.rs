@@ -4,19 +4,14 @@ use super::lists::{Lists, Slot};
 use super::rules::POLLING_TICKS;
 use crate::error::Result;
 use crate::memory::{Heap, reserve};
-use crate::sync;
 use allocator_api2::vec::Vec;
-use std::mem::replace;
 
-/// The time from one tick to the next has passed only at the second one, since the first may come at once.
-const WHOLE_TICK: u64 = 2;
+/// The shortest wait that means anything: the first tick may come at once.
+const TWO_TICKS: u64 = 2;
 
 pub struct Timer {
     now: u64,
-    /// Requests with a lower ticket were made before the last tick, and before the one before that.
-    last_ticket: u64,
-    ticket_before: u64,
-    /// Each is due after a whole tick.
+    /// Each is due after two ticks.
     reminders: Deadlines,
     /// The queues that expect their consumers back.
     absences: Deadlines,
@@ -24,13 +19,7 @@ pub struct Timer {
 
 impl Timer {
     pub fn new(heap: &Heap) -> Timer {
-        Timer {
-            now: 0,
-            last_ticket: 0,
-            ticket_before: 0,
-            reminders: Deadlines::new(heap),
-            absences: Deadlines::new(heap),
-        }
+        Timer { now: 0, reminders: Deadlines::new(heap), absences: Deadlines::new(heap) }
     }
 
     pub fn grow(&mut self, slots: usize) -> Result<()> {
@@ -44,21 +33,15 @@ impl Timer {
 
     pub fn tick(&mut self) {
         self.now += 1;
-        self.ticket_before = replace(&mut self.last_ticket, sync::next_number());
     }
 
-    /// Whether a request has waited for a whole tick.
-    pub fn has_waited_a_tick(&self, ticket: u64) -> bool {
-        ticket < self.ticket_before
-    }
-
-    /// Whether a whole tick has passed since `now` had this value.
-    pub fn is_a_tick_ago(&self, then: u64) -> bool {
-        then + WHOLE_TICK <= self.now
+    /// `then` is an earlier value of `now`.
+    pub fn is_two_ticks_ago(&self, then: u64) -> bool {
+        then + TWO_TICKS <= self.now
     }
 
     pub fn remind(&mut self, slot: Slot) {
-        self.reminders.add(slot, self.now + WHOLE_TICK);
+        self.reminders.add(slot, self.now + TWO_TICKS);
     }
 
     pub fn take_due(&mut self) -> Option<Slot> {

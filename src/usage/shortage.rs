@@ -10,7 +10,7 @@ use super::waiting::Goal;
 use super::waiting::keys::{ADMIT, Keys, NO_PLACE};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicI64, AtomicU32, Mutex, OnceLock, Ordering::Relaxed};
+use crate::sync::{self, AtomicBool, AtomicI64, AtomicU32, Mutex, OnceLock, Ordering::Relaxed};
 use allocator_api2::boxed::Box;
 
 type Watcher = Box<dyn Fn(&Usage) + Send + Sync, Heap>;
@@ -25,6 +25,8 @@ pub(super) struct Watchers {
     /// The largest reservation that this level has refused lately; 0: none. Only a larger one calls the watchers, so producers that
     /// poll a full tracker take no lock here.
     refused_bytes: AtomicI64,
+    /// See `announce_threshold`.
+    is_announced: AtomicBool,
 }
 
 /// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it uses.
@@ -35,7 +37,7 @@ pub(crate) struct Watch {
 
 impl Watch {
     /// Any thread calls `watcher`: when a reservation at this tracker or below it begins to wait, when this level refuses one, and for
-    /// `call_watchers`.
+    /// `announce_threshold`.
     pub fn new(usage: &Shared<Usage>, watcher: impl Fn(&Usage) + Send + Sync + 'static) -> Result<Watch> {
         // Not from the host's allocator, which may be gone when another thread drops the last pointer.
         let heap = Heap::default();
@@ -69,14 +71,16 @@ impl Drop for Watch {
 /// A reservation that does not fit at a tracker.
 #[derive(Clone, Copy)]
 pub(crate) struct Shortage {
-    /// From `sync::next_number`, when its request was made. `None`: it was refused, and does not wait.
+    /// `None`: it was refused, and does not wait.
     pub ticket: Option<u64>,
+    /// How many must be free for it.
+    pub bytes: u64,
     pub missing_bytes: u64,
 }
 
 impl Usage {
     /// Tells the watchers of this level to look at it.
-    pub(crate) fn call_watchers(&self) {
+    pub(super) fn call_watchers(&self) {
         let Some(places) = self.watchers.places.get() else { return };
         for place in 0.. {
             let Some(watcher) = sync::lock(places).get(place).cloned() else { return };
@@ -86,27 +90,39 @@ impl Usage {
         }
     }
 
+    /// Calls the watchers once each time that a group finds this level newly above its threshold. To call them for each read would cost
+    /// as much as there are groups.
+    pub(crate) fn announce_threshold(&self, is_above: bool) {
+        let is_announced = &self.watchers.is_announced;
+        if is_announced.load(Relaxed) != is_above
+            && is_announced.swap(is_above, Relaxed) != is_above
+            && is_above
+        {
+            self.call_watchers();
+        }
+    }
+
     /// The oldest reservation that waits here if that does not fit, or else the largest one that was refused lately. This takes the
     /// tracker's lock.
     pub(crate) fn shortage(&self) -> Option<Shortage> {
         let locked = self.lock();
         let is_for_bytes = |keys: &Keys| keys.place != NO_PLACE || keys.has(ADMIT);
         if let Some(oldest) = locked.waiters.requests.oldest(is_for_bytes)
-            && let Some(missing_bytes) = self.missing_for(least_free_bytes(oldest.value.goal))
+            && let Some(shortage) = self.shortage_of(Some(oldest.ticket), least_free_bytes(oldest.value.goal))
         {
-            return Some(Shortage { ticket: Some(oldest.ticket), missing_bytes });
+            return Some(shortage);
         }
         let refused = Some(self.watchers.refused_bytes.load(Relaxed)).filter(|bytes| *bytes > 0)?;
-        let Some(missing_bytes) = self.missing_for(refused) else {
+        let shortage = self.shortage_of(None, refused);
+        if shortage.is_none() {
             self.forget_refusals();
-            return None;
-        };
-        Some(Shortage { ticket: None, missing_bytes })
+        }
+        shortage
     }
 
-    fn missing_for(&self, bytes: i64) -> Option<u64> {
+    fn shortage_of(&self, ticket: Option<u64>, bytes: i64) -> Option<Shortage> {
         let missing = self.counter.usage().max(0) + bytes - self.counter.limit();
-        (missing > 0).then_some(missing as u64)
+        (missing > 0).then_some(Shortage { ticket, bytes: bytes as u64, missing_bytes: missing as u64 })
     }
 
     /// This level has refused a reservation of the host.
@@ -133,13 +149,9 @@ impl Usage {
         self.watchers.refused_bytes.store(0, Relaxed);
     }
 
-    pub(crate) fn has_refusal(&self) -> bool {
-        self.watchers.refused_bytes.load(Relaxed) > 0
-    }
-
     /// Whether any request waits for space, here or below, or was refused here lately. This takes the tracker's lock.
     pub(crate) fn has_request_or_refusal(&self) -> bool {
-        self.has_refusal() || self.lock().waiters.waiting > 0
+        self.watchers.refused_bytes.load(Relaxed) > 0 || self.lock().waiters.waiting > 0
     }
 
     pub(crate) fn readers(&self) -> u64 {

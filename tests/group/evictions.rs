@@ -90,6 +90,19 @@ fn a_message_that_is_larger_than_a_page_waits_for_its_pull() {
 }
 
 #[test]
+fn a_message_that_has_to_stay_does_not_stop_the_evictions_at_other_queues() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let (large, small) = (host.add(400 * KIB), host.add(KIB));
+    host.pull(large, 1);
+    host.pull(small, 1);
+    assert_eq!((host.push(large, 1), host.push(small, 330)), (1, 330));
+    broker.increase(LIMIT).unwrap();
+    host.ready();
+    assert!(host.cached(large) == 1 && host.cached(small) < 330);
+}
+
+#[test]
 fn a_consumer_that_seldom_polls_an_asynchronous_store_gets_its_messages() {
     let mut host = Host::new(&filled(LIMIT, 90));
     let queue = host.add_backlog(KIB);

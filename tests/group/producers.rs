@@ -2,6 +2,7 @@
 
 use crate::broker::{Host, KIB, MIB, Producer, filled, tracker};
 use queuecore::group::QueueOptions;
+use std::time::Duration;
 
 const LIMIT: u64 = 1000 * KIB;
 
@@ -41,22 +42,88 @@ fn it_yields_also_if_it_is_newer_than_the_last_question_or_the_reservation() {
 }
 
 #[test]
-fn only_a_cache_without_consumers_yields_to_a_reservation_that_is_refused() {
+fn a_cache_yields_to_a_reservation_that_is_refused() {
     for (broker_limit, queue_limit) in [(LIMIT, 0), (0, LIMIT)] {
         let mut host = Host::new(&tracker(broker_limit, None));
         let queue = host.add_with(KIB, QueueOptions::default().with_limit(queue_limit));
         let usage = host.group.usage(queue).unwrap().clone();
         host.push(queue, 690);
-        host.pull(queue, 1);
-        assert!(usage.try_reserve(400 * KIB).is_err());
+        host.ready();
+        assert!(usage.try_reserve(400 * KIB).is_err() && usage.try_reserve(2 * LIMIT).is_err());
+        assert_eq!((host.signals(), host.ready(), host.cached(queue)), (1, vec![], 600));
+
+        // That producer may have given up by the time that evictions can help it.
+        let held = host.hold(queue, 600);
+        assert!(usage.try_reserve(500 * KIB).is_err());
         host.tick(3);
         host.group.consumers_left(queue).unwrap();
         host.tick(3);
-        assert_eq!(host.cached(queue), 690, "that producer may have given up");
+        assert_eq!(host.cached(queue), held.len() as u64);
+    }
+}
 
-        assert!(usage.try_reserve(400 * KIB).is_err() && usage.try_reserve(2 * LIMIT).is_err());
-        assert_eq!((host.signals(), host.ready(), host.cached(queue)), (1, vec![], 600));
-        assert_eq!(usage.try_reserve(400 * KIB), Ok(()));
+#[test]
+fn a_message_for_a_consumer_that_never_comes_back_yields_too() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let queue = host.add_backlog(600 * KIB);
+    host.journal(queue).is_asynchronous = true;
+    host.pull(queue, 1);
+    host.group.consumers_left(queue).unwrap();
+    host.finish_read(queue);
+    assert!(broker.try_reserve(500 * KIB).is_err());
+    host.tick(2);
+    assert_eq!(broker.try_reserve(500 * KIB), Ok(()));
+}
+
+#[test]
+fn a_consumer_keeps_its_pages_while_producers_wait() {
+    let broker = filled(10 * LIMIT, 50);
+    let mut host = Host::new(&broker);
+    let reader = host.add_backlog(KIB);
+    host.journal(reader).is_asynchronous = true;
+    let _producer = Producer::waits(&broker, 6 * LIMIT);
+    for _ in 0..1005 {
+        host.finish_read(reader);
+        host.tick(1);
+        let held = host.pull(reader, 1);
+        host.ack(reader, &held);
+    }
+    assert_eq!(host.journal(reader).pages, [200; 5]);
+}
+
+#[test]
+fn a_page_that_was_borrowed_yields_once_it_is_repaid() {
+    let broker = filled(LIMIT, 60);
+    let mut host = Host::new(&broker);
+    let reader = host.add_backlog(KIB);
+    let held = host.hold(reader, 351);
+    let cached = host.cached(reader);
+    assert!((1..=broker.detailed_stats().borrowed_bytes / KIB).contains(&cached));
+    let producer = Producer::waits(&broker, 400 * KIB);
+    host.tick(5);
+    host.ack(reader, &held);
+    host.tick(2);
+    assert_eq!((producer.result(), host.cached(reader)), (Some(Ok(())), 0));
+}
+
+#[test]
+fn ticks_set_memory_aside_for_a_large_reservation() {
+    for (broker_limit, queue_limit) in [(LIMIT, 0), (0, LIMIT)] {
+        let broker = tracker(broker_limit, None);
+        // Only a test that takes longer than this would depend on the clock.
+        broker.set_stall_timeout(Duration::from_secs(3600));
+        let mut host = Host::new(&broker);
+        let queue = host.add_with(KIB, QueueOptions::default().with_limit(queue_limit));
+        let usage = host.group.usage(queue).unwrap().clone();
+        usage.set_stall_timeout(Duration::from_secs(3600));
+        usage.increase(LIMIT).unwrap();
+        let large = Producer::waits(&usage, 500 * KIB);
+        let _small = [(); 2000].map(|()| Producer::waits(&usage, 10 * KIB));
+        host.ready();
+        host.tick(2);
+        (0..100).for_each(|_| usage.decrease(10 * KIB).unwrap());
+        assert_eq!(large.result(), Some(Ok(())));
     }
 }
 
@@ -94,7 +161,7 @@ fn it_yields_to_admit_too() {
 }
 
 #[test]
-fn the_page_of_a_stalled_consumer_yields_after_a_whole_tick() {
+fn the_page_of_a_stalled_consumer_yields_after_two_ticks() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);
     let stalled = host.add_backlog(KIB);
@@ -120,22 +187,22 @@ fn borrowed_pages_stay_since_they_would_not_help() {
 }
 
 #[test]
-fn a_reservation_that_cannot_fit_does_not_have_each_page_read_again() {
+fn reservations_that_cannot_fit_do_not_have_each_page_read_again() {
     let broker = filled(10 * LIMIT, 50);
     let mut host = Host::new(&broker);
-    let reader = host.add_backlog(KIB);
-    let producer = Producer::waits(&broker, 6 * LIMIT);
-    for _ in 0..1000 {
-        let held = host.pull(reader, 1);
-        host.ack(reader, &held);
-        host.tick(1);
+    let slow = host.add_backlog(KIB);
+    for _ in 0..200 {
+        let held = host.pull(slow, 1);
+        host.ack(slow, &held);
+        assert!(broker.try_reserve(6 * LIMIT).is_err());
+        host.tick(3);
     }
-    assert!(host.journal(reader).pages.len() < 20);
+    assert!(host.journal(slow).pages.len() < 20);
 
-    // Now only the page is in its way.
-    broker.decrease(LIMIT + 10 * KIB).unwrap();
-    host.hold(reader, 1);
-    host.tick(256);
+    // Only the page is in the way of a smaller one.
+    host.pull(slow, 1);
+    let producer = Producer::waits(&broker, 5 * LIMIT - KIB);
+    host.tick(2);
     assert_eq!(producer.result(), Some(Ok(())));
 }
 

@@ -48,7 +48,9 @@ fn producers_that_wait_are_stopped_and_get_no_bytes() {
     let broker = tracker(100 * KIB, None);
     let mut host = Host::new(&broker);
     let queues = [(); 3].map(|()| host.add_cached(20));
-    let producers = queues.map(|queue| Producer::waits(host.group.usage(queue).unwrap(), 70 * KIB));
+    // The first one would fit after one removal, and the second after two.
+    let producers =
+        [0, 1, 2].map(|i| Producer::waits(host.group.usage(queues[i]).unwrap(), [50, 70, 70][i] * KIB));
     host.group.remove_queue(queues[0]).unwrap();
     assert_eq!(producers.each_ref().map(Producer::result), [Some(Err(Error::Stopped)), None, None]);
     drop(host);

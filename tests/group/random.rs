@@ -239,7 +239,7 @@ impl Dispatcher {
         );
     }
 
-    /// After a whole tick, a queue that has a message and was not reported waits for something.
+    /// After two ticks, a queue that has a message and was not reported waits for something.
     fn check_reports(&mut self) {
         for _ in 0..2 {
             self.group.tick();

@@ -66,7 +66,7 @@ fn a_pull_without_credit_does_nothing() {
 }
 
 #[test]
-fn a_queue_whose_pull_has_failed_is_ready_after_a_whole_tick() {
+fn a_queue_whose_pull_has_failed_is_ready_after_two_ticks() {
     let mut host = Host::new(&tracker(MIB, None));
     let queue = host.add_backlog(KIB);
     host.journal(queue).is_broken = true;
