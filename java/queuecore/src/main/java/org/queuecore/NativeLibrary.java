@@ -7,7 +7,6 @@ import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.util.List;
 import java.util.Optional;
-import java.util.stream.Collectors;
 
 /**
  * The native library. It is the first of these:
@@ -41,6 +40,25 @@ public final class NativeLibrary {
         }
     }
 
+    /**
+     * Trackers make one attempt together, in this initializer. If each tried again, a virtual thread could lose its carrier inside
+     * {@link #loadUnlessLoaded}, while threads that create a tracker in an initializer of their own keep all carriers and wait for it.
+     */
+    private static final class AttemptOfTrackers {
+        static final UnsatisfiedLinkError FAILURE = attempt();
+
+        private static UnsatisfiedLinkError attempt() {
+            try {
+                load();
+                return null;
+            } catch (UnsatisfiedLinkError e) {
+                return e;
+            } catch (RuntimeException | Error e) {
+                return null; // A full heap or stack can pass, so the caller tries again.
+            }
+        }
+    }
+
     private NativeLibrary() {
     }
 
@@ -54,6 +72,15 @@ public final class NativeLibrary {
         if (source == null) {
             loadUnlessLoaded();
         }
+    }
+
+    /** The same for a new tracker. After a failure it repeats the error, until a call of {@link #load} has succeeded. */
+    static void loadForTracker() {
+        UnsatisfiedLinkError failure = source == null ? AttemptOfTrackers.FAILURE : null;
+        if (failure != null) {
+            throw (Error) new UnsatisfiedLinkError(failure.getMessage()).initCause(failure);
+        }
+        load();
     }
 
     private static synchronized void loadUnlessLoaded() {
@@ -77,16 +104,27 @@ public final class NativeLibrary {
                 source = "java.library.path";
             }
         } catch (UnsatisfiedLinkError e) {
-            String packed = Platform.RELEASED.stream().filter(NativeLibrary::isInJar).collect(Collectors.joining(", "));
+            StringBuilder packed = new StringBuilder();
+            for (String platform : Platform.RELEASED) {
+                if (isInJar(platform)) {
+                    packed.append(packed.length() == 0 ? "" : ", ").append(platform);
+                }
+            }
             throw (Error) new UnsatisfiedLinkError("queuecore cannot load a native library for " + platforms.get(0)
-                    + ". This jar supports " + (packed.isEmpty() ? "none of " + Platform.RELEASED : packed)
+                    + ". This jar supports " + (packed.length() == 0 ? "none of " + Platform.RELEASED : packed)
                     + ". Cause: " + e.getMessage()).initCause(e);
         }
     }
 
     /** Returns the path of the library for the first of these platforms that the jar has one for. */
     static Optional<String> resourceFor(List<String> platforms) {
-        return platforms.stream().filter(NativeLibrary::isInJar).findFirst().map(NativeLibrary::resource);
+        // No stream: if the heap is full while its classes are initialized, they stay broken for the whole JVM.
+        for (String platform : platforms) {
+            if (isInJar(platform)) {
+                return Optional.of(resource(platform));
+            }
+        }
+        return Optional.empty();
     }
 
     private static String resource(String platform) {

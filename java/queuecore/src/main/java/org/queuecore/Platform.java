@@ -35,7 +35,7 @@ final class Platform {
     /** The same for a program file, on a system with these values of {@code os.name} and {@code os.arch}. */
     static List<String> of(String osName, String osArch, String program) {
         String system = osName.toLowerCase(Locale.ROOT).replace(' ', '-');
-        String processor = osArch.replace("amd64", "x86_64");
+        String processor = osArch.replace("amd64", "x86_64").replace("arm64", "aarch64");
         String plain = system + "-" + processor;
         // A jar that was built for one machine has its library under the plain name, whatever the C library is.
         return system.equals("linux") && usesMusl(program) ? List.of("linux-musl-" + processor, plain) : List.of(plain);

@@ -63,7 +63,7 @@ public final class UsageTracker implements AutoCloseable {
         if (depth > MOST_LEVELS) {
             throw new IllegalArgumentException("the number of levels is " + depth + "; it must be at most " + MOST_LEVELS);
         }
-        NativeLibrary.load();
+        NativeLibrary.loadForTracker();
         Native.checkVersion();
         Preload.once();
         if (parent != null) {

@@ -69,6 +69,7 @@ class PlatformTest {
     @Test
     void macOsHasTheNamesOfTheReleasedJar() {
         assertEquals(List.of("mac-os-x-aarch64"), Platform.of("Mac OS X", "aarch64", ""));
+        assertEquals(List.of("mac-os-x-aarch64"), Platform.of("Mac OS X", "arm64", ""));
         assertEquals(List.of("mac-os-x-x86_64"), Platform.of("Mac OS X", "x86_64", ""));
         assertEquals("libqueuecore_jni.dylib", Platform.libraryFile("mac-os-x-aarch64"));
     }
@@ -96,8 +97,10 @@ class PlatformTest {
     static final class WithMissingFile {
         public static void main(String[] arguments) {
             Failure.expectInEachUse("/missing.so");
-            // The failures have broken no class.
+            // Trackers do not try again by themselves. But the failures have broken no class.
             System.clearProperty("queuecore.library");
+            Failure.expectIn(() -> new UsageTracker(1), "/missing.so");
+            NativeLibrary.load();
             expect(100L, new UsageTracker(100).limit());
         }
     }
@@ -107,13 +110,17 @@ class PlatformTest {
             List<Runnable> uses = List.of(() -> new UsageTracker(1), () -> new UsageTracker(1, null), NativeLibrary::version,
                     NativeLibrary::load, () -> new UsageTracker(1));
             for (Runnable use : uses) {
-                try {
-                    use.run();
-                    throw new AssertionError("no error");
-                } catch (UnsatisfiedLinkError e) {
-                    if (!e.getMessage().contains(text)) {
-                        throw e;
-                    }
+                expectIn(use, text);
+            }
+        }
+
+        static void expectIn(Runnable use, String text) {
+            try {
+                use.run();
+                throw new AssertionError("no error");
+            } catch (UnsatisfiedLinkError e) {
+                if (!e.getMessage().contains(text)) {
+                    throw e;
                 }
             }
         }
