@@ -349,13 +349,8 @@ impl<S: Store> Group<S> {
     #[inline]
     pub fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<Message> {
         self.begin_call();
-        let queue = self.queues.get_mut(queue)?;
-        let message = queue.cursor.ack(sequence)?;
-        // The cache and the backlog are as they were. Only the reason of a wait can have changed.
-        if queue.cursor.last_wait().is_some() {
-            self.ledger.update(queue);
-        }
-        Ok(message)
+        // The cache and the backlog stay as they are, and a pull that waits for memory does so until the next one.
+        self.queues.get_mut(queue)?.cursor.ack(sequence)
     }
 
     /// See [`Cursor::requeue`].

@@ -81,6 +81,9 @@ fn a_queue_whose_pull_has_failed_is_ready_after_two_ticks() {
 fn borrower_and_waiter(first: &mut Host, second: &mut Host) -> (QueueId, QueueId, usize) {
     (0..98).for_each(|_| _ = first.add(KIB));
     let (borrower, waiter) = (first.add_backlog(4 * KIB), second.add_backlog(4 * KIB));
+    // Its consumers have come back, so no eviction by rule 2 follows when they leave again.
+    first.pull(borrower, 1);
+    first.group.consumers_left(borrower).unwrap();
     first.hold(borrower, 10_000);
     let held = second.hold(waiter, 100).len();
     assert_eq!(second.group.queue_stats(waiter).unwrap().last_wait, Some(Wait::Parent));
@@ -103,7 +106,7 @@ fn consumers_that_leave_return_their_messages_and_hand_their_room_on() {
 
     let mut again = Vec::new();
     first.group.pull(borrower, 1, |message| again.push((message.sequence, message.redeliveries))).unwrap();
-    assert_eq!(again, [(1, 1)]);
+    assert_eq!(again, [(1, 2)]);
 }
 
 #[test]
@@ -116,6 +119,21 @@ fn a_turn_that_no_pull_uses_goes_to_the_next_queue() {
     assert_eq!(host.ready(), [queues[1]]);
     assert_eq!((host.tick(1), host.tick(1)), (vec![], vec![queues[2]]));
     assert_eq!(host.pull(queues[2], 1), [1]);
+}
+
+#[test]
+fn a_queue_that_waits_keeps_its_place_when_fair_pages_change() {
+    let mut host = Host::new(&filled(1000 * KIB, 100));
+    let options = QueueOptions::default().with_hard_limit(true);
+    let borrower = host.add_backlog_with(100 * KIB, options);
+    let waiters = [(); 40].map(|()| host.add_backlog_with(KIB, options));
+    assert_eq!(host.pull(borrower, 1), [1]);
+    waiters.iter().for_each(|queue| assert_eq!(host.pull(*queue, 1), []));
+    // Its requests are from when it shared the pages with one queue, not with 40.
+    assert_eq!(host.pull(waiters[0], 1), []);
+    host.ready();
+    host.ack(borrower, &[1]);
+    assert_eq!(host.group.next_ready(), Some(waiters[0]));
 }
 
 #[test]
