@@ -93,6 +93,19 @@ fn a_consumer_keeps_its_pages_while_producers_wait() {
 }
 
 #[test]
+fn a_page_from_a_slow_store_stays_for_the_pull_that_follows() {
+    let broker = filled(10 * LIMIT, 50);
+    let mut host = Host::new(&broker);
+    let reader = host.add_backlog(KIB);
+    host.journal(reader).is_asynchronous = true;
+    host.pull(reader, 1);
+    let _producer = Producer::waits(&broker, 6 * LIMIT);
+    host.tick(5);
+    host.finish_read(reader);
+    assert_eq!((host.tick(1), host.pull(reader, 1)), (vec![reader], vec![1]));
+}
+
+#[test]
 fn a_page_that_was_borrowed_yields_once_it_is_repaid() {
     let broker = filled(LIMIT, 60);
     let mut host = Host::new(&broker);

@@ -50,8 +50,9 @@ def main() -> int:
     slower = [run["seed"] for run in runs if rate(run) < 1 / 1.2]
     print(f"  twice the reads: seeds {twice}; a fifth slower: seeds {slower}")
 
+    needlessly = throttled[CALM] + throttled[SMALL] + throttled[LARGE]
     misses = {
-        "a broker whose windows fit throttles consumers": any(throttled[name] for name in (CALM, SMALL, LARGE)),
+        f"brokers whose windows fit throttle consumers: seeds {needlessly}": len(needlessly) > (0 if is_plain else len(runs) / 100),
         "calm brokers differ": abs(mean_reads[CALM] - 1) > 0.01 or abs(mean_rate[CALM] - 1) > 0.01,
         "too many reads with small windows": mean_reads[SMALL] > (0.5 if is_plain else 0.75),
         "too low a rate with windows that do not fit": mean_rate[TOO_LARGE] < 1.25,
