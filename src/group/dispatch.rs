@@ -106,7 +106,7 @@ impl<S: Store> Group<S> {
     /// A queue's tracker gets reminders for as long as reservations wait there.
     fn watch_reservations(&mut self, slot: Slot) {
         let Some(queue) = self.queues.at(slot) else { return };
-        if queue.cursor.usage().limit() > 0 && queue.cursor.usage().has_request_or_refusal() {
+        if queue.cursor.usage().limit() > 0 && queue.watch().has_request_or_refusal() {
             self.timer.remind(slot);
         }
     }
@@ -127,6 +127,7 @@ impl<S: Store> Group<S> {
         }
         self.evict_for_reservations_in_tick();
         self.evict_above_threshold();
+        self.ask_other_groups();
     }
 
     /// A reminder does not say why it was set, so this looks for each of the reasons.
@@ -147,10 +148,8 @@ impl<S: Store> Group<S> {
         // It may have been passed over.
         self.ledger.update(queue);
         if queue.cursor.usage().limit() > 0 {
-            let usage = queue.cursor.usage().clone();
-            usage.tick();
+            queue.cursor.usage().tick();
             self.evict_for_reservations_at(slot, Reach::StalledPagesToo);
-            usage.forget_refusals();
             self.watch_reservations(slot);
         }
     }

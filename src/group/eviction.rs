@@ -42,6 +42,16 @@ pub enum Reach {
     StalledPagesToo,
 }
 
+/// How an attempt to make reservations fit has ended.
+#[derive(PartialEq)]
+enum Attempt {
+    AllFit,
+    /// Nothing more is within reach.
+    Exhausted,
+    /// It has to go on later: there is a pause, or the call has done enough.
+    Postponed,
+}
+
 /// Rule 1.
 impl<S: Store> Group<S> {
     /// That of the strictest parent; `u64::MAX`: all are below the threshold.
@@ -76,7 +86,7 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// A queue has to read, and this group has evicted what it could. Tells the others to do the same.
+    /// This group has evicted what it could. Tells the others to do the same.
     pub(super) fn ask_other_groups(&self) {
         for parent in &self.parents {
             parent.usage().announce_threshold(!parent.usage().is_below(EVICTION_PERCENT));
@@ -109,7 +119,7 @@ impl<S: Store> Group<S> {
     pub(super) fn evict_for_reservations(&mut self) {
         self.may_have_shortage = false;
         for level in 0..self.parents.len() {
-            self.may_have_shortage |= self.evict_at_parent(level, Reach::BeyondPages);
+            self.may_have_shortage |= self.evict_at_parent(level, Reach::BeyondPages) != Attempt::AllFit;
         }
     }
 
@@ -117,79 +127,81 @@ impl<S: Store> Group<S> {
     pub(super) fn evict_for_reservations_in_tick(&mut self) {
         self.may_have_shortage = false;
         for level in 0..self.parents.len() {
-            let was_short = self.parents[level].was_short;
-            let is_short = self
-                .evict_at_parent(level, if was_short { Reach::StalledPagesToo } else { Reach::BeyondPages });
-            // Not at the first tick, which could hide a refusal from the other groups.
-            if was_short {
-                self.parents[level].usage().forget_refusals();
+            let reach =
+                if self.parents[level].was_short { Reach::StalledPagesToo } else { Reach::BeyondPages };
+            let attempt = self.evict_at_parent(level, reach);
+            let parent = &mut self.parents[level];
+            if reach == Reach::StalledPagesToo && attempt == Attempt::Exhausted {
+                parent.watch.forget_refusal();
             }
-            self.parents[level].was_short = is_short && self.parents[level].usage().shortage().is_some();
-            self.may_have_shortage |= is_short;
+            parent.was_short = attempt != Attempt::AllFit && parent.watch.shortage().is_some();
+            self.may_have_shortage |= parent.was_short;
         }
     }
 
-    /// Returns whether a reservation still lacks bytes there.
-    fn evict_at_parent(&mut self, level: usize, reach: Reach) -> bool {
+    fn evict_at_parent(&mut self, level: usize, reach: Reach) -> Attempt {
         // The reservation for which a queue with consumers has evicted last.
         let mut paid_for: Option<Shortage> = None;
         for _ in 0..MOST_VISITS {
             let (parent, now) = (&mut self.parents[level], self.timer.now());
-            let shortage = parent.usage().shortage();
-            if paid_for.take_if(|paid| shortage.is_none_or(|next| next.ticket != paid.ticket)).is_some() {
-                parent.pause = Pause::default();
+            let shortage = parent.watch.shortage();
+            if let Some(met) = paid_for.take_if(|paid| shortage.is_none_or(|next| next.ticket != paid.ticket))
+            {
+                parent.pause = parent.pause.after_success(met.bytes);
             }
-            let Some(shortage) = shortage else { return false };
+            let Some(shortage) = shortage else { return Attempt::AllFit };
             let bytes = shortage.missing_bytes.min(rules::eviction_step(parent.usage().limit()));
             let (fair_page, is_paused) = (parent.fair_page(), parent.pause.applies(shortage.bytes, now));
             if self.evict_without_consumers(bytes) {
                 continue;
             }
             if is_paused {
-                return true;
+                return Attempt::Postponed;
             }
 
             let evicted_before = self.ledger.stats().evicted;
-            let has_visited = self.evict_beyond_page(fair_page, bytes)
+            let has_found_cache = self.evict_beyond_page(fair_page, bytes)
                 || reach == Reach::StalledPagesToo && self.evict_stalled_page(bytes);
-            if !has_visited {
+            if !has_found_cache {
                 if paid_for.is_some() {
-                    self.parents[level].pause = self.parents[level].pause.next(shortage.bytes, now);
+                    self.parents[level].pause = self.parents[level].pause.after_failure(shortage.bytes, now);
                 }
-                return true;
+                return Attempt::Exhausted;
             }
             if self.ledger.stats().evicted > evicted_before {
                 paid_for = Some(shortage);
             }
         }
-        true
+        Attempt::Postponed
     }
 
     fn evict_without_consumers(&mut self, bytes: u64) -> bool {
         self.evict_beyond_page(u64::MAX, bytes)
     }
 
-    /// Visits the first queue that has a cache, and frees so many bytes of the parents if it is stalled. Returns false if none has one.
+    /// Frees so many bytes of the parents at the first stalled queue. Returns false if there is none.
+    ///
+    /// It passes over any number of others, or busy queues could hide the stalled ones for ever. Each of them has had a call or a
+    /// reminder since it was last passed over, so this adds only a constant to the cost of those.
     fn evict_stalled_page(&mut self, bytes: u64) -> bool {
-        let Some(queue) = self.ledger.caches().first().and_then(|slot| self.queues.at(slot)) else {
-            return false;
-        };
-        // Borrowed bytes would go to the reserve pool, where no producer gets them.
-        let borrowed = queue.cursor.borrowed_bytes();
-        if self.timer.is_two_ticks_ago(queue.used_at) && queue.cursor.evictable_bytes() > borrowed {
-            let evicted = queue.evict_page(borrowed + bytes);
-            self.ledger.count_eviction(queue, evicted);
-        } else {
+        while let Some(queue) = self.ledger.caches().first().and_then(|slot| self.queues.at(slot)) {
+            // Borrowed bytes would go to the reserve pool, where no producer gets them.
+            let borrowed = queue.cursor.borrowed_bytes();
+            if self.timer.is_two_ticks_ago(queue.used_at) && queue.cursor.evictable_bytes() > borrowed {
+                let evicted = queue.evict_page(borrowed + bytes);
+                self.ledger.count_eviction(queue, evicted);
+                return true;
+            }
             self.ledger.pass_over(queue);
             self.timer.remind(queue.id.slot());
         }
-        true
+        false
     }
 
     /// The same for the limit of one queue. Only that queue can help, so it evicts only if its cache is enough.
     pub(super) fn evict_for_reservations_at(&mut self, slot: Slot, reach: Reach) {
         let Some(queue) = self.queues.at(slot) else { return };
-        while let Some(Shortage { missing_bytes, .. }) = queue.cursor.usage().shortage()
+        while let Some(Shortage { missing_bytes, .. }) = queue.watch().shortage()
             && missing_bytes <= queue.cursor.evictable_bytes()
         {
             let evicted = if reach == Reach::StalledPagesToo && self.timer.is_two_ticks_ago(queue.used_at) {
@@ -199,8 +211,11 @@ impl<S: Store> Group<S> {
             };
             self.ledger.count_eviction(queue, evicted);
             if evicted.bytes < missing_bytes {
-                return;
+                break;
             }
+        }
+        if reach == Reach::StalledPagesToo {
+            queue.watch().forget_refusal();
         }
     }
 }

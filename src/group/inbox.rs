@@ -14,7 +14,7 @@ use crate::cursor::{Callback, Notifier};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, Mutex};
-use crate::usage::Usage;
+use crate::usage::{Cause, Usage};
 use std::mem::{replace, take};
 
 /// One thing to look at.
@@ -75,7 +75,7 @@ impl Inbox {
 
     /// Posts a shortage. The signal follows only if this parent has one, and rule 2 can do something about it. A group that has nothing
     /// to give sleeps on, and finds the post when its caches may have grown.
-    pub fn check_parent(&self, parent: &Usage) {
+    pub fn check_parent(&self, parent: &Usage, cause: Cause) {
         if parent.limit() == 0 {
             return;
         }
@@ -84,7 +84,11 @@ impl Inbox {
         let can_help = self.signal.is_waiting()
             && posts.highest_rank > Rank::beyond_window(fair_page(parent.limit(), parent.readers()));
         drop(posts);
-        if can_help && (!parent.is_below(EVICTION_PERCENT) || parent.shortage().is_some()) {
+        if can_help
+            && (cause != Cause::Request
+                || !parent.is_below(EVICTION_PERCENT)
+                || parent.shortage_of_oldest().is_some())
+        {
             self.post(Post::Shortage);
         }
     }

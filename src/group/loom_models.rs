@@ -6,7 +6,7 @@ use super::inbox::{Inbox, Post};
 use crate::cursor;
 use crate::memory::{Heap, Shared};
 use crate::sync::Ordering::SeqCst;
-use crate::usage::{self, Usage, Watch};
+use crate::usage::{self, Cause, Usage, Watch};
 use loom::sync::atomic::AtomicUsize;
 use loom::sync::{Arc, Mutex};
 use loom::thread;
@@ -109,10 +109,11 @@ fn a_reservation_that_waits_reaches_a_group_while_another_one_leaves() {
         let options = usage::Options { limit: 100, ..usage::Options::default() };
         let broker = Usage::new(options, &Heap::default()).expect("memory");
         broker.increase(70).expect("a valid amount");
-        let leaving = Watch::new(&broker, |_| {}).expect("memory");
+        let leaving = Watch::new(&broker, |_, _| {}).expect("memory");
         let (inbox, signals) = counted_inbox();
         let for_watcher = inbox.clone();
-        let _staying = Watch::new(&broker, move |level| for_watcher.check_parent(level)).expect("memory");
+        let _staying =
+            Watch::new(&broker, move |level, cause| for_watcher.check_parent(level, cause)).expect("memory");
         assert_eq!(next_post(&inbox), None);
 
         let thread = thread::spawn(move || drop(leaving));
@@ -133,7 +134,7 @@ fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
         assert_eq!(inbox.take_or_arm(Rank::NO_CACHE, false), None);
 
         let for_watcher = inbox.clone();
-        let thread = thread::spawn(move || for_watcher.check_parent(&broker));
+        let thread = thread::spawn(move || for_watcher.check_parent(&broker, Cause::Request));
         inbox.disarm();
         let post = next_post(&inbox);
         thread.join().expect("no panic");

@@ -159,7 +159,8 @@ impl<S: Store> Group<S> {
         reserve(&mut parents, parent.path().count())?;
         for level in parent.path() {
             let inbox = inbox.clone();
-            parents.push(Parent::new(Watch::new(level, move |level| inbox.check_parent(level))?));
+            parents
+                .push(Parent::new(Watch::new(level, move |level, cause| inbox.check_parent(level, cause))?));
         }
         Ok(Group {
             queues: Slots::new(heap),

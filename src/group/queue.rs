@@ -67,7 +67,7 @@ impl<S: Store> Queue<S> {
         let tracker = usage::Options { parent: Some(parent.clone()), limit: options.limit, percent_step: 0 };
         let usage = Usage::new(tracker, heap)?;
         let (slot, for_requests, for_ready) = (id.slot(), inbox.clone(), inbox.clone());
-        let requests = Watch::new(&usage, move |usage| {
+        let requests = Watch::new(&usage, move |usage, _| {
             if usage.limit() > 0 {
                 for_requests.post(Post::Request(slot));
             }
@@ -89,6 +89,10 @@ impl<S: Store> Queue<S> {
             grant_handed_out_at: None,
             tracker: Tracker(requests),
         })
+    }
+
+    pub fn watch(&self) -> &Watch {
+        &self.tracker.0
     }
 
     /// Ends the waits at its tracker, and refuses new ones.

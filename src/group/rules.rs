@@ -60,8 +60,13 @@ impl Pause {
         bytes >= self.bytes && now < self.end
     }
 
+    /// That evictions have helped a smaller reservation says nothing of the larger ones.
+    pub fn after_success(self, bytes: u64) -> Pause {
+        if bytes >= self.bytes { Pause::default() } else { self }
+    }
+
     /// It is twice as long as this one, unless that is long over.
-    pub fn next(self, bytes: u64, now: u64) -> Pause {
+    pub fn after_failure(self, bytes: u64, now: u64) -> Pause {
         let ticks =
             if now < self.end + MOST_PAUSE_TICKS { (2 * self.ticks).clamp(1, MOST_PAUSE_TICKS) } else { 1 };
         Pause { bytes, ticks, end: now + ticks }

@@ -1,9 +1,12 @@
 //! How those who cache messages below a tracker learn that somebody else needs its bytes. A tracker cannot take bytes back, so it
 //! only tells its *watchers* to look at it.
 //!
+//! A reservation that waits is among the tracker's requests. Of one that was refused, nothing would be left. So each watcher keeps its
+//! size: until it fits, or until that watcher has done what it can. Of several it keeps the smallest, so that a hopeless one hides no other.
+//!
 //! # Invariants
 //! 1. No lock is held while a watcher runs or is dropped.
-//! 2. A watcher keeps its place until it is removed. So a thread that calls them one by one misses none that was there before.
+//! 2. A watcher keeps its place until it is removed. So a thread that visits them one by one misses none that was there before.
 
 use super::tracker::Usage;
 use super::waiting::Goal;
@@ -13,59 +16,42 @@ use crate::memory::{Heap, Shared};
 use crate::sync::{self, AtomicBool, AtomicI64, AtomicU32, Mutex, OnceLock, Ordering::Relaxed};
 use allocator_api2::boxed::Box;
 
-type Watcher = Box<dyn Fn(&Usage) + Send + Sync, Heap>;
+const NO_REFUSAL: i64 = i64::MAX;
 
-/// What a tracker knows of the groups of cursors below it.
-#[derive(Default)]
-pub(super) struct Watchers {
-    /// Most trackers never have one, and their requests take no lock here.
-    places: OnceLock<Mutex<Vec<Option<Shared<Watcher>>>>>,
-    /// The queues of all groups that have consumers and a backlog.
-    readers: AtomicU32,
-    /// The largest reservation that this level has refused lately; 0: none. Only a larger one calls the watchers, so producers that
-    /// poll a full tracker take no lock here.
+/// Why a watcher is called.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Cause {
+    /// A reservation at this level or below it has made a request. It may wait at another level, or not at all.
+    Request,
+    /// This level has refused one.
+    Refusal,
+    /// See `announce_threshold`.
+    Threshold,
+}
+
+type Look = Box<dyn Fn(&Usage, Cause) + Send + Sync, Heap>;
+
+struct Watcher {
+    look: Look,
     refused_bytes: AtomicI64,
+}
+
+/// Most trackers never have any, and their requests take no lock here.
+struct Watchers {
+    places: Mutex<Vec<Option<Shared<Watcher>>>>,
+    /// All watchers have a refusal of this size at most. Only a smaller one is passed on, so producers that poll a full tracker
+    /// seldom take a lock here.
+    known_refusal: AtomicI64,
     /// See `announce_threshold`.
     is_announced: AtomicBool,
 }
 
-/// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it uses.
-pub(crate) struct Watch {
-    usage: Shared<Usage>,
-    place: usize,
-}
-
-impl Watch {
-    /// Any thread calls `watcher`: when a reservation at this tracker or below it begins to wait, when this level refuses one, and for
-    /// `announce_threshold`.
-    pub fn new(usage: &Shared<Usage>, watcher: impl Fn(&Usage) + Send + Sync + 'static) -> Result<Watch> {
-        // Not from the host's allocator, which may be gone when another thread drops the last pointer.
-        let heap = Heap::default();
-        let watcher = Box::try_new_in(watcher, heap.clone()).map_err(|_| Error::NoMemory)?;
-        let watcher: Watcher = allocator_api2::unsize_box!(watcher);
-        let watcher = Shared::new(watcher, &heap)?;
-
-        let mut places = sync::lock(usage.watchers.places.get_or_init(Mutex::default));
-        let place = places.iter().position(Option::is_none).unwrap_or(places.len());
-        if place == places.len() {
-            places.try_reserve_exact(1).map_err(|_| Error::NoMemory)?;
-            places.push(None);
-        }
-        places[place] = Some(watcher);
-        Ok(Watch { usage: usage.clone(), place })
-    }
-
-    #[inline]
-    pub fn usage(&self) -> &Shared<Usage> {
-        &self.usage
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        let places = self.usage.watchers.places.get();
-        let _dropped_after_the_lock = places.and_then(|places| sync::lock(places)[self.place].take());
-    }
+/// What a tracker knows of the groups of cursors below it.
+#[derive(Default)]
+pub(super) struct Groups {
+    watchers: OnceLock<Watchers>,
+    /// The queues of all groups that have consumers and a backlog.
+    readers: AtomicU32,
 }
 
 /// A reservation that does not fit at a tracker.
@@ -78,46 +64,151 @@ pub(crate) struct Shortage {
     pub missing_bytes: u64,
 }
 
-impl Usage {
-    /// Tells the watchers of this level to look at it.
-    pub(super) fn call_watchers(&self) {
-        let Some(places) = self.watchers.places.get() else { return };
-        for place in 0.. {
-            let Some(watcher) = sync::lock(places).get(place).cloned() else { return };
-            if let Some(watcher) = watcher {
-                watcher(self);
+/// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it uses.
+pub(crate) struct Watch {
+    usage: Shared<Usage>,
+    watcher: Shared<Watcher>,
+    place: usize,
+}
+
+impl Watch {
+    /// Any thread may call `look`.
+    pub fn new(usage: &Shared<Usage>, look: impl Fn(&Usage, Cause) + Send + Sync + 'static) -> Result<Watch> {
+        // Not from the host's allocator, which may be gone when another thread drops the last pointer.
+        let heap = Heap::default();
+        let look = Box::try_new_in(look, heap.clone()).map_err(|_| Error::NoMemory)?;
+        let look: Look = allocator_api2::unsize_box!(look);
+        let watcher = Shared::new(Watcher { look, refused_bytes: AtomicI64::new(NO_REFUSAL) }, &heap)?;
+
+        let watchers = usage.groups.watchers.get_or_init(|| Watchers {
+            places: Mutex::default(),
+            known_refusal: AtomicI64::new(NO_REFUSAL),
+            is_announced: AtomicBool::new(false),
+        });
+        let mut places = sync::lock(&watchers.places);
+        let place = places.iter().position(Option::is_none).unwrap_or(places.len());
+        if place == places.len() {
+            places.try_reserve_exact(1).map_err(|_| Error::NoMemory)?;
+            places.push(None);
+        }
+        places[place] = Some(watcher.clone());
+        watchers.known_refusal.store(NO_REFUSAL, Relaxed);
+        Ok(Watch { usage: usage.clone(), watcher, place })
+    }
+
+    #[inline]
+    pub fn usage(&self) -> &Shared<Usage> {
+        &self.usage
+    }
+
+    /// The oldest reservation that waits here if that does not fit, or else this watcher's refusal. This takes the tracker's lock.
+    pub fn shortage(&self) -> Option<Shortage> {
+        self.usage.shortage_of_oldest().or_else(|| {
+            let refused =
+                Some(self.watcher.refused_bytes.load(Relaxed)).filter(|bytes| *bytes != NO_REFUSAL)?;
+            let shortage = self.usage.shortage_of(None, refused);
+            if shortage.is_none() {
+                self.usage.forget_refusals_of(refused);
             }
+            shortage
+        })
+    }
+
+    /// Whether any request waits for space, here or below, or this watcher has a refusal. This takes the tracker's lock.
+    pub fn has_request_or_refusal(&self) -> bool {
+        self.watcher.refused_bytes.load(Relaxed) != NO_REFUSAL || self.usage.lock().waiters.waiting > 0
+    }
+
+    /// A producer that has given up must not cause evictions for ever. One that tries again calls the watchers again.
+    pub fn forget_refusal(&self) {
+        self.watcher.refused_bytes.store(NO_REFUSAL, Relaxed);
+        self.usage.pass_on_next_refusal();
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        if let Some(watchers) = self.usage.groups.watchers.get() {
+            sync::lock(&watchers.places)[self.place] = None;
+        }
+    }
+}
+
+/// Telling the watchers.
+impl Usage {
+    fn for_each_watcher(&self, visit: impl Fn(&Watcher)) {
+        let Some(watchers) = self.groups.watchers.get() else { return };
+        for place in 0.. {
+            let Some(watcher) = sync::lock(&watchers.places).get(place).cloned() else { return };
+            if let Some(watcher) = watcher {
+                visit(&watcher);
+            }
+        }
+    }
+
+    /// A request has been made here, and may have to wait.
+    pub(super) fn note_request(&self, goal: Goal) {
+        if least_free_bytes(goal).is_some() {
+            self.levels()
+                .for_each(|level| level.for_each_watcher(|watcher| (watcher.look)(level, Cause::Request)));
+        }
+    }
+
+    /// It has been granted. Its first attempt was refused, and groups must not evict for that a second time.
+    pub(super) fn note_grant(&self, goal: Goal) {
+        if let Some(bytes) = least_free_bytes(goal) {
+            self.levels().for_each(|level| level.forget_refusals_of(bytes));
+        }
+    }
+
+    /// This level has refused a reservation of the host.
+    pub(super) fn note_refusal(&self, goal: Goal) {
+        if let Some(watchers) = self.groups.watchers.get()
+            && let Some(bytes) = least_free_bytes(goal).filter(|bytes| *bytes <= self.counter.limit())
+            && bytes < watchers.known_refusal.load(Relaxed)
+            && bytes < watchers.known_refusal.fetch_min(bytes, Relaxed)
+        {
+            self.for_each_watcher(|watcher| {
+                watcher.refused_bytes.fetch_min(bytes, Relaxed);
+                (watcher.look)(self, Cause::Refusal);
+            });
+        }
+    }
+
+    fn forget_refusals_of(&self, bytes: i64) {
+        self.for_each_watcher(|watcher| {
+            _ = watcher.refused_bytes.compare_exchange(bytes, NO_REFUSAL, Relaxed, Relaxed)
+        });
+        self.pass_on_next_refusal();
+    }
+
+    fn pass_on_next_refusal(&self) {
+        if let Some(watchers) = self.groups.watchers.get() {
+            watchers.known_refusal.store(NO_REFUSAL, Relaxed);
         }
     }
 
     /// Calls the watchers once each time that a group finds this level newly above its threshold. To call them for each read would cost
     /// as much as there are groups.
     pub(crate) fn announce_threshold(&self, is_above: bool) {
-        let is_announced = &self.watchers.is_announced;
-        if is_announced.load(Relaxed) != is_above
+        if let Some(Watchers { is_announced, .. }) = self.groups.watchers.get()
+            && is_announced.load(Relaxed) != is_above
             && is_announced.swap(is_above, Relaxed) != is_above
             && is_above
         {
-            self.call_watchers();
+            self.for_each_watcher(|watcher| (watcher.look)(self, Cause::Threshold));
         }
     }
+}
 
-    /// The oldest reservation that waits here if that does not fit, or else the largest one that was refused lately. This takes the
-    /// tracker's lock.
-    pub(crate) fn shortage(&self) -> Option<Shortage> {
+/// What they find.
+impl Usage {
+    /// That of the oldest reservation that waits here. This takes the tracker's lock.
+    pub(crate) fn shortage_of_oldest(&self) -> Option<Shortage> {
         let locked = self.lock();
-        let is_for_bytes = |keys: &Keys| keys.place != NO_PLACE || keys.has(ADMIT);
-        if let Some(oldest) = locked.waiters.requests.oldest(is_for_bytes)
-            && let Some(shortage) = self.shortage_of(Some(oldest.ticket), least_free_bytes(oldest.value.goal))
-        {
-            return Some(shortage);
-        }
-        let refused = Some(self.watchers.refused_bytes.load(Relaxed)).filter(|bytes| *bytes > 0)?;
-        let shortage = self.shortage_of(None, refused);
-        if shortage.is_none() {
-            self.forget_refusals();
-        }
-        shortage
+        let oldest =
+            locked.waiters.requests.oldest(|keys: &Keys| keys.place != NO_PLACE || keys.has(ADMIT))?;
+        self.shortage_of(Some(oldest.ticket), least_free_bytes(oldest.value.goal)?)
     }
 
     fn shortage_of(&self, ticket: Option<u64>, bytes: i64) -> Option<Shortage> {
@@ -125,51 +216,27 @@ impl Usage {
         (missing > 0).then_some(Shortage { ticket, bytes: bytes as u64, missing_bytes: missing as u64 })
     }
 
-    /// This level has refused a reservation of the host.
-    pub(super) fn note_refusal(&self, goal: Goal) {
-        let (bytes, refused) = (least_free_bytes(goal), &self.watchers.refused_bytes);
-        if self.watchers.places.get().is_some()
-            && bytes <= self.counter.limit()
-            && refused.load(Relaxed) < bytes
-            && refused.fetch_max(bytes, Relaxed) < bytes
-        {
-            self.call_watchers();
-        }
-    }
-
-    /// A reservation that was refused at once begins to wait. Groups must not evict for it a second time when it has been granted.
-    pub(super) fn forget_refusal_of(&self, goal: Goal) {
-        if self.watchers.refused_bytes.load(Relaxed) == least_free_bytes(goal) {
-            self.forget_refusals();
-        }
-    }
-
-    /// A producer that has given up must not cause evictions for ever. One that tries again calls the watchers again.
-    pub(crate) fn forget_refusals(&self) {
-        self.watchers.refused_bytes.store(0, Relaxed);
-    }
-
-    /// Whether any request waits for space, here or below, or was refused here lately. This takes the tracker's lock.
-    pub(crate) fn has_request_or_refusal(&self) -> bool {
-        self.watchers.refused_bytes.load(Relaxed) > 0 || self.lock().waiters.waiting > 0
-    }
-
     pub(crate) fn readers(&self) -> u64 {
-        self.watchers.readers.load(Relaxed).into()
+        self.groups.readers.load(Relaxed).into()
     }
 
     /// Counts a queue that has consumers and a backlog, or one less, here and at all parents.
     pub(crate) fn count_reader(&self, is_reader: bool) {
         for level in self.levels() {
             if is_reader {
-                level.watchers.readers.fetch_add(1, Relaxed);
+                level.groups.readers.fetch_add(1, Relaxed);
             } else {
-                level.watchers.readers.fetch_sub(1, Relaxed);
+                level.groups.readers.fetch_sub(1, Relaxed);
             }
         }
     }
 }
 
-fn least_free_bytes(goal: Goal) -> i64 {
-    if let Goal::Admit(_) = goal { 1 } else { goal.bytes() }
+/// `None`: nobody evicts for such a goal.
+fn least_free_bytes(goal: Goal) -> Option<i64> {
+    match goal {
+        Goal::Reserve(bytes) => Some(bytes),
+        Goal::Admit(_) => Some(1),
+        Goal::Page { .. } | Goal::Below(_) => None,
+    }
 }

@@ -141,14 +141,53 @@ fn ticks_set_memory_aside_for_a_large_reservation() {
 }
 
 #[test]
-fn the_tick_of_one_group_does_not_hide_a_refusal_from_another() {
+fn the_ticks_of_one_group_do_not_hide_a_refusal_from_another() {
     let broker = tracker(LIMIT, None);
     let (mut first, mut second) = (Host::new(&broker), Host::new(&broker));
-    second.add_cached(690);
-    assert!(broker.try_reserve(400 * KIB).is_err());
-    first.tick(1);
-    second.tick(1);
+    let stalled = second.add_backlog(KIB);
+    second.pull(stalled, 1);
+    assert!(broker.try_reserve(900 * KIB).is_err());
+    first.tick(10);
+    second.tick(2);
+    assert_eq!(broker.try_reserve(900 * KIB), Ok(()));
+}
+
+#[test]
+fn a_wait_that_has_ended_in_vain_counts_as_a_refusal() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    host.add_cached(690);
+    assert!(broker.reserve(400 * KIB, Some(Duration::ZERO)).is_err());
+    host.ready();
     assert_eq!(broker.try_reserve(400 * KIB), Ok(()));
+}
+
+#[test]
+fn a_hopeless_refusal_hides_no_smaller_one() {
+    let mut host = Host::new(&tracker(0, None));
+    let queue = host.add_with(KIB, QueueOptions::default().with_limit(LIMIT));
+    let usage = host.group.usage(queue).unwrap().clone();
+    usage.increase(300 * KIB).unwrap();
+    host.push(queue, 400);
+    assert!([800, 350, 800].iter().all(|size| usage.try_reserve(size * KIB).is_err()));
+    host.ready();
+    assert_eq!(usage.try_reserve(350 * KIB), Ok(()));
+}
+
+#[test]
+fn thousands_of_busy_queues_do_not_hide_a_stalled_one() {
+    let broker = tracker(100 * MIB, None);
+    let mut host = Host::new(&broker);
+    let busy: Vec<_> = (0..3000).map(|_| host.add_cached(7)).collect();
+    let stalled = host.add_cached(2);
+    host.pull(stalled, 1);
+    busy.iter().for_each(|queue| _ = host.pull(*queue, 1));
+    let producer = Producer::waits(&broker, 100 * MIB - broker.bytes() as u64 + 1);
+    for _ in 0..2 {
+        busy.iter().for_each(|queue| _ = host.pull(*queue, 1));
+        host.tick(1);
+    }
+    assert_eq!((producer.result(), host.cached(stalled)), (Some(Ok(())), 0));
 }
 
 #[test]
@@ -215,7 +254,7 @@ fn reservations_that_cannot_fit_do_not_have_each_page_read_again() {
     // Only the page is in the way of a smaller one.
     host.pull(slow, 1);
     let producer = Producer::waits(&broker, 5 * LIMIT - KIB);
-    host.tick(2);
+    host.tick(3);
     assert_eq!(producer.result(), Some(Ok(())));
 }
 

@@ -114,7 +114,6 @@ impl Shared<Usage> {
     fn submit(&self, request: Request) -> Result<OwnRequest> {
         let request = OwnRequest::new(request)?;
         for level in self.path() {
-            level.forget_refusal_of(request.goal);
             if let Err(error) = level.register(request.share()) {
                 self.serve(self.unregister(&request, None));
                 return Err(error);
@@ -128,11 +127,7 @@ impl Shared<Usage> {
             _ => request.access().attempt(None).1,
         };
         self.serve(service);
-        if matches!(request.goal, Goal::Reserve(_) | Goal::Admit(_)) {
-            for level in self.levels() {
-                level.call_watchers();
-            }
-        }
+        self.note_request(request.goal);
         Ok(request)
     }
 
@@ -330,6 +325,7 @@ impl Access<'_> {
         // The bytes are charged, but this thread may have lost a race: another one has cancelled the request, or has doomed it
         // and is about to end it. Nobody would own the bytes then, so they go back.
         if !self.is_doomed(Doom::NewLimit) {
+            self.payer().note_grant(self.goal);
             let (ending, more) = self.end(Outcome::Granted);
             service |= more;
             if ending != Ending::NotEnded {
