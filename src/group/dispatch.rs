@@ -106,7 +106,7 @@ impl<S: Store> Group<S> {
     /// A queue's tracker gets reminders for as long as reservations wait there.
     fn watch_reservations(&mut self, slot: Slot) {
         let Some(queue) = self.queues.at(slot) else { return };
-        if queue.cursor.usage().limit() > 0 && queue.watch().has_request_or_refusal() {
+        if queue.watch().has_request_or_refusal() {
             self.timer.remind(slot);
         }
     }
@@ -151,6 +151,9 @@ impl<S: Store> Group<S> {
             queue.cursor.usage().tick();
             self.evict_for_reservations_at(slot, Reach::StalledPagesToo);
             self.watch_reservations(slot);
+        } else {
+            // The host may have lifted the limit since a refusal.
+            queue.watch().forget_refusals();
         }
     }
 }

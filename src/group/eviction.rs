@@ -132,7 +132,7 @@ impl<S: Store> Group<S> {
             let attempt = self.evict_at_parent(level, reach);
             let parent = &mut self.parents[level];
             if reach == Reach::StalledPagesToo && attempt == Attempt::Exhausted {
-                parent.watch.forget_refusal();
+                parent.watch.forget_refusals();
             }
             parent.was_short = attempt != Attempt::AllFit && parent.watch.shortage().is_some();
             self.may_have_shortage |= parent.was_short;
@@ -142,7 +142,10 @@ impl<S: Store> Group<S> {
     fn evict_at_parent(&mut self, level: usize, reach: Reach) -> Attempt {
         // The reservation for which a queue with consumers has evicted last.
         let mut paid_for: Option<Shortage> = None;
-        for _ in 0..MOST_VISITS {
+        // A reservation that has lacked bytes for two ticks gets a whole attempt. In steps, it might never come to the stalled queues:
+        // the caches of thousands of busy ones grow again between two ticks.
+        let most_visits = if reach == Reach::StalledPagesToo { usize::MAX } else { MOST_VISITS };
+        for _ in 0..most_visits {
             let (parent, now) = (&mut self.parents[level], self.timer.now());
             let shortage = parent.watch.shortage();
             if let Some(met) = paid_for.take_if(|paid| shortage.is_none_or(|next| next.ticket != paid.ticket))
@@ -190,7 +193,10 @@ impl<S: Store> Group<S> {
             if self.timer.is_two_ticks_ago(queue.used_at) && queue.cursor.evictable_bytes() > borrowed {
                 let evicted = queue.evict_page(borrowed + bytes);
                 self.ledger.count_eviction(queue, evicted);
-                return true;
+                // It may free nothing while the cursor's count of evictable bytes is too low.
+                if evicted.messages > 0 {
+                    return true;
+                }
             }
             self.ledger.pass_over(queue);
             self.timer.remind(queue.id.slot());
@@ -215,7 +221,7 @@ impl<S: Store> Group<S> {
             }
         }
         if reach == Reach::StalledPagesToo {
-            queue.watch().forget_refusal();
+            queue.watch().forget_refusals();
         }
     }
 }

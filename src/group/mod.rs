@@ -25,7 +25,8 @@
 //    one has a reminder.
 // 2. After a pull with credit, and until its consumers leave, a queue that has a message to deliver or to read has been returned by
 //    `next_ready`, or is in the inbox, or will be posted: by its cursor's `on_ready`, or by its reminder.
-// 3. No step of an eviction is repeated without end: it frees bytes, or lowers the queue's rank to that of a fair page.
+// 3. No step of an eviction is repeated without end: it evicts a message, lowers the queue's rank to that of a fair page, or
+//    passes the queue over.
 // 4. The group evicts only before a read, and in `next_ready`, `tick` and `consumers_left`. So a body that `push` has kept is still
 //    there when the host writes it to its store next.
 //

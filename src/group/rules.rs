@@ -15,7 +15,8 @@ const STEP_DIVISOR: u64 = 100;
 /// But no more than a default page, so that a large broker does not pause.
 const MOST_STEP_BYTES: u64 = 1 << 20;
 
-/// A call looks at no more queues than these for one job. What is left goes on in the next call, or the next tick.
+/// A call looks at no more queues than these for one job. What is left goes on in the next call, or the next tick. `eviction.rs` has
+/// the one exception.
 pub const MOST_VISITS: usize = 1024;
 
 /// The longest pause after evictions that were in vain. A reservation that they can help by then waits no longer than this.

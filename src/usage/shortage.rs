@@ -2,7 +2,8 @@
 //! only tells its *watchers* to look at it.
 //!
 //! A reservation that waits is among the tracker's requests. Of one that was refused, nothing would be left. So each watcher keeps its
-//! size: until it fits, or until that watcher has done what it can. Of several it keeps the smallest, so that a hopeless one hides no other.
+//! size: until it fits, or until that watcher has done what it can. Of several it keeps the smallest and the largest. With one
+//! alone, a hopeless reservation would hide all others, or one that fits a moment later would.
 //!
 //! # Invariants
 //! 1. No lock is held while a watcher runs or is dropped.
@@ -13,10 +14,51 @@ use super::waiting::Goal;
 use super::waiting::keys::{ADMIT, Keys, NO_PLACE};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, AtomicI64, AtomicU32, Mutex, OnceLock, Ordering::Relaxed};
+use crate::sync::{self, AtomicBool, AtomicI64, AtomicU32, Mutex, OnceLock, Ordering::*};
 use allocator_api2::boxed::Box;
 
-const NO_REFUSAL: i64 = i64::MAX;
+/// The smallest and the largest size of some refused reservations.
+struct Refusals {
+    smallest: AtomicI64,
+    largest: AtomicI64,
+}
+
+impl Refusals {
+    const NO_SMALLEST: i64 = i64::MAX;
+    const NO_LARGEST: i64 = 0;
+
+    fn new() -> Refusals {
+        Refusals {
+            smallest: AtomicI64::new(Refusals::NO_SMALLEST),
+            largest: AtomicI64::new(Refusals::NO_LARGEST),
+        }
+    }
+
+    fn sizes(&self) -> impl Iterator<Item = i64> {
+        let sizes = [self.smallest.load(Relaxed), self.largest.load(Relaxed)];
+        sizes.into_iter().filter(|bytes| ![Refusals::NO_SMALLEST, Refusals::NO_LARGEST].contains(bytes))
+    }
+
+    /// Returns whether it is smaller or larger than all before.
+    fn add(&self, bytes: i64) -> bool {
+        let is_smallest =
+            bytes < self.smallest.load(Relaxed) && bytes < self.smallest.fetch_min(bytes, AcqRel);
+        let is_largest = bytes > self.largest.load(Relaxed) && bytes > self.largest.fetch_max(bytes, AcqRel);
+        is_smallest || is_largest
+    }
+
+    fn remove(&self, bytes: i64) {
+        _ = self.smallest.compare_exchange(bytes, Refusals::NO_SMALLEST, Relaxed, Relaxed);
+        _ = self.largest.compare_exchange(bytes, Refusals::NO_LARGEST, Relaxed, Relaxed);
+    }
+
+    /// A group clears its watcher's, and then the tracker's. A producer's `add` that sees the second must see the first too, or its
+    /// size would be lost, and none like it be passed on again.
+    fn clear(&self) {
+        self.smallest.store(Refusals::NO_SMALLEST, Release);
+        self.largest.store(Refusals::NO_LARGEST, Release);
+    }
+}
 
 /// Why a watcher is called.
 #[derive(Clone, Copy, PartialEq)]
@@ -33,15 +75,14 @@ type Look = Box<dyn Fn(&Usage, Cause) + Send + Sync, Heap>;
 
 struct Watcher {
     look: Look,
-    refused_bytes: AtomicI64,
+    refusals: Refusals,
 }
 
 /// Most trackers never have any, and their requests take no lock here.
 struct Watchers {
     places: Mutex<Vec<Option<Shared<Watcher>>>>,
-    /// All watchers have a refusal of this size at most. Only a smaller one is passed on, so producers that poll a full tracker
-    /// seldom take a lock here.
-    known_refusal: AtomicI64,
+    /// All watchers have these. Only a size beyond them is passed on, so producers that poll a full tracker seldom take a lock here.
+    known_refusals: Refusals,
     /// See `announce_threshold`.
     is_announced: AtomicBool,
 }
@@ -78,11 +119,11 @@ impl Watch {
         let heap = Heap::default();
         let look = Box::try_new_in(look, heap.clone()).map_err(|_| Error::NoMemory)?;
         let look: Look = allocator_api2::unsize_box!(look);
-        let watcher = Shared::new(Watcher { look, refused_bytes: AtomicI64::new(NO_REFUSAL) }, &heap)?;
+        let watcher = Shared::new(Watcher { look, refusals: Refusals::new() }, &heap)?;
 
         let watchers = usage.groups.watchers.get_or_init(|| Watchers {
             places: Mutex::default(),
-            known_refusal: AtomicI64::new(NO_REFUSAL),
+            known_refusals: Refusals::new(),
             is_announced: AtomicBool::new(false),
         });
         let mut places = sync::lock(&watchers.places);
@@ -92,7 +133,7 @@ impl Watch {
             places.push(None);
         }
         places[place] = Some(watcher.clone());
-        watchers.known_refusal.store(NO_REFUSAL, Relaxed);
+        watchers.known_refusals.clear();
         Ok(Watch { usage: usage.clone(), watcher, place })
     }
 
@@ -101,27 +142,27 @@ impl Watch {
         &self.usage
     }
 
-    /// The oldest reservation that waits here if that does not fit, or else this watcher's refusal. This takes the tracker's lock.
+    /// The oldest reservation that waits here if that does not fit, or else such a refusal, the smaller one first. This takes the tracker's lock.
     pub fn shortage(&self) -> Option<Shortage> {
         self.usage.shortage_of_oldest().or_else(|| {
-            let refused =
-                Some(self.watcher.refused_bytes.load(Relaxed)).filter(|bytes| *bytes != NO_REFUSAL)?;
-            let shortage = self.usage.shortage_of(None, refused);
-            if shortage.is_none() {
-                self.usage.forget_refusals_of(refused);
-            }
-            shortage
+            self.watcher.refusals.sizes().find_map(|refused| {
+                let shortage = self.usage.shortage_of(None, refused);
+                if shortage.is_none() {
+                    self.usage.forget_refusals_of(refused);
+                }
+                shortage
+            })
         })
     }
 
     /// Whether any request waits for space, here or below, or this watcher has a refusal. This takes the tracker's lock.
     pub fn has_request_or_refusal(&self) -> bool {
-        self.watcher.refused_bytes.load(Relaxed) != NO_REFUSAL || self.usage.lock().waiters.waiting > 0
+        self.watcher.refusals.sizes().next().is_some() || self.usage.lock().waiters.waiting > 0
     }
 
     /// A producer that has given up must not cause evictions for ever. One that tries again calls the watchers again.
-    pub fn forget_refusal(&self) {
-        self.watcher.refused_bytes.store(NO_REFUSAL, Relaxed);
+    pub fn forget_refusals(&self) {
+        self.watcher.refusals.clear();
         self.usage.pass_on_next_refusal();
     }
 }
@@ -165,26 +206,23 @@ impl Usage {
     pub(super) fn note_refusal(&self, goal: Goal) {
         if let Some(watchers) = self.groups.watchers.get()
             && let Some(bytes) = least_free_bytes(goal).filter(|bytes| *bytes <= self.counter.limit())
-            && bytes < watchers.known_refusal.load(Relaxed)
-            && bytes < watchers.known_refusal.fetch_min(bytes, Relaxed)
+            && watchers.known_refusals.add(bytes)
         {
             self.for_each_watcher(|watcher| {
-                watcher.refused_bytes.fetch_min(bytes, Relaxed);
+                watcher.refusals.add(bytes);
                 (watcher.look)(self, Cause::Refusal);
             });
         }
     }
 
     fn forget_refusals_of(&self, bytes: i64) {
-        self.for_each_watcher(|watcher| {
-            _ = watcher.refused_bytes.compare_exchange(bytes, NO_REFUSAL, Relaxed, Relaxed)
-        });
+        self.for_each_watcher(|watcher| watcher.refusals.remove(bytes));
         self.pass_on_next_refusal();
     }
 
     fn pass_on_next_refusal(&self) {
         if let Some(watchers) = self.groups.watchers.get() {
-            watchers.known_refusal.store(NO_REFUSAL, Relaxed);
+            watchers.known_refusals.clear();
         }
     }
 

@@ -1,6 +1,7 @@
 //! Caches yield to reservations that wait.
 
 use crate::broker::{Host, KIB, MIB, Producer, filled, tracker};
+use queuecore::cursor::Message;
 use queuecore::group::QueueOptions;
 use std::time::Duration;
 
@@ -172,6 +173,54 @@ fn a_hopeless_refusal_hides_no_smaller_one() {
     assert!([800, 350, 800].iter().all(|size| usage.try_reserve(size * KIB).is_err()));
     host.ready();
     assert_eq!(usage.try_reserve(350 * KIB), Ok(()));
+}
+
+#[test]
+fn a_small_refusal_that_soon_fits_hides_no_larger_one() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let stalled = host.add_backlog(KIB);
+    host.pull(stalled, 1);
+    assert!(broker.try_reserve(900 * KIB).is_err());
+    let pieces: Vec<_> = std::iter::from_fn(|| broker.try_acquire(10 * KIB).ok()).collect();
+    drop(pieces);
+    host.tick(2);
+    assert_eq!(broker.try_reserve(900 * KIB), Ok(()));
+}
+
+#[test]
+fn refusals_count_again_after_a_queue_has_had_no_limit() {
+    let mut host = Host::new(&tracker(0, None));
+    let queue = host.add_with(KIB, QueueOptions::default().with_limit(LIMIT));
+    let usage = host.group.usage(queue).unwrap().clone();
+    usage.increase(LIMIT).unwrap();
+    assert!(usage.try_reserve(400 * KIB).is_err());
+    host.ready();
+    usage.set_limit(0).unwrap();
+    host.tick(3);
+    usage.decrease(LIMIT).unwrap();
+    usage.set_limit(LIMIT).unwrap();
+
+    host.push(queue, 690);
+    assert!(usage.try_reserve(400 * KIB).is_err());
+    host.ready();
+    assert_eq!(usage.try_reserve(400 * KIB), Ok(()));
+}
+
+#[test]
+fn a_tick_ends_although_a_message_was_removed_during_its_write() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let queue = host.add(100 * KIB);
+    host.push(queue, 1);
+    let small = Message { sequence: 2, size_bytes: 10, ..Message::default() };
+    host.group.push(queue, small, true).unwrap();
+    host.group.remove_message(queue, 2).unwrap();
+    let producer = Producer::waits(&broker, LIMIT);
+    host.tick(5);
+    host.group.aborted(queue, 2).unwrap();
+    host.tick(1);
+    assert_eq!(producer.result(), Some(Ok(())));
 }
 
 #[test]

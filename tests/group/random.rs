@@ -298,6 +298,7 @@ fn play(seed: u64, bodies: &Bodies, broker: &Shared<Usage>) {
                 }
             }
             2..6 => dispatcher.check_reports(),
+            6..10 => drop(broker.try_acquire(random.below(400) * KIB)),
             _ => {}
         }
     }
