@@ -799,8 +799,8 @@ qc_status qc_group_committed(qc_group *group,
 qc_status qc_group_aborted(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
 // Writes up to max messages to out, in order; consumers hold them now. With max = 0 it does nothing. Otherwise the queue has
-// consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads one page at most, so *count may be
-// less than max although the queue has more.
+// consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads only if the cache lacks the next
+// message, so *count may be less than max although the queue has more.
 // Errors are those of qc_cursor_pull(). They lose no message, and the queue is ready again after two ticks; later if thousands fail.
 qc_status qc_group_pull(qc_group *group,
                         qc_queue_id queue,

@@ -343,8 +343,8 @@ pub unsafe extern "C" fn qc_group_aborted(
 }
 
 /// Writes up to max messages to out, in order; consumers hold them now. With max = 0 it does nothing. Otherwise the queue has
-/// consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads one page at most, so *count may be
-/// less than max although the queue has more.
+/// consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads only if the cache lacks the next
+/// message, so *count may be less than max although the queue has more.
 /// Errors are those of qc_cursor_pull(). They lose no message, and the queue is ready again after two ticks; later if thousands fail.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_pull(

@@ -35,7 +35,7 @@ impl Parent {
     }
 }
 
-/// What a reservation may take.
+/// Which caches are evicted for a reservation, after those without consumers.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Reach {
     BeyondPages,

@@ -275,7 +275,7 @@ impl<S: Store> Group<S> {
 
     /// Passes the next messages to `deliver`, at most `max`, and returns their number. Consumers hold them now. With a `max` of 0,
     /// it does nothing. Otherwise the queue has consumers from now on, and `next_ready` returns it when it can go on; after an error,
-    /// after two ticks. It reads one page at most, so it may return fewer messages than the queue has.
+    /// after two ticks. It reads only if the cache lacks the next message, so it may return fewer messages than the queue has.
     #[inline]
     pub fn pull(&mut self, queue: QueueId, max: usize, deliver: impl FnMut(Message)) -> Result<usize> {
         if max == 0 {

@@ -45,7 +45,7 @@ pub struct Queue<S: Store> {
     tracker: Tracker,
 }
 
-/// The queue's tracker, which posts each reservation that begins to wait there.
+/// The queue's tracker, which posts each reservation that begins to wait there, or is refused.
 struct Tracker(Watch);
 
 impl Drop for Tracker {

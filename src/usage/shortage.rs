@@ -142,7 +142,8 @@ impl Watch {
         &self.usage
     }
 
-    /// The oldest reservation that waits here if that does not fit, or else such a refusal, the smaller one first. This takes the tracker's lock.
+    /// The oldest reservation that waits here if that does not fit, or else a refused one that does not, the smaller one
+    /// first. This takes the tracker's lock.
     pub fn shortage(&self) -> Option<Shortage> {
         self.usage.shortage_of_oldest().or_else(|| {
             self.watcher.refusals.sizes().find_map(|refused| {
