@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes about 25 minutes.
+# Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes about an hour and a half.
 # ROWS is a regular expression that selects rows by name: ROWS='counters|shared' make bench-java
 # THREADS is a list of thread counts for each row: ROWS=jmh_half THREADS=1,8,32,64 repeats the table of ActiveMQ's pull request.
 # JDK is the folder of another Java to measure on.

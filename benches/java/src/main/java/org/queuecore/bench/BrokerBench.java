@@ -7,6 +7,8 @@ import jakarta.jms.Destination;
 import jakarta.jms.JMSException;
 import jakarta.jms.MessageProducer;
 import jakarta.jms.Session;
+import java.io.File;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.LongAdder;
 import org.apache.activemq.ActiveMQConnectionFactory;
@@ -14,17 +16,23 @@ import org.apache.activemq.broker.BrokerService;
 import org.apache.activemq.broker.region.policy.PolicyEntry;
 import org.apache.activemq.broker.region.policy.PolicyMap;
 import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
+import org.apache.activemq.util.IOHelper;
 
 /** A broker with clients in the same virtual machine. Each producer has a destination and a consumer of its own. */
 public final class BrokerBench {
     /** Far from the limit, so many messages of a producer are on their way. */
     private static final int WINDOW = 1000;
     private static final int STEP = 100;
+    private static final long MEASURED_MILLIS = 2000;
+    /** The time for the load to get going after a pause, or for consumers to get the last messages before one. */
+    private static final long SETTLING_MILLIS = 200;
 
     private final ActiveMQConnectionFactory clients = new ActiveMQConnectionFactory("vm://bench?create=false");
     private final LongAdder received = new LongAdder();
     private final boolean isAtLimit;
     private final boolean isQueue;
+    /** Producers wait for it before each message. It is open while the load runs. */
+    private volatile CountDownLatch gate = new CountDownLatch(0);
 
     private BrokerBench(boolean isAtLimit, boolean isQueue) {
         this.isQueue = isQueue;
@@ -51,6 +59,7 @@ public final class BrokerBench {
         new Thread(() -> {
             try {
                 for (int i = 0; ; i++) {
+                    gate.await();
                     if (i % STEP == 0 && !isAtLimit) {
                         window.acquire(STEP);
                     }
@@ -64,8 +73,25 @@ public final class BrokerBench {
         }).start();
     }
 
+    /** Stops the producers, and returns when the consumers have got all messages. */
+    private void pause() throws InterruptedException {
+        gate = new CountDownLatch(1);
+        long before;
+        do {
+            before = received.sum();
+            Thread.sleep(SETTLING_MILLIS);
+        } while (received.sum() > before);
+    }
+
+    private void resume() throws InterruptedException {
+        gate.countDown();
+        Thread.sleep(SETTLING_MILLIS);
+    }
+
     /**
-     * Prints the messages per second. Arguments: "topic", "limit" for producers that the broker blocks, "queue" for
+     * Warms up. Then, for each byte of the input, runs the load for one window and prints its messages per second.
+     *
+     * <p>Arguments: "topic", "limit" for producers that the broker blocks, "queue" for
      * persistent queues in a KahaDB that does not wait for the disk, or "synced" for one that does; producers.
      * {@code -Duncached=true} sets the policy that docs/activemq.md recommends.
      */
@@ -76,9 +102,9 @@ public final class BrokerBench {
         BrokerService broker = new BrokerService();
         broker.setBrokerName("bench");
         broker.setPersistent(isQueue);
+        File data = new File("benches/java/target/data-" + ProcessHandle.current().pid());
         if (isQueue) {
-            broker.setDataDirectory("benches/java/target/data");
-            broker.setDeleteAllMessagesOnStartup(true);
+            broker.setDataDirectoryFile(data);
             broker.setUseShutdownHook(false);
             ((KahaDBPersistenceAdapter) broker.getPersistenceAdapter()).setJournalDiskSyncStrategy(isSynced ? "always" : "never");
         }
@@ -98,9 +124,16 @@ public final class BrokerBench {
         for (int i = 1; i < Integer.parseInt(args[1]); i++) {
             bench.startProducer("topic" + i);
         }
-        Thread.sleep(isQueue ? 6000 : 3000);
-        SharedWrites.printResult(broker.getSystemUsage().getMemoryUsage(), bench.received, 2000);
-        System.out.println("percent " + broker.getSystemUsage().getMemoryUsage().getPercentUsage());
+        WarmUp.awaitSteadyRate(bench.received);
+        bench.pause();
+        System.out.println("warm");
+        while (System.in.read() >= 0) {
+            bench.resume();
+            SharedWrites.printResult(broker.getSystemUsage().getMemoryUsage(), bench.received, MEASURED_MILLIS);
+            bench.pause();
+            System.out.println("idle");
+        }
+        IOHelper.delete(data);
         System.exit(0);
     }
 }

@@ -23,6 +23,7 @@ final class Row {
     }
 
     private static final int ROUNDS = Integer.getInteger("rounds", 5);
+    private static final int WINDOWS_PER_BROKER = 8;
 
     final String name;
     private final String workload;
@@ -51,9 +52,9 @@ final class Row {
     List<String> run() throws IOException, InterruptedException {
         double[][] results = new double[engines.size()][ROUNDS];
         for (int round = 0; round < ROUNDS; round++) {
-            for (int turn = 0; turn < engines.size(); turn++) {
-                int i = (turn + round) % engines.size();
-                results[i][round] = engines.get(i).run(benches.get(i), workload, threads) / unit.divisor;
+            double[] ofRound = benches.get(0) == BrokerBench.class ? measureBrokers(round) : measureOnce(round);
+            for (int i = 0; i < engines.size(); i++) {
+                results[i][round] = ofRound[i] / unit.divisor;
             }
         }
         System.out.println(name + ": " + unit.words);
@@ -68,6 +69,37 @@ final class Row {
                     name, engines.get(i).name, sorted(own)[ROUNDS / 2], unit.words));
         }
         return objects;
+    }
+
+    /** One result for each engine. Another one begins in each round. */
+    private double[] measureOnce(int round) throws IOException, InterruptedException {
+        double[] results = new double[engines.size()];
+        for (int turn = 0; turn < engines.size(); turn++) {
+            int i = (turn + round) % engines.size();
+            results[i] = engines.get(i).run(benches.get(i), workload, threads);
+        }
+        return results;
+    }
+
+    /**
+     * The same for brokers. The machine's speed drifts by more than they differ in the time that a warm-up takes. So all are warmed
+     * up first, and then take turns in short windows.
+     */
+    private double[] measureBrokers(int round) throws IOException, InterruptedException {
+        RunningBroker[] brokers = new RunningBroker[engines.size()];
+        for (int turn = 0; turn < brokers.length; turn++) {
+            int i = (turn + round) % brokers.length;
+            brokers[i] = engines.get(i).startBroker(workload, threads);
+        }
+        double[] means = new double[brokers.length];
+        for (int turn = 0; turn < WINDOWS_PER_BROKER * brokers.length; turn++) {
+            int i = (turn + round) % brokers.length;
+            means[i] += brokers[i].measure() / WINDOWS_PER_BROKER;
+        }
+        for (RunningBroker broker : brokers) {
+            broker.stop();
+        }
+        return means;
     }
 
     private static String spread(double[] values) {

@@ -1,0 +1,50 @@
+package org.queuecore.bench;
+
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
+import java.util.List;
+
+/** A virtual machine in which {@link BrokerBench} has warmed up. It is idle between its measurements, so several can take turns. */
+final class RunningBroker {
+    private final String command;
+    private final Process process;
+    private final BufferedReader output;
+
+    /** Returns when the broker is warm. */
+    RunningBroker(List<String> command) throws IOException {
+        this.command = String.join(" ", command);
+        process = new ProcessBuilder(command).redirectErrorStream(true).start();
+        output = new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8));
+        awaitLine("warm");
+    }
+
+    /** Lets the load run for one window, and returns the number that the benchmark has printed. */
+    double measure() throws IOException {
+        process.getOutputStream().write('\n');
+        process.getOutputStream().flush();
+        double result = Double.parseDouble(awaitLine("result "));
+        awaitLine("idle");
+        return result;
+    }
+
+    /** The broker ends with its input, and so also if this program ends. */
+    void stop() throws IOException, InterruptedException {
+        process.getOutputStream().close();
+        output.lines().forEach(line -> { });
+        process.waitFor();
+    }
+
+    /** Returns the rest of the next line that begins so. */
+    private String awaitLine(String beginning) throws IOException {
+        StringBuilder others = new StringBuilder();
+        for (String line = output.readLine(); line != null; line = output.readLine()) {
+            if (line.startsWith(beginning)) {
+                return line.substring(beginning.length());
+            }
+            others.append(line).append('\n');
+        }
+        throw new IOException(command + " has failed: " + others);
+    }
+}

@@ -1,0 +1,37 @@
+package org.queuecore.bench;
+
+import java.lang.management.CompilationMXBean;
+import java.lang.management.ManagementFactory;
+import java.util.concurrent.atomic.LongAdder;
+
+/** Waits until a running load has reached its steady rate. With persistent queues on 2 cores, that takes about 20 s. */
+final class WarmUp {
+    private static final long WINDOW_MILLIS = 4000;
+    private static final int MOST_WINDOWS = 45;
+    /** A window is steady if it has at most so many times the messages of the one before, */
+    private static final double MOST_GROWTH = 1.05;
+    /** and if the JIT compiler has worked for at most so long in it. */
+    private static final long MOST_COMPILATION_MILLIS = WINDOW_MILLIS / 10;
+
+    private WarmUp() {
+    }
+
+    /** Returns after the first steady window. Ends the program if there is none, so that no figure comes from a cold JVM. */
+    static void awaitSteadyRate(LongAdder messages) throws InterruptedException {
+        CompilationMXBean compiler = ManagementFactory.getCompilationMXBean();
+        long inLastWindow = 0;
+        for (int window = 0; window < MOST_WINDOWS; window++) {
+            long messagesBefore = messages.sum();
+            long compilationBefore = compiler.getTotalCompilationTime();
+            Thread.sleep(WINDOW_MILLIS);
+            long inWindow = messages.sum() - messagesBefore;
+            long compilationMillis = compiler.getTotalCompilationTime() - compilationBefore;
+            if (inWindow > 0 && inWindow <= inLastWindow * MOST_GROWTH && compilationMillis <= MOST_COMPILATION_MILLIS) {
+                return;
+            }
+            inLastWindow = inWindow;
+        }
+        System.err.println("The rate is not steady after " + MOST_WINDOWS * WINDOW_MILLIS / 1000 + " s");
+        System.exit(1); // The threads of the load would outlive an exception.
+    }
+}
