@@ -46,7 +46,10 @@ struct Arena {
     }
 };
 
-enum class Producer { counts, reserves, asks_mark, reads_percent };
+enum class Producer { counts, reserves, asks_mark, reads_percent, has_timer };
+
+// A timer reads the percentage every 100 ms. At 100,000 messages a second, that is once in so many calls.
+constexpr int calls_between_timers = 20'000;
 
 struct Row {
     int cpus;
@@ -79,6 +82,7 @@ double transfers_per_1000_calls(const Row& row, Producer producer) {
             broker.decrease(in_flight.front());
             in_flight.pop_front();
         }
+        if (producer == Producer::has_timer && i % calls_between_timers == 0) CHECK(broker.percent() < 70);
         const int seen = arena.transfers();
         if (step >= warm_up) transfers += seen;
     }
@@ -90,9 +94,12 @@ void print_and_check(const Row& row) {
     const double reserves = transfers_per_1000_calls(row, Producer::reserves);
     const double mark = transfers_per_1000_calls(row, Producer::asks_mark);
     const double percent = transfers_per_1000_calls(row, Producer::reads_percent);
-    std::printf("%5d %10lu %12lu %9.1f %8.1f %9.1f %8.1f\n", row.cpus, row.limit / MiB, row.message / KiB, counts, reserves, mark, percent);
+    const double timer = transfers_per_1000_calls(row, Producer::has_timer);
+    std::printf("%5d %10lu %12lu %13lu %9.1f %8.1f %9.1f %8.1f %13.1f\n", row.cpus, row.limit / MiB, row.message / KiB,
+                row.limit / row.message / static_cast<std::uint64_t>(row.cpus), counts, reserves, mark, percent, timer);
     CHECK(std::fflush(stdout) == 0);
     CHECK(counts <= row.at_most && reserves <= row.at_most && mark <= row.at_most_with_mark && percent <= 1050);
+    CHECK(timer <= percent / 4);
 }
 
 void taking_turns_is_no_contention() {
@@ -112,10 +119,12 @@ void taking_turns_is_no_contention() {
 int main(int /*count*/, char** arguments) {
     play_cpus(arguments, [] { return cpu; });
     std::puts("SIMULATION: cache-line transfers per 1,000 calls; one atomic number has 985 on 64 CPUs");
-    std::puts(" CPUs  limit MiB  message KiB  increase  reserve  is_below  percent");
+    std::puts(" CPUs  limit MiB  message KiB  messages/CPU  increase  reserve  is_below  percent  from a timer");
     // In rising order, since the library remembers the CPUs that it has seen.
-    for (const Row& row : {Row{8, 64 * MiB, 10 * KiB, 20, 20}, Row{64, 717 * MiB, 10 * KiB, 20, 20},
+    for (const Row& row : {Row{8, 64 * MiB, KiB, 20, 20}, Row{8, 64 * MiB, 10 * KiB, 20, 20},
+                           Row{64, 717 * MiB, KiB, 20, 20}, Row{64, 717 * MiB, 10 * KiB, 20, 20},
                            Row{64, 717 * MiB, 100 * KiB, 100, 100}, Row{64, 64 * MiB, KiB, 20, 20},
+                           Row{256, 717 * MiB, KiB, 20, 20},
                            Row{256, 717 * MiB, 10 * KiB, 20, 40}, Row{256, 717 * MiB, 100 * KiB, 150, 400}}) {
         print_and_check(row);
     }
