@@ -256,7 +256,8 @@ qc_status qc_history_scan(qc_history *history,
 // is the present on the clock of the records: the time of the scan, plus what has passed since. Records of live
 // messages become remembered too; qc_history_readmit() makes them live. Expired records are skipped. A key that
 // is live here stays so, and one that is remembered keeps the later window. After QC_ERR_NO_MEMORY some records
-// may have been restored; the call can be repeated. At max_remembered, records of live messages are forgotten first.
+// may have been restored; the call can be repeated. At max_remembered, records of live messages are forgotten first,
+// and then keys in the order in which they came here. So restore before the first insert, or the newest keys are lost.
 qc_status qc_history_restore(qc_history *history,
                              const qc_record *records,
                              size_t count,
@@ -332,7 +333,7 @@ typedef struct qc_usage_stats {
     // The size and the age of the oldest request that waits for space, here or below; 0 without any.
     uint64_t oldest_bytes;
     uint64_t oldest_age_ns;
-    // Free bytes that this tracker holds for its first request in line.
+    // Free bytes that this tracker has set aside for its oldest request.
     uint64_t held_bytes;
     // Reservations that this tracker or a parent did not grant at once, of those that got as far as this tracker.
     uint64_t refusals;
@@ -356,14 +357,14 @@ qc_status qc_usage_increase(qc_usage *usage,
 // Subtracts bytes here and in all parents. Otherwise like qc_usage_increase().
 qc_status qc_usage_decrease(qc_usage *usage, uint64_t bytes);
 
-// Counts bytes only if they fit below the limit here and of all parents, and are not held back for a request that waits;
+// Counts bytes only if they fit below the limit here and of all parents, and are not set aside for a request that waits;
 // otherwise returns QC_ERR_FULL. Give them back with qc_usage_decrease(). If a parent refuses, other threads may see the
 // bytes at this tracker for a moment.
 qc_status qc_usage_try_reserve(qc_usage *usage,
                                uint64_t bytes);
 
-// Same, but waits for space: up to timeout_ns, forever if negative. Later requests may pass the first one for a
-// while; then freed memory is held for it. Returns QC_ERR_FULL at once if the bytes exceed a limit.
+// Same, but waits for space: up to timeout_ns, forever if negative. Later requests may overtake the oldest one for a
+// while; then freed bytes are set aside for it. Returns QC_ERR_FULL at once if the bytes exceed a limit.
 qc_status qc_usage_reserve(qc_usage *usage, uint64_t bytes, int64_t timeout_ns);
 
 // Waits until no level is full, without reserving anything: up to timeout_ns, forever if negative.
@@ -380,7 +381,7 @@ qc_status qc_usage_reserve_async(qc_usage *usage,
                                  uint64_t *ticket);
 
 // Counts bytes unless this tracker or a parent is full, in one atomic step; otherwise returns QC_ERR_FULL. So a limit is
-// exceeded by one request at most, and no size starves. Memory that is held for qc_usage_reserve() counts as free.
+// exceeded by one request at most, and no size starves. Bytes that are set aside for qc_usage_reserve() count as free.
 qc_status qc_usage_try_admit(qc_usage *usage,
                              uint64_t bytes);
 
@@ -404,8 +405,8 @@ qc_status qc_usage_notify_below(qc_usage *usage,
                                 uint64_t *ticket);
 
 // Watches the clock for the requests of qc_usage_reserve_async(), here and at all parents: the library has no thread to do
-// so. Call it every 10 to 100 ms, and go on once you have begun. Then memory is held back for a request of any size, and
-// given to the others if no more is freed. It also hands on the room that pulls have freed, anywhere below the same root.
+// so. Call it every 10 to 100 ms, and go on once you have begun. Then bytes are set aside for a request of any size, and
+// given to the others if no more are freed. It also hands on the bytes that pulls have freed, anywhere below the same root.
 // May run callbacks.
 qc_status qc_usage_tick(qc_usage *usage);
 
@@ -413,15 +414,15 @@ qc_status qc_usage_tick(qc_usage *usage);
 qc_status qc_usage_cancel(qc_usage *usage, uint64_t ticket);
 
 // Returns the bytes in use; negative if more was subtracted than added. Exact while no other call is running. 0 for NULL.
-// They include what the cursors of children have borrowed, which limits, marks and percentages leave out.
+// They include what the cursors of children have borrowed, which limits and percentages leave out.
 int64_t qc_usage_bytes(const qc_usage *usage);
 
 // Returns the bytes in use as a percentage of this tracker's own limit; may exceed 100. Exact while no other call is
-// running. 0 for NULL, and without a limit.
+// running. 0 for NULL, and without a limit. For each message, qc_usage_is_below() scales better.
 int32_t qc_usage_percent(const qc_usage *usage);
 
 // Returns 1 if this tracker, its parents aside, is below a percentage of its limit. The same as qc_usage_percent() <
-// percent with a percent_step of 1, but threads share memory only near this one mark. 0 for NULL.
+// percent with a percent_step of 1, but threads share memory only near this one percentage. 0 for NULL.
 int32_t qc_usage_is_below(const qc_usage *usage, int32_t percent);
 
 // Returns 1 if this tracker or a parent has reached its limit. Exact while no other call is running. 0 for NULL.
@@ -437,8 +438,8 @@ qc_status qc_usage_listen(qc_usage *usage,
 // Changes the limit. 0: unlimited. Requests that exceed it end with QC_ERR_FULL.
 qc_status qc_usage_set_limit(qc_usage *usage, uint64_t limit_bytes);
 
-// Lets a hold at this tracker wait at least so long for memory to be freed. If no consumer pauses longer, a request that can
-// fit is always served. With 0, the default, the tracker guesses from the pauses that it has seen.
+// Bytes that this tracker has set aside stay so for at least this long without progress. If no consumer pauses longer, a request
+// that can fit is always served. With 0, the default, the tracker guesses from the pauses that it has seen.
 qc_status qc_usage_set_stall_timeout(qc_usage *usage,
                                      uint64_t timeout_ns);
 
@@ -467,17 +468,29 @@ qc_status qc_usage_get_stats(const qc_usage *usage, qc_usage_stats *out);
 // What a pull that returned nothing waits for.
 typedef enum qc_wait {
     QC_WAIT_NONE = 0,
-    // A new message. Consumers hold all others.
+    // A new message. All others are in flight.
     QC_WAIT_MESSAGES = 1,
-    // The store: the next message is not committed yet, or an asynchronous read has not finished.
+    // The store: the write of the next message is uncommitted, or an asynchronous read has not finished.
     QC_WAIT_COMMIT = 2,
-    // The queue was full, and its usage is not yet below 7/8 of high_percent; or the next message does not fit.
+    // The queue's own limit: the queue has reached its high-water mark, and is not yet below 7/8 of that. Or the next message
+    // does not fit.
     QC_WAIT_MEMORY = 3,
-    // A parent of the queue's tracker has no memory for pages, and the queue cannot borrow from its budget.
+    // A parent of the queue's tracker: it has no free bytes for a page, and the queue cannot borrow from its reserve pool now.
     QC_WAIT_PARENT = 4,
 } qc_wait;
 
-// Decides which messages of a stored queue are in memory.
+// Decides which messages of a stored queue are in memory. Prefer a qc_group, which owns the cursors of many queues.
+// docs/cursor.md explains these words, and docs/reference.md has each threshold.
+//
+// - in flight: a pull has returned the message, and it is neither acknowledged nor requeued.
+// - cache: the messages in memory that wait for a consumer.
+// - backlog: the messages that are only in the store.
+// - page: the messages of one read from the store.
+// - evict: to drop a message from the cache. It is read again later.
+// - uncommitted: its write to the store is still in progress.
+// - high-water mark: the part of the queue's own limit at which it stops caching and reading.
+// - reserve pool: a tenth of a parent's limit, on top of it. Queues borrow from it when that parent is nearly full.
+// - fair share: the reserve pool divided by the number of queues.
 typedef struct qc_cursor qc_cursor;
 
 // What a cursor knows of a message.
@@ -496,12 +509,14 @@ typedef struct qc_message {
 typedef struct qc_store {
     size_t struct_size;
     void *ctx;
-    // Writes the committed messages from first to last to out, in order: at most max_messages, and at most max_bytes
-    // unless the first one is larger. It may stop early, but must not leave one out: *count is 0 before the call,
-    // and stays so only if there are none.
-    // Returns 0. If the store cannot be read, frees the bodies that it has loaded, and returns a code of yours.
-    // A store that must not block starts the read, and returns QC_FETCH_STARTED, or 0 with that in *count;
-    // qc_cursor_fetched() or qc_group_fetched() must follow. out is valid only during this call. A queue has one read at a time.
+    // Reads a page. Write the first messages of the range from first to last to out, in order, and their number to *count.
+    // Write at most max_messages, and at most max_bytes unless the first message alone is larger. You may stop early, but
+    // must not skip a message. *count is 0 before the call; leave it so only if the range has no messages.
+    //
+    // Return 0. If the store cannot be read, free the bodies that you have loaded, and return an error code of yours.
+    //
+    // To read without blocking, start the read and return QC_FETCH_STARTED, or 0 with that in *count. Pass the result to
+    // qc_cursor_fetched() or qc_group_fetched(), since out is valid only during this call. A queue has one read at a time.
     int (*fetch)(void *ctx,
                  uint64_t first,
                  uint64_t last,
@@ -509,85 +524,92 @@ typedef struct qc_store {
                  uint64_t max_bytes,
                  qc_message *out,
                  size_t *count);
-    // The cursor gives up a message that was in memory, and that no consumer holds: free the body. May be NULL.
+    // Frees the body of a cached message that the cursor gives up. It is never called for one in flight. May be NULL.
     void (*discard)(void *ctx, const qc_message *message);
 } qc_store;
 
 // How a cursor uses memory.
 typedef struct qc_cursor_options {
     size_t struct_size;
-    // Memory takes new messages and pages until the queue's usage reaches this part of its limit; 0: 70.
+    // The high-water mark, as a percentage of the queue's limit; 0: 70.
     uint32_t high_percent;
     // The most messages of a page; 0: 200.
     uint32_t page_messages;
     // The most bytes of a page, which has at least one message; 0: 1 MiB.
     uint64_t page_bytes;
-    // 1: load only as many messages as a pull asks for.
+    // 1: read only as many messages as a pull asks for.
     uint32_t lazy_dispatch;
-    // 1: keep no new message in memory.
+    // 1: cache no new message.
     uint32_t bypass_cache;
     // qc_cursor_configure() ignores it. The cursor does not use it after qc_cursor_destroy() has returned, except
     // that an on_ready which destroys its cursor must return first.
     qc_allocator allocator;
-    // 0: a queue of which consumers hold nothing may always load one message. 1: it waits for its turn rather than take a
-    // parent beyond 110 % of its limit. A turn reserves memory, so answer each on_ready with a pull, if only of 0 messages.
+    // 0: a queue with nothing in flight may always read one message. 1: it waits rather than take a parent beyond 110 % of its
+    // limit. Memory is then reserved from on_ready until the next pull, so answer each on_ready, if only by a pull with max = 0.
     uint64_t hard_limit;
 } qc_cursor_options;
 
 // What a cursor has now, and what it has done since it was created.
 typedef struct qc_cursor_stats {
     size_t struct_size;
-    // Messages in memory that consumers do not hold.
+    // The messages in the cache.
     uint64_t in_memory;
-    // Messages that consumers hold.
+    // The messages in flight.
     uint64_t held;
     // The size of both.
     uint64_t bytes;
-    // New messages that did not stay in memory.
+    // New messages that were not cached.
     uint64_t not_kept;
-    // Messages that were loaded from the store.
+    // Messages that were read from the store.
     uint64_t loaded;
     // Calls of fetch, and those that failed.
     uint64_t fetches;
     uint64_t failed_fetches;
-    // Messages that have left memory before their delivery, to be read again.
+    // Messages that were evicted.
     uint64_t evicted;
     // The first and the last sequence that is only in the store; 0: none.
     uint64_t first_stored;
     uint64_t last_stored;
     // The first sequence of a read that waits for qc_cursor_fetched(); 0: none.
     uint64_t pending_read;
-    // The first sequence that waits for qc_cursor_committed(); 0: none.
+    // The first sequence whose write is uncommitted; 0: none.
     uint64_t oldest_open_write;
     // The qc_wait of the last pull.
     uint64_t last_wait;
 } qc_cursor_stats;
 
-// Creates a cursor for an empty queue. usage counts the memory of this queue: give it a limit, and the same parent as
-// that of the other queues. store is copied.
+// Creates a cursor for an empty queue. usage is the queue's own tracker: give it the same parent as those of the other
+// queues. It needs no limit if that parent has one. store is copied.
 qc_status qc_cursor_create(qc_usage *usage,
                            const qc_store *store,
                            const qc_cursor_options *options,
                            qc_cursor **out);
 
-// Destroys a cursor. Discards the messages in memory; those that consumers hold are yours, and so is the result of a
-// read in progress. Its own on_ready may destroy it, if no other thread can be using it. No other callback may while
-// a call of this cursor is running.
+// Destroys a cursor, and discards its cached messages. The bodies of messages in flight are yours, and so is the result of a
+// read in progress.
+//
+// Its own on_ready may destroy a cursor, if no other thread can be using it. No other callback may do so while a call of this
+// cursor is running.
 void qc_cursor_destroy(qc_cursor *cursor);
 
-// After a restart, tells a new cursor that the store holds messages from first to last. last = 0: it is empty.
+// After a restart, tells a new cursor that the store has messages from first to last. last = 0: it is empty.
 qc_status qc_cursor_open(qc_cursor *cursor, uint64_t first, uint64_t last);
 
 // Changes the options.
 qc_status qc_cursor_configure(qc_cursor *cursor, const qc_cursor_options *options);
 
-// Adds a new message. open = 1: its write is in progress, and qc_cursor_committed() or qc_cursor_aborted() must follow.
-// *kept = 0: the cursor does not refer to the body; free it as soon as it is stored. kept may be NULL.
+// Adds a new message, which you also write to the store.
+//
+// - open = 1: that write is uncommitted, and qc_cursor_committed() or qc_cursor_aborted() must follow.
+// - *kept = 1: the message is cached, and its body is the cursor's now.
+// - *kept = 0: it has joined the backlog. Free the body as soon as it is stored. kept may be NULL.
 qc_status qc_cursor_push(qc_cursor *cursor, const qc_message *message, int open, int *kept);
 
-// Same as qc_cursor_push(), for a message whose bytes you have reserved, so that they count once. usage must be the
-// cursor's tracker, and reserved_bytes the size of the message. *kept = 1: the cursor has taken them over. Otherwise they
-// are still yours: decrease them when you free the body.
+// Same as qc_cursor_push(), for a message whose bytes you have admitted or reserved, so that they count once. usage must be
+// the cursor's tracker, and reserved_bytes the size of the message.
+//
+// - *kept = 1: the cursor has taken the bytes over.
+// - *kept = 0: they are still yours. Decrease them when you free the body.
 qc_status qc_cursor_push_reserved(qc_cursor *cursor,
                                   const qc_message *message,
                                   qc_usage *usage,
@@ -595,39 +617,58 @@ qc_status qc_cursor_push_reserved(qc_cursor *cursor,
                                   int open,
                                   int *kept);
 
-// The write of a message is complete. Writes may be committed in any order. A message that qc_cursor_push_reserved()
-// has kept beyond the high mark is discarded now, unless consumers keep up.
+// The write of a message is complete. Writes may be committed in any order. If qc_cursor_push_reserved() has cached the
+// message although memory was short, this may evict it.
 qc_status qc_cursor_committed(qc_cursor *cursor, uint64_t sequence);
 
 // The write of a message failed. The cursor forgets the message.
 qc_status qc_cursor_aborted(qc_cursor *cursor, uint64_t sequence);
 
-// Returns up to max messages in order; consumers hold them now. Loads a page from the store if memory has none. After
-// *count = 0, on_ready is called once when another pull may return something. After an error, try again yourself:
-// QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
-// hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
-// wait, and a failed read is counted and makes the next page smaller.
-// max = 0 says that no consumer can take messages: it ends the wait. If consumers hold nothing either, it discards
-// what the queue has borrowed beyond half a share. Without hard_limit, memory that others wait for goes back only at the next
-// other call of a cursor with the same parent, or at qc_usage_tick(). wait may be NULL.
+// Delivers the next messages, in order. They are in flight from now on. If the cache lacks the next one, this reads a page.
+//
+// Parameters:
+// - max: the credit of the consumers. out must have room for so many messages.
+// - *count: how many were written to out.
+// - *wait: what the queue waits for, if *count is 0. wait may be NULL.
+//
+// Results:
+// - *count = 0: on_ready is called once, when another pull may return something.
+// - *count is less than max, but not 0: the queue may have more, and no on_ready follows. Pull again.
+//
+// Errors lose no message, but no on_ready follows them. Pull again later.
+// - QC_ERR_STORE: the read has failed. It counts in failed_fetches, and the next page is smaller.
+// - QC_ERR_NO_MEMORY: an allocation has failed.
+// - QC_ERR_STOPPED: the pull would have to wait for a tracker that is stopped.
+// - QC_ERR_FULL: with hard_limit, the next message is larger than a parent's limit.
+//
+// max = 0 says that no consumer can take messages, and ends the queue's wait. If nothing is in flight, it also evicts borrowed
+// messages until at most half of a fair share is left. Call qc_cursor_evict() with 0 bytes afterwards, which wakes the queues
+// that wait for those bytes. Otherwise, without hard_limit, they get them only at the next other call of a cursor with the
+// same parent, or at qc_usage_tick().
 qc_status qc_cursor_pull(qc_cursor *cursor,
                          size_t max,
                          qc_message *out,
                          size_t *count,
                          qc_wait *wait);
 
-// Finishes a read that qc_store.fetch has started. code = 0: these are its messages, by the rules of fetch, and the cursor
-// takes over their bodies. Otherwise the read has failed, and messages is ignored. The next pull that needs a failed or
-// wrong page returns the error. QC_ERR_MISUSE: no read is in progress.
+// Finishes a read for which qc_store.fetch has returned QC_FETCH_STARTED.
+//
+// - code = 0: these are its messages, by the rules of fetch. The cursor takes over their bodies.
+// - Any other code: the read has failed, and messages is ignored.
+//
+// If the read has failed or the page is wrong, the next pull that needs it returns the error. This call returns QC_ERR_MISUSE
+// if no read is in progress.
 qc_status qc_cursor_fetched(qc_cursor *cursor,
                             int code,
                             const qc_message *messages,
                             size_t count);
 
-// Sets the function that is called after a pull that returned nothing; NULL: none. Any thread that frees memory calls
-// it, possibly before the pull has returned. It must not use the cursor, only schedule a pull, which may return nothing
-// again. It runs inside the call that ends the wait: of this cursor (but not its pull), of another one, or of a tracker. If
-// it takes a lock that the caller may hold, the caller needs qc_cursor_defer_ready().
+// Sets on_ready: the function that is called once after a pull that returned nothing, when another pull may return something.
+// NULL: none. It must not use the cursor. It only schedules a pull, which may return nothing again.
+//
+// It runs inside the call that ends the wait, on any thread, possibly before the pull has returned. That can be a call of this
+// cursor other than a pull, of another cursor, or of a tracker. If it takes a lock, call qc_cursor_defer_ready() wherever else
+// you take that lock.
 qc_status qc_cursor_on_ready(qc_cursor *cursor,
                              void (*ready)(void *ctx),
                              void *ctx);
@@ -639,21 +680,26 @@ void qc_cursor_defer_ready(void);
 // Ends this thread's last qc_cursor_defer_ready(). The outermost one makes the calls that are due.
 qc_status qc_cursor_resume_ready(void);
 
-// A consumer is done with a message: releases its memory. The body is yours.
-qc_status qc_cursor_ack(qc_cursor *cursor, uint64_t sequence);
+// A consumer is done with a message in flight: releases its bytes. Free the body, and delete the message from the store.
+qc_status qc_cursor_ack(qc_cursor *cursor,
+                        uint64_t sequence);
 
-// A consumer returns a message. It goes back to its place in the queue.
+// A consumer returns a message in flight. It goes back to its place in the queue, and its body is the cursor's again.
 qc_status qc_cursor_requeue(qc_cursor *cursor, uint64_t sequence);
 
-// Forgets a message that you have removed from the store, for example because it has expired. It may be in memory, held
-// by a consumer, or neither. If a consumer holds it, free its body when the consumer is done; ack will not find it.
-qc_status qc_cursor_remove(qc_cursor *cursor, uint64_t sequence);
+// Forgets a message that you have deleted from the store, for example because it has expired. It may be cached, in the backlog
+// or in flight. If it is in flight, free its body when the consumer is done; ack will not find it.
+qc_status qc_cursor_remove(qc_cursor *cursor,
+                           uint64_t sequence);
 
-// Forgets all committed messages that consumers do not hold, after you have removed them from the store.
+// Forgets all messages after you have deleted them from the store, except those that are in flight or uncommitted.
 qc_status qc_cursor_clear(qc_cursor *cursor);
 
-// Discards committed messages that no consumer holds, the newest first, until at least so many bytes are free or none is
-// left. They come back from the store in order, with their redelivery counts. *freed is their size; freed may be NULL.
+// Evicts cached messages, the newest first, until their size is at least bytes or none is left. Uncommitted ones stay. The
+// messages come back from the store in order, with their redelivery counts.
+//
+// *freed is their size; freed may be NULL. Borrowed bytes among them go back to the reserve pool, where no reservation gets
+// them. So evict until your reservation fits, and not until *freed adds up to it.
 qc_status qc_cursor_evict(qc_cursor *cursor,
                           uint64_t bytes,
                           uint64_t *freed);
@@ -672,9 +718,10 @@ qc_status qc_cursor_get_stats(const qc_cursor *cursor, qc_cursor_stats *out);
 // 3. Call qc_group_next_ready(), and qc_group_pull() at that queue, until none is ready.
 // 4. Sleep until an event, the timer or the group's signal.
 //
-// From 70 % of the tracker's limit on, the queues that read share a quarter of it for their pages. From 85 % on, and for a
-// reservation that waits or was refused, the group evicts undelivered messages: first at queues without consumers, then what
-// exceeds a page. It evicts in pull, next_ready, tick and consumers_left, so these may call qc_store.discard of any queue.
+// From 70 % of the tracker's limit on, the queues that have consumers and a backlog share a quarter of it: that is their quota.
+// From 85 % on, and for a producer that waits or was refused, the group evicts: first the caches of queues without consumers,
+// then what exceeds a quota. It does so in pull, next_ready, tick and consumers_left, so these may call qc_store.discard of any
+// queue. The other words are those of qc_cursor, and of docs/cursor.md.
 //
 // Its functions return QC_ERR_MISUSE for a queue that was removed or is of another group, and from inside another one of them:
 // from a store, or from the callback of a reservation that gets freed bytes. Let such a callback post a task to your loop.
@@ -698,7 +745,7 @@ typedef struct qc_queue_options {
     uint64_t page_bytes;
     uint32_t lazy_dispatch;
     uint32_t bypass_cache;
-    // 1: a queue of which consumers hold nothing waits for memory, rather than take a parent beyond 110 % of its limit. Set it at
+    // 1: a queue with nothing in flight waits for memory, rather than take a parent beyond 110 % of its limit. Set it at
     // all queues. Unlike a bare cursor, the queue need not be pulled when it is ready.
     uint64_t hard_limit;
 } qc_queue_options;
@@ -738,7 +785,7 @@ qc_status qc_group_add_queue(qc_group *group,
                              qc_queue_id *queue,
                              qc_usage **usage);
 
-// Removes a queue, and discards its messages in memory. Those that consumers hold are yours, and so is the result of a read in
+// Removes a queue, and discards its cached messages. The bodies of those in flight are yours, and so is the result of a read in
 // progress. Its tracker is stopped, and loses its listener: reservations that wait there end with QC_ERR_STOPPED. Like a destroy,
 // this waits for callbacks that other threads are running, the signal included.
 qc_status qc_group_remove_queue(qc_group *group,
@@ -767,19 +814,19 @@ qc_status qc_group_on_signal(qc_group *group,
 // for a pull which has not come. Without it, producers and queues can wait for ever.
 qc_status qc_group_tick(qc_group *group);
 
-// After a restart, tells a new queue that the store holds messages from first to last. last = 0: it is empty.
+// After a restart, tells a new queue that the store has messages from first to last. last = 0: it is empty.
 qc_status qc_group_open(qc_group *group, qc_queue_id queue, uint64_t first, uint64_t last);
 
-// Adds a new message, which you also write to the store. open = 1: that write is in progress, and qc_group_committed() or
+// Adds a new message, which you also write to the store. open = 1: that write is uncommitted, and qc_group_committed() or
 // qc_group_aborted() must follow.
-// *kept = 1: the body is the group's now. 0: free it as soon as it is stored. kept may be NULL.
+// *kept = 1: it is cached, and the body is the group's now. 0: free it as soon as it is stored. kept may be NULL.
 qc_status qc_group_push(qc_group *group,
                         qc_queue_id queue,
                         const qc_message *message,
                         int open,
                         int *kept);
 
-// Same as qc_group_push(), for a message whose bytes you have reserved, so that they count once. usage must be the queue's
+// Same as qc_group_push(), for a message whose bytes you have admitted or reserved, so that they count once. usage must be the queue's
 // tracker, and reserved_bytes the size of the message. *kept = 1: the group has taken them over. Otherwise they are still
 // yours: decrease them when you free the body.
 qc_status qc_group_push_reserved(qc_group *group,
@@ -790,15 +837,13 @@ qc_status qc_group_push_reserved(qc_group *group,
                                  int open,
                                  int *kept);
 
-// The write of a message is complete. Writes may be committed in any order; until then, a write holds back all later messages.
-qc_status qc_group_committed(qc_group *group,
-                             qc_queue_id queue,
-                             uint64_t sequence);
+// The write of a message is complete. Writes may be committed in any order; no later message is delivered before that.
+qc_status qc_group_committed(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
-// The write of a message failed. The group forgets the message, and discards it if it was kept.
+// The write of a message failed. The group forgets the message, and discards it if it was cached.
 qc_status qc_group_aborted(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
-// Writes up to max messages to out, in order; consumers hold them now. With max = 0 it does nothing. Otherwise the queue has
+// Writes up to max messages to out, in order; they are in flight now. With max = 0 it does nothing. Otherwise the queue has
 // consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads only if the cache lacks the next
 // message, so *count may be less than max although the queue has more.
 // Errors are those of qc_cursor_pull(). They lose no message, and the queue is ready again after two ticks; later if thousands fail.
@@ -819,25 +864,28 @@ qc_status qc_group_fetched(qc_group *group,
                            size_t count);
 
 // A consumer is done with a message: releases its memory. Free the body, and delete the message from the store.
-// QC_ERR_NOT_FOUND: consumers do not hold it.
+// QC_ERR_NOT_FOUND: it is not in flight.
 qc_status qc_group_ack(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
 // A consumer returns a message. It goes back to its place with one more redelivery, and its body is the group's again.
-// QC_ERR_NOT_FOUND: consumers do not hold it.
+// QC_ERR_NOT_FOUND: it is not in flight.
 qc_status qc_group_requeue(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
-// The last consumer of a queue has left. Does qc_group_requeue() for all messages that consumers hold, so do not free their
+// The last consumer of a queue has left. Does qc_group_requeue() for all messages in flight, so do not free their
 // bodies. Queues that wait get what this one has borrowed, and its cache is among the first to be evicted.
-// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their page so long.
+// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their quota so long.
 qc_status qc_group_consumers_left(qc_group *group,
                                   qc_queue_id queue);
 
-// Forgets a message that you have removed from the store, for example because it has expired. It may be in memory, held
-// by a consumer, or neither. If a consumer holds it, free its body when the consumer is done; ack will not find it.
-qc_status qc_group_remove_message(qc_group *group, qc_queue_id queue, uint64_t sequence);
+// Forgets a message that you have deleted from the store, for example because it has expired. It may be cached, in the backlog
+// or in flight. If it is in flight, free its body when the consumer is done; ack will not find it.
+qc_status qc_group_remove_message(qc_group *group,
+                                  qc_queue_id queue,
+                                  uint64_t sequence);
 
-// Forgets all committed messages of a queue that consumers do not hold, after you have removed them from the store.
-qc_status qc_group_clear(qc_group *group, qc_queue_id queue);
+// Forgets all messages of a queue after you have deleted them from the store, except those that are in flight or uncommitted.
+qc_status qc_group_clear(qc_group *group,
+                         qc_queue_id queue);
 
 // Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
 qc_status qc_group_get_stats(const qc_group *group, qc_group_stats *out);

@@ -18,7 +18,7 @@ class Store {
     // follow. `out` is valid only during this call.
     virtual std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                               qc_message* out) = 0;
-    // The cursor gives up a message that was in memory, and that no consumer holds: free the body.
+    // The cursor gives up a cached message: free the body. It is never called for one in flight.
     virtual void discard(const qc_message&) noexcept {}
 };
 
@@ -32,7 +32,8 @@ class DeferReady {
     ~DeferReady() { qc_cursor_resume_ready(); }
 };
 
-// Decides which messages of a stored queue are in memory. One thread at a time.
+// Decides which messages of a stored queue are in memory. One thread at a time. queuecore.h has the words, and more about
+// each call.
 //
 // A cursor that was moved from can be assigned to or destroyed; other calls throw. Its own on_ready function may destroy a
 // cursor, if no other thread can be using it. No other callback may while a call of that cursor is running.
@@ -48,15 +49,15 @@ class Cursor {
         detail::check(qc_cursor_create(usage.c_ptr(), &functions, &options, &state_->cursor));
     }
 
-    // After a restart: the store holds messages from first to last.
+    // After a restart: the store has messages from first to last.
     void open(std::uint64_t first, std::uint64_t last) { detail::check(qc_cursor_open(c_ptr(), first, last)); }
     void configure(qc_cursor_options options) {
         options = detail::sized(options);
         detail::check(qc_cursor_configure(c_ptr(), &options));
     }
 
-    // Adds a message. If its write is still open, committed() or aborted() must follow. Returns false if the cursor does not
-    // refer to the body: free it as soon as it is stored.
+    // Adds a message. If its write is uncommitted (is_open), committed() or aborted() must follow. Returns false if the message
+    // is not cached: free its body as soon as it is stored.
     bool push(const qc_message& message, bool is_open = false) {
         int kept = 0;
         detail::check(qc_cursor_push(c_ptr(), &message, is_open, &kept));
@@ -73,7 +74,7 @@ class Cursor {
     void committed(std::uint64_t sequence) { detail::check(qc_cursor_committed(c_ptr(), sequence)); }
     void aborted(std::uint64_t sequence) { detail::check(qc_cursor_aborted(c_ptr(), sequence)); }
 
-    // Writes up to `max` messages to `out`, in order, and returns how many; consumers hold them now. After 0, `wait` says what
+    // Writes up to `max` messages to `out`, in order, and returns how many; they are in flight now. After 0, `wait` says what
     // the queue waits for, and the function of on_ready() is called once when another pull may return something. After an
     // exception, try again by yourself. max = 0 says that the consumers have left.
     std::size_t pull(qc_message* out, std::size_t max, qc_wait* wait = nullptr) {
@@ -97,18 +98,18 @@ class Cursor {
         state_->ready = std::move(next);
     }
 
-    // A consumer is done with a message, or returns it to its place in the queue. Both return false if consumers do not hold
-    // the message.
+    // A consumer is done with a message, or returns it to its place in the queue. Both return false if the message
+    // is not in flight.
     bool ack(std::uint64_t sequence) { return detail::check_unless(QC_ERR_NOT_FOUND, qc_cursor_ack(c_ptr(), sequence)); }
     bool requeue(std::uint64_t sequence) {
         return detail::check_unless(QC_ERR_NOT_FOUND, qc_cursor_requeue(c_ptr(), sequence));
     }
-    // You have removed a message from the store, or all that are committed and not held. If a consumer holds the message, free
-    // its body when the consumer is done.
+    // You have deleted a message from the store, or all that are neither in flight nor uncommitted. If the message is in flight,
+    // free its body when the consumer is done.
     void remove(std::uint64_t sequence) { detail::check(qc_cursor_remove(c_ptr(), sequence)); }
     void clear() { detail::check(qc_cursor_clear(c_ptr())); }
-    // Discards committed messages that no consumer holds, the newest first, until at least so many bytes are free or none is
-    // left. Returns their size. They come back from the store in order, with their redelivery counts.
+    // Evicts cached messages, the newest first, until their size is at least `bytes` or none is left. Returns that size, which
+    // includes borrowed bytes that no reservation gets. They come back from the store in order, with their redelivery counts.
     std::uint64_t evict(std::uint64_t bytes) {
         std::uint64_t freed = 0;
         detail::check(qc_cursor_evict(c_ptr(), bytes, &freed));

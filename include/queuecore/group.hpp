@@ -39,7 +39,7 @@ class Group {
         usage->usage_.reset(tracker);
         return state_->queues.insert(std::move(node)).position->first;
     }
-    // Discards its messages in memory; those that consumers hold are yours, and so is the result of a read in progress. Reservations
+    // Discards its cached messages; the bodies of those in flight are yours, and so is the result of a read in progress. Reservations
     // that wait at its tracker end with QC_ERR_STOPPED.
     void remove_queue(qc_queue_id queue) {
         detail::check(qc_group_remove_queue(c_ptr(), queue));
@@ -76,10 +76,10 @@ class Group {
     // Call it every 10 to 100 ms, and next_ready() afterwards.
     void tick() { detail::check(qc_group_tick(c_ptr())); }
 
-    // After a restart: the store holds messages from first to last.
+    // After a restart: the store has messages from first to last.
     void open(qc_queue_id queue, std::uint64_t first, std::uint64_t last) { detail::check(qc_group_open(c_ptr(), queue, first, last)); }
-    // Adds a message. If its write is still open, committed() or aborted() must follow. Returns false if the group does not refer to
-    // the body: free it as soon as it is stored.
+    // Adds a message. If its write is uncommitted (is_open), committed() or aborted() must follow. Returns false if the message is
+    // not cached: free its body as soon as it is stored.
     bool push(qc_queue_id queue, const qc_message& message, bool is_open = false) {
         int kept = 0;
         detail::check(qc_group_push(c_ptr(), queue, &message, static_cast<int>(is_open), &kept));
@@ -97,7 +97,7 @@ class Group {
     void committed(qc_queue_id queue, std::uint64_t sequence) { detail::check(qc_group_committed(c_ptr(), queue, sequence)); }
     void aborted(qc_queue_id queue, std::uint64_t sequence) { detail::check(qc_group_aborted(c_ptr(), queue, sequence)); }
 
-    // Writes up to `max` messages to `out`, in order, and returns how many; consumers hold them now. With max = 0 it does nothing.
+    // Writes up to `max` messages to `out`, in order, and returns how many; they are in flight now. With max = 0 it does nothing.
     // Otherwise next_ready() returns the queue when it can go on; after an exception, two ticks later.
     std::size_t pull(qc_queue_id queue, qc_message* out, std::size_t max) {
         std::size_t count = 0;
@@ -115,17 +115,17 @@ class Group {
         detail::check(qc_group_fetched(c_ptr(), queue, code != 0 ? code : -1, nullptr, 0));
     }
 
-    // A consumer is done with a message, or returns it to its place in the queue. Both return false if consumers do not hold it.
+    // A consumer is done with a message, or returns it to its place in the queue. Both return false if it is not in flight.
     bool ack(qc_queue_id queue, std::uint64_t sequence) {
         return detail::check_unless(QC_ERR_NOT_FOUND, qc_group_ack(c_ptr(), queue, sequence));
     }
     bool requeue(qc_queue_id queue, std::uint64_t sequence) {
         return detail::check_unless(QC_ERR_NOT_FOUND, qc_group_requeue(c_ptr(), queue, sequence));
     }
-    // The last consumer has left, or a poll is over. Requeues all messages that consumers hold, so do not free their bodies.
+    // The last consumer has left, or a poll is over. Requeues all messages in flight, so do not free their bodies.
     void consumers_left(qc_queue_id queue) { detail::check(qc_group_consumers_left(c_ptr(), queue)); }
-    // You have removed a message from the store, or all that are committed and not held. If a consumer holds the message, free its
-    // body when the consumer is done.
+    // You have deleted a message from the store, or all that are neither in flight nor uncommitted. If the message is in flight,
+    // free its body when the consumer is done.
     void remove_message(qc_queue_id queue, std::uint64_t sequence) { detail::check(qc_group_remove_message(c_ptr(), queue, sequence)); }
     void clear(qc_queue_id queue) { detail::check(qc_group_clear(c_ptr(), queue)); }
 

@@ -132,7 +132,7 @@ class Usage {
     }
 
     void set_limit(std::uint64_t bytes) { detail::check(qc_usage_set_limit(usage_.get(), bytes)); }
-    // A hold waits at least so long for memory to be freed. See qc_usage_set_stall_timeout().
+    // How long bytes stay set aside for a large request while nothing is freed. See qc_usage_set_stall_timeout().
     void set_stall_timeout(Timeout timeout) {
         detail::check(qc_usage_set_stall_timeout(usage_.get(), static_cast<std::uint64_t>(nanoseconds(timeout))));
     }

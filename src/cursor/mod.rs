@@ -5,12 +5,12 @@
 //! turn has come:
 //!
 //! ```text
-//! held by consumers      1 2 4
-//! in memory              3 5 6 ... 90           3 was requeued
-//! only in the store      91 ... 500
+//! in flight, with consumers      1 2 4
+//! cache, in memory               3 5 6 ... 90           3 was requeued
+//! backlog, only in the store     91 ... 500
 //! ```
 //!
-//! Many queues can share one memory limit. When that is reached, they borrow from a reserve on top of it, so that no queue
+//! Many queues can share one memory limit. When that is reached, they borrow from a reserve pool on top of it, so that no queue
 //! starves. [`policy`] has the rules.
 
 // # For those who change it
@@ -66,7 +66,7 @@
 // 6. If `on_ready` is still to come, the cache lacks the next message, and the pull waits for a call of the host or has a request.
 //
 // ## Words
-// | word                    | meaning                                                                  | in released names and the manual |
+// | word                    | meaning                                                                  | in released names                |
 // |-------------------------|--------------------------------------------------------------------------|----------------------------------|
 // | in flight               | delivered, and neither acknowledged nor requeued                         | held                             |
 // | cached                  | ready. The type `Cache` also has the entries in flight and the evicted   | `in_memory`, `cached_bytes`      |
@@ -75,11 +75,11 @@
 // | page                    | the messages of one read                                                 |                                  |
 // | parent                  | a tracker above that of the queue: the broker, or a tenant               |                                  |
 // | watermark, threshold    | a percentage of the queue's limit; of a parent's limit                   | mark                             |
-// | free bytes              | what is left below a parent's limit                                      | free memory, room                |
+// | free bytes              | what is left below a parent's limit                                      |                                  |
 // | reserve pool            | bytes on top of a parent's limit, which its queues may borrow            | budget                           |
 // | fair share              | the pool divided by the number of queues                                 | share                            |
-// | FIFO half, turn         | the half of the pool that is handed out in order; the right to use it    | first half                       |
-// | overdraft               | one message for which neither free bytes nor the pool have paid          | rule 4                           |
+// | FIFO half, turn         | the half of the pool that is handed out in order; the right to use it    |                                  |
+// | overdraft               | one message for which neither free bytes nor the pool have paid          |                                  |
 // | reserved, charged bytes | the parents count them for a read; all trackers count them for a message |                                  |
 // | request                 | a wait for bytes or for a watermark, at a tracker                        |                                  |
 // | hold                    | bytes that a tracker sets aside for its oldest request: `usage/mod.rs`   | not the *held* messages above    |
@@ -239,7 +239,7 @@ impl<S: Store> Cursor<S> {
         Ok(())
     }
 
-    /// Without a hard limit, a queue of which consumers hold nothing may always load one message. With it, the queue waits
+    /// Without a hard limit, a queue with nothing in flight may always read one message. With it, the queue waits
     /// for its turn rather than take a parent beyond 110 % of its limit, and `pull` returns [`Error::Full`] for a message
     /// that is larger than that limit.
     ///
@@ -304,8 +304,8 @@ impl<S: Store> Cursor<S> {
         Ok(stays)
     }
 
-    /// The write of a message is complete. While `push_reserved` keeps open writes beyond the marks, the message is
-    /// evicted unless the committed messages are within them.
+    /// The write of a message is complete. If `push_reserved` has cached the message although memory was short, this may
+    /// evict it.
     pub fn committed(&mut self, sequence: u64) -> Result<()> {
         self.try_call(Notify::IfReady, |cursor| cursor.commit(sequence))
     }
@@ -322,8 +322,9 @@ impl<S: Store> Cursor<S> {
     /// Passes the next messages to `deliver`, at most `max`. Loads a page only if memory has none. After an error, the
     /// host must call again by itself.
     ///
-    /// A pull of 0 messages says that no consumer can take any: it ends a wait. If consumers hold nothing either, it evicts
-    /// what the queue has borrowed beyond half a share.
+    /// A pull of 0 messages says that no consumer can take any: it ends a wait. If nothing is in flight, it also evicts
+    /// borrowed messages until at most half of a fair share is left. Call `evict(0)` afterwards, which wakes the queues that wait
+    /// for those bytes.
     pub fn pull(&mut self, max: usize, deliver: impl FnMut(Message)) -> Result<Pull> {
         if max == 0 {
             self.call(Notify::Never, Cursor::pull_none);
@@ -354,13 +355,13 @@ impl<S: Store> Cursor<S> {
         self.try_call(Notify::IfReady, |cursor| cursor.cache.requeue(sequence))
     }
 
-    /// Forgets a message that the host has removed from the store. If a consumer holds it, the host frees its body.
-    /// An open write still needs `committed` or `aborted`.
+    /// Forgets a message that the host has removed from the store. If it is in flight, the host frees its body.
+    /// An uncommitted write still needs `committed` or `aborted`.
     pub fn remove(&mut self, sequence: u64) {
         self.call(Notify::IfReady, |cursor| cursor.forget(sequence));
     }
 
-    /// Forgets all messages that are committed and not held by consumers, after the host has removed them from the store.
+    /// Forgets all messages that are neither in flight nor uncommitted, after the host has removed them from the store.
     pub fn clear(&mut self) {
         self.call(Notify::IfReady, |cursor| {
             let freed = cursor
@@ -374,8 +375,10 @@ impl<S: Store> Cursor<S> {
         });
     }
 
-    /// Discards committed messages that no consumer holds, the newest first, until at least `bytes` are free or none is
-    /// left. Returns their size. They come back from the store in order, with their redelivery counts.
+    /// Evicts cached messages, the newest first, until their size is at least `bytes` or none is left. Uncommitted ones stay.
+    /// The messages come back from the store in order, with their redelivery counts.
+    ///
+    /// Returns their size. Borrowed bytes among them go back to the reserve pool, where no reservation gets them.
     ///
     /// Memory that is reserved for a pull which has not come is given back too.
     pub fn evict(&mut self, bytes: u64) -> u64 {

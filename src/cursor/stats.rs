@@ -7,9 +7,9 @@ use std::ops::RangeInclusive;
 /// What a cursor has now, and what it has done since it was created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Stats {
-    /// Messages in memory that consumers do not hold.
+    /// The messages in the cache.
     pub in_memory: u64,
-    /// Messages that consumers hold.
+    /// The messages in flight.
     pub held: u64,
     /// The size of both, in bytes.
     pub bytes: u64,

@@ -37,14 +37,14 @@ pub const FETCH_STARTED: usize = 0x7163_0000;
 /// Where the host keeps its messages. Its functions must not call the cursor. After a panic of `discard`, drop the cursor.
 pub trait Store {
     /// Writes the first messages of a range to the beginning of `page`, in order, and returns their number. It may return
-    /// fewer than there are, but it must not leave one out; 0 means that the range is empty. Messages with an open write
+    /// fewer than there are, but it must not leave one out; 0 means that the range is empty. Uncommitted messages
     /// are not part of a range. An error is a code of the host's own.
     ///
     /// A store that must not block starts a read of at most `page.len()` messages, and returns `Ok(FETCH_STARTED)`. The
     /// host passes the result to [`Cursor::fetched`](super::Cursor::fetched).
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> std::result::Result<usize, i32>;
 
-    /// The cursor gives up a message that was in memory, and that no consumer holds: free the body.
+    /// The cursor gives up a cached message: free the body. It is never called for one in flight.
     fn discard(&mut self, _message: &Message) {}
 }
 

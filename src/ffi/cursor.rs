@@ -9,7 +9,18 @@ use crate::cursor::{Cursor, DeferReady, FETCH_STARTED, Fetch, Message, Options, 
 use crate::error::{Error, Result};
 use std::ffi::{c_int, c_void};
 
-/// Decides which messages of a stored queue are in memory.
+/// Decides which messages of a stored queue are in memory. Prefer a qc_group, which owns the cursors of many queues.
+/// docs/cursor.md explains these words, and docs/reference.md has each threshold.
+///
+/// - in flight: a pull has returned the message, and it is neither acknowledged nor requeued.
+/// - cache: the messages in memory that wait for a consumer.
+/// - backlog: the messages that are only in the store.
+/// - page: the messages of one read from the store.
+/// - evict: to drop a message from the cache. It is read again later.
+/// - uncommitted: its write to the store is still in progress.
+/// - high-water mark: the part of the queue's own limit at which it stops caching and reading.
+/// - reserve pool: a tenth of a parent's limit, on top of it. Queues borrow from it when that parent is nearly full.
+/// - fair share: the reserve pool divided by the number of queues.
 pub struct qc_cursor(());
 
 impl Opaque for qc_cursor {
@@ -92,12 +103,14 @@ pub(super) unsafe fn message_writer(out: *mut qc_message, max: usize) -> Result<
 pub struct qc_store {
     pub struct_size: usize,
     pub ctx: *mut c_void,
-    /// Writes the committed messages from first to last to out, in order: at most max_messages, and at most max_bytes
-    /// unless the first one is larger. It may stop early, but must not leave one out: *count is 0 before the call,
-    /// and stays so only if there are none.
-    /// Returns 0. If the store cannot be read, frees the bodies that it has loaded, and returns a code of yours.
-    /// A store that must not block starts the read, and returns QC_FETCH_STARTED, or 0 with that in *count;
-    /// qc_cursor_fetched() or qc_group_fetched() must follow. out is valid only during this call. A queue has one read at a time.
+    /// Reads a page. Write the first messages of the range from first to last to out, in order, and their number to *count.
+    /// Write at most max_messages, and at most max_bytes unless the first message alone is larger. You may stop early, but
+    /// must not skip a message. *count is 0 before the call; leave it so only if the range has no messages.
+    ///
+    /// Return 0. If the store cannot be read, free the bodies that you have loaded, and return an error code of yours.
+    ///
+    /// To read without blocking, start the read and return QC_FETCH_STARTED, or 0 with that in *count. Pass the result to
+    /// qc_cursor_fetched() or qc_group_fetched(), since out is valid only during this call. A queue has one read at a time.
     pub fetch: Option<
         unsafe extern "C" fn(
             ctx: *mut c_void,
@@ -109,7 +122,7 @@ pub struct qc_store {
             count: *mut usize,
         ) -> c_int,
     >,
-    /// The cursor gives up a message that was in memory, and that no consumer holds: free the body. May be NULL.
+    /// Frees the body of a cached message that the cursor gives up. It is never called for one in flight. May be NULL.
     pub discard: Option<unsafe extern "C" fn(ctx: *mut c_void, message: *const qc_message)>,
 }
 
@@ -157,21 +170,21 @@ impl Store for qc_store {
 #[derive(Clone, Copy)]
 pub struct qc_cursor_options {
     pub struct_size: usize,
-    /// Memory takes new messages and pages until the queue's usage reaches this part of its limit; 0: 70.
+    /// The high-water mark, as a percentage of the queue's limit; 0: 70.
     pub high_percent: u32,
     /// The most messages of a page; 0: 200.
     pub page_messages: u32,
     /// The most bytes of a page, which has at least one message; 0: 1 MiB.
     pub page_bytes: u64,
-    /// 1: load only as many messages as a pull asks for.
+    /// 1: read only as many messages as a pull asks for.
     pub lazy_dispatch: u32,
-    /// 1: keep no new message in memory.
+    /// 1: cache no new message.
     pub bypass_cache: u32,
     /// qc_cursor_configure() ignores it. The cursor does not use it after qc_cursor_destroy() has returned, except
     /// that an on_ready which destroys its cursor must return first.
     pub allocator: qc_allocator,
-    /// 0: a queue of which consumers hold nothing may always load one message. 1: it waits for its turn rather than take a
-    /// parent beyond 110 % of its limit. A turn reserves memory, so answer each on_ready with a pull, if only of 0 messages.
+    /// 0: a queue with nothing in flight may always read one message. 1: it waits rather than take a parent beyond 110 % of its
+    /// limit. Memory is then reserved from on_ready until the next pull, so answer each on_ready, if only by a pull with max = 0.
     pub hard_limit: u64,
 }
 
@@ -195,8 +208,8 @@ impl From<qc_cursor_options> for Options {
     }
 }
 
-/// Creates a cursor for an empty queue. usage counts the memory of this queue: give it a limit, and the same parent as
-/// that of the other queues. store is copied.
+/// Creates a cursor for an empty queue. usage is the queue's own tracker: give it the same parent as those of the other
+/// queues. It needs no limit if that parent has one. store is copied.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_create(
     usage: *mut qc_usage,
@@ -218,16 +231,18 @@ pub unsafe extern "C" fn qc_cursor_create(
     })
 }
 
-/// Destroys a cursor. Discards the messages in memory; those that consumers hold are yours, and so is the result of a
-/// read in progress. Its own on_ready may destroy it, if no other thread can be using it. No other callback may while
-/// a call of this cursor is running.
+/// Destroys a cursor, and discards its cached messages. The bodies of messages in flight are yours, and so is the result of a
+/// read in progress.
+///
+/// Its own on_ready may destroy a cursor, if no other thread can be using it. No other callback may do so while a call of this
+/// cursor is running.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_destroy(cursor: *mut qc_cursor) {
     // SAFETY: as the caller promises.
     unsafe { destroy("cursor", cursor) }
 }
 
-/// After a restart, tells a new cursor that the store holds messages from first to last. last = 0: it is empty.
+/// After a restart, tells a new cursor that the store has messages from first to last. last = 0: it is empty.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_open(cursor: *mut qc_cursor, first: u64, last: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -250,8 +265,11 @@ pub unsafe extern "C" fn qc_cursor_configure(
     unsafe { change(cursor, configure) }
 }
 
-/// Adds a new message. open = 1: its write is in progress, and qc_cursor_committed() or qc_cursor_aborted() must follow.
-/// *kept = 0: the cursor does not refer to the body; free it as soon as it is stored. kept may be NULL.
+/// Adds a new message, which you also write to the store.
+///
+/// - open = 1: that write is uncommitted, and qc_cursor_committed() or qc_cursor_aborted() must follow.
+/// - *kept = 1: the message is cached, and its body is the cursor's now.
+/// - *kept = 0: it has joined the backlog. Free the body as soon as it is stored. kept may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_push(
     cursor: *mut qc_cursor,
@@ -271,9 +289,11 @@ pub unsafe extern "C" fn qc_cursor_push(
     unsafe { change(cursor, push) }
 }
 
-/// Same as qc_cursor_push(), for a message whose bytes you have reserved, so that they count once. usage must be the
-/// cursor's tracker, and reserved_bytes the size of the message. *kept = 1: the cursor has taken them over. Otherwise they
-/// are still yours: decrease them when you free the body.
+/// Same as qc_cursor_push(), for a message whose bytes you have admitted or reserved, so that they count once. usage must be
+/// the cursor's tracker, and reserved_bytes the size of the message.
+///
+/// - *kept = 1: the cursor has taken the bytes over.
+/// - *kept = 0: they are still yours. Decrease them when you free the body.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_push_reserved(
     cursor: *mut qc_cursor,
@@ -299,8 +319,8 @@ pub unsafe extern "C" fn qc_cursor_push_reserved(
     unsafe { change(cursor, push) }
 }
 
-/// The write of a message is complete. Writes may be committed in any order. A message that qc_cursor_push_reserved()
-/// has kept beyond the high mark is discarded now, unless consumers keep up.
+/// The write of a message is complete. Writes may be committed in any order. If qc_cursor_push_reserved() has cached the
+/// message although memory was short, this may evict it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_committed(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -319,13 +339,14 @@ pub unsafe extern "C" fn qc_cursor_aborted(cursor: *mut qc_cursor, sequence: u64
 #[derive(Clone, Copy)]
 pub enum qc_wait {
     QC_WAIT_NONE = 0,
-    /// A new message. Consumers hold all others.
+    /// A new message. All others are in flight.
     QC_WAIT_MESSAGES = 1,
-    /// The store: the next message is not committed yet, or an asynchronous read has not finished.
+    /// The store: the write of the next message is uncommitted, or an asynchronous read has not finished.
     QC_WAIT_COMMIT = 2,
-    /// The queue was full, and its usage is not yet below 7/8 of high_percent; or the next message does not fit.
+    /// The queue's own limit: the queue has reached its high-water mark, and is not yet below 7/8 of that. Or the next message
+    /// does not fit.
     QC_WAIT_MEMORY = 3,
-    /// A parent of the queue's tracker has no memory for pages, and the queue cannot borrow from its budget.
+    /// A parent of the queue's tracker: it has no free bytes for a page, and the queue cannot borrow from its reserve pool now.
     QC_WAIT_PARENT = 4,
 }
 
@@ -340,14 +361,27 @@ impl From<Wait> for qc_wait {
     }
 }
 
-/// Returns up to max messages in order; consumers hold them now. Loads a page from the store if memory has none. After
-/// *count = 0, on_ready is called once when another pull may return something. After an error, try again yourself:
-/// QC_ERR_STORE, QC_ERR_NO_MEMORY, QC_ERR_STOPPED if it would have to wait for a tracker that is stopped, or with
-/// hard_limit QC_ERR_FULL if the next message is larger than a parent's limit. An error loses no message, but it ends the
-/// wait, and a failed read is counted and makes the next page smaller.
-/// max = 0 says that no consumer can take messages: it ends the wait. If consumers hold nothing either, it discards
-/// what the queue has borrowed beyond half a share. Without hard_limit, memory that others wait for goes back only at the next
-/// other call of a cursor with the same parent, or at qc_usage_tick(). wait may be NULL.
+/// Delivers the next messages, in order. They are in flight from now on. If the cache lacks the next one, this reads a page.
+///
+/// Parameters:
+/// - max: the credit of the consumers. out must have room for so many messages.
+/// - *count: how many were written to out.
+/// - *wait: what the queue waits for, if *count is 0. wait may be NULL.
+///
+/// Results:
+/// - *count = 0: on_ready is called once, when another pull may return something.
+/// - *count is less than max, but not 0: the queue may have more, and no on_ready follows. Pull again.
+///
+/// Errors lose no message, but no on_ready follows them. Pull again later.
+/// - QC_ERR_STORE: the read has failed. It counts in failed_fetches, and the next page is smaller.
+/// - QC_ERR_NO_MEMORY: an allocation has failed.
+/// - QC_ERR_STOPPED: the pull would have to wait for a tracker that is stopped.
+/// - QC_ERR_FULL: with hard_limit, the next message is larger than a parent's limit.
+///
+/// max = 0 says that no consumer can take messages, and ends the queue's wait. If nothing is in flight, it also evicts borrowed
+/// messages until at most half of a fair share is left. Call qc_cursor_evict() with 0 bytes afterwards, which wakes the queues
+/// that wait for those bytes. Otherwise, without hard_limit, they get them only at the next other call of a cursor with the
+/// same parent, or at qc_usage_tick().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_pull(
     cursor: *mut qc_cursor,
@@ -373,9 +407,13 @@ pub unsafe extern "C" fn qc_cursor_pull(
     unsafe { call_alone("cursor", cursor, pull) }
 }
 
-/// Finishes a read that qc_store.fetch has started. code = 0: these are its messages, by the rules of fetch, and the cursor
-/// takes over their bodies. Otherwise the read has failed, and messages is ignored. The next pull that needs a failed or
-/// wrong page returns the error. QC_ERR_MISUSE: no read is in progress.
+/// Finishes a read for which qc_store.fetch has returned QC_FETCH_STARTED.
+///
+/// - code = 0: these are its messages, by the rules of fetch. The cursor takes over their bodies.
+/// - Any other code: the read has failed, and messages is ignored.
+///
+/// If the read has failed or the page is wrong, the next pull that needs it returns the error. This call returns QC_ERR_MISUSE
+/// if no read is in progress.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_fetched(
     cursor: *mut qc_cursor,
@@ -392,10 +430,12 @@ pub unsafe extern "C" fn qc_cursor_fetched(
     unsafe { change(cursor, finish) }
 }
 
-/// Sets the function that is called after a pull that returned nothing; NULL: none. Any thread that frees memory calls
-/// it, possibly before the pull has returned. It must not use the cursor, only schedule a pull, which may return nothing
-/// again. It runs inside the call that ends the wait: of this cursor (but not its pull), of another one, or of a tracker. If
-/// it takes a lock that the caller may hold, the caller needs qc_cursor_defer_ready().
+/// Sets on_ready: the function that is called once after a pull that returned nothing, when another pull may return something.
+/// NULL: none. It must not use the cursor. It only schedules a pull, which may return nothing again.
+///
+/// It runs inside the call that ends the wait, on any thread, possibly before the pull has returned. That can be a call of this
+/// cursor other than a pull, of another cursor, or of a tracker. If it takes a lock, call qc_cursor_defer_ready() wherever else
+/// you take that lock.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_on_ready(
     cursor: *mut qc_cursor,
@@ -424,37 +464,40 @@ pub extern "C" fn qc_cursor_resume_ready() -> qc_status {
     call(|| DeferReady::end().then_some(()).ok_or(Error::Misuse("this thread", "has not deferred on_ready")))
 }
 
-/// A consumer is done with a message: releases its memory. The body is yours.
+/// A consumer is done with a message in flight: releases its bytes. Free the body, and delete the message from the store.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_ack(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
     unsafe { change(cursor, |cursor| cursor.ack(sequence).map(|_| ())) }
 }
 
-/// A consumer returns a message. It goes back to its place in the queue.
+/// A consumer returns a message in flight. It goes back to its place in the queue, and its body is the cursor's again.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_requeue(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
     unsafe { change(cursor, |cursor| cursor.requeue(sequence)) }
 }
 
-/// Forgets a message that you have removed from the store, for example because it has expired. It may be in memory, held
-/// by a consumer, or neither. If a consumer holds it, free its body when the consumer is done; ack will not find it.
+/// Forgets a message that you have deleted from the store, for example because it has expired. It may be cached, in the backlog
+/// or in flight. If it is in flight, free its body when the consumer is done; ack will not find it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_remove(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
     unsafe { change(cursor, |cursor| Ok(cursor.remove(sequence))) }
 }
 
-/// Forgets all committed messages that consumers do not hold, after you have removed them from the store.
+/// Forgets all messages after you have deleted them from the store, except those that are in flight or uncommitted.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_clear(cursor: *mut qc_cursor) -> qc_status {
     // SAFETY: as the caller promises.
     unsafe { change(cursor, |cursor| Ok(cursor.clear())) }
 }
 
-/// Discards committed messages that no consumer holds, the newest first, until at least so many bytes are free or none is
-/// left. They come back from the store in order, with their redelivery counts. *freed is their size; freed may be NULL.
+/// Evicts cached messages, the newest first, until their size is at least bytes or none is left. Uncommitted ones stay. The
+/// messages come back from the store in order, with their redelivery counts.
+///
+/// *freed is their size; freed may be NULL. Borrowed bytes among them go back to the reserve pool, where no reservation gets
+/// them. So evict until your reservation fits, and not until *freed adds up to it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_evict(cursor: *mut qc_cursor, bytes: u64, freed: *mut u64) -> qc_status {
     let evict = |cursor: &mut Cursor<qc_store>| {
@@ -472,27 +515,27 @@ pub unsafe extern "C" fn qc_cursor_evict(cursor: *mut qc_cursor, bytes: u64, fre
 #[derive(Clone, Copy)]
 pub struct qc_cursor_stats {
     pub struct_size: usize,
-    /// Messages in memory that consumers do not hold.
+    /// The messages in the cache.
     pub in_memory: u64,
-    /// Messages that consumers hold.
+    /// The messages in flight.
     pub held: u64,
     /// The size of both.
     pub bytes: u64,
-    /// New messages that did not stay in memory.
+    /// New messages that were not cached.
     pub not_kept: u64,
-    /// Messages that were loaded from the store.
+    /// Messages that were read from the store.
     pub loaded: u64,
     /// Calls of fetch, and those that failed.
     pub fetches: u64,
     pub failed_fetches: u64,
-    /// Messages that have left memory before their delivery, to be read again.
+    /// Messages that were evicted.
     pub evicted: u64,
     /// The first and the last sequence that is only in the store; 0: none.
     pub first_stored: u64,
     pub last_stored: u64,
     /// The first sequence of a read that waits for qc_cursor_fetched(); 0: none.
     pub pending_read: u64,
-    /// The first sequence that waits for qc_cursor_committed(); 0: none.
+    /// The first sequence whose write is uncommitted; 0: none.
     pub oldest_open_write: u64,
     /// The qc_wait of the last pull.
     pub last_wait: u64,

@@ -19,9 +19,10 @@ use std::ffi::{c_int, c_void};
 /// 3. Call qc_group_next_ready(), and qc_group_pull() at that queue, until none is ready.
 /// 4. Sleep until an event, the timer or the group's signal.
 ///
-/// From 70 % of the tracker's limit on, the queues that read share a quarter of it for their pages. From 85 % on, and for a
-/// reservation that waits or was refused, the group evicts undelivered messages: first at queues without consumers, then what
-/// exceeds a page. It evicts in pull, next_ready, tick and consumers_left, so these may call qc_store.discard of any queue.
+/// From 70 % of the tracker's limit on, the queues that have consumers and a backlog share a quarter of it: that is their quota.
+/// From 85 % on, and for a producer that waits or was refused, the group evicts: first the caches of queues without consumers,
+/// then what exceeds a quota. It does so in pull, next_ready, tick and consumers_left, so these may call qc_store.discard of any
+/// queue. The other words are those of qc_cursor, and of docs/cursor.md.
 ///
 /// Its functions return QC_ERR_MISUSE for a queue that was removed or is of another group, and from inside another one of them:
 /// from a store, or from the callback of a reservation that gets freed bytes. Let such a callback post a task to your loop.
@@ -102,7 +103,7 @@ pub struct qc_queue_options {
     pub page_bytes: u64,
     pub lazy_dispatch: u32,
     pub bypass_cache: u32,
-    /// 1: a queue of which consumers hold nothing waits for memory, rather than take a parent beyond 110 % of its limit. Set it at
+    /// 1: a queue with nothing in flight waits for memory, rather than take a parent beyond 110 % of its limit. Set it at
     /// all queues. Unlike a bare cursor, the queue need not be pulled when it is ready.
     pub hard_limit: u64,
 }
@@ -193,7 +194,7 @@ pub unsafe extern "C" fn qc_group_add_queue(
     unsafe { call_alone("group", group, add) }
 }
 
-/// Removes a queue, and discards its messages in memory. Those that consumers hold are yours, and so is the result of a read in
+/// Removes a queue, and discards its cached messages. The bodies of those in flight are yours, and so is the result of a read in
 /// progress. Its tracker is stopped, and loses its listener: reservations that wait there end with QC_ERR_STOPPED. Like a destroy,
 /// this waits for callbacks that other threads are running, the signal included.
 #[unsafe(no_mangle)]
@@ -257,7 +258,7 @@ pub unsafe extern "C" fn qc_group_tick(group: *mut qc_group) -> qc_status {
     unsafe { call_alone("group", group, |group| Ok(group.tick())) }
 }
 
-/// After a restart, tells a new queue that the store holds messages from first to last. last = 0: it is empty.
+/// After a restart, tells a new queue that the store has messages from first to last. last = 0: it is empty.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_open(
     group: *mut qc_group,
@@ -269,9 +270,9 @@ pub unsafe extern "C" fn qc_group_open(
     unsafe { change(group, queue, |group, queue| group.open(queue, first, last)) }
 }
 
-/// Adds a new message, which you also write to the store. open = 1: that write is in progress, and qc_group_committed() or
+/// Adds a new message, which you also write to the store. open = 1: that write is uncommitted, and qc_group_committed() or
 /// qc_group_aborted() must follow.
-/// *kept = 1: the body is the group's now. 0: free it as soon as it is stored. kept may be NULL.
+/// *kept = 1: it is cached, and the body is the group's now. 0: free it as soon as it is stored. kept may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_push(
     group: *mut qc_group,
@@ -292,7 +293,7 @@ pub unsafe extern "C" fn qc_group_push(
     unsafe { change(group, queue, push) }
 }
 
-/// Same as qc_group_push(), for a message whose bytes you have reserved, so that they count once. usage must be the queue's
+/// Same as qc_group_push(), for a message whose bytes you have admitted or reserved, so that they count once. usage must be the queue's
 /// tracker, and reserved_bytes the size of the message. *kept = 1: the group has taken them over. Otherwise they are still
 /// yours: decrease them when you free the body.
 #[unsafe(no_mangle)]
@@ -320,7 +321,7 @@ pub unsafe extern "C" fn qc_group_push_reserved(
     unsafe { change(group, queue, push) }
 }
 
-/// The write of a message is complete. Writes may be committed in any order; until then, a write holds back all later messages.
+/// The write of a message is complete. Writes may be committed in any order; no later message is delivered before that.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_committed(
     group: *mut qc_group,
@@ -331,7 +332,7 @@ pub unsafe extern "C" fn qc_group_committed(
     unsafe { change(group, queue, |group, queue| group.committed(queue, sequence)) }
 }
 
-/// The write of a message failed. The group forgets the message, and discards it if it was kept.
+/// The write of a message failed. The group forgets the message, and discards it if it was cached.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_aborted(
     group: *mut qc_group,
@@ -342,7 +343,7 @@ pub unsafe extern "C" fn qc_group_aborted(
     unsafe { change(group, queue, |group, queue| group.aborted(queue, sequence)) }
 }
 
-/// Writes up to max messages to out, in order; consumers hold them now. With max = 0 it does nothing. Otherwise the queue has
+/// Writes up to max messages to out, in order; they are in flight now. With max = 0 it does nothing. Otherwise the queue has
 /// consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads only if the cache lacks the next
 /// message, so *count may be less than max although the queue has more.
 /// Errors are those of qc_cursor_pull(). They lose no message, and the queue is ready again after two ticks; later if thousands fail.
@@ -385,7 +386,7 @@ pub unsafe extern "C" fn qc_group_fetched(
 }
 
 /// A consumer is done with a message: releases its memory. Free the body, and delete the message from the store.
-/// QC_ERR_NOT_FOUND: consumers do not hold it.
+/// QC_ERR_NOT_FOUND: it is not in flight.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -393,7 +394,7 @@ pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, 
 }
 
 /// A consumer returns a message. It goes back to its place with one more redelivery, and its body is the group's again.
-/// QC_ERR_NOT_FOUND: consumers do not hold it.
+/// QC_ERR_NOT_FOUND: it is not in flight.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_requeue(
     group: *mut qc_group,
@@ -404,17 +405,17 @@ pub unsafe extern "C" fn qc_group_requeue(
     unsafe { change(group, queue, |group, queue| group.requeue(queue, sequence)) }
 }
 
-/// The last consumer of a queue has left. Does qc_group_requeue() for all messages that consumers hold, so do not free their
+/// The last consumer of a queue has left. Does qc_group_requeue() for all messages in flight, so do not free their
 /// bodies. Queues that wait get what this one has borrowed, and its cache is among the first to be evicted.
-/// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their page so long.
+/// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their quota so long.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_consumers_left(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
     // SAFETY: as the caller promises.
     unsafe { change(group, queue, Group::consumers_left) }
 }
 
-/// Forgets a message that you have removed from the store, for example because it has expired. It may be in memory, held
-/// by a consumer, or neither. If a consumer holds it, free its body when the consumer is done; ack will not find it.
+/// Forgets a message that you have deleted from the store, for example because it has expired. It may be cached, in the backlog
+/// or in flight. If it is in flight, free its body when the consumer is done; ack will not find it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_remove_message(
     group: *mut qc_group,
@@ -425,7 +426,7 @@ pub unsafe extern "C" fn qc_group_remove_message(
     unsafe { change(group, queue, |group, queue| group.remove_message(queue, sequence)) }
 }
 
-/// Forgets all committed messages of a queue that consumers do not hold, after you have removed them from the store.
+/// Forgets all messages of a queue after you have deleted them from the store, except those that are in flight or uncommitted.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
     // SAFETY: as the caller promises.

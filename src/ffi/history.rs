@@ -408,7 +408,8 @@ pub unsafe extern "C" fn qc_history_scan(
 /// is the present on the clock of the records: the time of the scan, plus what has passed since. Records of live
 /// messages become remembered too; qc_history_readmit() makes them live. Expired records are skipped. A key that
 /// is live here stays so, and one that is remembered keeps the later window. After QC_ERR_NO_MEMORY some records
-/// may have been restored; the call can be repeated. At max_remembered, records of live messages are forgotten first.
+/// may have been restored; the call can be repeated. At max_remembered, records of live messages are forgotten first,
+/// and then keys in the order in which they came here. So restore before the first insert, or the newest keys are lost.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_restore(
     history: *mut qc_history,

@@ -4,7 +4,8 @@
 //! pages, and the others read one message at a time. A [`Group`] owns the cursors of many queues, and adds two rules:
 //!
 //! 1. From 70 % of the broker's limit on, a page is the queue's part of a quarter of that limit, among the queues of all groups that
-//!    have consumers and a backlog. It is at least what its consumers hold and ask for.
+//!    have consumers and a backlog. It is at least the bytes in flight and those that the pull asks for. The manual calls
+//!    that size the queue's *quota*.
 //! 2. From 85 % on, and for a reservation that does not fit, undelivered messages are evicted: first at queues without consumers, then
 //!    whatever exceeds such a page.
 //!
@@ -36,7 +37,7 @@
 // | reader    | a queue that has consumers or expects them, and messages that are only in the store      |
 // | window    | the bytes that a queue's consumers held and asked for at their last pull                 |
 // | fair page | a quarter of a parent's limit, divided by its readers                                    |
-// | page      | the larger of these two                                                                  |
+// | page      | the larger of these two; the *quota* of the manual                                       |
 // | rank      | a queue's place in the order of evictions                                                |
 // | overhang  | what an eviction had to leave beyond the page, since it takes only whole messages        |
 // | pass over | to leave a queue out of the order of evictions for two ticks, since it cannot help now   |
@@ -189,7 +190,7 @@ impl<S: Store> Group<S> {
         Ok(id)
     }
 
-    /// Removes a queue, discards its cache, and drops its store. The messages that consumers hold stay the host's, and so does the
+    /// Removes a queue, discards its cache, and drops its store. The messages in flight stay the host's, and so does the
     /// result of a read in progress. Reservations that wait at its tracker end with [`Error::Stopped`].
     ///
     /// Like dropping the group, this waits for callbacks that other threads run for the queue, the signal included.
@@ -273,7 +274,7 @@ impl<S: Store> Group<S> {
         self.run_tick();
     }
 
-    /// Passes the next messages to `deliver`, at most `max`, and returns their number. Consumers hold them now. With a `max` of 0,
+    /// Passes the next messages to `deliver`, at most `max`, and returns their number. They are in flight now. With a `max` of 0,
     /// it does nothing. Otherwise the queue has consumers from now on, and `next_ready` returns it when it can go on; after an error,
     /// after two ticks. It reads only if the cache lacks the next message, so it may return fewer messages than the queue has.
     #[inline]
@@ -285,7 +286,7 @@ impl<S: Store> Group<S> {
         self.pull_messages(queue, max, deliver)
     }
 
-    /// The last consumer of a queue has left. Requeues all messages that consumers hold, so their bodies are no longer the host's. The
+    /// The last consumer of a queue has left. Requeues all messages in flight, so their bodies are no longer the host's. The
     /// queue's cache is now among the first to be evicted.
     ///
     /// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their page so long.

@@ -1,5 +1,5 @@
 //! All that only cursors use. The cursors below a tracker share its *reserve pool*: bytes on top of its limit, which they may
-//! borrow when memory is short. The manual and released names call it the *budget*. `cursor/borrowing.rs` follows one queue
+//! borrow when memory is short. Released names call it the *budget*. `cursor/borrowing.rs` follows one queue
 //! through a full broker, and so through this file.
 //!
 //! A borrowed byte counts at the cursor's own tracker and in the pool of each parent, but not against a parent's limit.

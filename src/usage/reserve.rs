@@ -17,7 +17,7 @@ use std::time::Duration;
 pub(crate) type Rule = fn(i64) -> Goal;
 
 impl Shared<Usage> {
-    /// Counts bytes if they fit below the limits of all levels, and are not held back for a request that waits; otherwise
+    /// Counts bytes if they fit below the limits of all levels, and are not set aside for a request that waits; otherwise
     /// returns `Error::Full`.
     #[inline(always)]
     pub fn try_reserve(&self, bytes: u64) -> Result<()> {
@@ -42,7 +42,7 @@ impl Shared<Usage> {
     }
 
     /// Counts bytes unless a level is full, in one atomic step; otherwise returns `Error::Full`. So a limit is exceeded by
-    /// one request at most, no size starves, and no clock is needed. Memory that is held for `reserve` counts as free.
+    /// one request at most, no size starves, and no clock is needed. Bytes that are set aside for `reserve` count as free.
     /// A request for 0 bytes always succeeds.
     ///
     /// ```

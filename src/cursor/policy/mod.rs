@@ -1,15 +1,18 @@
 //! The rules that decide what is in memory. They know no store, no tracker and no clock.
 //!
 //! 1. Any queue caches new messages while the parent is below 70 %. One whose consumers are less than a page behind does so up
-//!    to 94 %. Pages may use free memory up to 95 %.
-//! 2. Beyond that a queue borrows from the *budget*, a tenth of the limit. Its *share* is the budget divided by the queues.
-//! 3. Queues take turns at the first half of the budget. Beyond that, a queue may borrow while enough is left for every queue
-//!    to borrow half as much as its consumers hold.
-//! 4. A queue whose consumers hold nothing always gets one message, unless it has a hard limit.
+//!    to 94 %. Pages may use free bytes up to 95 %.
+//! 2. Beyond that, a queue borrows from the *reserve pool*, a tenth of the limit: [`Parent::budget`]. Its *fair share* is the pool
+//!    divided by the number of queues: [`Parent::share`].
+//! 3. Half of the pool is handed out in FIFO order. To borrow without waiting in that line, a queue needs this much of the pool
+//!    unused: its bytes in flight × the number of queues / 2, plus one small read.
+//! 4. A queue with nothing in flight always gets one message, unless it has a hard limit.
+//!
+//! `docs/reference.md` has the exact conditions, with a worked case for each.
 //!
 //! A broker that keeps its own cursors, and in which borrowed bytes count against the limit, can use the public methods of
-//! [`Parent`]. Their marks are 70 % for any queue, 90 % for consumers that are less than a page or a share behind, and 98 % for
-//! those within half a share. Our cursor uses these marks for messages that a producer has reserved.
+//! [`Parent`]. Their thresholds are 70 % for any queue, 90 % for consumers that are less than a page or a fair share behind, and
+//! 98 % for those within half of a fair share. Our cursor uses these for messages that a producer has reserved.
 //!
 //! ```
 //! use queuecore::cursor::policy::{Demand, Parent};
@@ -97,13 +100,13 @@ impl Options {
 /// What a pull that returned nothing waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Wait {
-    /// A new message. Consumers hold all others.
+    /// A new message. All others are in flight.
     Messages,
     /// The store: the next message is not committed yet, or an asynchronous read has not finished.
     Commit,
-    /// The queue's usage reached the high mark, and is not yet below 7/8 of it; or the next message does not fit.
+    /// The queue has reached its high-water mark, and is not yet below 7/8 of that. Or the next message does not fit.
     Memory,
-    /// A parent has no memory for pages, and the queue cannot borrow from its budget.
+    /// A parent has no free bytes for a page, and the queue cannot borrow from its reserve pool now.
     Parent,
 }
 
@@ -113,9 +116,9 @@ pub enum Wait {
 pub struct Demand {
     /// Somebody takes messages from the queue.
     pub has_consumers: bool,
-    /// The messages in memory that no consumer holds.
+    /// The messages in the cache.
     pub cached_bytes: u64,
-    /// The messages that consumers hold.
+    /// The messages in flight.
     pub held_bytes: u64,
     /// The message that is to be cached, or the likely size of the next one to be read; 0: unknown.
     pub message_bytes: u64,
@@ -153,12 +156,12 @@ impl Parent {
         Parent { limit: if limit == 0 { u64::MAX } else { limit }, queues: queues.max(1) }
     }
 
-    /// How many bytes all queues together may borrow beyond the limit.
+    /// The reserve pool: how many bytes all queues together may borrow beyond the limit.
     pub fn budget(self) -> u64 {
         self.limit / POOL_DIVISOR
     }
 
-    /// One queue's part of the budget.
+    /// The fair share: one queue's part of the reserve pool.
     pub fn share(self) -> u64 {
         self.budget() / self.queues
     }
