@@ -54,11 +54,28 @@ shows() {
         inside { print }' "$page" | diff "$file" -
 }
 
+# The lines of a page that are outside its code blocks.
+prose() {
+    awk '/^```/ { code = !code } !code' "$1"
+}
+
+# The anchors of a page's headings, as GitHub makes them.
+anchors() {
+    prose "$1" | sed -n 's/^#\+ //p' | tr '[:upper:] ' '[:lower:]-' | tr -cd '[:alnum:]_\n-'
+}
+
 links_exist() {
-    local page=$1 link status=0
-    while read -r link; do
-        [[ -e $(dirname "$page")/$link ]] || { echo "$page: no such file: $link"; status=1; }
-    done < <(awk '/^```/ { code = !code } !code' "$page" | grep -oP '\]\(\K[^)#]+' | grep -v '^https\?:')
+    local page=$1 file anchor status=0
+    while IFS='#' read -r file anchor; do
+        file=$(dirname "$page")/${file:-${page##*/}}
+        if [[ ! -e $file ]]; then
+            echo "$page: no such file: $file"
+            status=1
+        elif [[ -n $anchor ]] && ! grep -qxF -- "$anchor" <(anchors "$file"); then
+            echo "$page: no such heading: $file#$anchor"
+            status=1
+        fi
+    done < <(prose "$page" | grep -oP '\]\(\K[^)]+' | grep -v '^https\?:')
     return $status
 }
 

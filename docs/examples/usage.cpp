@@ -5,18 +5,23 @@
 using namespace std::chrono_literals;
 
 int main() {
-    queuecore::Usage broker(100);
+    const queuecore::Usage broker(100); // a limit of 100 bytes for all queues
     queuecore::Usage queue(0, &broker); // 0: no limit of its own
 
-    queuecore::Reservation message = queue.try_acquire(60); // gives its bytes back when it is destroyed
-    std::cout << "the broker is at " << broker.percent() << " %\n";
-    if (!queue.try_acquire(50)) std::cout << "50 more bytes do not fit\n";
+    // reserve never exceeds a limit.
+    if (queue.reserve(60, 5s) == QC_OK) std::cout << "reserved 60: " << broker.percent() << " %\n";
+    if (!queue.try_reserve(50)) std::cout << "50 more do not fit\n";
 
-    std::thread consumer([&] { message.release(); });
-    if (const auto next = queue.acquire(50, 1min)) std::cout << "now they do\n";
+    // admit takes any size while a byte is free.
+    if (queue.admit(50, 5s) == QC_OK) std::cout << "admitted 50: " << broker.percent() << " %\n";
+
+    // The broker is full, so the next producer waits until a consumer is done with a message.
+    std::thread consumer([&] { queue.decrease(60); });
+    if (queue.admit(20, 1min) == QC_OK) std::cout << "admitted 20: " << broker.percent() << " %\n";
     consumer.join();
 }
 
-// prints: the broker is at 60 %
-// prints: 50 more bytes do not fit
-// prints: now they do
+// prints: reserved 60: 60 %
+// prints: 50 more do not fit
+// prints: admitted 50: 110 %
+// prints: admitted 20: 70 %

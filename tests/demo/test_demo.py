@@ -38,10 +38,11 @@ class DemoTest(unittest.TestCase):
         self.assertEqual(["<svg" in part and "Simulated:" in part for part in parts], [True] * 3)
         self.assertEqual(list(results["usage"]["tables"]["below_the_limit"]), ["1 thread", "8 threads", "32 threads", "64 threads"])
 
-        ids = {name: f"{row['most_ids'] / 1e6:.1f}" for name, row in results["history"]["tables"]["maps"].items()}
-        self.assertIn(f"**{ids['queuecore']} million IDs** in memory instead of {ids['batches of 1,000']}", README.read_text())
-        reads = {name: row["reads"] for name, row in results["cursor"]["tables"]["backlog"].items()}
-        self.assertIn(f"**{reads['queuecore']:,} reads** instead of {reads['what an ack has freed']:,}", README.read_text())
+        tables = {**results["history"]["tables"], **results["cursor"]["tables"]}
+        del tables["maps"]["batches of 1,000,000"]
+        for table, column, form in [("maps", "megabytes", "{:.0f} MB"), ("backlog", "reads", "{:,}"), ("beside_an_idle_queue", "delivered", "{:,}")]:
+            cells = [form.format(row[column]) for row in tables[table].values()]
+            self.assertIn(f"| {' | '.join(cells)} |", README.read_text().replace("**", ""))
         pages, bare, group = results["cursor"]["tables"]["many_queues"].values()
         self.assertEqual([row["delivered"] for row in (pages, bare, group)], [96_000] * 3)
         self.assertEqual((group["single_reads"], group["round_trips"]), (0, 5))  # 96 messages in windows of 20
