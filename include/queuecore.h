@@ -632,7 +632,7 @@ qc_status qc_cursor_aborted(qc_cursor *cursor, uint64_t sequence);
 // - *wait: what the queue waits for, if *count is 0. wait may be NULL.
 //
 // Results:
-// - *count = 0: on_ready is called once, when another pull may return something.
+// - *count = 0, and max is not: on_ready is called once, when another pull may return something.
 // - *count is less than max, but not 0: the queue may have more, and no on_ready follows. Pull again.
 //
 // Errors lose no message, but no on_ready follows them. Pull again later.
@@ -698,8 +698,8 @@ qc_status qc_cursor_clear(qc_cursor *cursor);
 // Evicts cached messages, the newest first, until their size is at least bytes or none is left. Uncommitted ones stay. The
 // messages come back from the store in order, with their redelivery counts.
 //
-// *freed is their size; freed may be NULL. Borrowed bytes among them go back to the reserve pool, where no reservation gets
-// them. So evict until your reservation fits, and not until *freed adds up to it.
+// *freed is their size; freed may be NULL. They first repay what the queue has borrowed, and no reservation gets those
+// bytes. So evict until your reservation fits, and not until *freed adds up to it.
 qc_status qc_cursor_evict(qc_cursor *cursor,
                           uint64_t bytes,
                           uint64_t *freed);
@@ -872,8 +872,11 @@ qc_status qc_group_ack(qc_group *group, qc_queue_id queue, uint64_t sequence);
 qc_status qc_group_requeue(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
 // The last consumer of a queue has left. Does qc_group_requeue() for all messages in flight, so do not free their
-// bodies. Queues that wait get what this one has borrowed, and its cache is among the first to be evicted.
-// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their quota so long.
+// bodies. Queues that wait get what this one has borrowed beyond half of a fair share, and its cache is among the first to be
+// evicted.
+//
+// Call it at the end of each poll too, after its messages have been acknowledged, if the queue has no other consumer.
+// Consumers that have come back within 1,000 ticks are expected again, and keep their quota so long.
 qc_status qc_group_consumers_left(qc_group *group,
                                   qc_queue_id queue);
 

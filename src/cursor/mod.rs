@@ -378,7 +378,7 @@ impl<S: Store> Cursor<S> {
     /// Evicts cached messages, the newest first, until their size is at least `bytes` or none is left. Uncommitted ones stay.
     /// The messages come back from the store in order, with their redelivery counts.
     ///
-    /// Returns their size. Borrowed bytes among them go back to the reserve pool, where no reservation gets them.
+    /// Returns their size. They first repay what the queue has borrowed, and no reservation gets those bytes.
     ///
     /// Memory that is reserved for a pull which has not come is given back too.
     pub fn evict(&mut self, bytes: u64) -> u64 {

@@ -369,7 +369,7 @@ impl From<Wait> for qc_wait {
 /// - *wait: what the queue waits for, if *count is 0. wait may be NULL.
 ///
 /// Results:
-/// - *count = 0: on_ready is called once, when another pull may return something.
+/// - *count = 0, and max is not: on_ready is called once, when another pull may return something.
 /// - *count is less than max, but not 0: the queue may have more, and no on_ready follows. Pull again.
 ///
 /// Errors lose no message, but no on_ready follows them. Pull again later.
@@ -496,8 +496,8 @@ pub unsafe extern "C" fn qc_cursor_clear(cursor: *mut qc_cursor) -> qc_status {
 /// Evicts cached messages, the newest first, until their size is at least bytes or none is left. Uncommitted ones stay. The
 /// messages come back from the store in order, with their redelivery counts.
 ///
-/// *freed is their size; freed may be NULL. Borrowed bytes among them go back to the reserve pool, where no reservation gets
-/// them. So evict until your reservation fits, and not until *freed adds up to it.
+/// *freed is their size; freed may be NULL. They first repay what the queue has borrowed, and no reservation gets those
+/// bytes. So evict until your reservation fits, and not until *freed adds up to it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_evict(cursor: *mut qc_cursor, bytes: u64, freed: *mut u64) -> qc_status {
     let evict = |cursor: &mut Cursor<qc_store>| {
