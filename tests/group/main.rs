@@ -6,6 +6,7 @@ mod broker;
 #[path = "../common/mod.rs"]
 mod common;
 mod evictions;
+mod manual;
 mod pages;
 mod producers;
 mod queues;

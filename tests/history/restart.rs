@@ -68,6 +68,29 @@ fn restore_respects_what_is_there() {
     assert_eq!((history.duplicates(), history.stats().forgotten_early), (0, 1));
 }
 
+/// Keys 1 and 2 are from before the restart, and 3 and 4 from after it. This is why the manual says to restore first.
+#[test]
+fn with_max_remembered_a_restore_after_new_inserts_drops_the_newest_keys() {
+    for (restores_first, kept) in [(true, [3, 4]), (false, [1, 2])] {
+        let options = Options { max_remembered: 2, ..Options::default() };
+        let mut history = History::new(100, &options, &Heap::default()).unwrap();
+        let saved = [record(1, 10), record(2, 20)];
+        if restores_first {
+            history.restore(&saved, 50, 50).unwrap();
+        }
+        for number in [3, 4] {
+            let put = history.insert(&record(number, 0).key, 0, 50, 50).unwrap();
+            history.erase(put.entry.unwrap()).unwrap();
+        }
+        if !restores_first {
+            history.restore(&saved, 50, 50).unwrap();
+        }
+        let is_remembered = |number: &u64| history.find(&record(*number, 0).key, 50).before == Remembered;
+        assert_eq!((1..=4).filter(is_remembered).collect::<Vec<_>>(), kept);
+        assert_eq!(history.stats().forgotten_early, 2);
+    }
+}
+
 #[test]
 fn restored_live_messages_do_not_push_acknowledged_ones_out() {
     for live in [500..1_500, 0..1_000, 250..1_250] {
