@@ -1,44 +1,57 @@
 #include "options.hpp"
 
+#include "arguments/numbers.hpp"
 #include "output/text.hpp"
 
 #include <CLI/CLI.hpp>
 
-#include <map>
+#include <iomanip>
+#include <limits>
 #include <set>
+#include <sstream>
 
 #include <unistd.h>
 
 namespace {
 
-// Unlike CLI::Range, it refuses "nan", and its message has no powers of ten.
-CLI::Validator between(double least, double most, const std::string& unit = "") {
-    const std::string range = "from " + short_decimal(least) + " to " + short_decimal(most) + unit;
-    const auto check = [=](const std::string& text) {
-        char* end = nullptr;
-        const double value = std::strtod(text.c_str(), &end);
-        // CLI11 would read 010 as 8.
-        if (text.size() > 1 && text[0] == '0' && text[1] != '.') return "\"" + text + "\" must not begin with 0";
-        const bool is_valid = !text.empty() && *end == '\0' && value >= least && value <= most;
-        return is_valid ? std::string() : "\"" + text + "\" is not a number " + range;
+// A kind of value, and what an error says about it.
+struct Kind {
+    std::optional<double> (*read)(const std::string&);
+    const char* examples;
+    const char* unit;
+};
+
+const Kind a_count{read_count, "a whole number such as 500, 80k or 1.5M", ""};
+const Kind a_size{read_bytes, "a size such as 512, 10kB or 1.5GiB", " bytes"};
+const Kind a_time{read_seconds, "a time such as 0.5, 100ms, 30s, 5m or 1h", " seconds"};
+
+// Replaces the text by a plain number, which CLI11 then stores.
+CLI::Validator between(double least, double most, const Kind& kind = a_count) {
+    const auto convert = [=](std::string& text) {
+        const std::optional<double> value = kind.read(text);
+        if (!value) return "\"" + text + "\" is not " + kind.examples;
+        if (*value < least || *value > most) {
+            return "\"" + text + "\" is not in the range from " + short_decimal(least) + " to " + short_decimal(most) + kind.unit;
+        }
+        std::ostringstream plain;
+        plain << std::setprecision(std::numeric_limits<double>::digits10) << *value;
+        text = plain.str();
+        return std::string();
     };
-    return {check, ""};
+    return {convert, ""};
 }
 
 void add_time(CLI::App& command, const std::string& name, double& seconds, double least, const std::string& help) {
-    const std::map<std::string, double> units{{"ms", 0.001}, {"s", 1}, {"min", 60}, {"h", 3600}};
-    auto* option = command.add_option(name, seconds, help)->type_name("TIME");
-    option->transform(CLI::AsNumberWithUnit(units).description(""))->check(between(least, 86'400, " seconds"));
+    command.add_option(name, seconds, help)->type_name("TIME")->transform(between(least, 86'400, a_time));
 }
 
 void add_size(CLI::App& command, const std::string& name, std::uint64_t& bytes, double most, const std::string& help) {
-    auto* option = command.add_option(name, bytes, help)->type_name("SIZE");
-    option->transform(CLI::AsSizeValue(true).description(""))->check(between(64, most, " bytes"));
+    command.add_option(name, bytes, help)->type_name("SIZE")->transform(between(64, most, a_size));
 }
 
 CLI::App* add_history(CLI::App& app, HistorySettings& settings) {
     CLI::App* command = app.add_subcommand("history", "BlazingMQ's cleanup of old message IDs falls behind");
-    command->add_option("--rate", settings.rate, "Messages a second")->check(between(1, 1e7));
+    command->add_option("--rate", settings.rate, "Messages a second")->type_name("COUNT")->transform(between(1, 1e7));
     add_time(*command, "--stall", settings.stall, 0, "How long the dispatcher stalls, once");
     add_time(*command, "--duration", settings.duration, 1, "How long the run is on the simulated clock");
     add_time(*command, "--window", settings.window, 0.001, "How long an ID is remembered");
@@ -48,15 +61,15 @@ CLI::App* add_history(CLI::App& app, HistorySettings& settings) {
 CLI::App* add_usage(CLI::App& app, UsageSettings& settings) {
     CLI::App* command = app.add_subcommand("usage", "ActiveMQ's threads queue on the lock of one memory counter");
     auto* threads = command->add_option("--threads", settings.threads, "The numbers of threads: one row each");
-    threads->type_name("LIST")->default_str("1,8,32,64")->delimiter(',')->allow_extra_args(false)->check(between(1, 4096));
+    threads->type_name("LIST")->default_str("1,8,32,64")->delimiter(',')->allow_extra_args(false)->transform(between(1, 4096));
     return command;
 }
 
 CLI::App* add_cursor(CLI::App& app, CursorSettings& settings) {
     CLI::App* command = app.add_subcommand("cursor", "A stored queue loads one message at a time, or starves");
-    command->add_option("--queues", settings.queues, "Busy queues that share the limit")->check(between(1, 1e5));
+    command->add_option("--queues", settings.queues, "Busy queues that share the limit")->type_name("COUNT")->transform(between(1, 1e5));
     add_size(*command, "--limit", settings.limit, 1e12, "The broker's memory limit. The backlog is six times as large");
-    command->add_option("--page", settings.page, "The most messages of one read")->check(between(1, 65'536));
+    command->add_option("--page", settings.page, "The most messages of one read")->type_name("COUNT")->transform(between(1, 65'536));
     add_size(*command, "--message-size", settings.message_size, 1e8, "The size of each message");
     return command;
 }
@@ -90,7 +103,9 @@ Options parse_options(int count, char** arguments) {
     app.failure_message([](const CLI::App*, const CLI::Error& error) {
         return "queuecore-demo: " + std::string(error.what()) + "\nRun it with --help to see the options.\n";
     });
-    app.footer("A TIME is in seconds, or has a unit: 100ms, 5min. A SIZE is in bytes, or a whole number with a unit: 10kB, 64MiB.\n"
+    app.footer("A COUNT is a whole number, with k for thousands or M for millions: 500, 80k, 1.5M.\n"
+               "A TIME is in seconds, or has a unit: 100ms, 30s, 5m or 5min, 1.5h.\n"
+               "A SIZE is in bytes, or has a unit: 10kB and 64M count in 1,000s, 4KiB and 1.5GiB in 1,024s.\n"
                "The run of BlazingMQ's report: queuecore-demo history --rate 80000 --duration 5min");
     app.fallthrough();
 

@@ -73,10 +73,12 @@ class DemoTest(unittest.TestCase):
 
     def test_a_bad_value_is_named_before_anything_runs(self) -> None:
         bad_values = {
-            "history": ["--rate 0", "--rate fast", "--rate 1.5", "--stall -1", "--stall nan", "--stall 1min", "--duration 5x",
+            "history": ["--rate 0", "--rate fast", "--rate 1.5", "--rate 1.2345k", "--rate 1.000", "--rate 80,000", "--rate 11M",
+                        "--rate 80kB", "--stall -1", "--stall nan", "--stall 1min", "--duration 5x",
                         "--window 0", "--rate 10000000 --duration 24h"],
             "usage": ["--threads 1,0", "--threads 2.5", "--threads 2,2", "--json /nonexistent/results.json"],
-            "cursor": ["--queues -1", "--limit 1x", "--page 0", "--page 010", "--message-size 10MiB", "--rate 5"],
+            "cursor": ["--queues -1", "--limit 1x", "--limit 1,5GiB", "--limit 1.5.1GiB", "--limit -1.5GiB", "--message-size 100.5",
+                       "--page 0", "--page 010", "--message-size 10MiB", "--rate 5"],
         }
         for incident, options in bad_values.items():
             for option in options:
@@ -84,6 +86,23 @@ class DemoTest(unittest.TestCase):
                     run = self.run_demo(f"{incident} out {option}")
                     self.assertEqual((run.returncode != 0, run.stdout), (True, ""))
                     self.assertIn(option.split()[option.startswith("--json")], run.stderr)
+
+    def test_numbers_may_have_fractions_and_units(self) -> None:
+        history, cursor = "history --stall 0 ", "cursor --limit 0.25MiB "
+        cases: list[tuple[str, dict[str, float]]] = [
+            (history + "--rate 80k --duration 1 --window 5m", {"rate": 80_000, "window": 300}),
+            (history + "--rate 0.0011M --duration 0.05MIN --window 100ms", {"rate": 1100, "duration": 3, "window": 0.1}),
+            (history + "--rate 10 --duration 30sec --window 1.5h", {"duration": 30, "window": 5400}),
+            (cursor + "--message-size 1.1KiB --page 1k --queues 0.01k", {"limit": 1 << 18, "message_size": 1126, "page": 1000, "queues": 10}),
+            ("cursor --limit 1M --message-size 10kB", {"limit": 1_000_000, "message_size": 10_000}),
+            ("cursor --limit mi --message-size 010Ki", {"limit": 1 << 20, "message_size": 8192}),
+        ]
+        for arguments, expected in cases:
+            with self.subTest(arguments):
+                settings = self.results(arguments)[arguments.split()[0]]["settings"]
+                self.assertEqual({name: settings[name] for name in expected}, expected)
+        # A run with 1.5 GiB would write 9 GiB. A tenth of 0.5 GiB is 53,687,091 bytes.
+        self.assertIn("a tenth of --limit", self.run_demo("cursor --limit 0.5GiB --message-size 53687092").stderr)
 
     def test_help_explains_each_option(self) -> None:
         run = self.run_demo("--help")
