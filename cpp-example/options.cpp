@@ -1,10 +1,12 @@
 #include "options.hpp"
 
+#include "arguments/near_miss.hpp"
 #include "arguments/numbers.hpp"
 #include "output/text.hpp"
 
 #include <CLI/CLI.hpp>
 
+#include <filesystem>
 #include <iomanip>
 #include <limits>
 #include <set>
@@ -74,6 +76,35 @@ CLI::App* add_cursor(CLI::App& app, CursorSettings& settings) {
     return command;
 }
 
+const std::string the_incidents = "The incidents are history, usage and cursor.";
+
+std::optional<std::string> meant_incident(const std::string& word) {
+    for (const char* name : {"history", "usage", "cursor"}) {
+        if (is_near_miss(word, name)) return name;
+    }
+    return std::nullopt;
+}
+
+std::string not_an_incident(const std::string& word) {
+    const auto meant = meant_incident(word);
+    return "\"" + word + "\" is not an incident. " + (meant ? "Did you mean " + *meant + "? " : "") + the_incidents;
+}
+
+// Any other word may name a new folder.
+void refuse_mistyped_incident(const std::string& folder) {
+    std::error_code ignored;
+    if (!meant_incident(folder) || std::filesystem::is_directory(folder, ignored)) return;
+    throw CLI::ValidationError(not_an_incident(folder) + "\nFor a new folder of that name, write ./" + folder);
+}
+
+void refuse_surplus(const std::vector<std::string>& words, const std::string& folder) {
+    for (const std::string& word : words) {
+        if (word == "--") continue;
+        if (word[0] != '-') throw CLI::ValidationError(not_an_incident(word) + "\nThe folder is already " + folder);
+        throw CLI::ValidationError(word + " is not an option here. An incident's options follow its name. " + the_incidents);
+    }
+}
+
 void require_memory(const std::string& options, double bytes) {
     const double memory = static_cast<double>(sysconf(_SC_PHYS_PAGES)) * static_cast<double>(sysconf(_SC_PAGESIZE));
     if (bytes > memory) {
@@ -106,6 +137,7 @@ Options parse_options(int count, char** arguments) {
     app.footer("A COUNT is a whole number, with k for thousands or M for millions: 500, 80k, 1.5M.\n"
                "A TIME is in seconds, or has a unit: 100ms, 30s, 5m or 5min, 1.5h.\n"
                "A SIZE is in bytes, or has a unit: 10kB and 64M count in 1,000s, 4KiB and 1.5GiB in 1,024s.\n"
+               "A new FOLDER whose name is nearly an incident's needs a slash: ./cursors\n"
                "The run of BlazingMQ's report: queuecore-demo history --rate 80000 --duration 5min");
     app.fallthrough();
 
@@ -118,9 +150,14 @@ Options parse_options(int count, char** arguments) {
     const CLI::App* history_command = add_history(app, history);
     const CLI::App* usage_command = add_usage(app, usage);
     const CLI::App* cursor_command = add_cursor(app, cursor);
+    app.allow_extras(); // for refuse_surplus. Subcommands that exist by now pass theirs up
     try {
         app.parse(count, arguments);
-        if (options.folder.empty() && app.get_subcommands().empty()) throw CLI::RequiredError("FOLDER or a subcommand");
+        refuse_mistyped_incident(options.folder);
+        refuse_surplus(app.remaining(true), options.folder);
+        if (options.folder.empty() && app.get_subcommands().empty()) {
+            throw CLI::ValidationError("Name a folder or an incident. " + the_incidents);
+        }
         check_together(history, usage, cursor);
     } catch (const CLI::ParseError& error) {
         std::exit(app.exit(error) == 0 ? 0 : 2);

@@ -11,6 +11,7 @@ from typing import Any
 
 PROGRAM = Path(sys.argv.pop(1)).resolve()
 README = Path(__file__).parents[2] / "README.md"
+SHORT_RUN = "history --rate 100 --duration 10"
 
 
 class DemoTest(unittest.TestCase):
@@ -103,6 +104,25 @@ class DemoTest(unittest.TestCase):
                 self.assertEqual({name: settings[name] for name in expected}, expected)
         # A run with 1.5 GiB would write 9 GiB. A tenth of 0.5 GiB is 53,687,091 bytes.
         self.assertIn("a tenth of --limit", self.run_demo("cursor --limit 0.5GiB --message-size 53687092").stderr)
+
+    def test_a_mistyped_incident_is_an_error_that_lists_the_incidents(self) -> None:
+        # make passes a folder first.
+        for word, arguments in [("histroy", "{}"), ("histroy", "{} --rate 80k"), ("histroy", "a/b {}"), ("histroy", "a/b {} --rate 80k"),
+                                ("History", "{}"), ("hsitroy", "{}"), ("useage", "cursor {}"), ("curser", "{}"), ("other", "out {}"),
+                                ("other", "history out {}"), ("--rate", "hist {} 80k")]:
+            with self.subTest(arguments.format(word)):
+                run = self.run_demo(arguments.format(word))
+                self.assertEqual((run.returncode, run.stdout, list(self.folder.iterdir())), (2, "", []))
+                self.assertIn(word, run.stderr)
+                self.assertIn("history, usage and cursor", run.stderr)
+        self.assertIn("./histroy", self.run_demo("histroy").stderr)
+
+    def test_paths_existing_folders_and_other_words_are_folders(self) -> None:
+        (self.folder / "curser").mkdir()
+        for folder in ["./histroy", "usgae/", "curser", "out", "history2", "stage", "story", str(self.folder / "a/b")]:
+            with self.subTest(folder):
+                self.results(f"{folder} {SHORT_RUN}")
+                self.assertTrue((self.folder / folder / "index.html").exists())
 
     def test_help_explains_each_option(self) -> None:
         run = self.run_demo("--help")
