@@ -2,11 +2,15 @@
 
 #include "../progress.hpp"
 
-Database::Database(const std::string& file, std::uint64_t messages, std::uint64_t message_size) : file_{file} {
+#include <cstdio>
+
+Database::Database(const std::string& file, std::uint64_t messages, std::uint64_t message_size) {
     std::remove(file.c_str());
     sqlite3* database = nullptr;
     const int status = sqlite3_open(file.c_str(), &database);
     database_.reset(database);
+    // The open file lives on without a name. SQLite writes to such a file only if it keeps no journal.
+    std::remove(file.c_str());
     check(status);
     run("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; CREATE TABLE messages (sequence INTEGER PRIMARY KEY, body BLOB)");
 

@@ -4,11 +4,9 @@
 #include <queuecore.hpp>
 #include <sqlite3.h>
 
-#include <cstdio>
-
 class Database : public queuecore::Store {
   public:
-    // Creates the file, with the sequences from 1 to `messages`. The destructor removes it.
+    // Creates the file, with the sequences from 1 to `messages`. It is unlinked at once, so no end of the program leaves it.
     Database(const std::string& file, std::uint64_t messages, std::uint64_t message_size);
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
@@ -23,15 +21,9 @@ class Database : public queuecore::Store {
         void operator()(sqlite3_stmt* statement) const { sqlite3_finalize(statement); }
     };
 
-    struct File {
-        std::string path;
-        ~File() { std::remove(path.c_str()); }
-    };
-
     void run(const std::string& sql);
     void check(int status);
 
-    File file_;
     std::unique_ptr<sqlite3, Close> database_;
     std::unique_ptr<sqlite3_stmt, Close> select_;
 };

@@ -37,5 +37,5 @@ struct CursorSettings {
     }
 };
 
-// The store is a file in the folder, which is removed at the end.
+// The store is a file without a name, on the folder's disk.
 Report replay_cursor(const CursorSettings& settings, const std::string& folder);

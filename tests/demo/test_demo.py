@@ -1,9 +1,12 @@
 """Runs the demo as a user would. The argument is the program. No test looks at a time or a rate."""
 
+import contextlib
 import json
+import signal
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 import xml.etree.ElementTree
 from pathlib import Path
@@ -12,6 +15,12 @@ from typing import Any
 PROGRAM = Path(sys.argv.pop(1)).resolve()
 README = Path(__file__).parents[2] / "README.md"
 SHORT_RUN = "history --rate 100 --duration 10"
+
+
+def is_writing_database(process: int) -> bool:
+    with contextlib.suppress(FileNotFoundError):
+        return any("backlog.db" in str(file.readlink()) and file.stat().st_size > 0 for file in Path(f"/proc/{process}/fd").iterdir())
+    return False
 
 
 class DemoTest(unittest.TestCase):
@@ -123,6 +132,27 @@ class DemoTest(unittest.TestCase):
             with self.subTest(folder):
                 self.results(f"{folder} {SHORT_RUN}")
                 self.assertTrue((self.folder / folder / "index.html").exists())
+
+    def interrupt(self, how: signal.Signals) -> None:
+        # The shell may have started the tests with Ctrl-C ignored.
+        with subprocess.Popen([PROGRAM, ".", *SHORT_RUN.split(), "--window", "1", "cursor", "--json", "results.json"], cwd=self.folder,
+                              stdout=subprocess.DEVNULL, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as demo:
+            while demo.poll() is None and not is_writing_database(demo.pid):
+                time.sleep(0.001)
+            demo.send_signal(how)
+        self.assertEqual(demo.returncode, -how)
+
+    def test_an_interrupted_run_leaves_no_file(self) -> None:
+        for how in [signal.SIGINT, signal.SIGTERM, signal.SIGKILL]:
+            with self.subTest(how.name):
+                self.interrupt(how)
+                self.assertEqual(list(self.folder.iterdir()), [])
+
+    def test_an_interrupted_run_keeps_earlier_results(self) -> None:
+        self.results(f". {SHORT_RUN}")
+        before = {file: file.read_bytes() for file in self.folder.iterdir()}
+        self.interrupt(signal.SIGINT)
+        self.assertEqual([file.name for file in self.folder.iterdir() if before.get(file) != file.read_bytes()], [])
 
     def test_help_explains_each_option(self) -> None:
         run = self.run_demo("--help")
