@@ -14,6 +14,7 @@ const char* const head = R"(<!doctype html>
 :root { color-scheme: light dark }
 body { font: 17px/1.5 system-ui, sans-serif; max-width: 46em; margin: 2em auto; padding: 0 1em }
 h1 { font-size: 1.5em } h2 { font-size: 1.2em; margin-top: 2.5em }
+.warning { padding: .5em .8em; border-left: 4px solid #d97706; background: #d9770622 }
 svg { display: block; width: 100%; max-width: 40em; height: auto; margin: 1.5em 0 }
 table { display: block; overflow-x: auto; border-collapse: collapse; font-variant-numeric: tabular-nums }
 td, th { padding: .2em .5em; white-space: nowrap; text-align: right; border-bottom: 1px solid #8884 } th:first-child { text-align: left }
@@ -42,6 +43,7 @@ std::string to_page(const std::vector<Report>& reports) {
     std::string page = head + paragraph(about_the_rivals);
     for (const Report& report : reports) {
         page += "<h2>" + report.name + ": " + report.title + "</h2>\n";
+        if (!report.warning.empty()) page += "<p class=\"warning\"><b>Warning:</b> " + report.warning + "</p>\n";
         page += paragraph(report.setup) + paragraph("<b>Simulated:</b> " + report.simulated);
         if (report.line_chart) page += to_svg(*report.line_chart);
         for (const BarChart& chart : report.bar_charts) page += to_svg(chart);

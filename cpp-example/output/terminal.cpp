@@ -42,5 +42,7 @@ void print_report(const Report& report) {
         print_paragraph(table.caption);
         print_table(table);
     }
+    std::puts("");
+    if (!report.warning.empty()) print_paragraph("WARNING: " + report.warning);
     std::fflush(stdout);
 }

@@ -5,10 +5,9 @@
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "at_limit.hpp"
+#include "disturbance.hpp"
 #include "median.hpp"
 #include <queuecore.hpp>
-
-#include <sched.h>
 
 namespace {
 
@@ -29,11 +28,6 @@ Rates measure(int threads) {
     return {median(lock) / 1e6, median(atomic) / 1e6, median(ours) / 1e6};
 }
 
-double processors() {
-    cpu_set_t allowed;
-    return sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : std::thread::hardware_concurrency();
-}
-
 } // namespace
 
 Report replay_usage(const UsageSettings& settings) {
@@ -44,17 +38,26 @@ Report replay_usage(const UsageSettings& settings) {
                  {"times_lock", "times the lock", 1}, {"times_atomic", "times the atomic", 1}},
                 {}};
     BarChart chart{"Far below the limit: millions of messages a second", {}};
+    const std::set<int> permitted = permitted_processors();
+    const auto processors = static_cast<double>(permitted.size());
+    Disturbance disturbance;
+    const auto watched = [&](auto measurement) {
+        const ProcessorTimes before = read_processor_times(permitted);
+        auto result = measurement();
+        disturbance.add(before, read_processor_times(permitted));
+        return result;
+    };
     {
         Progress progress("usage, far below the limit");
         for (const int threads : settings.threads) {
             progress.update(static_cast<double>(table.rows.size()) / static_cast<double>(settings.threads.size()));
-            const auto [lock, atomic, ours] = measure(threads);
+            const auto [lock, atomic, ours] = watched([&] { return measure(threads); });
             const std::string name = count_of(threads, "thread");
             table.rows.push_back({name, {lock, atomic, ours, ours / lock, ours / atomic}});
             chart.groups.push_back({{name + ", lock", lock}, {name + ", atomic", atomic}, {name + ", queuecore", ours}});
         }
     }
-    const Table at_limit = run_at_limit();
+    const Table at_limit = watched(run_at_limit);
 
     Report report;
     report.name = "usage";
@@ -62,8 +65,10 @@ Report replay_usage(const UsageSettings& settings) {
     report.setup = "16 destinations share a limit of 123 GB, which is 48 % used. For each message, a thread counts 1 KiB, asks for "
                    "the state of both levels, and frees it. The rivals are ActiveMQ's lock and the pull request's atomic number.";
     report.simulated = "the broker. Threads, counters and times are real; each figure is the median of " + with_commas(rounds) +
-                       " rounds. The threads share " + count_of(processors(), "processor") + ", and only so many contend at once.";
-    report.settings = {{"processors", processors()}};
+                       " rounds. The threads share " + count_of(processors, "processor") + ", and only so many contend at once.";
+    report.settings = {{"processors", processors}};
+    report.warning = disturbance.warning();
+    report.disturbance = {{"others_percent", disturbance.others_percent}, {"throttled_percent", disturbance.throttled_percent}};
     report.tables = {table, at_limit};
     report.bar_charts = {chart, {"At the limit: messages a second", {bars_of(at_limit, 0)}}};
     return report;

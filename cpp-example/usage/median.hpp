@@ -1,4 +1,4 @@
-// The counters take turns, and the median of their rounds counts. So other programs disturb all of them alike.
+// The counters take turns, and the median of their rounds counts. So a short disturbance does not decide the result.
 #pragma once
 
 #include <algorithm>

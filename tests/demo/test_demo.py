@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import signal
 import subprocess
 import sys
@@ -13,7 +14,8 @@ from pathlib import Path
 from typing import Any
 
 PROGRAM = Path(sys.argv.pop(1)).resolve()
-README = Path(__file__).parents[2] / "README.md"
+TOP = Path(__file__).resolve().parents[2]
+README = TOP / "README.md"
 SHORT_RUN = "history --rate 100 --duration 10"
 
 
@@ -37,6 +39,7 @@ class DemoTest(unittest.TestCase):
         self.assertEqual(run.returncode, 0, run.stderr)
         self.assertIn("reimplementations", run.stdout)
         self.assertIn("Simulated:", run.stdout)
+        self.printed = " ".join(run.stdout.split())
         return json.loads((self.folder / "results.json").read_text())
 
     def test_a_folder_gets_all_incidents_with_the_counts_of_the_readme(self) -> None:
@@ -71,6 +74,9 @@ class DemoTest(unittest.TestCase):
         self.assertEqual(list(results), ["usage"])
         self.assertEqual(list(results["usage"]["tables"]["below_the_limit"]), ["3 threads", "1 thread"])
         self.assertEqual(list(results["usage"]["tables"]["at_the_limit"]), ["lock", "atomic", "queuecore"])
+        is_disturbed = max(results["usage"]["disturbance"].values()) > 10
+        page = (self.folder / "out/index.html").read_text()
+        self.assertEqual(["warning" in results["usage"], "Warning:" in page, "WARNING:" in self.printed], [is_disturbed] * 3)
 
     def test_only_the_second_rival_starves_and_only_the_first_reads_singly(self) -> None:
         tables = self.results("out cursor --queues 3 --limit 2MiB --page 16 --message-size 512")["cursor"]["tables"]
@@ -160,6 +166,54 @@ class DemoTest(unittest.TestCase):
         for word in "json rate stall duration window threads queues limit page message-size".split():
             self.assertIn(f"--{word} ", run.stdout)
         self.assertIn("--rate 80000 --duration 5min", run.stdout)
+
+
+class DecisionsTest(unittest.TestCase):
+    """What the demo makes of times, with made-up ones."""
+
+    folder: Path
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        scratch = tempfile.TemporaryDirectory()
+        cls.addClassCleanup(scratch.cleanup)
+        cls.folder = Path(scratch.name)
+        # CMake has compiled these for the demo.
+        objects = PROGRAM.parent / "CMakeFiles/queuecore-demo.dir"
+        parts = [objects / f"{name}.cpp.o" for name in ["usage/disturbance", "output/text"]]
+        subprocess.run([os.environ.get("CXX", "c++"), "-std=c++17", TOP / "tests/demo/decisions.cpp", *parts, "-o", cls.folder / "decisions"],
+                       check=True)
+
+    def decide(self, *arguments: object) -> str:
+        return subprocess.check_output([self.folder / "decisions", *map(str, arguments)], text=True)
+
+    def moment(self, files: dict[str, str]) -> Path:
+        root = Path(tempfile.mkdtemp(dir=self.folder))
+        for name, text in {"own_seconds": "0", **files}.items():
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
+            (root / name).write_text(text)
+        return root
+
+    def ticks(self, user: int = 0, idle: int = 0, stolen: int = 0, own: int = 0) -> Path:
+        stat = f"cpu  {user * 10} 0 0 {idle}\ncpu0 {user * 9} 0 0 0 0 0 0 0 0 0\ncpu1 {user} 0 0 {idle} 0 0 0 {stolen} 0 0\n"
+        return self.moment({"proc/stat": stat, "own_seconds": str(own / os.sysconf("SC_CLK_TCK"))})
+
+    def test_no_warning_for_own_work_or_other_processors(self) -> None:
+        for after in [self.ticks(user=100, own=100), self.ticks(user=50, idle=50, own=41), self.ticks(user=95, own=100), self.moment({})]:
+            self.assertEqual(self.decide("warning", self.ticks(), after), "")
+
+    def test_a_warning_for_other_programs_during_any_row(self) -> None:
+        for percent, moments in [(11, [self.ticks(user=50, idle=50, own=39)]), (30, [self.ticks(user=70, stolen=30, own=70)]),
+                                 (50, [self.ticks(user=100, own=50), self.ticks(user=1000, own=950)])]:
+            self.assertIn(f"Other programs took up to {percent} %", self.decide("warning", self.ticks(), *moments))
+
+    def test_a_warning_for_a_quota_that_stops_the_threads(self) -> None:
+        for groups, folder in [("0::/", "."), ("0::/pod/demo", "pod"), ("3:cpuset:/\n2:cpu,cpuacct:/docker/1", "cpu")]:
+            before, free, stopped = (
+                self.moment({"proc/self/cgroup": groups + "\n", f"sys/fs/cgroup/{folder}/cpu.stat": f"nr_periods {n}\nnr_throttled {throttled}\n"})
+                for n, throttled in [(100, 50), (110, 50), (110, 58)])
+            self.assertEqual(self.decide("warning", before, free), "")
+            self.assertIn("quota stopped the threads in up to 80 %", self.decide("warning", before, stopped))
 
 
 if __name__ == "__main__":
