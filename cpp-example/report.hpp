@@ -51,6 +51,8 @@ struct BarChart {
 struct Report {
     std::string name; // of the part of queuecore
     std::string title;
+    std::string url; // of the incident's report
+    std::string conclusion;
     std::string setup;
     std::string simulated; // what is not real
     std::vector<std::pair<std::string, double>> settings;

@@ -1,5 +1,6 @@
 #include "incident.hpp"
 
+#include "../conclusions.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "bare_queue.hpp"
@@ -75,7 +76,7 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
         throw std::runtime_error("--limit: the backlog of " + size_text(stored) + " may not fit into " + folder);
     }
     Database database(folder + "/backlog.db", messages, settings.message_size);
-    const Table alone = compare("backlog", "The first rival reads whatever fits below the limit, the second by the report's resolution.",
+    const Table alone = compare("backlog", "As in the incident, the first rival reads whatever fits below the limit. The second is the report's fix.",
                                 database, settings, false);
     const Table beside = compare("beside_an_idle_queue", "The same beside an idle queue that holds 70 % of the limit.",
                                  database, settings, true);
@@ -86,6 +87,8 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
     Report report;
     report.name = "cursor";
     report.title = "A stored queue loads one message at a time, or starves";
+    report.url = "https://issues.apache.org/jira/browse/AMQ-4495";
+    report.conclusion = conclude_cursor(outcome_of(alone, 1), outcome_of(beside, 0));
     report.setup = "A backlog of " + count_of(static_cast<double>(messages), "message") + " of " + size_text(message_size) + " in " +
                    count_of(queues, "queue") + " is read in pages of up to " + with_commas(settings.page) + ", within a limit of " +
                    size_text(limit) + ". No queue has a limit of its own. Consumers hold all that they get, and "

@@ -1,5 +1,6 @@
 #include "incident.hpp"
 
+#include "../conclusions.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "maps.hpp"
@@ -83,7 +84,8 @@ void replay(const std::string& name, Map map, const HistorySettings& settings, T
 
 Report replay_history(const HistorySettings& settings) {
     Table table{"maps",
-                "The rivals clean up as BlazingMQ did, and by the report's alternatives 1 and 2.",
+                "The rivals clean up as BlazingMQ did in the incident, and by the report's alternatives 1 and 2. "
+                "Cleanup on insert is the report's fix.",
                 {{"most_ids", "most IDs"}, {"megabytes", "memory, MB", 1}, {"longest_pause_ms", "longest pause, ms", 1}},
                 {}};
     LineChart chart{"Message IDs in memory", {}, "stall of " + short_decimal(settings.stall) + " s", stall_begin(settings)};
@@ -92,6 +94,8 @@ Report replay_history(const HistorySettings& settings) {
     replay("batches of 1,000,000", RivalMap(window, 1'000'000, false), settings, table, chart);
     replay("cleanup on insert", RivalMap(window, 1'000, true), settings, table, chart);
     replay("queuecore", QueuecoreMap(window), settings, table, chart);
+    constexpr std::size_t incident = 0, fix = 2;
+    const std::string conclusion = conclude_history(outcome_of(table, 1, incident, fix), outcome_of(table, 2, incident, fix));
     if (settings.rate == 80'000 && settings.duration == 300) {
         table.rows.insert(table.rows.begin(), {"the report's broker", {20e6, 3060, std::nullopt}});
     }
@@ -100,6 +104,8 @@ Report replay_history(const HistorySettings& settings) {
     Report report;
     report.name = "history";
     report.title = "The cleanup of old message IDs falls behind";
+    report.url = "https://github.com/bloomberg/blazingmq/pull/498";
+    report.conclusion = conclusion;
     report.setup = "A broker gets " + count_of(rate, "message") + " a second for " + short_decimal(settings.duration) +
                    " s, as many as it can just handle, and remembers their IDs for " + short_decimal(settings.window) + " s. After " +
                    short_decimal(stall_begin(settings)) + " s, its dispatcher stalls for " + short_decimal(settings.stall) + " s.";

@@ -30,6 +30,8 @@ std::string to_json(const std::vector<Report>& reports) {
         part["simulated"] = report.simulated;
         part["rivals"] = about_the_rivals;
         for (const auto& [name, value] : report.settings) part["settings"][name] = number(value);
+        part["report"] = report.url;
+        part["conclusion"] = report.conclusion;
         if (!report.warning.empty()) part["warning"] = report.warning;
         for (const auto& [name, value] : report.disturbance) part["disturbance"][name] = number(value);
         for (const Table& table : report.tables) part["tables"][table.key] = rows_of(table);

@@ -44,6 +44,8 @@ std::string to_page(const std::vector<Report>& reports) {
     for (const Report& report : reports) {
         page += "<h2>" + report.name + ": " + report.title + "</h2>\n";
         if (!report.warning.empty()) page += "<p class=\"warning\"><b>Warning:</b> " + report.warning + "</p>\n";
+        page += paragraph("<b>Conclusion:</b> " + report.conclusion);
+        page += paragraph("<a href=\"" + report.url + "\">The report of the incident</a>");
         page += paragraph(report.setup) + paragraph("<b>Simulated:</b> " + report.simulated);
         if (report.line_chart) page += to_svg(*report.line_chart);
         for (const BarChart& chart : report.bar_charts) page += to_svg(chart);

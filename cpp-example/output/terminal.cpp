@@ -35,6 +35,7 @@ void print_table(const Table& table) {
 
 void print_report(const Report& report) {
     std::printf("\n%s: %s\n", report.name.c_str(), report.title.c_str());
+    print_paragraph("The report: " + report.url);
     print_paragraph(report.setup);
     print_paragraph("Simulated: " + report.simulated);
     for (const Table& table : report.tables) {
@@ -44,5 +45,6 @@ void print_report(const Report& report) {
     }
     std::puts("");
     if (!report.warning.empty()) print_paragraph("WARNING: " + report.warning);
+    print_paragraph("Conclusion: " + report.conclusion);
     std::fflush(stdout);
 }

@@ -2,6 +2,7 @@
 
 #include "../../benches/activemq_counters.hpp"
 #include "../../benches/message_pattern.hpp"
+#include "../conclusions.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "at_limit.hpp"
@@ -14,11 +15,7 @@ namespace {
 constexpr std::chrono::milliseconds one_run{60};
 
 // Millions of messages a second.
-struct Rates {
-    double lock, atomic, queuecore;
-};
-
-Rates measure(int threads) {
+Outcome measure(int threads) {
     std::vector<double> lock, atomic, ours;
     for (int round = 0; round < rounds; ++round) {
         lock.push_back(messages_per_second<LockedCounter>(threads, one_run));
@@ -38,6 +35,7 @@ Report replay_usage(const UsageSettings& settings) {
                  {"times_lock", "times the lock", 1}, {"times_atomic", "times the atomic", 1}},
                 {}};
     BarChart chart{"Far below the limit: millions of messages a second", {}};
+    std::vector<CounterRates> rates;
     const std::set<int> permitted = permitted_processors();
     const auto processors = static_cast<double>(permitted.size());
     Disturbance disturbance;
@@ -52,6 +50,7 @@ Report replay_usage(const UsageSettings& settings) {
         for (const int threads : settings.threads) {
             progress.update(static_cast<double>(table.rows.size()) / static_cast<double>(settings.threads.size()));
             const auto [lock, atomic, ours] = watched([&] { return measure(threads); });
+            rates.push_back({threads, {lock, atomic, ours}});
             const std::string name = count_of(threads, "thread");
             table.rows.push_back({name, {lock, atomic, ours, ours / lock, ours / atomic}});
             chart.groups.push_back({{name + ", lock", lock}, {name + ", atomic", atomic}, {name + ", queuecore", ours}});
@@ -62,6 +61,8 @@ Report replay_usage(const UsageSettings& settings) {
     Report report;
     report.name = "usage";
     report.title = "Threads queue on the lock of one memory counter";
+    report.url = "https://github.com/apache/activemq/pull/2671";
+    report.conclusion = conclude_usage(rates, outcome_of(at_limit, 0), !disturbance.warning().empty());
     report.setup = "16 destinations share a limit of 123 GB, which is 48 % used. For each message, a thread counts 1 KiB, asks for "
                    "the state of both levels, and frees it. The rivals are ActiveMQ's lock and the pull request's atomic number.";
     report.simulated = "the broker. Threads, counters and times are real; each figure is the median of " + with_commas(rounds) +

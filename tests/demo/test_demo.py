@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -51,6 +52,14 @@ class DemoTest(unittest.TestCase):
         self.assertEqual(["<svg" in part and "Simulated:" in part for part in parts], [True] * 3)
         self.assertEqual(list(results["usage"]["tables"]["below_the_limit"]), ["1 thread", "8 threads", "32 threads", "64 threads"])
 
+        for part, result in zip(parts, results.values()):
+            self.assertIn(result["conclusion"], part)
+            self.assertIn(result["conclusion"], self.printed)
+            self.assertIn(f'<a href="{result["report"]}">', part)
+        self.assertEqual([result["report"] for result in results.values()], re.findall(r"(?m)^\| \[\w+\].*\((https://.*?)\)", README.read_text())[:3])
+        incident, _, fix, ours = (f"{row['megabytes']:.1f} MB" for row in results["history"]["tables"]["maps"].values())
+        self.assertIn(f"needs {ours}: less than the incident ({incident}) and less than the report's fix ({fix})", results["history"]["conclusion"])
+
         tables = {**results["history"]["tables"], **results["cursor"]["tables"]}
         del tables["maps"]["batches of 1,000,000"]
         for table, column, form in [("maps", "megabytes", "{:.0f} MB"), ("backlog", "reads", "{:,}"), ("beside_an_idle_queue", "delivered", "{:,}")]:
@@ -77,6 +86,7 @@ class DemoTest(unittest.TestCase):
         is_disturbed = max(results["usage"]["disturbance"].values()) > 10
         page = (self.folder / "out/index.html").read_text()
         self.assertEqual(["warning" in results["usage"], "Warning:" in page, "WARNING:" in self.printed], [is_disturbed] * 3)
+        self.assertEqual("does not show" in results["usage"]["conclusion"], is_disturbed)
 
     def test_only_the_second_rival_starves_and_only_the_first_reads_singly(self) -> None:
         tables = self.results("out cursor --queues 3 --limit 2MiB --page 16 --message-size 512")["cursor"]["tables"]
@@ -141,7 +151,7 @@ class DemoTest(unittest.TestCase):
 
     def interrupt(self, how: signal.Signals) -> None:
         # The shell may have started the tests with Ctrl-C ignored.
-        with subprocess.Popen([PROGRAM, ".", *SHORT_RUN.split(), "--window", "1", "cursor", "--json", "results.json"], cwd=self.folder,
+        with subprocess.Popen([PROGRAM, ".", *SHORT_RUN.split(), "cursor", "--json", "results.json"], cwd=self.folder,
                               stdout=subprocess.DEVNULL, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as demo:
             while demo.poll() is None and not is_writing_database(demo.pid):
                 time.sleep(0.001)
@@ -159,6 +169,16 @@ class DemoTest(unittest.TestCase):
         before = {file: file.read_bytes() for file in self.folder.iterdir()}
         self.interrupt(signal.SIGINT)
         self.assertEqual([file.name for file in self.folder.iterdir() if before.get(file) != file.read_bytes()], [])
+
+    def test_the_cursors_conclusion_admits_ties_and_losses(self) -> None:
+        for options, to_incident, to_fix in [("--page 16 --message-size 256", "fewer than", "as many as"), ("--page 1", "as many as", "as many as"),
+                                             ("--queues 300", "more than", "more than")]:
+            with self.subTest(options):
+                cursor = self.results(f"cursor --limit 1MiB {options}")["cursor"]
+                incident, fix, ours = (row["reads"] for row in cursor["tables"]["backlog"].values())
+                self.assertIn(f"in {ours:,} reads: {to_incident} the incident ({incident:,}) and {to_fix} the report's fix ({fix:,})",
+                              cursor["conclusion"])
+                self.assertRegex(cursor["conclusion"], r"messages: as many as the incident \(\S+\) and more than the report's fix \(0\)")
 
     def test_help_explains_each_option(self) -> None:
         run = self.run_demo("--help")
@@ -180,7 +200,7 @@ class DecisionsTest(unittest.TestCase):
         cls.folder = Path(scratch.name)
         # CMake has compiled these for the demo.
         objects = PROGRAM.parent / "CMakeFiles/queuecore-demo.dir"
-        parts = [objects / f"{name}.cpp.o" for name in ["usage/disturbance", "output/text"]]
+        parts = [objects / f"{name}.cpp.o" for name in ["conclusions", "usage/disturbance", "output/text"]]
         subprocess.run([os.environ.get("CXX", "c++"), "-std=c++17", TOP / "tests/demo/decisions.cpp", *parts, "-o", cls.folder / "decisions"],
                        check=True)
 
@@ -214,6 +234,23 @@ class DecisionsTest(unittest.TestCase):
                 for n, throttled in [(100, 50), (110, 50), (110, 58)])
             self.assertEqual(self.decide("warning", before, free), "")
             self.assertIn("quota stopped the threads in up to 80 %", self.decide("warning", before, stopped))
+
+    def test_the_historys_conclusion_admits_ties_and_losses(self) -> None:
+        self.assertEqual(self.decide("history", 0.01, 9, 0.04, 2.1, 1, 2),
+                         "queuecore needs 0.0 MB: about as much as the incident (0.0 MB) and less than the report's fix (9.0 MB). "
+                         "Its longest pause is 2.0 ms: about as long as the incident (2.1 ms) and longer than the report's fix (1.0 ms).")
+
+    def test_the_counters_conclusion_names_each_run_that_is_not_won(self) -> None:
+        wins, loses, ties = (5, 20, 60), (5, 90, 60), (58, 20, 60)
+        self.assertEqual(self.decide("usage", *wins, *wins),
+                         "With 1 thread far below the limit, queuecore is 12.0 times as fast as the incident's lock and 3.0 times as fast as "
+                         "the report's fix, an atomic number. It is faster than both in every run, also at the limit.")
+        self.assertIn("lock and slower than the report's fix", self.decide("usage", *wins, *loses))
+        self.assertRegex(self.decide("usage", *loses, *loses, *ties, *wins),
+                         "^With 3 threads .* slower than the atomic number with 1 thread and at the limit, and about as fast as the lock with 2 threads.$")
+
+    def test_a_disturbed_run_claims_no_figure(self) -> None:
+        self.assertRegex(self.decide("disturbed", 5, 20, 60, 5, 20, 60), r"^This run does not show\D*$")
 
 
 if __name__ == "__main__":
