@@ -8,7 +8,9 @@
 
 namespace {
 
-constexpr double width = 600;
+// Narrow enough to be read on a phone, where the chart is scaled down.
+constexpr double width = 420, line_height = 18;
+constexpr std::size_t letters_of_a_caption_line = 44;
 
 const char* const style = R"(<style>
 text { font: 14px system-ui, sans-serif; fill: #444 } path { fill: none }
@@ -29,7 +31,11 @@ class Svg {
         svg_ << R"(<svg xmlns="http://www.w3.org/2000/svg" role="img" viewBox="0 0 )" << width << ' ' << height << "\">\n"
              << "<title>" << caption << "</title>\n"
              << style;
-        text(0, 15, R"(<tspan font-weight="bold">)" + caption + "</tspan>");
+        double y = 15;
+        for (const std::string& line : wrapped(caption, letters_of_a_caption_line)) {
+            text(0, y, R"(<tspan font-weight="bold">)" + line + "</tspan>");
+            y += line_height;
+        }
     }
 
     void text(double x, double y, const std::string& words, const char* anchor = "start") {
@@ -67,7 +73,7 @@ struct Axis {
 } // namespace
 
 std::string to_svg(const LineChart& chart) {
-    constexpr double height = 360, left = 50, right = width - 20, top = 85, bottom = height - 45;
+    constexpr double height = 320, left = 58, right = width - 32, top = 85, bottom = height - 45;
     double last_second = 0, highest = 0;
     for (const Line& line : chart.lines) {
         for (const auto& [second, value] : line.points) {
@@ -96,7 +102,7 @@ std::string to_svg(const LineChart& chart) {
         std::vector<std::pair<double, double>> points;
         for (const auto& [second, value] : chart.lines[i].points) points.emplace_back(to_x(second), to_y(value));
         svg.line(colour(i, count), thickness, points);
-        const double x = i % 2 == 0 ? left : left + 220, y = i < 2 ? 38 : 58;
+        const double x = i % 2 == 0 ? 0 : width / 2, y = i < 2 ? 38 : 58;
         svg.line(colour(i, count), thickness, {{x, y}, {x + 20, y}});
         svg.text(x + 26, y + 5, chart.lines[i].name);
     }
@@ -104,13 +110,14 @@ std::string to_svg(const LineChart& chart) {
 }
 
 std::string to_svg(const BarChart& chart) {
-    constexpr double left = 190, longest_bar = 340, top = 40, bar_step = 24, group_gap = 10;
+    constexpr double left = 190, longest_bar = width - left - 60, bar_step = 24, group_gap = 10;
+    const double top = 22 + line_height * static_cast<double>(wrapped(chart.caption, letters_of_a_caption_line).size());
     double highest = 0, height = top;
     for (const auto& group : chart.groups) {
         for (const Bar& bar : group) highest = std::max(highest, bar.value);
         height += bar_step * static_cast<double>(group.size()) + group_gap;
     }
-    Svg svg(chart.caption, height - bar_step);
+    Svg svg(chart.caption, height - bar_step + 4);
     double y = top;
     for (const auto& group : chart.groups) {
         for (std::size_t i = 0; i < group.size(); ++i, y += bar_step) {

@@ -15,9 +15,18 @@ const char* const head = R"(<!doctype html>
 body { font: 17px/1.5 system-ui, sans-serif; max-width: 46em; margin: 2em auto; padding: 0 1em }
 h1 { font-size: 1.5em } h2 { font-size: 1.2em; margin-top: 2.5em }
 .warning { padding: .5em .8em; border-left: 4px solid #d97706; background: #d9770622 }
-svg { display: block; width: 100%; max-width: 40em; height: auto; margin: 1.5em 0 }
-table { display: block; overflow-x: auto; border-collapse: collapse; font-variant-numeric: tabular-nums }
-td, th { padding: .2em .5em; white-space: nowrap; text-align: right; border-bottom: 1px solid #8884 } th:first-child { text-align: left }
+svg { display: block; width: 100%; max-width: 30em; height: auto; margin: 1.5em 0 }
+table { border-collapse: collapse; font-variant-numeric: tabular-nums }
+tr { border-bottom: 1px solid #8884 }
+td, th { padding: .2em .5em; text-align: right; vertical-align: bottom } th:first-child { text-align: left; white-space: nowrap }
+/* Six columns do not fit on a phone, so each row becomes a list. */
+@media (max-width: 45em) {
+  table, tbody, tr, th { display: block }
+  tr:first-child, td:empty { display: none }
+  tr { padding: .4em 0 } td, th { padding: 0 }
+  td { display: flex; justify-content: space-between; gap: 1em; padding-left: 1em }
+  td::before { content: attr(data-title); text-align: left }
+}
 </style>
 <h1>Broker incidents, with queuecore and without</h1>
 )";
@@ -30,7 +39,9 @@ std::string to_html(const Table& table) {
     for (std::size_t row = 0; row < cells.size(); ++row) {
         html += "<tr>";
         for (std::size_t column = 0; column < cells[row].size(); ++column) {
-            html += (row == 0 || column == 0 ? "<th>" : "<td>") + cells[row][column];
+            const bool is_title = row == 0 || column == 0;
+            html += is_title ? "<th>" + cells[row][column] + "</th>"
+                             : "<td data-title=\"" + cells[0][column] + "\">" + cells[row][column] + "</td>";
         }
         html += "\n";
     }

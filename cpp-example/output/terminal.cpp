@@ -3,19 +3,13 @@
 #include "text.hpp"
 
 #include <cstdio>
-#include <sstream>
 
 namespace {
 
-constexpr std::size_t line_width = 100;
+constexpr std::size_t line_width = 99;
 
 void print_paragraph(const std::string& text) {
-    std::istringstream words(text);
-    std::string line;
-    for (std::string word; words >> word; line += " " + word) {
-        if (line.size() + word.size() >= line_width) std::printf(" %s\n", std::exchange(line, "").c_str());
-    }
-    std::printf(" %s\n", line.c_str());
+    for (const std::string& line : wrapped(text, line_width)) std::printf("  %s\n", line.c_str());
 }
 
 void print_table(const Table& table) {

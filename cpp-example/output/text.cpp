@@ -37,6 +37,19 @@ std::string size_text(double bytes) { return scaled(bytes, 1024, {" bytes", " Ki
 
 std::string count_of(double count, const std::string& thing) { return with_commas(count) + " " + thing + (count == 1 ? "" : "s"); }
 
+std::vector<std::string> wrapped(const std::string& text, std::size_t width) {
+    std::vector<std::string> lines;
+    std::istringstream words(text);
+    for (std::string word; words >> word;) {
+        if (lines.empty() || lines.back().size() + 1 + word.size() > width) {
+            lines.push_back(word);
+        } else {
+            lines.back() += " " + word;
+        }
+    }
+    return lines;
+}
+
 std::vector<std::vector<std::string>> cells_of(const Table& table) {
     std::vector<std::vector<std::string>> cells{{""}};
     for (const Column& column : table.columns) cells.back().push_back(column.title);

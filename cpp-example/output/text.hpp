@@ -1,4 +1,4 @@
-// Numbers as text.
+// Numbers, paragraphs and tables as text.
 #pragma once
 
 #include "../report.hpp"
@@ -15,6 +15,8 @@ std::string short_number(double number);
 std::string size_text(double bytes);
 // "1 queue", "2 queues".
 std::string count_of(double count, const std::string& thing);
+// Lines of at most so many characters, unless a word is longer.
+std::vector<std::string> wrapped(const std::string& text, std::size_t width);
 
 // The text of each cell, row by row. The first row has the titles, and the first column the names.
 std::vector<std::vector<std::string>> cells_of(const Table& table);

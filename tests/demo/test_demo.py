@@ -180,6 +180,11 @@ class DemoTest(unittest.TestCase):
                               cursor["conclusion"])
                 self.assertRegex(cursor["conclusion"], r"messages: as many as the incident \(\S+\) and more than the report's fix \(0\)")
 
+    def test_each_cell_has_its_columns_title_for_narrow_screens(self) -> None:
+        self.results(f"out {SHORT_RUN}")
+        titles = re.findall(r'<td data-title="(.*?)">', (self.folder / "out/index.html").read_text())
+        self.assertEqual(titles, ["most IDs", "memory, MB", "longest pause, ms"] * 4)
+
     def test_help_explains_each_option(self) -> None:
         run = self.run_demo("--help")
         self.assertEqual((run.returncode, self.run_demo("").returncode), (0, 2))
