@@ -16,7 +16,8 @@ struct Quantity {
     double value() const { return number * factor; }
     // Without a unit, "1.000" may mean a thousand, and "010" eight.
     bool is_unclear_as_whole_number() const {
-        return factor == 1 && (digits.find('.') != std::string::npos || number != std::floor(number) || digits[0] == '0');
+        const bool has_leading_zero = digits.size() > 1 && digits[0] == '0';
+        return factor == 1 && (digits.find('.') != std::string::npos || number != std::floor(number) || has_leading_zero);
     }
 };
 
