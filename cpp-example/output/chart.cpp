@@ -73,7 +73,7 @@ struct Axis {
 } // namespace
 
 std::string to_svg(const LineChart& chart) {
-    constexpr double height = 320, left = 58, right = width - 32, top = 85, bottom = height - 45;
+    constexpr double height = 320, left = 58, right = width - 32, top = 95, bottom = height - 45;
     double last_second = 0, highest = 0;
     for (const Line& line : chart.lines) {
         for (const auto& [second, value] : line.points) {
@@ -93,7 +93,7 @@ std::string to_svg(const LineChart& chart) {
     for (int i = 0; i <= across.steps; ++i) svg.text(to_x(i * across.step), bottom + 20, short_decimal(i * across.step), "middle");
     svg.text(right, height - 5, "seconds", "end");
     svg.line("event", 1, {{to_x(chart.event_second), bottom}, {to_x(chart.event_second), top}});
-    svg.text(to_x(chart.event_second) + 8, top + 18, chart.event);
+    svg.text(to_x(chart.event_second), top - 6, chart.event);
 
     const std::size_t count = chart.lines.size();
     for (std::size_t i = 0; i < count; ++i) {
