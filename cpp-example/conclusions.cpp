@@ -29,6 +29,7 @@ struct Scale {
 constexpr double noise_of_times = 0.1;
 constexpr Scale memory{" MB", 1, 0, "less than", "about as much as", "more than"};
 constexpr Scale pauses{" ms", 1, noise_of_times, "shorter than", "about as long as", "longer than"};
+constexpr Scale percent{" %", 0, 0, "less than", "about as much as", "more than"};
 constexpr Scale count{"", 0, 0, "fewer than", "as many as", "more than"};
 constexpr Scale rate{"", 1, noise_of_times, "slower than", "about as fast as", "faster than"};
 
@@ -40,6 +41,8 @@ std::string against_both(const Outcome& outcome, const Scale& scale) {
     return against("the incident", outcome.incident) + " and " + against("the report's fix", outcome.fix);
 }
 
+double largest(const Outcome& outcome) { return std::max({outcome.incident, outcome.fix, outcome.queuecore}); }
+
 // "a, b and c"
 std::string listed(const std::vector<std::string>& items, const std::string& before_last = " and ") {
     std::string text;
@@ -49,7 +52,7 @@ std::string listed(const std::vector<std::string>& items, const std::string& bef
 
 std::string ratio_or_order(double ours, double theirs) {
     const Order order = rate.order(ours, theirs);
-    return order == Order::more && theirs > 0 ? with_commas(ours / theirs, 1) + " times as fast as" : rate.words(order);
+    return order != Order::same && theirs > 0 ? with_commas(ours / theirs, 1) + " times as fast as" : rate.words(order);
 }
 
 std::vector<std::string> losses_and_ties(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit) {
@@ -75,8 +78,13 @@ Outcome outcome_of(const Table& table, std::size_t column, std::size_t incident_
 }
 
 std::string conclude_history(const Outcome& megabytes, const Outcome& pause_milliseconds) {
-    return "queuecore needs " + memory.text(megabytes.queuecore) + ": " + against_both(megabytes, memory) + ". Its longest pause is " +
-           pauses.text(pause_milliseconds.queuecore) + ": " + against_both(pause_milliseconds, pauses) + ".";
+    const std::string of_memory = largest(megabytes) < 1 ? "No map needs as much as 1 MB."
+                                                         : "queuecore needs " + memory.text(megabytes.queuecore) + ": " +
+                                                               against_both(megabytes, memory) + ".";
+    const std::string of_pauses = largest(pause_milliseconds) < 1 ? "No map pauses for as long as 1 ms."
+                                                                  : "queuecore's longest pause is " + pauses.text(pause_milliseconds.queuecore) +
+                                                                        ": " + against_both(pause_milliseconds, pauses) + ".";
+    return of_memory + " " + of_pauses;
 }
 
 std::string conclude_usage(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit, bool is_disturbed) {
@@ -90,8 +98,14 @@ std::string conclude_usage(const std::vector<CounterRates>& below_the_limit, con
                                : "Where it does not win, it is " + listed(exceptions, ", and ") + ".");
 }
 
-std::string conclude_cursor(const Outcome& reads, const Outcome& delivered_beside_idle_queue) {
+std::string conclude_cursor(const Outcome& reads, const Outcome& most_percent, const Outcome& delivered_beside_idle_queue) {
     return "queuecore loads the backlog in " + count_of(reads.queuecore, "read") + ": " + against_both(reads, count) +
+           ". For that, it takes up to " + percent.text(most_percent.queuecore) + " of the limit: " + against_both(most_percent, percent) +
            ". Beside an idle queue it delivers " + count_of(delivered_beside_idle_queue.queuecore, "message") + ": " +
            against_both(delivered_beside_idle_queue, count) + ".";
+}
+
+std::string conclude_group(double queues, const Drain& fix, const Drain& group) {
+    return "With " + count_of(queues, "queue") + ", a group needs " + count_of(group.round_trips, "round trip") + " and " +
+           count_of(group.reads, "read") + ", where the report's fix needs " + count.text(fix.round_trips) + " and " + count.text(fix.reads) + ".";
 }

@@ -1,4 +1,4 @@
-// Says in two sentences how queuecore did against the incident and the report's fix, whoever has won.
+// Says in a few sentences how queuecore did against the incident and the report's fix, whoever has won.
 #pragma once
 
 #include "report.hpp"
@@ -19,7 +19,13 @@ struct CounterRates {
     Outcome millions_per_second;
 };
 
+// What it took to deliver the backlogs of many queues.
+struct Drain {
+    double reads, round_trips;
+};
+
 std::string conclude_history(const Outcome& megabytes, const Outcome& pause_milliseconds);
 // It names figures for the most threads, and each run that queuecore has not won. After a disturbance it compares nothing.
 std::string conclude_usage(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit, bool is_disturbed);
-std::string conclude_cursor(const Outcome& reads, const Outcome& delivered_beside_idle_queue);
+std::string conclude_cursor(const Outcome& reads, const Outcome& most_percent, const Outcome& delivered_beside_idle_queue);
+std::string conclude_group(double queues, const Drain& fix, const Drain& group);

@@ -13,10 +13,12 @@ namespace {
 
 void run(const Options& options) {
     const std::string page = options.folder + "/index.html";
+    const std::string chart = options.folder + "/incident.svg";
     std::filesystem::create_directories(options.folder);
     // A wrong path should not cost the results of a long run.
     if (!options.json_file.empty()) require_writable(options.json_file);
     require_writable(page);
+    if (options.history) require_writable(chart);
 
     std::vector<Report> reports;
     const auto add = [&](Report report) {
@@ -30,7 +32,7 @@ void run(const Options& options) {
     if (options.cursor) add(replay_cursor(*options.cursor, options.folder));
 
     for (const Report& report : reports) {
-        if (report.line_chart) write_file(options.folder + "/incident.svg", to_svg(*report.line_chart));
+        if (report.line_chart) write_file(chart, to_svg(*report.line_chart));
     }
     write_file(page, to_page(reports));
     if (!options.json_file.empty()) write_file(options.json_file, to_json(reports));

@@ -70,7 +70,7 @@ CLI::App* add_usage(CLI::App& app, UsageSettings& settings) {
 CLI::App* add_cursor(CLI::App& app, CursorSettings& settings) {
     CLI::App* command = app.add_subcommand("cursor", "A stored queue loads one message at a time, or starves");
     command->add_option("--queues", settings.queues, "Busy queues that share the limit")->type_name("COUNT")->transform(between(1, 1e5));
-    add_size(*command, "--limit", settings.limit, 1e12, "The broker's memory limit. The backlog is six times as large");
+    add_size(*command, "--limit", settings.limit, 1e12, "The broker's memory limit. The backlog is six times that, and at least a message for each queue");
     command->add_option("--page", settings.page, "The most messages of one read")->type_name("COUNT")->transform(between(1, 65'536));
     add_size(*command, "--message-size", settings.message_size, 1e8, "The size of each message");
     return command;
@@ -93,7 +93,8 @@ std::string not_an_incident(const std::string& word) {
 // Any other word may name a new folder.
 void refuse_mistyped_incident(const std::string& folder) {
     std::error_code ignored;
-    if (!meant_incident(folder) || std::filesystem::is_directory(folder, ignored)) return;
+    const auto meant = meant_incident(folder);
+    if (!meant || meant == folder || std::filesystem::is_directory(folder, ignored)) return;
     throw CLI::ValidationError(not_an_incident(folder) + "\nFor a new folder of that name, write ./" + folder);
 }
 

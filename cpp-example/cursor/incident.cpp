@@ -67,6 +67,9 @@ Table compare(const std::string& key, const std::string& caption, Database& data
              drain<QueuecoreQueue>("queuecore", database, settings, has_idle_queue)}};
 }
 
+// From a row of compare_many_queues.
+Drain drain_of(const Row& row) { return {row.values[1].value_or(0), row.values[3].value_or(0)}; }
+
 } // namespace
 
 Report replay_cursor(const CursorSettings& settings, const std::string& folder) {
@@ -88,7 +91,9 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
     report.name = "cursor";
     report.title = "A stored queue loads one message at a time, or starves";
     report.url = "https://issues.apache.org/jira/browse/AMQ-4495";
-    report.conclusion = conclude_cursor(outcome_of(alone, 1), outcome_of(beside, 0));
+    report.conclusion = conclude_cursor(outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(beside, 0)) + " " +
+                        conclude_group(static_cast<double>(settings.with_many_queues().queues), drain_of(many.rows.front()),
+                                       drain_of(many.rows.back()));
     report.setup = "A backlog of " + count_of(static_cast<double>(messages), "message") + " of " + size_text(message_size) + " in " +
                    count_of(queues, "queue") + " is read in pages of up to " + with_commas(settings.page) + ", within a limit of " +
                    size_text(limit) + ". No queue has a limit of its own. Consumers hold all that they get, and "

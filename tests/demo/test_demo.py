@@ -148,6 +148,8 @@ class DemoTest(unittest.TestCase):
             with self.subTest(folder):
                 self.results(f"{folder} {SHORT_RUN}")
                 self.assertTrue((self.folder / folder / "index.html").exists())
+        self.results(f"{SHORT_RUN} history")
+        self.assertTrue((self.folder / "history/index.html").exists())
 
     def interrupt(self, how: signal.Signals) -> None:
         # The shell may have started the tests with Ctrl-C ignored.
@@ -179,6 +181,12 @@ class DemoTest(unittest.TestCase):
                 self.assertIn(f"in {ours:,} reads: {to_incident} the incident ({incident:,}) and {to_fix} the report's fix ({fix:,})",
                               cursor["conclusion"])
                 self.assertRegex(cursor["conclusion"], r"messages: as many as the incident \(\S+\) and more than the report's fix \(0\)")
+
+    def test_the_cursors_conclusion_admits_its_memory_and_covers_the_group(self) -> None:
+        cursor = self.results("cursor --limit 10k --message-size 1k --queues 50")["cursor"]
+        self.assertIn("it takes up to 500 % of the limit: more than the incident (100 %)", cursor["conclusion"])
+        group = cursor["tables"]["many_queues"]["a group"]
+        self.assertIn(f"a group needs {group['round_trips']} round trips", cursor["conclusion"])
 
     def test_each_cell_has_its_columns_title_for_narrow_screens(self) -> None:
         self.results(f"out {SHORT_RUN}")
@@ -243,14 +251,18 @@ class DecisionsTest(unittest.TestCase):
     def test_the_historys_conclusion_admits_ties_and_losses(self) -> None:
         self.assertEqual(self.decide("history", 0.01, 9, 0.04, 2.1, 1, 2),
                          "queuecore needs 0.0 MB: about as much as the incident (0.0 MB) and less than the report's fix (9.0 MB). "
-                         "Its longest pause is 2.0 ms: about as long as the incident (2.1 ms) and longer than the report's fix (1.0 ms).")
+                         "queuecore's longest pause is 2.0 ms: about as long as the incident (2.1 ms) and longer than the report's fix (1.0 ms).")
+
+    def test_the_historys_conclusion_does_not_compare_tiny_figures(self) -> None:
+        self.assertEqual(self.decide("history", 0.01, 0.9, 0.04, 0.0001, 0.0001, 0.02),
+                         "No map needs as much as 1 MB. No map pauses for as long as 1 ms.")
 
     def test_the_counters_conclusion_names_each_run_that_is_not_won(self) -> None:
         wins, loses, ties = (5, 20, 60), (5, 90, 60), (58, 20, 60)
         self.assertEqual(self.decide("usage", *wins, *wins),
                          "With 1 thread far below the limit, queuecore is 12.0 times as fast as the incident's lock and 3.0 times as fast as "
                          "the report's fix, an atomic number. It is faster than both in every run, also at the limit.")
-        self.assertIn("lock and slower than the report's fix", self.decide("usage", *wins, *loses))
+        self.assertIn("lock and 0.7 times as fast as the report's fix", self.decide("usage", *wins, *loses))
         self.assertRegex(self.decide("usage", *loses, *loses, *ties, *wins),
                          "^With 3 threads .* slower than the atomic number with 1 thread and at the limit, and about as fast as the lock with 2 threads.$")
 
