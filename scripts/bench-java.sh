@@ -10,6 +10,7 @@ target=${CARGO_TARGET_DIR:-$PWD/target}
 scripts/build-java.sh
 mvn --batch-mode --quiet -Dstyle.color=never -f benches/java/pom.xml package
 bench=benches/java/target
+trap 'rm -rf "$bench"/data-*' EXIT # the stores of brokers that were interrupted
 javac -d $bench/atomic -cp "$bench/lib/*" benches/java/atomic/org/apache/activemq/usage/MemoryUsage.java
 "${JDK:+$JDK/bin/}java" -Drounds="${ROUNDS:-5}" -Drows="${ROWS:-}" -Drelease="${RELEASE_JAR:-}" \
     -cp "$bench/classes:$(echo $bench/lib/*.jar | tr ' ' ':')" org.queuecore.bench.Main \

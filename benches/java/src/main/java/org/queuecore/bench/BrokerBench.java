@@ -105,6 +105,7 @@ public final class BrokerBench {
         File data = new File("benches/java/target/data-" + ProcessHandle.current().pid());
         if (isQueue) {
             broker.setDataDirectoryFile(data);
+            broker.setDeleteAllMessagesOnStartup(true);
             broker.setUseShutdownHook(false);
             ((KahaDBPersistenceAdapter) broker.getPersistenceAdapter()).setJournalDiskSyncStrategy(isSynced ? "always" : "never");
         }

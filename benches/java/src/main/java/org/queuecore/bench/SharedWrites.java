@@ -77,6 +77,8 @@ public final class SharedWrites {
         if (isInstrumented) {
             brokerTracker = (Long) field(field(broker, "tracker"), "address");
         }
+        SHARED.reset();
+        COUNTS.reset();
         long before = messages.sum();
         long start = System.nanoTime();
         Thread.sleep(millis);
