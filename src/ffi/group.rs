@@ -406,8 +406,8 @@ pub unsafe extern "C" fn qc_group_requeue(
 }
 
 /// The last consumer of a queue has left. Does qc_group_requeue() for all messages in flight, so do not free their
-/// bodies. Queues that wait get what this one has borrowed beyond half of a fair share, and its cache is among the first to be
-/// evicted.
+/// bodies. Queues that wait usually get what this one has borrowed beyond half of a fair share, and its cache is among the first
+/// to be evicted.
 ///
 /// Call it at the end of each poll too, after its messages have been acknowledged, if the queue has no other consumer.
 /// Consumers that have come back within 1,000 ticks are expected again, and keep their quota so long.
