@@ -73,7 +73,7 @@ public final class BrokerBench {
         }).start();
     }
 
-    /** Stops the producers, and returns when the consumers have got all messages. */
+    /** Stops the producers, and returns when the count of received messages stands still. */
     private void pause() throws InterruptedException {
         gate = new CountDownLatch(1);
         long before;

@@ -4,7 +4,7 @@ import java.lang.management.CompilationMXBean;
 import java.lang.management.ManagementFactory;
 import java.util.concurrent.atomic.LongAdder;
 
-/** Waits until a running load has reached its steady rate. With persistent queues on 2 cores, that takes about 20 s. */
+/** Waits until a running load has reached its steady rate. */
 final class WarmUp {
     private static final long WINDOW_MILLIS = 4000;
     private static final int MOST_WINDOWS = 45;
