@@ -6,7 +6,7 @@
 //! 2. *Charged*, when the messages have arrived: the queue's tracker counts them too.
 //!
 //! A new message in free bytes skips the first stage. Each charged byte is paid with a reserved one, so no parent exceeds its
-//! limit or its pool. The exception is the *overdraft*: the one message that a queue without a hard limit may load with nothing to
+//! limit or its pool. The exception is the *overdraft*: the one message that a queue without a hard limit may have with nothing to
 //! pay for it.
 //!
 //! The order of the bookkeeping is fixed. Messages are paid with free bytes first. A message that leaves settles the overdraft
@@ -297,11 +297,21 @@ impl Account {
         self.reserved.turn += take(&mut self.debt.turn);
     }
 
+    /// Raises the overdraft to so many of the borrowed bytes, and gives them back to the pool. That runs the callbacks of those who
+    /// get them.
+    pub fn overdraw_instead_of_debt(&mut self, bytes: u64) {
+        let repaid = self.debt.take_borrowed(bytes.saturating_sub(self.overdraft()));
+        self.give_back(repaid);
+    }
+
+    fn overdraft(&self) -> u64 {
+        self.borrowed_bytes - self.debt.pool
+    }
+
     /// Returns the bytes that the messages had at the parents, which still count them.
     fn uncharge(&mut self, bytes: u64) -> Reservations {
         let borrowed = bytes.min(self.borrowed_bytes);
-        let overdraft = self.borrowed_bytes - self.debt.pool;
-        let mut unused = self.debt.take_borrowed(borrowed.saturating_sub(overdraft));
+        let mut unused = self.debt.take_borrowed(borrowed.saturating_sub(self.overdraft()));
         unused.free = bytes - borrowed;
         self.charged_bytes -= bytes;
         self.borrowed_bytes -= borrowed;

@@ -191,6 +191,12 @@ pub(super) fn excess_when_idle(account: &Account) -> u64 {
     }
 }
 
+/// Whether the queue, which is idle, has more of the pool than the others leave to idle queues.
+pub(super) fn exceeds_idle_part_of_pool(account: &Account) -> bool {
+    let debt = account.debt_out_of_turn();
+    debt > account.lowest_of_pools(|pool| rules::left_for_idle_queues(pool, debt))
+}
+
 fn idle_bytes(account: &Account) -> u64 {
     account.lowest_of_pools(|pool| rules::idle_bytes(pool, account.debt_out_of_turn()))
 }

@@ -1,17 +1,26 @@
 //! What a layer above the cursor needs besides the public methods: facts that cost nothing to read, and a few steps that would
 //! take a host many calls.
 
+use super::borrowing;
 use super::end_of_call::Notify;
 use super::store::END;
 use super::{Cursor, Store, Wait};
 use crate::memory::Shared;
 use crate::usage::Usage;
+use std::ops::AddAssign;
 
 /// What an eviction has discarded.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Evicted {
     pub messages: u64,
     pub bytes: u64,
+}
+
+impl AddAssign for Evicted {
+    fn add_assign(&mut self, more: Evicted) {
+        self.messages += more.messages;
+        self.bytes += more.bytes;
+    }
 }
 
 /// Facts.
@@ -111,6 +120,19 @@ impl<S: Store> Cursor<S> {
             }
             evicted
         })
+    }
+
+    /// For a queue whose consumers have left, and that has nothing to evict but its next message. That may stay for ever, so it must
+    /// not keep others waiting for the pool: it becomes the queue's overdraft. A hard limit allows none, so there it is evicted if
+    /// idle queues have too much of the pool.
+    pub(crate) fn make_room_in_pool(&mut self) -> Evicted {
+        if !self.has_hard_limit {
+            let bytes = self.evictable_bytes();
+            self.call(Notify::IfReady, |cursor| cursor.account.overdraw_instead_of_debt(bytes));
+        } else if borrowing::exceeds_idle_part_of_pool(&self.account) {
+            return self.evict_beyond(0, u64::MAX);
+        }
+        Evicted::default()
     }
 
     /// Requeues each message that is in flight.
