@@ -8,6 +8,7 @@
 
 #include <cstdio>
 #include <filesystem>
+#include <stdexcept>
 
 namespace {
 
@@ -19,6 +20,9 @@ void run(const Options& options) {
     if (!options.json_file.empty()) require_writable(options.json_file);
     require_writable(page);
     if (options.history) require_writable(chart);
+    if (is_same_file(options.json_file, page) || (options.history && is_same_file(options.json_file, chart))) {
+        throw std::runtime_error("--json " + options.json_file + " would replace a file that the demo writes. Choose another name.");
+    }
 
     std::vector<Report> reports;
     const auto add = [&](Report report) {

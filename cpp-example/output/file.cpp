@@ -32,6 +32,14 @@ void write(const std::string& path, const std::string& text, std::ios::openmode 
 
 } // namespace
 
+bool is_same_file(const std::string& first, const std::string& second) {
+    std::error_code ignored;
+    const auto resolved = [&](const std::string& path) {
+        return std::filesystem::weakly_canonical(std::filesystem::absolute(path, ignored), ignored);
+    };
+    return !resolved(first).empty() && resolved(first) == resolved(second);
+}
+
 void require_writable(const std::string& path) {
     std::error_code ignored;
     const bool is_new = !std::filesystem::exists(std::filesystem::symlink_status(path, ignored));

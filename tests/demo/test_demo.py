@@ -101,8 +101,9 @@ class DemoTest(unittest.TestCase):
         bad_values = {
             "history": ["--rate 0", "--rate fast", "--rate 1.5", "--rate 1.2345k", "--rate 1.000", "--rate 80,000", "--rate 11M",
                         "--rate 80kB", "--stall -1", "--stall nan", "--stall 1min", "--duration 5x",
-                        "--window 0", "--rate 10000000 --duration 24h"],
-            "usage": ["--threads 1,0", "--threads 2.5", "--threads 2,2", "--json /nonexistent/results.json"],
+                        "--window 0", "--rate 10000000 --duration 24h", "--json out/incident.svg"],
+            "usage": ["--threads 1,0", "--threads 2.5", "--threads 2,2", "--json /nonexistent/results.json",
+                      "--json ./out/index.html"],
             "cursor": ["--queues -1", "--limit 1x", "--limit 1,5GiB", "--limit 1.5.1GiB", "--limit -1.5GiB", "--message-size 100.5",
                        "--page 0", "--page 010", "--message-size 10MiB", "--rate 5"],
         }
