@@ -204,11 +204,11 @@ impl<S: Store> Group<S> {
         false
     }
 
-    /// The same for the limit of one queue. Only that queue can help, so it evicts only if its cache is enough.
+    /// The same for the limit of one queue. Only that queue can help, so it evicts only for those that its cache is enough for.
     pub(super) fn evict_for_reservations_at(&mut self, slot: Slot, reach: Reach) {
         let Some(queue) = self.queues.at(slot) else { return };
-        while let Some(Shortage { missing_bytes, .. }) = queue.watch().shortage()
-            && missing_bytes <= queue.cursor.evictable_bytes()
+        while let Some(Shortage { missing_bytes, .. }) =
+            queue.watch().shortage_within(queue.cursor.evictable_bytes())
         {
             let evicted = if reach == Reach::StalledPagesToo && self.timer.is_two_ticks_ago(queue.used_at) {
                 queue.evict_page(missing_bytes)

@@ -11,7 +11,7 @@
 
 use super::tracker::Usage;
 use super::waiting::Goal;
-use super::waiting::keys::{ADMIT, Keys, NO_PLACE};
+use super::waiting::keys::{ADMIT, DROWSY, Keys, NO_PLACE};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, AtomicBool, AtomicI64, AtomicU32, Mutex, OnceLock, Ordering::*};
@@ -145,14 +145,25 @@ impl Watch {
     /// The oldest reservation that waits here if that does not fit, or else a refused one that does not, the smaller one
     /// first. This takes the tracker's lock.
     pub fn shortage(&self) -> Option<Shortage> {
-        self.usage.shortage_of_oldest().or_else(|| {
-            self.watcher.refusals.sizes().find_map(|refused| {
-                let shortage = self.usage.shortage_of(None, refused);
-                if shortage.is_none() {
-                    self.usage.forget_refusals_of(refused);
-                }
-                shortage
-            })
+        self.usage.shortage_of_oldest().or_else(|| self.shortage_of_refused())
+    }
+
+    /// The same among the reservations for which it is enough to free so many bytes. So a hopeless one hides none of them.
+    pub fn shortage_within(&self, bytes: u64) -> Option<Shortage> {
+        let counter = &self.usage.counter;
+        let most_need = (counter.limit() - counter.usage().max(0)).saturating_add_unsigned(bytes);
+        let is_within = |shortage: &Shortage| shortage.missing_bytes <= bytes;
+        let of_waiting = self.usage.shortage_of_oldest_up_to(most_need).filter(is_within);
+        of_waiting.or_else(|| self.shortage_of_refused().filter(is_within))
+    }
+
+    fn shortage_of_refused(&self) -> Option<Shortage> {
+        self.watcher.refusals.sizes().find_map(|refused| {
+            let shortage = self.usage.shortage_of(None, refused);
+            if shortage.is_none() {
+                self.usage.forget_refusals_of(refused);
+            }
+            shortage
         })
     }
 
@@ -244,9 +255,15 @@ impl Usage {
 impl Usage {
     /// That of the oldest reservation that waits here. This takes the tracker's lock.
     pub(crate) fn shortage_of_oldest(&self) -> Option<Shortage> {
+        self.shortage_of_oldest_up_to(i64::MAX)
+    }
+
+    /// The same among those that need at most so many free bytes. The keys of a drowsy thread overstate its need, so it counts anyway.
+    fn shortage_of_oldest_up_to(&self, most_need: i64) -> Option<Shortage> {
         let locked = self.lock();
-        let oldest =
-            locked.waiters.requests.oldest(|keys: &Keys| keys.place != NO_PLACE || keys.has(ADMIT))?;
+        let oldest = locked.waiters.requests.oldest(|keys: &Keys| {
+            keys.place != NO_PLACE && (keys.need <= most_need || keys.has(DROWSY)) || keys.has(ADMIT)
+        })?;
         self.shortage_of(Some(oldest.ticket), least_free_bytes(oldest.value.goal)?)
     }
 

@@ -176,6 +176,29 @@ fn a_hopeless_refusal_hides_no_smaller_one() {
 }
 
 #[test]
+fn a_hopeless_request_at_a_queues_limit_hides_no_later_one() {
+    for is_refused in [false, true] {
+        let mut host = Host::new(&tracker(0, None));
+        let queue = host.add_with(KIB, QueueOptions::default().with_limit(LIMIT));
+        let usage = host.group.usage(queue).unwrap().clone();
+        usage.increase(200 * KIB).unwrap();
+        host.push(queue, 490);
+        let hopeless = [900, 850].map(|size| Producer::waits(&usage, size * KIB));
+        host.tick(3);
+        assert_eq!(host.cached(queue), 490);
+
+        if is_refused {
+            assert!(usage.try_reserve(400 * KIB).is_err());
+        } else {
+            Producer::waits(&usage, 400 * KIB);
+        }
+        host.ready();
+        assert_eq!(host.cached(queue), 400);
+        assert!(hopeless.iter().all(|producer| producer.result().is_none()));
+    }
+}
+
+#[test]
 fn a_small_refusal_that_soon_fits_hides_no_larger_one() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);
