@@ -256,7 +256,8 @@ class DecisionsTest(unittest.TestCase):
 
     def test_the_historys_conclusion_does_not_compare_tiny_figures(self) -> None:
         self.assertEqual(self.decide("history", 0.01, 0.9, 0.04, 0.0001, 0.0001, 0.02),
-                         "No map needs as much as 1 MB. No map pauses for as long as 1 ms.")
+                         "The incident, the report's fix and queuecore each need less than 1 MB. "
+                         "The incident, the report's fix and queuecore each pause for less than 1 ms.")
 
     def test_the_counters_conclusion_names_each_run_that_is_not_won(self) -> None:
         wins, loses, ties = (5, 20, 60), (5, 90, 60), (58, 20, 60)
