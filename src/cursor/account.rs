@@ -78,6 +78,12 @@ impl Account {
         self.borrowed_bytes
     }
 
+    /// What the pool counts of the borrowed bytes.
+    #[inline]
+    pub fn debt(&self) -> u64 {
+        self.debt.pool
+    }
+
     pub fn debt_out_of_turn(&self) -> u64 {
         self.debt.pool - self.debt.turn
     }
@@ -297,11 +303,15 @@ impl Account {
         self.reserved.turn += take(&mut self.debt.turn);
     }
 
-    /// Raises the overdraft to so many of the borrowed bytes, and gives them back to the pool. That runs the callbacks of those who
-    /// get them.
-    pub fn overdraw_instead_of_debt(&mut self, bytes: u64) {
-        let repaid = self.debt.take_borrowed(bytes.saturating_sub(self.overdraft()));
-        self.give_back(repaid);
+    /// Raises the overdraft to so many of the charged bytes. The parents get back what had paid for those, the pool first. That runs
+    /// the callbacks of those who get them.
+    pub fn raise_overdraft_to(&mut self, bytes: u64) {
+        let Some(lender) = &self.lender else { return };
+        let mut unused = self.debt.take_borrowed(bytes.saturating_sub(self.overdraft()));
+        unused.free = bytes.saturating_sub(self.borrowed_bytes);
+        self.borrowed_bytes += unused.free;
+        lender.count_borrowed(unused.free as i64);
+        self.give_back(unused);
     }
 
     fn overdraft(&self) -> u64 {

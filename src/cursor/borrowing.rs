@@ -30,6 +30,9 @@
 //! - *Stalled* ones. Their consumers do not acknowledge, or they stop pulling without leaving, so that prefetched messages stay.
 //! - Those whose consumers wait for the rest of a batch.
 //!
+//! A queue whose consumers have left counts as stalled too with a first message that it keeps beyond its idle bytes. A group takes
+//! such bytes back when a pool is short; for a bare cursor, the host has to.
+//!
 //! The manual promises progress while the bytes of the first and the whole batches of the second take less than the FIFO half
 //! together. A single message is a batch too. Then:
 //!
@@ -189,12 +192,6 @@ pub(super) fn excess_when_idle(account: &Account) -> u64 {
         0 => 0,
         borrowed => borrowed.saturating_sub(idle_bytes(account)),
     }
-}
-
-/// Whether the queue, which is idle, has more of the pool than the others leave to idle queues.
-pub(super) fn exceeds_idle_part_of_pool(account: &Account) -> bool {
-    let debt = account.debt_out_of_turn();
-    debt > account.lowest_of_pools(|pool| rules::left_for_idle_queues(pool, debt))
 }
 
 fn idle_bytes(account: &Account) -> u64 {

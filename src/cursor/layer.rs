@@ -1,26 +1,17 @@
 //! What a layer above the cursor needs besides the public methods: facts that cost nothing to read, and a few steps that would
 //! take a host many calls.
 
-use super::borrowing;
 use super::end_of_call::Notify;
 use super::store::END;
 use super::{Cursor, Store, Wait};
 use crate::memory::Shared;
-use crate::usage::Usage;
-use std::ops::AddAssign;
+use crate::usage::{Source, Usage};
 
 /// What an eviction has discarded.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Evicted {
     pub messages: u64,
     pub bytes: u64,
-}
-
-impl AddAssign for Evicted {
-    fn add_assign(&mut self, more: Evicted) {
-        self.messages += more.messages;
-        self.bytes += more.bytes;
-    }
 }
 
 /// Facts.
@@ -45,6 +36,17 @@ impl<S: Store> Cursor<S> {
     /// An eviction repays these before it frees anything below a parent's limit.
     pub(crate) fn borrowed_bytes(&self) -> u64 {
         self.account.borrowed_bytes()
+    }
+
+    /// Whether the reserve pool counts any of them. It does not count the overdraft.
+    #[inline]
+    pub(crate) fn has_debt(&self) -> bool {
+        self.account.debt() > 0
+    }
+
+    /// Whether a queue that is entitled to bytes lacks them, at the pool of any parent. This takes the locks of those pools.
+    pub(crate) fn is_any_pool_short(&self) -> bool {
+        self.account.tracker_to_ask(Source::Pool).path().any(|pool| pool.shortage_of_oldest().is_some())
     }
 
     #[inline]
@@ -122,17 +124,17 @@ impl<S: Store> Cursor<S> {
         })
     }
 
-    /// For a queue whose consumers have left, and that has nothing to evict but its next message. That may stay for ever, so it must
-    /// not keep others waiting for the pool: it becomes the queue's overdraft. A hard limit allows none, so there it is evicted if
-    /// idle queues have too much of the pool.
-    pub(crate) fn make_room_in_pool(&mut self) -> Evicted {
-        if !self.has_hard_limit {
-            let bytes = self.evictable_bytes();
-            self.call(Notify::IfReady, |cursor| cursor.account.overdraw_instead_of_debt(bytes));
-        } else if borrowing::exceeds_idle_part_of_pool(&self.account) {
-            return self.evict_beyond(0, u64::MAX);
+    /// Takes as much from the parents' counts as an eviction of so many bytes would. But the next message stays, as the queue's
+    /// overdraft, unless it has a hard limit. Nothing may be in flight.
+    pub(crate) fn evict_or_overdraw(&mut self, bytes: u64) -> Evicted {
+        if self.has_hard_limit || !self.has_next() {
+            return self.evict_beyond(0, bytes);
         }
-        Evicted::default()
+        let evicted = self.evict_beyond(1, bytes);
+        // If bytes are still missing, the next message is the only evictable one.
+        let overdraft = bytes.saturating_sub(evicted.bytes).min(self.evictable_bytes());
+        self.call(Notify::IfReady, |cursor| cursor.account.raise_overdraft_to(overdraft));
+        evicted
     }
 
     /// Requeues each message that is in flight.

@@ -29,7 +29,7 @@ enum Step {
 /// From the cache to the consumers.
 impl<S: Store> Cursor<S> {
     /// Whether the cache's first ready message is the next one of the queue, and committed.
-    pub(crate) fn has_next(&self) -> bool {
+    pub(super) fn has_next(&self) -> bool {
         self.cache.first_ready() < self.end_of_deliverable()
     }
 

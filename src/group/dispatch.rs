@@ -127,6 +127,7 @@ impl<S: Store> Group<S> {
         }
         self.evict_for_reservations_in_tick();
         self.evict_above_threshold();
+        self.repay_short_pools();
         self.ask_other_groups();
     }
 

@@ -1,7 +1,8 @@
-//! How a group takes memory back: when a parent reaches the threshold of rule 2, and when a reservation does not fit.
+//! How a group takes memory back: when a parent reaches the threshold of rule 2, when a reserve pool runs out, and when a reservation
+//! does not fit.
 //!
-//! That can be far below the threshold: a reservation of 40 % does not fit beside a cache of 70 %. Rule 2 then frees the bytes that it
-//! lacks. If it still lacks some after two ticks, the pages of *stalled* queues go too: those that have neither pulled nor read for as
+//! The last can be far below the threshold: a reservation of 40 % does not fit beside a cache of 70 %. Rule 2 then frees the bytes that
+//! it lacks. If it still lacks some after two ticks, the pages of *stalled* queues go too: those that have neither pulled nor read for as
 //! long. They would otherwise keep the producer waiting for ever. The other pages are being used up, and stay.
 
 use super::Group;
@@ -106,6 +107,22 @@ impl<S: Store> Group<S> {
     }
 }
 
+/// Queues that wait for a reserve pool.
+impl<S: Store> Group<S> {
+    /// While a pool is short, queues without consumers repay it: they might keep its bytes for ever. Rule 2 is not enough. It leaves
+    /// a message that consumers are owed, and a full tenant needs the broker's pool even while the broker is nearly empty.
+    pub(super) fn repay_short_pools(&mut self) {
+        for _ in 0..MOST_VISITS {
+            let debtor = self.ledger.first_idle_debtor().and_then(|slot| self.queues.at(slot));
+            let Some(queue) = debtor.filter(|queue| queue.cursor.is_any_pool_short()) else { return };
+            let evicted = queue.yield_to_others(queue.cursor.borrowed_bytes());
+            self.ledger.count_eviction(queue, evicted);
+            // Any debt that is left is for uncommitted writes. The end of each lists the queue again.
+            self.ledger.pass_over_debtor(queue);
+        }
+    }
+}
+
 /// Reservations that wait, or were refused.
 impl<S: Store> Group<S> {
     /// Whether rule 2 could evict anything for any parent.
@@ -191,10 +208,10 @@ impl<S: Store> Group<S> {
             // Borrowed bytes would go to the reserve pool, where no producer gets them.
             let borrowed = queue.cursor.borrowed_bytes();
             if self.timer.is_two_ticks_ago(queue.used_at) && queue.cursor.evictable_bytes() > borrowed {
-                let evicted = queue.evict_page(borrowed + bytes);
+                let evicted = queue.yield_to_others(borrowed + bytes);
                 self.ledger.count_eviction(queue, evicted);
                 // It may free nothing while the cursor's count of evictable bytes is too low.
-                if evicted.messages > 0 {
+                if evicted.messages > 0 || queue.cursor.borrowed_bytes() > borrowed {
                     return true;
                 }
             }

@@ -2,7 +2,7 @@
 //! has to look at the others.
 
 use super::caches::{Caches, Rank};
-use super::lists::Slot;
+use super::lists::{Lists, Slot};
 use super::queue::Queue;
 use crate::cursor::{Evicted, Store};
 use crate::error::Result;
@@ -32,10 +32,13 @@ pub struct Standing {
     pub rank: Rank,
     pub is_reader: bool,
     pub is_waiting: bool,
+    /// It expects no consumers, and has bytes of the reserve pool.
+    pub is_idle_debtor: bool,
 }
 
 pub struct Ledger {
     caches: Caches,
+    idle_debtors: Lists<1>,
     stats: Stats,
     /// It counts the readers of all groups below it, and so do its parents.
     parent: Shared<Usage>,
@@ -43,7 +46,7 @@ pub struct Ledger {
 
 impl Ledger {
     pub fn new(parent: Shared<Usage>, heap: &Heap) -> Ledger {
-        Ledger { caches: Caches::new(heap), stats: Stats::default(), parent }
+        Ledger { caches: Caches::new(heap), idle_debtors: Lists::new(heap), stats: Stats::default(), parent }
     }
 
     #[inline]
@@ -56,13 +59,19 @@ impl Ledger {
         &self.caches
     }
 
+    /// The one that has been listed for longest.
+    pub fn first_idle_debtor(&self) -> Option<Slot> {
+        self.idle_debtors.first(0)
+    }
+
     #[inline]
     pub fn stats(&self) -> Stats {
         self.stats
     }
 
     pub fn grow(&mut self, slots: usize) -> Result<()> {
-        self.caches.grow(slots)
+        self.caches.grow(slots)?;
+        self.idle_debtors.grow(slots)
     }
 
     pub fn add(&mut self) {
@@ -92,6 +101,11 @@ impl Ledger {
         self.caches.change(queue.id.slot(), take(&mut queue.standing.rank), Rank::NO_CACHE);
     }
 
+    /// Takes a queue off the list of idle debtors, until its next `update`.
+    pub fn pass_over_debtor<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.list_as_debtor(queue.id.slot(), &mut queue.standing, false);
+    }
+
     #[inline(always)]
     fn enter(&mut self, slot: Slot, old: &mut Standing, new: Standing) {
         if old.rank != new.rank {
@@ -100,6 +114,15 @@ impl Ledger {
         if old.is_reader != new.is_reader || old.is_waiting != new.is_waiting {
             self.count(old, new.is_reader, new.is_waiting);
         }
+        if old.is_idle_debtor != new.is_idle_debtor {
+            self.list_as_debtor(slot, old, new.is_idle_debtor);
+        }
+    }
+
+    #[cold]
+    fn list_as_debtor(&mut self, slot: Slot, standing: &mut Standing, is_idle_debtor: bool) {
+        standing.is_idle_debtor = is_idle_debtor;
+        if is_idle_debtor { self.idle_debtors.push(0, slot) } else { self.idle_debtors.remove(slot) }
     }
 
     #[cold]

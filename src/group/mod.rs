@@ -22,12 +22,12 @@
 // 5. The queue has more messages, so it is posted as ready. The `Ledger` enters its new rank, and that it is a reader.
 //
 // ## Invariants
-// 1. Between two calls, the ledger has each queue's actual standing, except for the rank of one that it has passed over. That
-//    one has a reminder.
+// 1. Between two calls, the ledger has each queue's actual standing, unless it has passed the queue over. A queue that has lost
+//    its rank that way has a reminder, and a debtor that is not listed has an uncommitted write.
 // 2. After a pull with credit, and until its consumers leave, a queue that has a message to deliver or to read has been returned by
 //    `next_ready`, or is in the inbox, or will be posted: by its cursor's `on_ready`, or by its reminder.
-// 3. No step of an eviction is repeated without end: it evicts a message, lowers the queue's rank to that of a fair page, or
-//    passes the queue over.
+// 3. No step of an eviction is repeated without end: it evicts a message, raises the queue's overdraft, lowers its rank to that of a
+//    fair page, or passes it over.
 // 4. The group evicts only before a read, and in `next_ready`, `tick` and `consumers_left`. So a body that `push` has kept is still
 //    there when the host writes it to its store next.
 //
@@ -41,6 +41,7 @@
 // | rank      | a queue's place in the order of evictions                                                |
 // | overhang  | what an eviction had to leave beyond the page, since it takes only whole messages        |
 // | pass over | to leave a queue out of the order of evictions for two ticks, since it cannot help now   |
+// | debtor    | a queue whose messages have bytes of the reserve pool; an idle one expects no consumers  |
 // | slot      | a queue's index in the group; a later queue may get the same                             |
 // | post      | an entry of the inbox                                                                    |
 //

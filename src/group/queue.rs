@@ -138,6 +138,7 @@ impl<S: Store> Queue<S> {
             rank: self.rank(),
             is_reader: self.cursor.has_stored() && self.expects_consumers(),
             is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
+            is_idle_debtor: !self.expects_consumers() && self.cursor.has_debt(),
         }
     }
 
@@ -204,13 +205,9 @@ impl<S: Store> Queue<S> {
     /// Rule 2: evicts about so many bytes, as far as they exceed the queue's page.
     pub fn evict_beyond_page(&mut self, fair_page: u64, bytes: u64) -> Evicted {
         let page_bytes = if self.expects_consumers() { rules::page(fair_page, self.window_bytes) } else { 0 };
-        let keeps_only_next =
-            page_bytes == 0 && self.consumers.are_owed_a_message() && self.cursor.has_next();
-        let mut evicted = self.cursor.evict_beyond(if keeps_only_next { 1 } else { page_bytes }, bytes);
+        let keep_bytes = if self.consumers.are_owed_a_message() { page_bytes.max(1) } else { page_bytes };
+        let evicted = self.cursor.evict_beyond(keep_bytes, bytes);
         if evicted.bytes < bytes {
-            if keeps_only_next {
-                evicted += self.cursor.make_room_in_pool();
-            }
             // Without this, the queue would keep its rank, and be asked again without end.
             self.overhang_bytes = self.cursor.evictable_bytes().saturating_sub(page_bytes);
         }
@@ -221,5 +218,14 @@ impl<S: Store> Queue<S> {
     pub fn evict_page(&mut self, bytes: u64) -> Evicted {
         self.overhang_bytes = 0;
         self.cursor.evict_beyond(0, bytes)
+    }
+
+    /// The same for bytes that others lack at a parent or its pool. Those need not cost the consumers a message that they are owed.
+    pub fn yield_to_others(&mut self, bytes: u64) -> Evicted {
+        if !self.consumers.are_owed_a_message() {
+            return self.evict_page(bytes);
+        }
+        self.overhang_bytes = 0;
+        self.cursor.evict_or_overdraw(bytes)
     }
 }

@@ -1,7 +1,6 @@
 //! Rule 2: what is evicted from 85 % on.
 
 use crate::broker::{Host, KIB, MIB, filled, tracker};
-use queuecore::group::{QueueId, QueueOptions};
 
 const LIMIT: u64 = 1000 * KIB;
 
@@ -101,90 +100,6 @@ fn a_message_that_has_to_stay_does_not_stop_the_evictions_at_other_queues() {
     broker.increase(LIMIT).unwrap();
     host.ready();
     assert!(host.cached(large) == 1 && host.cached(small) < 330);
-}
-
-/// A consumer takes what one pull gives, and leaves. A read that it has started ends afterwards.
-fn poll(host: &mut Host, queue: QueueId) -> Vec<u64> {
-    host.journal(queue).is_asynchronous = true;
-    let received = host.pull(queue, 1);
-    host.ack(queue, &received);
-    host.group.consumers_left(queue).unwrap();
-    host.finish_read(queue);
-    received
-}
-
-/// What 20 polls receive.
-fn receive_by_polls(host: &mut Host, queue: QueueId, ticks_between_polls: u64) -> Vec<u64> {
-    let mut received = Vec::new();
-    for _ in 0..20 {
-        received.extend(poll(host, queue));
-        host.tick(ticks_between_polls);
-    }
-    received
-}
-
-fn with_hard_limit() -> QueueOptions {
-    QueueOptions::default().with_hard_limit(true)
-}
-
-#[test]
-fn a_consumer_that_seldom_polls_an_asynchronous_store_gets_its_messages() {
-    for percent in [90, 100] {
-        for options in [QueueOptions::default(), with_hard_limit()] {
-            let mut host = Host::new(&filled(LIMIT, percent));
-            let queue = host.add_backlog_with(KIB, options);
-            assert_eq!(receive_by_polls(&mut host, queue, 1000), Vec::from_iter(1..=10));
-        }
-    }
-}
-
-/// The pool has 100 KiB, of which idle queues may keep 40.
-#[test]
-fn with_a_hard_limit_only_expected_consumers_keep_a_message_beyond_the_idle_part_of_the_pool() {
-    for (message_bytes, ticks_between_polls, received) in
-        [(40 * KIB, 1000, 10), (41 * KIB, 999, 9), (41 * KIB, 1000, 0)]
-    {
-        let mut host = Host::new(&filled(LIMIT, 100));
-        let queue = host.add_backlog_with(message_bytes, with_hard_limit());
-        assert_eq!(receive_by_polls(&mut host, queue, ticks_between_polls).len(), received);
-    }
-}
-
-#[test]
-fn consumers_that_have_left_during_a_read_do_not_keep_a_batch_waiting() {
-    for options in [QueueOptions::default(), with_hard_limit()] {
-        let broker = filled(100 * MIB, 100);
-        let (mut host, mut other_host) = (Host::new(&broker), Host::new(&broker));
-        let batches = other_host.add_backlog_with(4 * KIB, options);
-        for _ in 0..100 {
-            let left = host.add_backlog_with(128 * KIB, options);
-            assert_eq!(poll(&mut host, left), []);
-        }
-        host.ready();
-        assert_eq!(other_host.hold(batches, 1000).len(), 1000);
-    }
-}
-
-#[test]
-fn a_message_that_waits_for_its_consumers_is_the_only_one_beyond_the_pool() {
-    let broker = filled(LIMIT, 100);
-    let mut host = Host::new(&broker);
-    let queues: Vec<_> = (0..30).map(|_| host.add_backlog(8 * KIB)).collect();
-    for queue in &queues {
-        poll(&mut host, *queue);
-    }
-    host.ready();
-    assert_eq!(broker.bytes() as u64, LIMIT + 30 * 8 * KIB);
-
-    let mut held = Vec::new();
-    for queue in &queues {
-        host.journal(*queue).is_asynchronous = false;
-        held.push(host.hold(*queue, 100));
-    }
-    assert!(held.iter().all(|sequences| sequences[0] == 1));
-    assert!(broker.bytes() as u64 <= LIMIT + LIMIT / 10 + 30 * 8 * KIB);
-    drop(host);
-    assert_eq!(broker.bytes() as u64, LIMIT);
 }
 
 #[test]

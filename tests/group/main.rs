@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 #![allow(clippy::disallowed_types, reason = "a host has its own locks and atomics")]
 
+mod absent_consumers;
 mod broker;
 #[path = "../common/mod.rs"]
 mod common;

@@ -64,20 +64,6 @@ fn a_cache_yields_to_a_reservation_that_is_refused() {
 }
 
 #[test]
-fn a_message_for_a_consumer_that_never_comes_back_yields_too() {
-    let broker = tracker(LIMIT, None);
-    let mut host = Host::new(&broker);
-    let queue = host.add_backlog(600 * KIB);
-    host.journal(queue).is_asynchronous = true;
-    host.pull(queue, 1);
-    host.group.consumers_left(queue).unwrap();
-    host.finish_read(queue);
-    assert!(broker.try_reserve(500 * KIB).is_err());
-    host.tick(2);
-    assert_eq!(broker.try_reserve(500 * KIB), Ok(()));
-}
-
-#[test]
 fn a_consumer_keeps_its_pages_while_producers_wait() {
     let broker = filled(10 * LIMIT, 50);
     let mut host = Host::new(&broker);

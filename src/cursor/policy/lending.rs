@@ -194,13 +194,9 @@ pub fn last_to_stay_when_idle(last_offered: u64, first_ready: Option<u64>, last_
 
 /// The borrowed bytes that a queue may keep when its consumers leave, if it has so many of them out of turn.
 pub fn idle_bytes(pool: PoolUsage, own_out_of_turn: u64) -> u64 {
-    left_for_idle_queues(pool, own_out_of_turn).min(pool.parent.share() / IDLE_SHARE_DIVISOR)
-}
-
-/// What the other queues leave of the part of the pool that idle ones may keep together.
-pub(crate) fn left_for_idle_queues(pool: PoolUsage, own_out_of_turn: u64) -> u64 {
     let others_out_of_turn = pool.lent.saturating_sub(pool.lent_in_turns + own_out_of_turn);
-    bytes_below(others_out_of_turn, pool.parent.budget(), IDLE_POOL_PERCENT)
+    let left_for_idle_queues = bytes_below(others_out_of_turn, pool.parent.budget(), IDLE_POOL_PERCENT);
+    left_for_idle_queues.min(pool.parent.share() / IDLE_SHARE_DIVISOR)
 }
 
 /// Whether a new message is worth borrowing for, since consumers would soon read it back.
