@@ -131,9 +131,10 @@ impl<S: Store> Cursor<S> {
             return self.evict_beyond(0, bytes);
         }
         let evicted = self.evict_beyond(1, bytes);
-        // If bytes are still missing, the next message is the only evictable one.
-        let overdraft = bytes.saturating_sub(evicted.bytes).min(self.evictable_bytes());
-        self.call(Notify::IfReady, |cursor| cursor.account.raise_overdraft_to(overdraft));
+        if evicted.bytes < bytes {
+            // The next message is the only evictable one. It yields as a whole, or each later producer would have to wait again.
+            self.call(Notify::IfReady, |cursor| cursor.account.raise_overdraft_to(cursor.evictable_bytes()));
+        }
         evicted
     }
 

@@ -21,8 +21,9 @@ use std::ffi::{c_int, c_void};
 ///
 /// From 70 % of the tracker's limit on, the queues that have consumers and a backlog share a quarter of it: that is their quota.
 /// From 85 % on, and for a producer that waits or was refused, the group evicts: first the caches of queues without consumers,
-/// then what exceeds a quota. It does so in pull, next_ready, tick and consumers_left, so these may call qc_store.discard of any
-/// queue. The other words are those of qc_cursor, and of docs/cursor.md.
+/// then what exceeds a quota. When the reserve pool runs out, it also evicts what queues without consumers have borrowed.
+/// It does so in pull, next_ready, tick and consumers_left, so these may call qc_store.discard of any queue.
+/// The other words are those of qc_cursor, and of docs/cursor.md.
 ///
 /// Its functions return QC_ERR_MISUSE for a queue that was removed or is of another group, and from inside another one of them:
 /// from a store, or from the callback of a reservation that gets freed bytes. Let such a callback post a task to your loop.
@@ -250,8 +251,9 @@ pub unsafe extern "C" fn qc_group_on_signal(
 }
 
 /// Call it every 10 to 100 ms, and qc_group_next_ready() afterwards. It does qc_usage_tick() for the parent and the queues, evicts
-/// for producers that still wait, makes a queue ready again whose pull has failed, and gives back memory that was reserved
-/// for a pull which has not come. Without it, producers and queues can wait for ever.
+/// for producers that still wait and for queues that wait for the reserve pool, makes a queue ready again whose pull has failed,
+/// and gives back memory that was reserved for a pull which has not come.
+/// Without it, producers and queues can wait for ever.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_tick(group: *mut qc_group) -> qc_status {
     // SAFETY: as the caller promises.

@@ -9,7 +9,7 @@ pub struct Consumers {
     are_expected: bool,
     /// Their last absence was short.
     are_polling: bool,
-    /// They have left during a read for them. Its first message stays in the cache if it can: at a full broker, a consumer that comes
+    /// They have left during a read for them. The next message stays in the cache if it can: at a full broker, a consumer that comes
     /// for a moment at a time would otherwise never get one.
     are_owed_a_message: bool,
     /// The tick of their last departure.

@@ -268,8 +268,9 @@ impl<S: Store> Group<S> {
         self.inbox.future(self.ledger.caches().highest_rank())
     }
 
-    /// Call it every 10 to 100 ms, and `next_ready` afterwards. It ticks the trackers, evicts for producers, makes a queue ready again
-    /// whose pull has failed, and gives back memory that was reserved for a pull which has not come.
+    /// Call it every 10 to 100 ms, and `next_ready` afterwards. It ticks the trackers, evicts for producers and for queues that wait
+    /// for the reserve pool, makes a queue ready again whose pull has failed, and gives back memory that was reserved for a pull which
+    /// has not come.
     pub fn tick(&mut self) {
         self.begin_call();
         self.run_tick();

@@ -148,7 +148,8 @@ impl Watch {
         self.usage.shortage_of_oldest().or_else(|| self.shortage_of_refused())
     }
 
-    /// The same among the reservations for which it is enough to free so many bytes. So a hopeless one hides none of them.
+    /// The same among the reservations for which it is enough to free so many bytes. So a hopeless one hides them only
+    /// while its thread is drowsy.
     pub fn shortage_within(&self, bytes: u64) -> Option<Shortage> {
         let counter = &self.usage.counter;
         let most_need = (counter.limit() - counter.usage().max(0)).saturating_add_unsigned(bytes);

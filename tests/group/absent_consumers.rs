@@ -59,7 +59,7 @@ fn a_consumer_that_seldom_polls_gets_its_messages() {
 }
 
 #[test]
-fn it_gets_them_beside_a_producer_that_is_refused_again_and_again() {
+fn a_poller_gets_its_messages_beside_a_producer_that_is_refused_again_and_again() {
     let broker = filled(LIMIT, 90);
     let mut host = Host::new(&broker);
     let queue = host.add_backlog(KIB);
@@ -75,7 +75,7 @@ fn it_gets_them_beside_a_producer_that_is_refused_again_and_again() {
 }
 
 #[test]
-fn a_producer_gets_the_bytes_of_the_message() {
+fn producers_get_all_bytes_of_the_message() {
     for (options, cached) in without_and_with_hard_limit().into_iter().zip([1, 0]) {
         let broker = tracker(LIMIT, None);
         let mut host = Host::new(&broker);
@@ -83,9 +83,10 @@ fn a_producer_gets_the_bytes_of_the_message() {
         assert!(broker.try_reserve(50 * MIB).is_err());
         host.tick(2);
         assert_eq!((broker.try_reserve(50 * MIB), host.cached(queue)), (Ok(()), cached));
-        assert_eq!(broker.detailed_stats().borrowed_bytes, cached * 10 * MIB);
+        assert_eq!(broker.try_reserve(50 * MIB), Ok(()), "the next producer does not wait again");
+        assert_eq!(broker.detailed_stats().borrowed_bytes, cached * 60 * MIB);
         drop(host);
-        assert_eq!(broker.bytes() as u64, 50 * MIB);
+        assert_eq!(broker.bytes() as u64, LIMIT);
     }
 }
 
@@ -100,7 +101,7 @@ fn a_batch_gets_the_pool() {
 }
 
 #[test]
-fn it_gets_it_after_the_limit_was_lowered() {
+fn a_batch_gets_the_pool_after_the_limit_was_lowered() {
     for options in without_and_with_hard_limit() {
         let broker = filled(LIMIT, 100);
         let mut idle = Host::new(&broker);
@@ -112,7 +113,7 @@ fn it_gets_it_after_the_limit_was_lowered() {
 }
 
 #[test]
-fn it_gets_it_at_a_full_tenant_of_a_calm_broker() {
+fn a_batch_gets_the_pool_at_a_full_tenant_of_a_calm_broker() {
     for options in without_and_with_hard_limit() {
         let broker = filled(LIMIT, 100);
         let mut idle = Host::new(&broker);
@@ -125,7 +126,7 @@ fn it_gets_it_at_a_full_tenant_of_a_calm_broker() {
 }
 
 #[test]
-fn it_gets_it_from_a_write_once_that_is_committed() {
+fn a_batch_gets_the_pool_from_a_write_once_that_is_committed() {
     let (broker, options) = (filled(LIMIT, 100), QueueOptions::default());
     let mut idle = Host::new(&broker);
     let queue = idle.add(KIB);
