@@ -1,4 +1,4 @@
-//! What a layer above the cursor needs besides the public methods: facts that cost nothing to read, and a few steps that would
+//! What a layer above the cursor needs besides the public methods: facts about it and its pools, and a few steps that would
 //! take a host many calls.
 
 use super::end_of_call::Notify;
@@ -38,13 +38,13 @@ impl<S: Store> Cursor<S> {
         self.account.borrowed_bytes()
     }
 
-    /// Whether the reserve pool counts any of them. It does not count the overdraft.
+    /// Whether its messages have bytes of the reserve pool. An overdraft has none.
     #[inline]
     pub(crate) fn has_debt(&self) -> bool {
         self.account.debt() > 0
     }
 
-    /// Whether a queue that is entitled to bytes lacks them, at the pool of any parent. This takes the locks of those pools.
+    /// Whether the pool of any parent lacks the bytes for a queue that has a turn, or nothing in flight. This takes the pools' locks.
     pub(crate) fn is_any_pool_short(&self) -> bool {
         self.account.tracker_to_ask(Source::Pool).path().any(|pool| pool.shortage_of_oldest().is_some())
     }

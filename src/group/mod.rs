@@ -40,7 +40,7 @@
 // | page      | the larger of these two; the *quota* of the manual                                       |
 // | rank      | a queue's place in the order of evictions                                                |
 // | overhang  | what an eviction had to leave beyond the page, since it takes only whole messages        |
-// | pass over | to leave a queue out of the order of evictions for two ticks, since it cannot help now   |
+// | pass over | to leave a queue out of the order of evictions or the debtors, since it cannot help now  |
 // | debtor    | a queue whose messages have bytes of the reserve pool; an idle one expects no consumers  |
 // | slot      | a queue's index in the group; a later queue may get the same                             |
 // | post      | an entry of the inbox                                                                    |

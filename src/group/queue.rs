@@ -220,7 +220,8 @@ impl<S: Store> Queue<S> {
         self.cursor.evict_beyond(0, bytes)
     }
 
-    /// The same for bytes that others lack at a parent or its pool. Those need not cost the consumers a message that they are owed.
+    /// The same for bytes that others lack at a parent or its pool. A message that consumers are owed stays, unless the queue
+    /// has a hard limit.
     pub fn yield_to_others(&mut self, bytes: u64) -> Evicted {
         if !self.consumers.are_owed_a_message() {
             return self.evict_page(bytes);

@@ -148,8 +148,8 @@ impl Watch {
         self.usage.shortage_of_oldest().or_else(|| self.shortage_of_refused())
     }
 
-    /// The same among the reservations for which it is enough to free so many bytes. So a hopeless one hides them only
-    /// while its thread is drowsy.
+    /// The same among the reservations for which it is enough to free so many bytes. A larger one, which may never fit,
+    /// hides them only during the first 10 ms that its thread sleeps.
     pub fn shortage_within(&self, bytes: u64) -> Option<Shortage> {
         let counter = &self.usage.counter;
         let most_need = (counter.limit() - counter.usage().max(0)).saturating_add_unsigned(bytes);
@@ -259,7 +259,8 @@ impl Usage {
         self.shortage_of_oldest_up_to(i64::MAX)
     }
 
-    /// The same among those that need at most so many free bytes. The keys of a drowsy thread overstate its need, so it counts anyway.
+    /// The same among those that need at most so many free bytes. A thread that has just begun to sleep counts at any size,
+    /// since its keys overstate its need: see `DROWSY`.
     fn shortage_of_oldest_up_to(&self, most_need: i64) -> Option<Shortage> {
         let locked = self.lock();
         let oldest = locked.waiters.requests.oldest(|keys: &Keys| {
