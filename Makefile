@@ -117,7 +117,7 @@ test-java-slow: ## The same with the slow scenarios
 	@scripts/build-java.sh verify -Pslow
 	@scripts/test-newest-java.sh
 
-test-compat: build ## The programs of earlier releases, with today's libraries and sources
+test-compat: build ## The programs of earlier releases, with today's libraries and sources. RELEASES=all: the long suites of each
 	@scripts/install-deps.sh cpp java bench compat
 	@scripts/build-java.sh
 	@scripts/test-compat.sh
@@ -134,6 +134,7 @@ asan = --release --locked --quiet --target $(host) --target-dir $(target)/asan
 fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
+test-all: export RELEASES := all
 test-all: test test-slow test-loom-long test-random test-tsan test-asan fuzz check-activemq ## All tests, and all of these: over an hour on 2 cores
 
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each

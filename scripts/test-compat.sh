@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
 # test-compat.sh [waits] [groups] [brokers] [abi] [headers] [api] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
 # working. Without arguments, it runs all checks. They need `make build` and scripts/build-java.sh.
-# RELEASES selects some of them by version. BROKERS is the number of random brokers of each kind, 2,000 by default.
+#
+# By default, each release gets the checks abi, headers and api, and only the first and the latest get the long ones: brokers, rust
+# and java. RELEASES=all runs them for each release, and RELEASES='0.2.1 0.2.2' checks only these, in full.
+# BROKERS is the number of random brokers of each kind, 2,000 by default.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -112,6 +115,21 @@ check_java() {
     done
 }
 
+mapfile -t versions < <(awk '/^[0-9]/ { print $1 }' tests/compat/releases.txt)
+[[ ${RELEASES:-} != all ]] || RELEASES=${versions[*]}
+for release in ${RELEASES:-}; do
+    [[ " ${versions[*]} " == *" $release "* ]] || { echo "RELEASES: $release is none of: all ${versions[*]}" >&2 && exit 2; }
+done
+
+# is_due CHECK: whether $release gets it.
+is_due() {
+    case $1 in
+        waits | groups) false ;;
+        brokers | rust | java) [[ " ${RELEASES:-${versions[0]} ${versions[-1]}} " == *" $release "* ]] ;;
+        *) true ;;
+    esac
+}
+
 while read -r -u 3 release commit; do
     [[ " ${RELEASES:-$release} " == *" $release "* ]] || continue
     cd "$today"
@@ -129,7 +147,7 @@ while read -r -u 3 release commit; do
     done
     cd "$sources"
     for check in "$@"; do
-        [[ $check != waits && $check != groups ]] || continue
+        is_due "$check" || continue
         "check_$check"
         pass "programs of $release: $check"
     done

@@ -154,7 +154,7 @@ public final class NativeLibrary {
     /**
      * Returns the version of the library.
      *
-     * @return for example "0.2.4"
+     * @return for example "0.2.5"
      * @throws UnsatisfiedLinkError as {@link #load} does
      */
     public static String version() {
