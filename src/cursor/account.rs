@@ -19,9 +19,20 @@ use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::Ordering::Relaxed;
 use crate::usage::{Goal, Lender, Reservations, Source, Usage};
-use std::mem::take;
+use std::mem::{replace, take};
+
+/// How a queue counts when a reserve pool is divided into fair shares.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Membership {
+    /// It has no group that could take bytes back. So it neither lends its share, nor gets a part of others'.
+    Bare,
+    Awake,
+    /// It lends its share to the queues of all groups.
+    Resting,
+}
 
 pub(super) struct Account {
+    membership: Membership,
     /// The queue's tracker.
     usage: Shared<Usage>,
     /// Its parent, with the pool.
@@ -42,9 +53,11 @@ impl Account {
         let lender = usage.parent().map(Lender::new).transpose()?;
         for parent in usage.path().skip(1) {
             parent.cursors.number.fetch_add(1, Relaxed);
+            parent.cursors.awake.fetch_add(1, Relaxed);
         }
         usage.add_dependent();
         Ok(Account {
+            membership: Membership::Bare,
             usage,
             lender,
             charged_bytes: 0,
@@ -52,6 +65,25 @@ impl Account {
             debt: Reservations::default(),
             reserved: Reservations::default(),
         })
+    }
+
+    #[inline]
+    pub fn is_in_group(&self) -> bool {
+        self.membership != Membership::Bare
+    }
+
+    pub fn set_membership(&mut self, membership: Membership) {
+        let was_resting = replace(&mut self.membership, membership) == Membership::Resting;
+        if was_resting == (membership == Membership::Resting) {
+            return;
+        }
+        for parent in self.usage.path().skip(1) {
+            if was_resting {
+                parent.cursors.awake.fetch_add(1, Relaxed);
+            } else {
+                parent.cursors.awake.fetch_sub(1, Relaxed);
+            }
+        }
     }
 
     /// The queue's tracker.
@@ -93,16 +125,23 @@ impl Account {
         self.reserved
     }
 
-    /// The trackers above the queue that have a limit, each with its numbers for the rules.
+    /// The trackers above the queue that have a limit, each with the queues that divide its pool into fair shares.
     #[inline]
     pub fn parents(&self) -> impl Iterator<Item = (&Shared<Usage>, Parent)> {
         let limited = self.usage.path().skip(1).filter(|usage| usage.limit() > 0);
-        limited.map(|usage| (usage, as_parent(usage)))
+        limited.map(|usage| (usage, self.among_sharers(usage)))
     }
 
-    /// The lowest limit and the smallest fair share among those. `None`: no parent has a limit.
+    #[inline]
+    fn among_sharers(&self, parent: &Usage) -> Parent {
+        let queues = if self.is_in_group() { &parent.cursors.awake } else { &parent.cursors.number };
+        Parent::new(parent.limit(), queues.load(Relaxed).into())
+    }
+
+    /// The lowest limit of any parent, and the smallest share among all queues, resting ones too. `None`: no parent has a limit.
     pub fn strictest_parent(&self) -> Option<Parent> {
-        self.parents().map(|(_, parent)| parent).reduce(Parent::stricter)
+        let limited = self.usage.path().skip(1).filter(|usage| usage.limit() > 0);
+        limited.map(|usage| among_all(usage)).reduce(Parent::stricter)
     }
 
     /// The lowest answer of a rule at the pools of all parents.
@@ -112,7 +151,8 @@ impl Account {
         let mut lowest = u64::MAX;
         for (usage, (pool, turns)) in lender.tracker(Source::Free).path().zip(pools) {
             lowest = lowest.min(rule(PoolUsage {
-                parent: as_parent(usage),
+                parent: among_all(usage),
+                fair_share: self.among_sharers(usage).share(),
                 lent: pool.used(),
                 lent_in_turns: turns.used(),
             }));
@@ -335,6 +375,7 @@ impl Account {
 
 impl Drop for Account {
     fn drop(&mut self) {
+        self.set_membership(Membership::Resting);
         for parent in self.usage.path().skip(1) {
             parent.cursors.number.fetch_sub(1, Relaxed);
         }
@@ -348,6 +389,6 @@ impl Drop for Account {
 }
 
 #[inline]
-fn as_parent(usage: &Usage) -> Parent {
+fn among_all(usage: &Usage) -> Parent {
     Parent::new(usage.limit(), usage.cursors.number.load(Relaxed).into())
 }

@@ -28,6 +28,15 @@ impl Range {
     }
 }
 
+/// A place between two messages of the queue. Sequences alone tell neither which message comes before it, nor how many follow.
+#[derive(Clone, Copy)]
+pub(super) struct Position {
+    /// The sequence of the message before it.
+    pub previous: u64,
+    /// The lower bits of `Backlog::not_cached` after the push of that message.
+    pub not_cached: u32,
+}
+
 pub(super) struct Backlog {
     /// In order, and without overlaps.
     ranges: Vec<Range, Heap>,
@@ -35,13 +44,21 @@ pub(super) struct Backlog {
     newest: u64,
     /// New messages that did not stay in memory.
     not_cached: u64,
+    /// The last change of the ranges was a read that brought all committed messages.
+    is_caught_up: bool,
     /// See `Cursor::paging_revision`. Only `ranges_mut` changes the ranges, and it counts.
     revision: u64,
 }
 
 impl Backlog {
     pub fn new(heap: &Heap) -> Backlog {
-        Backlog { ranges: Vec::new_in(heap.clone()), newest: 0, not_cached: 0, revision: 0 }
+        Backlog {
+            ranges: Vec::new_in(heap.clone()),
+            newest: 0,
+            not_cached: 0,
+            is_caught_up: false,
+            revision: 0,
+        }
     }
 
     #[inline]
@@ -77,6 +94,25 @@ impl Backlog {
 
     pub fn not_cached(&self) -> u64 {
         self.not_cached
+    }
+
+    /// The position after the newest message of the queue.
+    #[inline]
+    pub fn end(&self) -> Position {
+        Position { previous: self.newest, not_cached: self.not_cached as u32 }
+    }
+
+    /// How many new messages have joined the backlog after a position.
+    pub fn pushed_since(&self, position: Position) -> u64 {
+        (self.not_cached as u32).wrapping_sub(position.not_cached).into()
+    }
+
+    pub fn is_caught_up(&self) -> bool {
+        self.is_caught_up
+    }
+
+    pub fn note_caught_up(&mut self) {
+        self.is_caught_up = true;
     }
 
     #[cfg(all(feature = "capi", not(loom)))]
@@ -187,6 +223,7 @@ impl Backlog {
 
     fn ranges_mut(&mut self) -> &mut Vec<Range, Heap> {
         self.revision += 1;
+        self.is_caught_up = false;
         &mut self.ranges
     }
 }

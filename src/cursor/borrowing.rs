@@ -168,9 +168,14 @@ pub(super) fn charge_page(account: &mut Account, need: &Need, page: &[Message]) 
 
 /// Charges a new message to the pool, if the rules and the queue's own limit allow that.
 #[inline(never)]
-pub(super) fn try_borrow_for_push(account: &mut Account, queue: &Demand) -> bool {
+pub(super) fn try_borrow_for_push(account: &mut Account, queue: &Demand, consumers: &Consumers) -> bool {
+    let smallest_share = account.parents().map(|(_, parent)| parent).reduce(Parent::stricter);
+    if !smallest_share.is_some_and(|parent| rules::lends_to_cache(parent, queue)) {
+        return false;
+    }
     let Some(parent) = account.strictest_parent() else { return false };
-    if !rules::lends_to_cache(parent, queue) {
+    // The next poll may never come. So until then, the queue has what a departure would leave it: its idle bytes, and no turn.
+    if consumers.have_left() && account.borrowed_bytes() + queue.message_bytes > idle_bytes(account) {
         return false;
     }
     // The message must not spend what is reserved for a read, nor use the turn of that read.
@@ -181,6 +186,9 @@ pub(super) fn try_borrow_for_push(account: &mut Account, queue: &Demand) -> bool
         Attempt::Reserved => account.try_charge_reserved(bytes),
         Attempt::Refused(_) => false,
     };
+    if consumers.have_left() {
+        account.release_turn_to_reserved();
+    }
     account.give_back_reserved();
     account.add_reserved(for_read);
     is_charged

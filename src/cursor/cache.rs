@@ -16,6 +16,8 @@ pub(super) struct Cache {
     in_flight_bytes: u64,
     /// The highest sequence that a consumer has had.
     last_delivered: u64,
+    /// The highest sequence that an eviction has skipped as uncommitted.
+    last_pinned: u64,
     /// How often a message was evicted.
     evictions: u64,
     /// See `Cursor::paging_revision`. Evicted entries come and go only through `evicted_entries_mut`, which counts.
@@ -29,6 +31,7 @@ impl Cache {
             entries: Entries::new(heap),
             in_flight_bytes: 0,
             last_delivered: 0,
+            last_pinned: 0,
             evictions: 0,
             revision: 0,
         }
@@ -201,20 +204,26 @@ impl Cache {
 
     /// The newest message that may be evicted, among those whose sequence is above `after` and below `end`.
     pub fn newest_evictable(
-        &self,
+        &mut self,
         after: u64,
-        mut end: u64,
+        end: u64,
         uncommitted: &mut Uncommitted,
     ) -> Option<Message> {
-        loop {
-            let message = self.entries.last_before(end, Ready)?;
-            if message.sequence <= after {
-                return None;
+        let newest = self.entries.last_unpinned_before(end, |sequence| {
+            let is_uncommitted = uncommitted.contains(sequence);
+            if is_uncommitted {
+                self.last_pinned = self.last_pinned.max(sequence);
             }
-            if !uncommitted.contains(message.sequence) {
-                return Some(message);
-            }
-            end = message.sequence;
+            is_uncommitted
+        });
+        newest.filter(|message| message.sequence > after)
+    }
+
+    /// A message is committed, and so may be evicted from now on.
+    #[inline(always)]
+    pub fn note_commit(&mut self, sequence: u64) {
+        if sequence <= self.last_pinned {
+            self.entries.unpin(sequence);
         }
     }
 

@@ -1,12 +1,14 @@
 //! What a cursor knows of its consumers. The host does not register them, so pulls and evictions have to tell.
 //!
-//! | event | `Paused` | `Active` | `Left` | `Returning` |
-//! |---|---|---|---|---|
-//! | a pull asks for messages | `Active` | | `Returning` | |
-//! | a pull gets a message | | | | `Active` |
-//! | a pull of 0, with nothing in flight | `Left` | `Left` | | `Left` |
-//! | a pull of 0, with messages in flight | | `Paused` | `Paused` | `Paused` |
-//! | `evict` frees bytes | | `Paused` | | `Left` |
+//! | event | `Paused` | `Active` | `Left` | `BetweenPolls` | `Returning` |
+//! |---|---|---|---|---|---|
+//! | a pull asks for messages | `Active` | | `Returning` | `Returning` | |
+//! | a pull gets a message | | | | | `Active` |
+//! | a pull of 0, with nothing in flight | `Left` | `Left` | | `Left` | `Left` |
+//! | a pull of 0, with messages in flight | | `Paused` | `Paused` | | `Paused` |
+//! | `evict` frees bytes | | `Paused` | | `Left` | `Left` |
+//! | the group expects another poll | | | `BetweenPolls` | | |
+//! | the group no longer does | | | | `Left` | |
 
 #[derive(Clone, Copy, PartialEq)]
 enum State {
@@ -16,6 +18,8 @@ enum State {
     Active,
     /// Like `Paused`, and the queue keeps few borrowed bytes, also of a page that arrives later.
     Left,
+    /// Like `Left`, but new messages are cached as for consumers that are present.
+    BetweenPolls,
     /// Like `Active`, but its borrowed page is small: these consumers may take one message and leave again.
     Returning,
 }
@@ -34,11 +38,11 @@ impl Consumers {
 
     #[inline]
     pub fn are_present(&self) -> bool {
-        matches!(self.state, State::Active | State::Returning)
+        matches!(self.state, State::Active | State::BetweenPolls | State::Returning)
     }
 
     pub fn have_left(&self) -> bool {
-        self.state == State::Left
+        matches!(self.state, State::Left | State::BetweenPolls)
     }
 
     pub fn are_returning(&self) -> bool {
@@ -53,7 +57,7 @@ impl Consumers {
     pub fn note_pull(&mut self) {
         self.state = match self.state {
             State::Paused | State::Active => State::Active,
-            State::Left | State::Returning => State::Returning,
+            State::Left | State::BetweenPolls | State::Returning => State::Returning,
         };
     }
 
@@ -70,8 +74,14 @@ impl Consumers {
     pub fn note_eviction_by_host(&mut self) {
         self.state = match self.state {
             State::Paused | State::Active => State::Paused,
-            State::Left | State::Returning => State::Left,
+            State::Left | State::BetweenPolls | State::Returning => State::Left,
         };
+    }
+
+    /// The group says whether the consumers that have left will poll again.
+    pub fn expect_poll(&mut self, is_expected: bool) {
+        debug_assert!(self.have_left(), "only absent consumers are expected");
+        self.state = if is_expected { State::BetweenPolls } else { State::Left };
     }
 
     pub fn note_offered_for_eviction(&mut self, last: u64) {

@@ -1,6 +1,7 @@
 //! What a layer above the cursor needs besides the public methods: facts about it and its pools, and a few steps that would
 //! take a host many calls.
 
+use super::account::Membership;
 use super::end_of_call::Notify;
 use super::store::END;
 use super::{Cursor, Store, Wait};
@@ -14,6 +15,21 @@ pub(crate) struct Evicted {
     pub bytes: u64,
 }
 
+/// All that a group tells its cursor.
+#[derive(Clone, Copy)]
+pub(crate) enum Directive {
+    /// The cursor belongs to a group, which can take memory back from it. So it caches again once a read has brought all that is
+    /// committed, and gets a part of the shares of resting queues.
+    Join,
+    /// Replaces the option `page_bytes`. A queue that waits for memory ignores it: its requests are for a page of the old size, and
+    /// would lose their places in line.
+    Quota { bytes: u64 },
+    /// Whether the consumers that have left will poll again, so that new messages are cached for them.
+    ExpectPoll(bool),
+    /// Whether the queue lends its fair share to the others.
+    Rest(bool),
+}
+
 /// Facts.
 impl<S: Store> Cursor<S> {
     #[inline]
@@ -24,6 +40,10 @@ impl<S: Store> Cursor<S> {
     #[inline]
     pub(crate) fn in_flight_bytes(&self) -> u64 {
         self.cache.in_flight_bytes()
+    }
+
+    pub(crate) fn has_in_flight(&self) -> bool {
+        self.cache.in_flight_count() > 0
     }
 
     /// The bytes of the committed messages in the cache. Too few while a message that was removed during its write is uncommitted.
@@ -42,6 +62,11 @@ impl<S: Store> Cursor<S> {
     #[inline]
     pub(crate) fn has_debt(&self) -> bool {
         self.account.debt() > 0
+    }
+
+    /// The fair share that the queue would have if none rested.
+    pub(crate) fn share_among_all(&self) -> u64 {
+        self.account.strictest_parent().map_or(u64::MAX, |parent| parent.share())
     }
 
     /// Whether the pool of any parent lacks the bytes for a queue that has a turn, or nothing in flight. This takes the pools' locks.
@@ -94,12 +119,15 @@ impl<S: Store> Cursor<S> {
 
 /// Steps.
 impl<S: Store> Cursor<S> {
-    /// Changes the option for the next pull. Does nothing while the queue waits for memory: its requests are for a page of the old
-    /// size, and would lose their places in line.
-    pub(crate) fn set_page_bytes(&mut self, bytes: u64) {
-        if !self.waiter.has_request() {
-            self.call(Notify::Never, |cursor| cursor.options.page_bytes = bytes);
-        }
+    #[inline]
+    pub(crate) fn follow(&mut self, directive: Directive) {
+        self.call(Notify::Never, |cursor| match directive {
+            Directive::Join | Directive::Rest(false) => cursor.account.set_membership(Membership::Awake),
+            Directive::Rest(true) => cursor.account.set_membership(Membership::Resting),
+            Directive::Quota { .. } if cursor.waiter.has_request() => {}
+            Directive::Quota { bytes } => cursor.options.page_bytes = bytes,
+            Directive::ExpectPoll(is_expected) => cursor.consumers.expect_poll(is_expected),
+        });
     }
 
     /// Like `evict`, but at least `keep_bytes` of the committed messages stay in the cache.

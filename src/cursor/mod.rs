@@ -127,7 +127,7 @@ mod store;
 mod uncommitted;
 mod waiter;
 
-pub(crate) use layer::Evicted;
+pub(crate) use layer::{Directive, Evicted};
 pub use policy::{Options, Wait};
 pub use ready::DeferReady;
 pub(crate) use ready::{Callback, Notifier, callback};

@@ -3,7 +3,7 @@
 
 use super::backlog::Range;
 use super::policy::reading::{self, Need, Outcome, PageFacts};
-use super::policy::{Demand, Wait, lending};
+use super::policy::{Demand, Wait, caching, lending};
 use super::reader::Read;
 use super::store::{END, FETCH_STARTED, Fetch, Message, Store, check_page};
 use super::waiter::Memory;
@@ -222,7 +222,8 @@ impl<S: Store> Cursor<S> {
 
         // Some stores take 0 bytes for "no limit".
         let fetch = Fetch { first: range.first, last: range.last, max_bytes: max_bytes.max(1) };
-        let read = Read::new(fetch, plan.max_messages, &self.heap);
+        let end_of_committed = self.uncommitted.first_position().unwrap_or(self.backlog.end());
+        let read = Read::new(fetch, plan.max_messages, end_of_committed, &self.heap);
         let mut page = Vec::new_in(self.heap.for_one_call());
         reserve(&mut page, plan.max_messages)?;
         page.resize(plan.max_messages, Message::default());
@@ -342,6 +343,19 @@ impl<S: Store> Cursor<S> {
             return Err(error);
         }
         self.backlog.remove_loaded(end, messages.len());
+        if self.account.is_in_group() && self.has_read_all_committed(read, end) {
+            self.backlog.note_caught_up();
+        }
         Ok(messages)
+    }
+
+    /// Whether a read that has dealt with all sequences before `end` has caught up with the writes. The length of its page does not
+    /// tell, since a store may stop early.
+    fn has_read_all_committed(&self, read: &Read, end: u64) -> bool {
+        let position = read.end_of_committed();
+        let later_messages = self.backlog.pushed_since(position);
+        end > position.previous
+            && self.backlog.range_count() == 1
+            && caching::is_only_tail(&self.options, later_messages, self.uncommitted.count() as u64)
     }
 }

@@ -34,6 +34,7 @@ impl<S: Store> Cursor<S> {
             self.cache.prepare_push(&self.backlog)?;
         }
         let stays = self.try_charge(keep, message.size_bytes.into());
+        let position = self.backlog.end();
         if stays {
             self.cache.push(message);
             self.backlog.skip(sequence);
@@ -42,7 +43,7 @@ impl<S: Store> Cursor<S> {
             self.reader.note_size(&message);
         }
         if write == Write::Uncommitted {
-            self.uncommitted.push(sequence, if stays { message.size_bytes } else { 0 });
+            self.uncommitted.push(sequence, if stays { message.size_bytes } else { 0 }, position);
         }
         self.fill = fill;
         Ok(stays)
@@ -52,6 +53,7 @@ impl<S: Store> Cursor<S> {
     #[inline(always)]
     pub(super) fn commit(&mut self, sequence: u64) -> Result<()> {
         self.uncommitted.finish(sequence)?;
+        self.cache.note_commit(sequence);
         if self.uncommitted.may_be_beyond_thresholds(sequence) && !self.keeps_committed(sequence) {
             let freed = self.evict_one(sequence);
             self.move_evicted_to_backlog();
@@ -83,7 +85,7 @@ impl<S: Store> Cursor<S> {
             Keep::InFreeBytes | Keep::InFreeBytesOrBorrowed if self.account.try_charge_free(bytes) => true,
             Keep::InFreeBytesOrBorrowed | Keep::Borrowed => {
                 let queue = Demand { message_bytes: bytes, ..self.demand() };
-                borrowing::try_borrow_for_push(&mut self.account, &queue)
+                borrowing::try_borrow_for_push(&mut self.account, &queue, &self.consumers)
             }
             Keep::Reserved | Keep::ReservedBeyondThresholds => {
                 self.account.take_over(bytes);
@@ -97,6 +99,9 @@ impl<S: Store> Cursor<S> {
     fn has_caught_up(&self) -> bool {
         if !caching::allows_another_range(self.backlog.range_count()) {
             return false;
+        }
+        if self.backlog.is_caught_up() {
+            return true;
         }
         let max_messages = self.backlog.max_messages();
         let is_behind_write = self.uncommitted.first_sequence() <= self.backlog.first_sequence();

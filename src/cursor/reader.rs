@@ -1,5 +1,6 @@
 //! The one read that a cursor can have, and what earlier reads have taught about the next.
 
+use super::backlog::Position;
 use super::policy::reading::{self, Outcome};
 use super::policy::thresholds::MOST_REMOVED_DURING_READ;
 use super::store::{Fetch, Message};
@@ -12,6 +13,8 @@ use std::mem::replace;
 pub(super) struct Read {
     fetch: Fetch,
     max_messages: usize,
+    /// Where the committed messages of the queue ended when the read began.
+    end_of_committed: Position,
     deleted: Deleted,
 }
 
@@ -23,8 +26,8 @@ enum Deleted {
 }
 
 impl Read {
-    pub fn new(fetch: Fetch, max_messages: usize, heap: &Heap) -> Read {
-        Read { fetch, max_messages, deleted: Deleted::These(Vec::new_in(heap.clone())) }
+    pub fn new(fetch: Fetch, max_messages: usize, end_of_committed: Position, heap: &Heap) -> Read {
+        Read { fetch, max_messages, end_of_committed, deleted: Deleted::These(Vec::new_in(heap.clone())) }
     }
 
     pub fn fetch(&self) -> &Fetch {
@@ -33,6 +36,10 @@ impl Read {
 
     pub fn max_messages(&self) -> usize {
         self.max_messages
+    }
+
+    pub fn end_of_committed(&self) -> Position {
+        self.end_of_committed
     }
 
     /// Whether nothing of its page can be trusted to exist.

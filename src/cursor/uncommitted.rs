@@ -3,13 +3,14 @@
 //! Each of these messages is also in the cache or in the backlog, unless the host has removed it. Nothing from the oldest one
 //! on is delivered or read. And none is evicted, since the store could not bring it back.
 
+use super::backlog::Position;
 use super::entries::{Entries, State::Ready};
 use super::store::{END, Message};
 use crate::error::Result;
 use crate::memory::Heap;
 
 pub(super) struct Uncommitted {
-    /// All are `Ready`. A message that did not stay in memory has the size 0 here.
+    /// All are `Ready`. A message that did not stay in memory has the size 0 here. `user` and `redeliveries` hold its [`Position`].
     writes: Entries,
     /// The sum of those sizes.
     cached_bytes: u64,
@@ -26,6 +27,11 @@ impl Uncommitted {
     #[inline]
     pub fn first_sequence(&self) -> u64 {
         self.writes.front().map_or(END, |write| write.sequence)
+    }
+
+    /// The position before the oldest write.
+    pub fn first_position(&self) -> Option<Position> {
+        self.writes.front().map(|write| Position { previous: write.user, not_cached: write.redeliveries })
     }
 
     #[inline]
@@ -48,8 +54,13 @@ impl Uncommitted {
     }
 
     #[inline]
-    pub fn push(&mut self, sequence: u64, cached_bytes: u32) {
-        self.writes.push(Message { sequence, size_bytes: cached_bytes, ..Message::default() });
+    pub fn push(&mut self, sequence: u64, cached_bytes: u32, position: Position) {
+        self.writes.push(Message {
+            sequence,
+            size_bytes: cached_bytes,
+            user: position.previous,
+            redeliveries: position.not_cached,
+        });
         self.cached_bytes += u64::from(cached_bytes);
     }
 

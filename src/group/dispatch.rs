@@ -7,6 +7,7 @@ use super::lists::Slot;
 use super::queue::Report;
 use super::rules::MOST_VISITS;
 use super::slots::QueueId;
+use super::timer::Deadline;
 use crate::cursor::{Message, Store};
 use crate::error::Result;
 
@@ -22,9 +23,9 @@ impl<S: Store> Group<S> {
         let mut queue = self.queues.get_mut(id)?;
         if !queue.has_consumers() {
             queue.note_arrival(self.timer.now());
-            self.timer.end_absence(id.slot());
+            self.timer.cancel(Deadline::Absence, id.slot());
         }
-        queue.used_at = self.timer.now();
+        queue.note_use(&mut self.timer);
         let has_to_read = queue.cursor.has_to_read();
         if has_to_read {
             self.prepare_read(id, max)?;
@@ -75,10 +76,14 @@ impl<S: Store> Group<S> {
             self.evict_above_threshold();
             // Other threads may post faster than this one handles that. The ready queues must not wait for them.
             match self.inbox.take_or_arm(self.ledger.caches().highest_rank(), visits >= MOST_VISITS)? {
-                Post::Shortage => self.may_have_shortage = true,
+                Post::Shortage => {
+                    self.may_have_shortage = true;
+                    self.evict_for_notices();
+                }
                 Post::Request(slot) => {
                     self.evict_for_reservations_at(slot, Reach::BeyondPages);
                     self.watch_reservations(slot);
+                    self.evict_for_notices_at(slot);
                 }
                 Post::Ready(slot) => {
                     if let Some(id) = self.hand_out(slot) {
@@ -114,21 +119,34 @@ impl<S: Store> Group<S> {
     pub(super) fn run_tick(&mut self) {
         self.timer.tick();
         self.ledger.parent().tick();
-        for _ in 0..MOST_VISITS {
-            let Some(slot) = self.timer.take_due() else { break };
-            self.follow_reminder(slot);
-        }
-        for _ in 0..MOST_VISITS {
-            let Some(queue) = self.timer.take_long_absent().and_then(|slot| self.queues.at(slot)) else {
-                break;
-            };
-            queue.stop_expecting_consumers();
-            self.ledger.update(queue);
+        for deadline in Deadline::ALL {
+            for _ in 0..MOST_VISITS {
+                let Some(slot) = self.timer.take_due(deadline) else { break };
+                self.handle_deadline(deadline, slot);
+            }
         }
         self.evict_for_reservations_in_tick();
         self.evict_above_threshold();
+        self.evict_for_notices();
         self.repay_short_pools();
+        self.recall_lent_shares();
         self.ask_other_groups();
+    }
+
+    fn handle_deadline(&mut self, deadline: Deadline, slot: Slot) {
+        let Some(queue) = self.queues.at(slot) else { return };
+        match deadline {
+            Deadline::Reminder => self.follow_reminder(slot),
+            Deadline::Notice => self.evict_for_notices_at(slot),
+            Deadline::Quiet => {
+                queue.is_quiet = true;
+                self.ledger.update(queue);
+            }
+            Deadline::Absence => {
+                queue.stop_expecting_consumers();
+                self.ledger.update(queue);
+            }
+        }
     }
 
     /// A reminder does not say why it was set, so this looks for each of the reasons.

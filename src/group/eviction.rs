@@ -13,25 +13,50 @@ use crate::cursor::Store;
 use crate::memory::Shared;
 use crate::usage::{Shortage, Usage, Watch};
 
+/// The mark of the notice for whose sake quotas apply below their threshold.
+#[derive(Default)]
+pub struct NoticeMark {
+    percent: Option<u32>,
+    /// Until this tick, the mark does not fall when its notice ends.
+    pub kept_until: u64,
+}
+
+impl NoticeMark {
+    /// `waiting` is the highest mark of the notices that wait now.
+    pub fn update(&mut self, waiting: Option<u32>, now: u64) {
+        self.percent = if now < self.kept_until { self.percent.max(waiting) } else { waiting };
+    }
+}
+
 /// The tracker of the group, or one above it.
 pub struct Parent {
     watch: Watch,
     /// A reservation has lacked bytes here at the last tick.
     was_short: bool,
     pause: Pause,
+    pub notice_mark: NoticeMark,
 }
 
 impl Parent {
     pub fn new(watch: Watch) -> Parent {
-        Parent { watch, was_short: false, pause: Pause::default() }
+        Parent { watch, was_short: false, pause: Pause::default(), notice_mark: NoticeMark::default() }
     }
 
     #[inline]
-    fn usage(&self) -> &Shared<Usage> {
+    pub fn usage(&self) -> &Shared<Usage> {
         self.watch.usage()
     }
 
-    fn fair_page(&self) -> u64 {
+    /// The fair page for a read. `None`: no quotas apply here now.
+    fn fair_page_in_force(&self) -> Option<u64> {
+        if !self.usage().is_below(SHARED_PAGES_PERCENT) {
+            return Some(self.fair_page());
+        }
+        let percent = self.notice_mark.percent.filter(|_| self.usage().limit() > 0)?;
+        Some(rules::fair_page_for_notice(self.fair_page(), percent))
+    }
+
+    pub fn fair_page(&self) -> u64 {
         rules::fair_page(self.usage().limit(), self.usage().readers())
     }
 }
@@ -57,8 +82,7 @@ enum Attempt {
 impl<S: Store> Group<S> {
     /// That of the strictest parent; `u64::MAX`: all are below the threshold.
     pub(super) fn fair_page(&self) -> u64 {
-        let parents = self.parents.iter().filter(|parent| !parent.usage().is_below(SHARED_PAGES_PERCENT));
-        parents.map(Parent::fair_page).min().unwrap_or(u64::MAX)
+        self.parents.iter().filter_map(Parent::fair_page_in_force).min().unwrap_or(u64::MAX)
     }
 }
 
@@ -95,7 +119,7 @@ impl<S: Store> Group<S> {
     }
 
     /// Evicts about so many bytes at the first queue in the order of rule 2. Returns false if no cache exceeds its page.
-    fn evict_beyond_page(&mut self, fair_page: u64, bytes: u64) -> bool {
+    pub(super) fn evict_beyond_page(&mut self, fair_page: u64, bytes: u64) -> bool {
         let caches = self.ledger.caches();
         if caches.highest_rank() <= Rank::beyond_window(fair_page) {
             return false;
@@ -118,6 +142,21 @@ impl<S: Store> Group<S> {
             let evicted = queue.yield_to_others(queue.cursor.borrowed_bytes());
             self.ledger.count_eviction(queue, evicted);
             // Any debt that is left is for uncommitted writes. The end of each lists the queue again.
+            self.ledger.pass_over_idle_debtor(queue);
+        }
+    }
+
+    /// While any queue waits for a pool, the debtors give back what resting queues have lent them.
+    pub(super) fn recall_lent_shares(&mut self) {
+        if self.ledger.first_debtor().is_none() || !self.ledger.parent().is_any_pool_awaited() {
+            return;
+        }
+        for _ in 0..MOST_VISITS {
+            let Some(queue) = self.ledger.first_debtor().and_then(|slot| self.queues.at(slot)) else {
+                return;
+            };
+            let evicted = queue.return_lent_shares();
+            self.ledger.count_eviction(queue, evicted);
             self.ledger.pass_over_debtor(queue);
         }
     }
@@ -159,6 +198,8 @@ impl<S: Store> Group<S> {
     fn evict_at_parent(&mut self, level: usize, reach: Reach) -> Attempt {
         // The reservation for which a queue with consumers has evicted last.
         let mut paid_for: Option<Shortage> = None;
+        // The reservation for which any queue has.
+        let mut served: Option<Shortage> = None;
         // A reservation that has lacked bytes for two ticks gets a whole attempt. In steps, it might never come to the stalled queues:
         // the caches of thousands of busy ones grow again between two ticks.
         let most_visits = if reach == Reach::StalledPagesToo { usize::MAX } else { MOST_VISITS };
@@ -169,8 +210,16 @@ impl<S: Store> Group<S> {
             {
                 parent.pause = parent.pause.after_success(met.bytes);
             }
+            if let Some(met) = served.take_if(|last| shortage.is_none_or(|next| next.ticket != last.ticket)) {
+                parent.watch.share_success(met.bytes);
+            }
             let Some(shortage) = shortage else { return Attempt::AllFit };
-            let bytes = shortage.missing_bytes.min(rules::eviction_step(parent.usage().limit()));
+            served = Some(shortage);
+            if let Some(bytes) = parent.watch.take_success_of_others() {
+                parent.pause = parent.pause.after_success(bytes);
+            }
+            let step = rules::eviction_step(parent.usage().limit());
+            let bytes = shortage.missing_bytes.min(step);
             let (fair_page, is_paused) = (parent.fair_page(), parent.pause.applies(shortage.bytes, now));
             if self.evict_without_consumers(bytes) {
                 continue;
@@ -181,7 +230,7 @@ impl<S: Store> Group<S> {
 
             let evicted_before = self.ledger.stats().evicted;
             let has_found_cache = self.evict_beyond_page(fair_page, bytes)
-                || reach == Reach::StalledPagesToo && self.evict_stalled_page(bytes);
+                || reach == Reach::StalledPagesToo && self.evict_stalled_pages(step);
             if !has_found_cache {
                 if paid_for.is_some() {
                     self.parents[level].pause = self.parents[level].pause.after_failure(shortage.bytes, now);
@@ -195,30 +244,36 @@ impl<S: Store> Group<S> {
         Attempt::Postponed
     }
 
-    fn evict_without_consumers(&mut self, bytes: u64) -> bool {
+    pub(super) fn evict_without_consumers(&mut self, bytes: u64) -> bool {
         self.evict_beyond_page(u64::MAX, bytes)
     }
 
-    /// Frees so many bytes of the parents at the first stalled queue. Returns false if there is none.
+    /// Frees a whole `step` of the parents' bytes at stalled queues, or each later message would wait two ticks again. Returns false
+    /// if none had anything to give.
     ///
     /// It passes over any number of others, or busy queues could hide the stalled ones for ever. Each of them has had a call or a
     /// reminder since it was last passed over, so this adds only a constant to the cost of those.
-    fn evict_stalled_page(&mut self, bytes: u64) -> bool {
-        while let Some(queue) = self.ledger.caches().first().and_then(|slot| self.queues.at(slot)) {
+    fn evict_stalled_pages(&mut self, step: u64) -> bool {
+        let mut freed = 0;
+        while freed < step
+            && let Some(queue) = self.ledger.caches().first().and_then(|slot| self.queues.at(slot))
+        {
             // Borrowed bytes would go to the reserve pool, where no producer gets them.
             let borrowed = queue.cursor.borrowed_bytes();
             if self.timer.is_two_ticks_ago(queue.used_at) && queue.cursor.evictable_bytes() > borrowed {
-                let evicted = queue.yield_to_others(borrowed + bytes);
+                let evicted = queue.yield_to_others(borrowed + step - freed);
                 self.ledger.count_eviction(queue, evicted);
                 // It may free nothing while the cursor's count of evictable bytes is too low.
-                if evicted.messages > 0 || queue.cursor.borrowed_bytes() > borrowed {
-                    return true;
+                let freed_here = evicted.bytes + queue.cursor.borrowed_bytes() - borrowed;
+                if freed_here > 0 {
+                    freed += freed_here;
+                    continue;
                 }
             }
             self.ledger.pass_over(queue);
             self.timer.remind(queue.id.slot());
         }
-        false
+        freed > 0
     }
 
     /// The same for the limit of one queue. Only that queue can help, so it evicts only for those that its cache is enough for.
@@ -228,7 +283,7 @@ impl<S: Store> Group<S> {
             queue.watch().shortage_within(queue.cursor.evictable_bytes())
         {
             let evicted = if reach == Reach::StalledPagesToo && self.timer.is_two_ticks_ago(queue.used_at) {
-                queue.evict_page(missing_bytes)
+                queue.evict_page(missing_bytes.max(rules::eviction_step(queue.cursor.usage().limit())))
             } else {
                 queue.evict_beyond_page(rules::fair_page(queue.cursor.usage().limit(), 1), missing_bytes)
             };

@@ -87,7 +87,8 @@ impl Inbox {
         if can_help
             && (cause != Cause::Request
                 || !parent.is_below(EVICTION_PERCENT)
-                || parent.shortage_of_oldest().is_some())
+                || parent.shortage_of_oldest().is_some()
+                || parent.notice().is_some())
         {
             self.post(Post::Shortage);
         }

@@ -32,12 +32,15 @@ pub struct Standing {
     pub rank: Rank,
     pub is_reader: bool,
     pub is_waiting: bool,
+    /// It has bytes of the reserve pool. An `ack` may have repaid them since.
+    pub is_debtor: bool,
     /// It expects no consumers, and has bytes of the reserve pool.
     pub is_idle_debtor: bool,
 }
 
 pub struct Ledger {
     caches: Caches,
+    debtors: Lists<1>,
     idle_debtors: Lists<1>,
     stats: Stats,
     /// It counts the readers of all groups below it, and so do its parents.
@@ -46,7 +49,13 @@ pub struct Ledger {
 
 impl Ledger {
     pub fn new(parent: Shared<Usage>, heap: &Heap) -> Ledger {
-        Ledger { caches: Caches::new(heap), idle_debtors: Lists::new(heap), stats: Stats::default(), parent }
+        Ledger {
+            caches: Caches::new(heap),
+            debtors: Lists::new(heap),
+            idle_debtors: Lists::new(heap),
+            stats: Stats::default(),
+            parent,
+        }
     }
 
     #[inline]
@@ -57,6 +66,10 @@ impl Ledger {
     #[inline]
     pub fn caches(&self) -> &Caches {
         &self.caches
+    }
+
+    pub fn first_debtor(&self) -> Option<Slot> {
+        self.debtors.first(0)
     }
 
     /// The one that has been listed for longest.
@@ -71,6 +84,7 @@ impl Ledger {
 
     pub fn grow(&mut self, slots: usize) -> Result<()> {
         self.caches.grow(slots)?;
+        self.debtors.grow(slots)?;
         self.idle_debtors.grow(slots)
     }
 
@@ -85,6 +99,7 @@ impl Ledger {
 
     #[inline(always)]
     pub fn update<S: Store>(&mut self, queue: &mut Queue<S>) {
+        queue.review_rest();
         let actual = queue.actual_standing();
         self.enter(queue.id.slot(), &mut queue.standing, actual);
     }
@@ -102,8 +117,19 @@ impl Ledger {
     }
 
     /// Takes a queue off the list of idle debtors, until its next `update`.
+    pub fn pass_over_idle_debtor<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.list_as_idle_debtor(queue.id.slot(), &mut queue.standing, false);
+    }
+
+    /// Takes a queue off the list of debtors, until its next `update`.
     pub fn pass_over_debtor<S: Store>(&mut self, queue: &mut Queue<S>) {
         self.list_as_debtor(queue.id.slot(), &mut queue.standing, false);
+    }
+
+    #[cold]
+    fn list_as_debtor(&mut self, slot: Slot, standing: &mut Standing, is_debtor: bool) {
+        standing.is_debtor = is_debtor;
+        if is_debtor { self.debtors.push(0, slot) } else { self.debtors.remove(slot) }
     }
 
     #[inline(always)]
@@ -114,13 +140,16 @@ impl Ledger {
         if old.is_reader != new.is_reader || old.is_waiting != new.is_waiting {
             self.count(old, new.is_reader, new.is_waiting);
         }
+        if old.is_debtor != new.is_debtor {
+            self.list_as_debtor(slot, old, new.is_debtor);
+        }
         if old.is_idle_debtor != new.is_idle_debtor {
-            self.list_as_debtor(slot, old, new.is_idle_debtor);
+            self.list_as_idle_debtor(slot, old, new.is_idle_debtor);
         }
     }
 
     #[cold]
-    fn list_as_debtor(&mut self, slot: Slot, standing: &mut Standing, is_idle_debtor: bool) {
+    fn list_as_idle_debtor(&mut self, slot: Slot, standing: &mut Standing, is_idle_debtor: bool) {
         standing.is_idle_debtor = is_idle_debtor;
         if is_idle_debtor { self.idle_debtors.push(0, slot) } else { self.idle_debtors.remove(slot) }
     }

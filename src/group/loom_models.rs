@@ -141,3 +141,36 @@ fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
         assert!(post == Some(Post::Shortage) || signals.load(SeqCst) == 1);
     });
 }
+
+/// One thread makes a request at a full tenant, while another frees the tenant. The signal takes the locks of both trackers.
+#[test]
+fn a_request_that_moves_to_the_broker_signals_its_group_under_no_lock() {
+    let mut model = loom::model::Builder::new();
+    model.preemption_bound.get_or_insert(1);
+    model.max_branches = 10_000;
+    model.check(|| {
+        let tracker = |limit, parent| {
+            Usage::new(usage::Options { limit, parent, percent_step: 0 }, &Heap::default()).expect("memory")
+        };
+        let broker = tracker(100, None);
+        let tenant = tracker(45, Some(broker.clone()));
+        broker.increase(70).expect("a valid amount");
+        tenant.increase(10).expect("a valid amount");
+        let requests = Arc::new(AtomicUsize::new(0));
+        let (counter, for_watcher) = (requests.clone(), tenant.clone());
+        let _watch = Watch::new(&broker, move |broker, cause| {
+            if cause == Cause::Request {
+                assert!(broker.shortage_of_oldest().is_some() && for_watcher.shortage_of_oldest().is_none());
+                counter.fetch_add(1, SeqCst);
+            }
+        })
+        .expect("memory");
+
+        let for_thread = tenant.clone();
+        let thread = thread::spawn(move || for_thread.decrease(10));
+        tenant.reserve_async(40, |_| {}).expect("memory");
+        thread.join().expect("no panic").expect("a valid amount");
+        assert_eq!(requests.load(SeqCst), 1);
+        tenant.stop();
+    });
+}

@@ -66,6 +66,7 @@ mod ledger;
 mod lists;
 #[cfg(all(test, loom))]
 mod loom_models;
+mod notices;
 mod options;
 mod queue;
 mod rules;
@@ -92,7 +93,7 @@ use ledger::Ledger;
 use queue::Queue;
 use slots::Slots;
 use std::mem::take;
-use timer::Timer;
+use timer::{Deadline, Timer};
 
 /// Owns the queues of one dispatcher. One thread at a time may use it.
 ///
@@ -185,9 +186,11 @@ impl<S: Store> Group<S> {
         self.inbox.grow(slots, &self.heap)?;
         self.ledger.grow(slots)?;
         self.timer.grow(slots)?;
-        let queue = Queue::new(id, store, options, self.ledger.parent(), &self.inbox, &self.heap)?;
+        let mut queue = Queue::new(id, store, options, self.ledger.parent(), &self.inbox, &self.heap)?;
+        queue.used_at = self.timer.now();
         self.queues.insert(id, Box::try_new_in(queue, self.heap.clone()).map_err(|_| Error::NoMemory)?);
         self.ledger.add();
+        self.timer.start(Deadline::Quiet, id.slot());
         Ok(id)
     }
 
@@ -297,7 +300,7 @@ impl<S: Store> Group<S> {
         let left = self.queues.get_mut(queue)?;
         left.note_departure(self.timer.now());
         if left.expects_consumers() {
-            self.timer.begin_absence(queue.slot());
+            self.timer.start(Deadline::Absence, queue.slot());
         }
         left.is_posted = false;
         self.inbox.remove_ready(queue.slot());
@@ -346,7 +349,7 @@ impl<S: Store> Group<S> {
     /// See [`Cursor::fetched`]. If the queue was removed meanwhile, the bodies remain the caller's.
     pub fn fetched(&mut self, queue: QueueId, page: std::result::Result<&[Message], i32>) -> Result<()> {
         self.change(queue, |cursor| cursor.fetched(page))?;
-        self.queues.get_mut(queue)?.used_at = self.timer.now();
+        self.queues.get_mut(queue)?.note_use(&mut self.timer);
         Ok(())
     }
 
@@ -355,7 +358,10 @@ impl<S: Store> Group<S> {
     pub fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<Message> {
         self.begin_call();
         // The cache and the backlog stay as they are, and a pull that waits for memory does so until the next one.
-        self.queues.get_mut(queue)?.cursor.ack(sequence)
+        let queue = self.queues.get_mut(queue)?;
+        let message = queue.cursor.ack(sequence)?;
+        queue.review_rest();
+        Ok(message)
     }
 
     /// See [`Cursor::requeue`].

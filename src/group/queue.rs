@@ -7,7 +7,8 @@ use super::ledger::Standing;
 use super::options::QueueOptions;
 use super::rules;
 use super::slots::QueueId;
-use crate::cursor::{Cursor, Evicted, Message, Pull, Store, Wait};
+use super::timer::{Deadline, Timer};
+use crate::cursor::{Cursor, Directive, Evicted, Message, Pull, Store, Wait};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
 use crate::usage::{self, Usage, Watch};
@@ -39,6 +40,8 @@ pub struct Queue<S: Store> {
     overhang_bytes: u64,
     /// The tick of its last pull, or of the end of its last read.
     pub used_at: u64,
+    /// That was `QUIET_TICKS` ago, or more.
+    pub is_quiet: bool,
     /// The tick at which the host has learnt that the queue is ready, if bytes are reserved for a pull that has not come since.
     pub grant_handed_out_at: Option<u64>,
     /// It is dropped after the cursor.
@@ -73,6 +76,7 @@ impl<S: Store> Queue<S> {
             }
         })?;
         let mut cursor = Cursor::new(usage, store, options.cursor, heap)?;
+        cursor.follow(Directive::Join);
         cursor.set_hard_limit(options.has_hard_limit);
         cursor.on_ready(move || for_ready.post(Post::Ready(slot)))?;
         Ok(Queue {
@@ -86,6 +90,7 @@ impl<S: Store> Queue<S> {
             window_bytes: 0,
             overhang_bytes: 0,
             used_at: 0,
+            is_quiet: false,
             grant_handed_out_at: None,
             tracker: Tracker(requests),
         })
@@ -117,6 +122,7 @@ impl<S: Store> Queue<S> {
 
     pub fn stop_expecting_consumers(&mut self) {
         self.consumers.stop_expecting();
+        self.cursor.follow(Directive::ExpectPoll(false));
         self.overhang_bytes = 0;
     }
 
@@ -131,12 +137,46 @@ impl<S: Store> Queue<S> {
         }
     }
 
+    /// The queue pulls, or has finished a read.
+    #[inline(always)]
+    pub fn note_use(&mut self, timer: &mut Timer) {
+        if self.used_at != timer.now() {
+            self.note_first_use_of_tick(timer);
+        }
+    }
+
+    #[cold]
+    fn note_first_use_of_tick(&mut self, timer: &mut Timer) {
+        self.used_at = timer.now();
+        self.is_quiet = false;
+        self.cursor.follow(Directive::Rest(false));
+        timer.cancel(Deadline::Quiet, self.id.slot());
+        timer.start(Deadline::Quiet, self.id.slot());
+    }
+
+    /// Begins or ends the rest of a quiet queue, after a change.
+    #[inline(always)]
+    pub fn review_rest(&mut self) {
+        if self.is_quiet {
+            std::hint::cold_path();
+            let needs_share =
+                self.cursor.has_in_flight() || self.cursor.borrowed_bytes() > 0 || self.is_reader();
+            self.cursor.follow(Directive::Rest(!needs_share));
+        }
+    }
+
+    #[inline(always)]
+    fn is_reader(&self) -> bool {
+        self.cursor.has_stored() && self.expects_consumers()
+    }
+
     /// What the ledger should have for it.
     #[inline(always)]
     pub fn actual_standing(&self) -> Standing {
         Standing {
             rank: self.rank(),
-            is_reader: self.cursor.has_stored() && self.expects_consumers(),
+            is_reader: self.is_reader(),
+            is_debtor: self.cursor.has_debt(),
             is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
             is_idle_debtor: !self.expects_consumers() && self.cursor.has_debt(),
         }
@@ -166,7 +206,8 @@ impl<S: Store> Queue<S> {
 
     /// Rule 1, for the next read.
     pub fn set_fair_page(&mut self, fair_page: u64) {
-        self.cursor.set_page_bytes(rules::page(fair_page, self.window_bytes).min(self.page_bytes));
+        let bytes = rules::page(fair_page, self.window_bytes).min(self.page_bytes);
+        self.cursor.follow(Directive::Quota { bytes });
     }
 
     /// Returns the number of messages. `max` is not 0.
@@ -199,6 +240,7 @@ impl<S: Store> Queue<S> {
         self.cursor.requeue_all();
         // A pull of 0 messages cannot fail.
         _ = self.cursor.pull(0, |_| {});
+        self.cursor.follow(Directive::ExpectPoll(self.expects_consumers()));
         self.cursor.hand_on_abandoned();
     }
 
@@ -212,6 +254,22 @@ impl<S: Store> Queue<S> {
             self.overhang_bytes = self.cursor.evictable_bytes().saturating_sub(page_bytes);
         }
         evicted
+    }
+
+    /// Gives back the cached bytes that the queue could borrow only because others rested.
+    pub fn return_lent_shares(&mut self) -> Evicted {
+        let cache_bytes =
+            rules::cache_of_debtor(self.cursor.share_among_all(), self.window_bytes, self.is_quiet);
+        let excess =
+            self.cursor.evictable_bytes().saturating_sub(cache_bytes).min(self.cursor.borrowed_bytes());
+        if excess == 0 || !self.cursor.has_debt() {
+            return Evicted::default();
+        }
+        self.overhang_bytes = 0;
+        // Only a quiet queue gives up a message that is in part within its share.
+        let keep_bytes =
+            if self.is_quiet { self.consumers.are_owed_a_message().into() } else { cache_bytes.max(1) };
+        self.cursor.evict_beyond(keep_bytes, excess)
     }
 
     /// Evicts at least so many bytes if there are, also those of the page.

@@ -26,6 +26,33 @@ const MOST_PAUSE_TICKS: u64 = 256;
 /// full broker would read a whole page, and have it evicted. For slower polls, that costs little.
 pub const POLLING_TICKS: u64 = 1000;
 
+/// A queue is *quiet* after so many ticks in which it has neither pulled nor finished a read: 1 to 10 s. Consumers that work pull more
+/// often, so fair shares do not change with each message.
+pub const QUIET_TICKS: u64 = 100;
+
+/// A quiet queue keeps this part of its window when others wait for the pool: the smallest page that it could have borrowed.
+const QUIET_WINDOW_DIVISOR: u64 = 8;
+
+/// After a queue with consumers has evicted for a notice, quotas apply for so many ticks. Otherwise a host that renews its notice
+/// would have each new page evicted.
+pub const NOTICE_QUOTA_TICKS: u64 = 1000;
+
+/// The cache that a debtor keeps while others wait for the pool. The window of a quiet queue is in flight, or nobody wants it. If it
+/// kept a second one, stalled consumers would block twice as much of the pool as without resting queues.
+pub fn cache_of_debtor(share_among_all: u64, window: u64, is_quiet: bool) -> u64 {
+    share_among_all.max(if is_quiet { window / QUIET_WINDOW_DIVISOR } else { window })
+}
+
+/// The fair page while a notice waits for a usage below `percent`. Fair pages take a quarter of the limit together, so for a mark
+/// within that, short pages would cost reads and not reach it.
+pub fn fair_page_for_notice(fair_page: u64, percent: u32) -> u64 {
+    if u64::from(percent) * PAGES_DIVISOR > 100 {
+        fair_page
+    } else {
+        fair_page.max(crate::cursor::Options::default().page_bytes)
+    }
+}
+
 /// A reader's part of a limit.
 pub fn fair_page(limit: u64, readers: u64) -> u64 {
     limit / PAGES_DIVISOR / readers.max(1)

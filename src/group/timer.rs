@@ -1,7 +1,7 @@
 //! A group's clock, which counts the host's ticks, and the queues that it has to look at again later.
 
 use super::lists::{Lists, Slot};
-use super::rules::POLLING_TICKS;
+use super::rules::{POLLING_TICKS, QUIET_TICKS};
 use crate::error::Result;
 use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
@@ -9,22 +9,42 @@ use allocator_api2::vec::Vec;
 /// The shortest wait that means anything: the first tick may come at once.
 const TWO_TICKS: u64 = 2;
 
+/// Why the group has to look at a queue again. A queue has one deadline at most for each reason.
+#[derive(Clone, Copy)]
+pub enum Deadline {
+    Reminder,
+    /// A notice waits at the queue's own tracker.
+    Notice,
+    /// The queue becomes quiet.
+    Quiet,
+    /// The queue stops expecting its consumers.
+    Absence,
+}
+
+impl Deadline {
+    pub const ALL: [Deadline; 4] = [Deadline::Reminder, Deadline::Absence, Deadline::Quiet, Deadline::Notice];
+
+    fn ticks(self) -> u64 {
+        match self {
+            Deadline::Reminder | Deadline::Notice => TWO_TICKS,
+            Deadline::Quiet => QUIET_TICKS,
+            Deadline::Absence => POLLING_TICKS,
+        }
+    }
+}
+
 pub struct Timer {
     now: u64,
-    /// Each is due after two ticks.
-    reminders: Deadlines,
-    /// The queues that expect their consumers back.
-    absences: Deadlines,
+    deadlines: [Deadlines; Deadline::ALL.len()],
 }
 
 impl Timer {
     pub fn new(heap: &Heap) -> Timer {
-        Timer { now: 0, reminders: Deadlines::new(heap), absences: Deadlines::new(heap) }
+        Timer { now: 0, deadlines: Deadline::ALL.map(|_| Deadlines::new(heap)) }
     }
 
     pub fn grow(&mut self, slots: usize) -> Result<()> {
-        self.reminders.grow(slots)?;
-        self.absences.grow(slots)
+        self.deadlines.iter_mut().try_for_each(|deadlines| deadlines.grow(slots))
     }
 
     pub fn now(&self) -> u64 {
@@ -41,29 +61,26 @@ impl Timer {
     }
 
     pub fn remind(&mut self, slot: Slot) {
-        self.reminders.add(slot, self.now + TWO_TICKS);
+        self.start(Deadline::Reminder, slot);
     }
 
-    pub fn take_due(&mut self) -> Option<Slot> {
-        self.reminders.take_due(self.now)
+    /// A deadline that is running stays as it is.
+    pub fn start(&mut self, deadline: Deadline, slot: Slot) {
+        self.deadlines[deadline as usize].add(slot, self.now + deadline.ticks());
     }
 
-    pub fn begin_absence(&mut self, slot: Slot) {
-        self.absences.add(slot, self.now + POLLING_TICKS);
+    pub fn cancel(&mut self, deadline: Deadline, slot: Slot) {
+        self.deadlines[deadline as usize].order.remove(slot);
     }
 
-    pub fn end_absence(&mut self, slot: Slot) {
-        self.absences.order.remove(slot);
-    }
-
-    pub fn take_long_absent(&mut self) -> Option<Slot> {
-        self.absences.take_due(self.now)
+    #[inline]
+    pub fn take_due(&mut self, deadline: Deadline) -> Option<Slot> {
+        self.deadlines[deadline as usize].take_due(self.now)
     }
 
     /// A queue is removed.
     pub fn forget(&mut self, slot: Slot) {
-        self.reminders.order.remove(slot);
-        self.end_absence(slot);
+        Deadline::ALL.into_iter().for_each(|deadline| self.cancel(deadline, slot));
     }
 }
 

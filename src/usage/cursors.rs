@@ -22,6 +22,7 @@ use super::charge::Charge;
 use super::counter::percent::NEVER;
 use super::tracker::Usage;
 use super::waiting::Goal;
+use super::waiting::keys::QUEUED;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::{self, AtomicI64, AtomicU32, OnceLock, Ordering::*};
@@ -35,6 +36,8 @@ pub(crate) const FIFO_HALF_DIVISOR: u64 = 2;
 #[derive(Default)]
 pub(crate) struct Cursors {
     pub number: AtomicU32,
+    /// How many of them do not rest.
+    pub awake: AtomicU32,
     limit_changes: AtomicU32,
     pool: OnceLock<Shared<Pool>>,
 }
@@ -263,6 +266,13 @@ impl Usage {
     /// Differs after each change of a limit, here or above.
     pub(crate) fn limit_changes(&self) -> u64 {
         self.levels().map(|level| u64::from(level.cursors.limit_changes.load(Acquire))).sum()
+    }
+
+    /// Whether any cursor waits for the pool of this tracker or of a parent, or for a turn there. This takes the pools' locks.
+    pub(crate) fn is_any_pool_awaited(&self) -> bool {
+        self.levels()
+            .flat_map(|level| level.cursors.pool_trackers())
+            .any(|pool| pool.lock().waiters.has(QUEUED))
     }
 
     /// What the cursors of children have borrowed.

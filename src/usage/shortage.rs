@@ -8,13 +8,15 @@
 //! # Invariants
 //! 1. No lock is held while a watcher runs or is dropped.
 //! 2. A watcher keeps its place until it is removed. So a thread that visits them one by one misses none that was there before.
+//! 3. Each time that a request begins to wait at a level, the watchers of that level are called, and no others.
 
+use super::counter::percent::first_of;
 use super::tracker::Usage;
-use super::waiting::Goal;
-use super::waiting::keys::{ADMIT, DROWSY, Keys, NO_PLACE};
+use super::waiting::keys::{ADMIT, DROWSY, Keys, NO_PLACE, NOTICE};
+use super::waiting::{Asker, Goal, Request};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, AtomicI64, AtomicU32, Mutex, OnceLock, Ordering::*};
+use crate::sync::{self, AtomicBool, AtomicI64, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
 use allocator_api2::boxed::Box;
 
 /// The smallest and the largest size of some refused reservations.
@@ -63,7 +65,7 @@ impl Refusals {
 /// Why a watcher is called.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Cause {
-    /// A reservation at this level or below it has made a request. It may wait at another level, or not at all.
+    /// A reservation or a notice has begun to wait at this level.
     Request,
     /// This level has refused one.
     Refusal,
@@ -76,6 +78,8 @@ type Look = Box<dyn Fn(&Usage, Cause) + Send + Sync, Heap>;
 struct Watcher {
     look: Look,
     refusals: Refusals,
+    /// See `Watch::take_success_of_others`.
+    success_of_others: AtomicU64,
 }
 
 /// Most trackers never have any, and their requests take no lock here.
@@ -105,6 +109,13 @@ pub(crate) struct Shortage {
     pub missing_bytes: u64,
 }
 
+/// A `notify_below` of the host that waits at a tracker.
+#[derive(Clone, Copy)]
+pub(crate) struct Notice {
+    pub percent: u32,
+    pub missing_bytes: u64,
+}
+
 /// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it uses.
 pub(crate) struct Watch {
     usage: Shared<Usage>,
@@ -119,7 +130,10 @@ impl Watch {
         let heap = Heap::default();
         let look = Box::try_new_in(look, heap.clone()).map_err(|_| Error::NoMemory)?;
         let look: Look = allocator_api2::unsize_box!(look);
-        let watcher = Shared::new(Watcher { look, refusals: Refusals::new() }, &heap)?;
+        let watcher = Shared::new(
+            Watcher { look, refusals: Refusals::new(), success_of_others: AtomicU64::new(0) },
+            &heap,
+        )?;
 
         let watchers = usage.groups.watchers.get_or_init(|| Watchers {
             places: Mutex::default(),
@@ -173,6 +187,20 @@ impl Watch {
         self.watcher.refusals.sizes().next().is_some() || self.usage.lock().waiters.waiting > 0
     }
 
+    /// Tells the other watchers that an eviction has made a reservation of `bytes` fit. Each of them may have done a part of the work.
+    pub fn share_success(&self, bytes: u64) {
+        self.usage.for_each_watcher(|watcher| {
+            if !std::ptr::eq(watcher, &*self.watcher) {
+                watcher.success_of_others.fetch_max(bytes, Relaxed);
+            }
+        });
+    }
+
+    /// The largest size that others have passed to `share_success` since the last call.
+    pub fn take_success_of_others(&self) -> Option<u64> {
+        Some(self.watcher.success_of_others.swap(0, Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
     /// A producer that has given up must not cause evictions for ever. One that tries again calls the watchers again.
     pub fn forget_refusals(&self) {
         self.watcher.refusals.clear();
@@ -200,18 +228,24 @@ impl Usage {
         }
     }
 
-    /// A request has been made here, and may have to wait.
-    pub(super) fn note_request(&self, goal: Goal) {
-        if least_free_bytes(goal).is_some() {
-            self.levels()
-                .for_each(|level| level.for_each_watcher(|watcher| (watcher.look)(level, Cause::Request)));
-        }
+    /// Whether this level has watchers that would evict for a request.
+    pub(super) fn concerns_watchers(&self, request: &Request) -> bool {
+        self.groups.watchers.get().is_some()
+            && match request.goal {
+                Goal::Below(percent) => request.asker == Asker::Host && self.bytes_above(percent as u32) > 0,
+                goal => least_free_bytes(goal).is_some(),
+            }
     }
 
-    /// It has been granted. Its first attempt was refused, and groups must not evict for that a second time.
-    pub(super) fn note_grant(&self, goal: Goal) {
+    /// Such a request has begun to wait at this level.
+    pub(super) fn announce_request(&self) {
+        self.for_each_watcher(|watcher| (watcher.look)(self, Cause::Request));
+    }
+
+    /// A request no longer waits at this level. Its first attempt was refused, and groups must not evict for that a second time.
+    pub(super) fn forget_refusal_of(&self, goal: Goal) {
         if let Some(bytes) = least_free_bytes(goal) {
-            self.levels().for_each(|level| level.forget_refusals_of(bytes));
+            self.forget_refusals_of(bytes);
         }
     }
 
@@ -272,6 +306,18 @@ impl Usage {
     fn shortage_of(&self, ticket: Option<u64>, bytes: i64) -> Option<Shortage> {
         let missing = self.counter.usage().max(0) + bytes - self.counter.limit();
         (missing > 0).then_some(Shortage { ticket, bytes: bytes as u64, missing_bytes: missing as u64 })
+    }
+
+    /// The highest mark that the usage has to fall below, while a notice waits here. This takes the tracker's lock.
+    pub(crate) fn notice(&self) -> Option<Notice> {
+        let keys = self.lock().waiters.requests.merged();
+        let percent = keys.below as u32;
+        keys.has(NOTICE).then(|| Notice { percent, missing_bytes: self.bytes_above(percent) })
+    }
+
+    /// How many bytes have to be freed until the usage is below a percentage.
+    fn bytes_above(&self, percent: u32) -> u64 {
+        (self.counter.usage() + 1 - first_of(percent, self.counter.limit())).max(0) as u64
     }
 
     pub(crate) fn readers(&self) -> u64 {

@@ -27,6 +27,8 @@ pub struct Journal {
     pub last: u64,
     /// The number of messages of each read.
     pub pages: Vec<usize>,
+    /// The store returns no more messages than these in one read.
+    pub max_page: Option<usize>,
     pub is_broken: bool,
     pub is_asynchronous: bool,
     pub started: Option<Vec<Message>>,
@@ -43,7 +45,10 @@ impl Store for Journal {
         if self.is_broken {
             return Err(5);
         }
-        let count = page.len().min((fetch.max_bytes / self.message_bytes) as usize).max(1);
+        let count = page
+            .len()
+            .min((fetch.max_bytes / self.message_bytes) as usize)
+            .clamp(1, self.max_page.unwrap_or(usize::MAX));
         for (message, sequence) in page[..count].iter_mut().zip(fetch.first..) {
             *message = self.message(sequence);
         }
@@ -141,6 +146,24 @@ impl Host {
         sequences.iter().for_each(|sequence| _ = self.group.ack(queue, *sequence).unwrap());
     }
 
+    /// Takes and acknowledges up to `max` messages with one pull.
+    pub fn consume(&mut self, queue: QueueId, max: usize) {
+        let sequences = self.pull(queue, max);
+        self.ack(queue, &sequences);
+    }
+
+    pub fn poll(&mut self, queue: QueueId, max: usize) {
+        self.consume(queue, max);
+        self.group.consumers_left(queue).unwrap();
+    }
+
+    /// Returns whether the message is kept.
+    pub fn push_uncommitted(&mut self, queue: QueueId, sequence: u64) -> bool {
+        self.journal(queue).last = sequence;
+        let message = self.journal(queue).message(sequence);
+        self.group.push(queue, message, true).unwrap()
+    }
+
     pub fn finish_read(&mut self, queue: QueueId) {
         if let Some(page) = self.journal(queue).started.take() {
             self.group.fetched(queue, Ok(&page)).unwrap();
@@ -170,7 +193,7 @@ impl Host {
     }
 }
 
-/// A reservation that has to wait.
+/// A reservation or a notice that has to wait.
 pub struct Producer(Arc<Mutex<Option<Result<()>>>>);
 
 impl Producer {
@@ -179,6 +202,14 @@ impl Producer {
         let answer = result.clone();
         let ticket = usage.reserve_async(bytes, move |result| *answer.lock().unwrap() = Some(result));
         assert!(ticket.unwrap().is_some(), "the reservation has to wait");
+        Producer(result)
+    }
+
+    pub fn pauses_until_below(usage: &Shared<Usage>, percent: i32) -> Producer {
+        let result = Arc::new(Mutex::new(None));
+        let answer = result.clone();
+        let ticket = usage.notify_below(percent, move |result| *answer.lock().unwrap() = Some(result));
+        assert!(ticket.unwrap().is_some(), "the notice has to wait");
         Producer(result)
     }
 

@@ -4,13 +4,16 @@
 
 mod absent_consumers;
 mod broker;
+mod caching;
 #[path = "../common/mod.rs"]
 mod common;
 mod evictions;
 mod manual;
+mod notices;
 mod pages;
 mod producers;
 mod queues;
 mod random;
 mod readiness;
+mod resting;
 mod threads;

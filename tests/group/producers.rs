@@ -358,3 +358,67 @@ fn a_cache_yields_to_the_read_of_a_large_message() {
     assert_eq!(host.ready(), [large]);
     assert_eq!(host.pull(large, 1), [1]);
 }
+
+#[test]
+fn stalled_pages_yield_a_whole_step_however_small_each_is() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    for _ in 0..20 {
+        let stalled = host.add_cached(4);
+        host.pull(stalled, 1);
+    }
+    broker.increase(920 * KIB).unwrap();
+    Producer::waits(&broker, KIB);
+    host.tick(2);
+    assert_eq!(host.group.stats().evicted_bytes, LIMIT / 100);
+}
+
+#[test]
+fn groups_that_make_a_reservation_fit_together_do_not_back_off() {
+    let broker = filled(10 * LIMIT, 50);
+    let mut hosts = [(); 2].map(|()| {
+        let mut host = Host::new(&broker);
+        let queue = host.add_backlog(KIB);
+        (host, queue)
+    });
+    for round in 0..20 {
+        hosts.iter_mut().for_each(|(host, queue)| host.consume(*queue, 1));
+        let producer = Producer::waits(&broker, 5 * LIMIT);
+        hosts.iter_mut().for_each(|(host, _)| _ = host.tick(2));
+        assert_eq!(producer.result(), Some(Ok(())), "round {round}");
+        broker.decrease(5 * LIMIT).unwrap();
+        hosts.iter_mut().for_each(|(host, _)| _ = host.tick(1));
+    }
+}
+
+#[test]
+fn a_request_signals_the_groups_of_the_level_where_it_waits_and_no_others() {
+    let broker = tracker(LIMIT, None);
+    let tenant = tracker(450 * KIB, Some(&broker));
+    let mut host = Host::new(&broker);
+    host.add_cached(690);
+    host.ready();
+    tenant.increase(200 * KIB).unwrap();
+    let producer = Producer::waits(&tenant, 400 * KIB);
+    assert_eq!(host.signals(), 0);
+    tenant.decrease(200 * KIB).unwrap();
+    assert_eq!(host.signals(), 1);
+    host.ready();
+    assert_eq!(producer.result(), Some(Ok(())));
+}
+
+#[test]
+fn a_cache_yields_at_a_limit_that_its_queue_gets_during_the_wait() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let queue = host.add_cached(100);
+    let usage = host.group.usage(queue).unwrap().clone();
+    host.consume(queue, 1);
+    broker.increase(LIMIT).unwrap();
+    let producer = Producer::waits(&usage, KIB);
+    host.ready();
+    usage.set_limit(50 * KIB).unwrap();
+    broker.decrease(LIMIT).unwrap();
+    host.ready();
+    assert_eq!(producer.result(), Some(Ok(())));
+}

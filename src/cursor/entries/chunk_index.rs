@@ -8,10 +8,15 @@ use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
 
 pub(super) const STATES: usize = 3;
+/// The index treats this as one more state: ready, and not pinned.
+pub(super) const UNPINNED: usize = STATES;
+
+/// One word for each state.
+type Words = [u64; STATES + 1];
 
 pub(super) struct ChunkIndex {
-    chunks: Vec<[u64; STATES], Heap>,
-    words: Vec<[u64; STATES], Heap>,
+    chunks: Vec<Words, Heap>,
+    words: Vec<Words, Heap>,
 }
 
 impl ChunkIndex {
@@ -24,14 +29,14 @@ impl ChunkIndex {
         for (bits, per_word) in [(&mut self.words, 64 * 64), (&mut self.chunks, 64)] {
             let len = chunks.div_ceil(per_word).max(bits.len());
             reserve(bits, len - bits.len())?;
-            bits.resize(len, [0; STATES]);
+            bits.resize(len, Words::default());
         }
         Ok(())
     }
 
     #[inline]
     pub fn set(&mut self, chunk: usize, state: usize, has_item: bool) {
-        let set = |bits: &mut [[u64; STATES]], at: usize, bit: bool| {
+        let set = |bits: &mut [Words], at: usize, bit: bool| {
             let word = &mut bits[at / 64][state];
             *word = *word & !(1 << (at % 64)) | u64::from(bit) << (at % 64);
             *word != 0
@@ -42,7 +47,7 @@ impl ChunkIndex {
 
     /// The first chunk from `start` on that has an item in the state.
     pub fn first_from(&self, start: usize, state: usize) -> Option<usize> {
-        let first = |bits: &[[u64; STATES]], word: usize, start: usize| {
+        let first = |bits: &[Words], word: usize, start: usize| {
             let found = bits.get(word)?[state] & !below(start.saturating_sub(word * 64));
             (found != 0).then(|| word * 64 + found.trailing_zeros() as usize)
         };
@@ -54,7 +59,7 @@ impl ChunkIndex {
 
     /// The last such chunk before `end`.
     pub fn last_before(&self, end: usize, state: usize) -> Option<usize> {
-        let last = |bits: &[[u64; STATES]], word: usize, end: usize| {
+        let last = |bits: &[Words], word: usize, end: usize| {
             let found = bits.get(word)?[state] & below(end.saturating_sub(word * 64));
             Some(word * 64 + found.checked_ilog2()? as usize)
         };

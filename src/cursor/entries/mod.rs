@@ -5,9 +5,10 @@
 //!
 //! # Invariants
 //! 1. A chunk spans no *gap*: no range of sequences that `insert_page` may still fill. So a page goes between two chunks.
-//! 2. `index`, `next` and `len` agree with the bits of the chunks.
+//! 2. `index`, `next` and `len` agree with the bits of the chunks. `pins.rs` has the exception.
 
 mod chunk_index;
+mod pins;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
@@ -15,7 +16,7 @@ use super::store::{END, Message};
 use crate::error::Result;
 use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
-use chunk_index::{ChunkIndex, STATES, below};
+use chunk_index::{ChunkIndex, STATES, UNPINNED, below};
 use std::ops::Range;
 
 /// The most items of a chunk: one for each bit of a `u64`.
@@ -53,6 +54,8 @@ struct Chunk {
     items: Vec<Message, Heap>,
     /// For each state, a bit for each item. An item in none was removed.
     bits: [u64; STATES],
+    /// A bit for each item that evictions skip: see `pins.rs`.
+    pinned: u64,
 }
 
 impl Entries {
@@ -153,6 +156,7 @@ impl Entries {
         let chunk = Chunk::new(if self.chunks.is_empty() { 1 } else { CHUNK }, self.chunks.allocator())?;
         reserve(&mut self.chunks, 1)?;
         self.index.reserve(self.chunks.len() + 1)?;
+        self.index.set(self.chunks.len(), UNPINNED, true);
         self.chunks.push(chunk);
         self.find_next();
         Ok(())
@@ -208,6 +212,9 @@ impl Entries {
     #[inline(always)]
     pub fn set_state(&mut self, sequence: u64, from: State, to: State) -> Option<&mut Message> {
         let (at, place) = self.find(sequence, from)?;
+        if to == Ready && self.chunks[at].unpinned() == 0 {
+            self.index.set(at, UNPINNED, true);
+        }
         self.enter(at, place, to);
         self.leave(at, place, from);
         Some(&mut self.chunks[at].items[place])
@@ -263,6 +270,7 @@ impl Entries {
             self.empty = self.empty.saturating_sub(chunk.items.is_empty().into());
             self.len[Evicted as usize] -= (chunk.bits[Evicted as usize] & !below(stay)).count_ones() as usize;
             chunk.bits[Evicted as usize] &= below(stay);
+            chunk.pinned &= below(stay);
             chunk.items.truncate(stay);
             if chunk.len() > 0 {
                 return self.reindex(self.chunks.len() - 1..old_len);
@@ -301,6 +309,7 @@ impl Entries {
         for at in chunks {
             let bits = self.chunks.get(at).map_or([0; STATES], |chunk| chunk.bits);
             (0..STATES).for_each(|state| self.index.set(at, state, bits[state] != 0));
+            self.index.set(at, UNPINNED, at < self.chunks.len());
         }
         self.find_next();
     }
@@ -309,6 +318,7 @@ impl Entries {
     fn free(&mut self, at: usize) {
         if at + 1 == self.chunks.len() {
             self.chunks[at].first = END;
+            self.chunks[at].pinned = 0;
             self.chunks[at].items.clear();
             return;
         }
@@ -355,7 +365,7 @@ impl Chunk {
     fn new(capacity: usize, heap: &Heap) -> Result<Chunk> {
         let mut items = Vec::new_in(heap.clone());
         reserve(&mut items, capacity)?;
-        Ok(Chunk { first: END, items, bits: [0; STATES] })
+        Ok(Chunk { first: END, items, bits: [0; STATES], pinned: 0 })
     }
 
     /// Whether `push` may add an item. There must be no gap between two items of a chunk.

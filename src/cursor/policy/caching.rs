@@ -9,7 +9,7 @@
 use super::reading::Fill;
 use super::thresholds::{
     CACHE_ANY_PERCENT, FREE_START_PERCENT, KEEPING_UP_DIVISOR, MESSAGES_PER_UNCOMMITTED_WRITE,
-    MOST_BACKLOG_RANGES, POOL_DIVISOR,
+    MOST_BACKLOG_RANGES, POOL_DIVISOR, TAIL_MESSAGES_PER_WRITE,
 };
 use super::{Demand, Options, Parent, bytes_below};
 
@@ -88,6 +88,12 @@ pub fn allows_another_range(ranges: usize) -> bool {
 /// such a write or read never has an empty backlog, and would never cache again.
 pub fn has_caught_up(options: &Options, max_backlog_messages: u64, is_only_delayed: bool) -> bool {
     max_backlog_messages < options.page_messages as u64 && is_only_delayed
+}
+
+/// Whether the `later_messages` that a read could not have are only the tail of a busy queue. Behind a long transaction they can be a
+/// real backlog, and messages that are cached behind that would take the memory of its pages.
+pub fn is_only_tail(options: &Options, later_messages: u64, uncommitted: u64) -> bool {
+    later_messages < options.page_messages as u64 + TAIL_MESSAGES_PER_WRITE * uncommitted
 }
 
 /// A new message is cached while the parent is below this percentage; 0: never.

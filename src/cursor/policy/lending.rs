@@ -13,7 +13,10 @@ use crate::usage::{Goal, Reservations};
 /// The reserve pool of one parent.
 #[derive(Clone, Copy, Debug)]
 pub struct PoolUsage {
+    /// It counts resting queues too: any of them may need to borrow out of turn a moment later.
     pub parent: Parent,
+    /// The fair share of the queue that asks, with its part of what resting queues lend.
+    pub fair_share: u64,
     /// What all queues have borrowed or reserved.
     pub lent: u64,
     /// The part of that in the FIFO half.
@@ -141,7 +144,7 @@ pub fn takes_late_turn(queue: &Demand, reserved: Reservations, has_hard_limit: b
 pub fn borrowed_page_bytes(pool: PoolUsage, queue: &Demand) -> u64 {
     let parent = pool.parent;
     let left_in_fifo_half = (parent.budget() / FIFO_HALF_DIVISOR).saturating_sub(pool.lent_in_turns);
-    let on_turn = queue.wanted_bytes.unwrap_or(0).max(parent.share()).min(left_in_fifo_half);
+    let on_turn = queue.wanted_bytes.unwrap_or(0).max(pool.fair_share).min(left_in_fifo_half);
 
     let unused = parent.budget().saturating_sub(pool.lent);
     let mut out_of_turn = 0;
@@ -196,7 +199,7 @@ pub fn last_to_stay_when_idle(last_offered: u64, first_ready: Option<u64>, last_
 pub fn idle_bytes(pool: PoolUsage, own_out_of_turn: u64) -> u64 {
     let others_out_of_turn = pool.lent.saturating_sub(pool.lent_in_turns + own_out_of_turn);
     let left_for_idle_queues = bytes_below(others_out_of_turn, pool.parent.budget(), IDLE_POOL_PERCENT);
-    left_for_idle_queues.min(pool.parent.share() / IDLE_SHARE_DIVISOR)
+    left_for_idle_queues.min(pool.fair_share / IDLE_SHARE_DIVISOR)
 }
 
 /// Whether a new message is worth borrowing for, since consumers would soon read it back.

@@ -51,6 +51,10 @@ pub const MOST_BACKLOG_RANGES: usize = 64;
 /// uncommitted write. Then consumers wait for commits, and not the other way round.
 pub const MESSAGES_PER_UNCOMMITTED_WRITE: u64 = 2;
 
+/// Writes end in any order, so a queue that has caught up may have so many unread messages for each uncommitted write. With more,
+/// its pages are long enough although each ends at such a write.
+pub const TAIL_MESSAGES_PER_WRITE: u64 = 16;
+
 // The size of a page
 
 /// A page gets bytes for so many times its expected size, so that messages that grow do not make it short.

@@ -127,7 +127,6 @@ impl Shared<Usage> {
             _ => request.access().attempt(None).1,
         };
         self.serve(service);
-        self.note_request(request.goal);
         Ok(request)
     }
 
@@ -272,6 +271,8 @@ impl Usage {
         // Under the lock. Otherwise the asker's alarm could pass between this check and the queueing by a worker, and the
         // asker would stay drowsy for ever.
         let is_drowsy = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
+        locked.waiters.has_newcomer |=
+            self.concerns_watchers(request) && !locked.waiters.is_queued(request.ticket);
         locked.waiters.queue(request, self.counter.limit(), is_drowsy, sender);
         self.has_admits.store(locked.waiters.has(ADMIT), Relaxed);
         self.counter.request_service()
@@ -317,6 +318,7 @@ impl Access<'_> {
         {
             level.lock().waiters.dequeue(self.ticket);
             self.moved_from.store(level.address(), Relaxed);
+            level.forget_refusal_of(self.goal);
         }
         if let Charge::RefusedBy(level) = charge {
             // Also where it is queued already. Its keys may be outdated, and the worker would try it without end.
@@ -325,7 +327,10 @@ impl Access<'_> {
         // The bytes are charged, but this thread may have lost a race: another one has cancelled the request, or has doomed it
         // and is about to end it. Nobody would own the bytes then, so they go back.
         if !self.is_doomed(Doom::NewLimit) {
-            self.payer().note_grant(self.goal);
+            if queued_at.is_none() {
+                // It has never waited, so any level may have refused the attempt before the request.
+                self.payer().levels().for_each(|level| level.forget_refusal_of(self.goal));
+            }
             let (ending, more) = self.end(Outcome::Granted);
             service |= more;
             if ending != Ending::NotEnded {

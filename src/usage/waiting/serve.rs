@@ -1,4 +1,4 @@
-//! What follows a change of a tracker: it calls the listener, and tries the requests that can go on.
+//! What follows a change of a tracker: it calls the watchers and the listener, and tries the requests that can go on.
 //!
 //! # Invariants
 //! 1. Bookkeeping comes first, and callbacks last. Whoever makes work for a level leaves its counter out of bounds and gets
@@ -55,6 +55,12 @@ impl Shared<Usage> {
         }
         let mut locked = self.lock();
         loop {
+            // Before this thread settles. The thread that has queued the request finds no need for service after that, and leaves.
+            while std::mem::take(&mut locked.waiters.has_newcomer) {
+                drop(locked);
+                self.announce_request();
+                locked = self.lock();
+            }
             let Settled { usage, next } = self.settle(&mut locked, None);
             if locked.worker.is_some() {
                 return for_parents;

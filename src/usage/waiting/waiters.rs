@@ -10,7 +10,7 @@
 
 use super::fairness::{Fairness, Sender};
 use super::goal::Goal;
-use super::keys::{ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, QUEUED, SLEEPER};
+use super::keys::{ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, NOTICE, QUEUED, SLEEPER};
 use super::request::{Asker, Request};
 use super::timer::Subscription;
 use super::treap::{Node, Treap};
@@ -37,6 +37,8 @@ pub(in crate::usage) struct Waiters {
     pub fairness: Fairness,
     /// The ticket of a thread that has been woken and does not run yet. It wakes the next one, if it leaves room.
     pub waking: Option<u64>,
+    /// A request has begun to wait here, and the tracker's watchers have not been told yet.
+    pub has_newcomer: bool,
     /// The host calls `tick`.
     pub has_ticks: bool,
     /// A request fits and has to wait for the clock.
@@ -72,7 +74,10 @@ impl Waiters {
             self.timer.include(request.ticket);
         }
         match request.goal {
-            Goal::Below(percent) => new.below = percent,
+            Goal::Below(percent) => {
+                new.below = percent;
+                new.kinds |= if request.asker == Asker::Host { NOTICE } else { 0 };
+            }
             Goal::Page { .. } => new.need = request.goal.need(limit),
             Goal::Admit(_) => new.kinds |= ADMIT,
             // It waits for a new limit, in nobody's way.

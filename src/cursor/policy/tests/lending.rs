@@ -7,7 +7,7 @@ use crate::usage::{Goal, Reservations};
 const SMALL: Shortfall = Shortfall { missing: 10, worthwhile: 50 };
 
 fn pool(lent: u64, lent_in_turns: u64) -> PoolUsage {
-    PoolUsage { parent: PARENT, lent, lent_in_turns }
+    PoolUsage { parent: PARENT, fair_share: PARENT.share(), lent, lent_in_turns }
 }
 
 /// `FREE_END_PERCENT`
@@ -73,7 +73,7 @@ fn pages_out_of_turn_shrink_as_the_pool_runs_out() {
 /// `FEWEST_READERS`
 #[test]
 fn no_page_out_of_turn_takes_all_that_is_left() {
-    let alone = PoolUsage { parent: Parent::new(100_000, 1), ..pool(8_000, 5_000) };
+    let alone = PoolUsage { parent: Parent::new(100_000, 1), fair_share: 10_000, ..pool(8_000, 5_000) };
     assert_eq!(borrowed_page_bytes(alone, &with_in_flight(0)), 1_000);
 }
 
@@ -117,7 +117,8 @@ fn pages_of_a_broker_with_100_queues() {
     const MESSAGE: u64 = 4 << 10;
     const MIB: u64 = 1 << 20;
     let messages = |lent, in_flight: u64, wanted: u64| {
-        let pool = PoolUsage { parent: Parent::new(100 * MIB, 100), lent, lent_in_turns: lent };
+        let parent = Parent::new(100 * MIB, 100);
+        let pool = PoolUsage { parent, fair_share: parent.share(), lent, lent_in_turns: lent };
         let queue = Demand {
             held_bytes: in_flight * MESSAGE,
             wanted_bytes: Some(wanted * MESSAGE),

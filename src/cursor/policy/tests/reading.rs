@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Heap;
+use crate::cursor::backlog::Position;
 use crate::cursor::policy::reading::*;
 use crate::cursor::reader::{Read, Reader};
 use crate::cursor::{Fetch, Message};
@@ -83,7 +84,8 @@ fn a_few_failed_reads_find_an_unreadable_message_and_a_few_good_ones_restore_the
 fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
     let is_stale_after = |removed: u64| {
         let mut reader = Reader::new();
-        reader.keep(Read::new(Fetch { first: 1, last: 1 << 40, max_bytes: 1 }, 1, &Heap::default()));
+        let end = Position { previous: 1 << 40, not_cached: 0 };
+        reader.keep(Read::new(Fetch { first: 1, last: 1 << 40, max_bytes: 1 }, 1, end, &Heap::default()));
         (1..=removed).for_each(|sequence| reader.note_deleted(sequence));
         reader.take_read().unwrap().is_stale()
     };

@@ -1,0 +1,92 @@
+//! Lets evictions skip uncommitted messages. The first search that meets one *pins* it, and its commit unpins it. So each is looked
+//! at once, however many there are and in whichever order they are committed. A queue that never evicts pins nothing.
+//!
+//! # Invariant
+//! The index has `UNPINNED` for the last chunk, and for each chunk with a ready item that is not pinned. It may have it for others,
+//! until a search has passed them. So neither a push nor a pull has to change it.
+
+use super::State::Ready;
+use super::chunk_index::UNPINNED;
+use super::{Chunk, END, Entries, Message};
+
+impl Entries {
+    /// The last ready item before `end` that is not pinned. On the way, this pins each item for whose sequence `must_pin` is true.
+    pub fn last_unpinned_before(
+        &mut self,
+        end: u64,
+        mut must_pin: impl FnMut(u64) -> bool,
+    ) -> Option<Message> {
+        if self.len(Ready) == 0 {
+            return None;
+        }
+        let last_chunk = self.chunks.len() - 1;
+        let (mut at, mut before_end) = if end == END { (last_chunk, !0) } else { self.split(end) };
+        loop {
+            let chunk = &mut self.chunks[at];
+            while let Some(place) = (chunk.unpinned() & before_end).checked_ilog2() {
+                let item = chunk.items[place as usize];
+                if !must_pin(item.sequence) {
+                    return Some(item);
+                }
+                chunk.pinned |= 1 << place;
+            }
+            if at < last_chunk && chunk.unpinned() == 0 {
+                self.index.set(at, UNPINNED, false);
+            }
+            at = self.index.last_before(at, UNPINNED)?;
+            before_end = !0;
+        }
+    }
+
+    /// Does nothing unless the item is ready and pinned.
+    #[inline(never)]
+    pub fn unpin(&mut self, sequence: u64) {
+        if let Some((at, place)) = self.find(sequence, Ready) {
+            self.chunks[at].pinned &= !(1 << place);
+            self.index.set(at, UNPINNED, true);
+        }
+    }
+}
+
+impl Chunk {
+    /// A bit for each ready item that is not pinned.
+    #[inline]
+    pub(super) fn unpinned(&self) -> u64 {
+        self.bits[Ready as usize] & !self.pinned
+    }
+}
+
+#[cfg(all(test, not(loom)))]
+mod tests {
+    use super::super::State::Evicted;
+    use super::*;
+    use crate::memory::Heap;
+    use crate::random::Random;
+
+    #[test]
+    fn an_uncommitted_message_is_looked_at_once_in_any_order_of_commits() {
+        const MESSAGES: u64 = 10_000;
+        let mut entries = Entries::new(&Heap::default());
+        let mut uncommitted = Vec::from_iter(1..=MESSAGES);
+        for &sequence in &uncommitted {
+            entries.reserve(0).expect("memory");
+            entries.push(Message { sequence, ..Message::default() });
+        }
+        let (mut random, mut skipped) = (Random::new(1), 0);
+        while !uncommitted.is_empty() {
+            let committed = uncommitted.swap_remove(random.below(uncommitted.len() as u64) as usize);
+            entries.unpin(committed);
+            let found = entries.last_unpinned_before(END, |sequence| {
+                skipped += u64::from(sequence != committed);
+                sequence != committed
+            });
+            assert_eq!(found.map(|message| message.sequence), Some(committed));
+            entries.set_state(committed, Ready, Evicted);
+        }
+        assert!((1..MESSAGES).contains(&skipped), "{skipped} were skipped");
+
+        // The searches have passed this chunk, and a read brings one of its messages back.
+        entries.set_state(MESSAGES / 2, Evicted, Ready);
+        assert_eq!(entries.last_unpinned_before(END, |_| false).map(|it| it.sequence), Some(MESSAGES / 2));
+    }
+}

@@ -1,0 +1,126 @@
+//! Resting queues lend their fair shares.
+
+use crate::broker::{Host, Journal, KIB, MIB, filled, tracker};
+use queuecore::cursor::{Cursor, Options};
+use queuecore::group::QueueId;
+use queuecore::usage::Usage;
+use queuecore::{Heap, Shared};
+
+/// Its pool has 120 KiB.
+fn small_full_broker() -> Shared<Usage> {
+    filled(1200 * KIB, 100)
+}
+
+/// Finds out with one more queue, which may borrow half of a fair share for new messages.
+fn awake_queues(host: &mut Host) -> u64 {
+    let probe = host.add(KIB);
+    host.pull(probe, 1);
+    let half_share = host.push(probe, 100);
+    host.group.remove_queue(probe).unwrap();
+    60 / half_share - 1
+}
+
+#[test]
+fn a_queue_rests_100_ticks_after_its_last_pull_and_lends_to_other_groups() {
+    let broker = small_full_broker();
+    let (mut host, mut other) = (Host::new(&broker), Host::new(&broker));
+    let queue = host.add(KIB);
+    for _ in 0..2 {
+        host.tick(50);
+        host.pull(queue, 1);
+        host.tick(99);
+        assert_eq!(awake_queues(&mut other), 1);
+        host.tick(1);
+        assert_eq!(awake_queues(&mut other), 0);
+    }
+    drop(host);
+    other.add(KIB);
+    assert_eq!(awake_queues(&mut other), 1);
+}
+
+#[test]
+fn a_message_in_flight_keeps_a_queue_awake_until_its_acknowledgement() {
+    let broker = tracker(1200 * KIB, None);
+    let mut host = Host::new(&broker);
+    let queue = host.add_cached(1);
+    host.pull(queue, 1);
+    broker.increase(1200 * KIB).unwrap();
+    host.tick(150);
+    assert_eq!(awake_queues(&mut host), 1);
+    host.ack(queue, &[1]);
+    assert_eq!(awake_queues(&mut host), 0);
+}
+
+#[test]
+fn a_rest_ends_with_a_borrowed_message_or_a_backlog_for_consumers() {
+    for (message_bytes, cached) in [(KIB, 1), (200 * KIB, 0)] {
+        let mut host = Host::new(&small_full_broker());
+        let queue = host.add(message_bytes);
+        host.pull(queue, 1);
+        host.tick(100);
+        assert_eq!(host.push(queue, 1), cached);
+        assert_eq!(awake_queues(&mut host), 1);
+        host.group.clear(queue).unwrap();
+        assert_eq!(awake_queues(&mut host), 0);
+    }
+}
+
+#[test]
+fn one_tick_does_not_visit_all_queues_that_begin_to_rest() {
+    let mut host = Host::new(&small_full_broker());
+    (0..1026).for_each(|_| _ = host.add(KIB));
+    host.tick(100);
+    assert_eq!(awake_queues(&mut host), 2);
+    host.tick(1);
+    assert_eq!(awake_queues(&mut host), 0);
+}
+
+/// With two more queues, the share among all is 10 KiB.
+fn host_with_998_resting_queues() -> (Shared<Usage>, Host) {
+    let broker = filled(100_000 * KIB, 100);
+    let mut host = Host::new(&broker);
+    (0..998).for_each(|_| _ = host.add(KIB));
+    host.tick(100);
+    (broker, host)
+}
+
+#[test]
+fn bare_cursors_get_no_part_of_the_lent_shares() {
+    let (broker, mut host) = host_with_998_resting_queues();
+    let grouped = host.add_backlog(KIB);
+    let journal = Journal { message_bytes: KIB, ..Journal::default() };
+    let mut bare =
+        Cursor::new(tracker(0, Some(&broker)), journal, Options::default(), &Heap::default()).unwrap();
+    bare.open(1, 1000).unwrap();
+    for _ in 0..2 {
+        bare.pull(1, |_| {}).unwrap();
+    }
+    host.pull(grouped, 1);
+    assert_eq!(bare.store().pages, [1, 10]);
+    assert_eq!(host.last_page(grouped), 200);
+}
+
+fn add_waiter_for_pool(host: &mut Host) -> QueueId {
+    let queue = host.add_backlog(MIB);
+    host.hold(queue, 100);
+    assert_eq!(host.group.stats().waiting, 1);
+    queue
+}
+
+#[test]
+fn lent_shares_come_back_only_when_a_queue_of_any_group_waits_for_the_pool() {
+    for (window, kept, kept_when_quiet) in [(1, 10, 10), (30, 30, 10), (96, 96, 12)] {
+        let (broker, mut host) = host_with_998_resting_queues();
+        let debtor = host.add_backlog(KIB);
+        host.pull(debtor, window);
+        host.tick(10);
+        assert_eq!(host.cached(debtor), 200 - window as u64);
+
+        let mut other = Host::new(&tracker(0, Some(&broker)));
+        add_waiter_for_pool(&mut other);
+        host.tick(1);
+        assert_eq!(host.cached(debtor), kept);
+        host.tick(89);
+        assert_eq!(host.cached(debtor), kept_when_quiet);
+    }
+}
