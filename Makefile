@@ -25,7 +25,7 @@ demo: build-demo ## Replay the three incidents; writes target/demo/index.html. A
 
 test: test-rust test-cpp test-trace test-java ## Run the quick tests
 
-test-slow: test-docs test-demo test-group test-loom test-portable test-platforms test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
+test-slow: test-docs test-demo test-group test-loads test-loom test-portable test-platforms test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
 
 ##@ Build
 .PHONY: build build-demo header install clean deps
@@ -53,7 +53,7 @@ deps: ## Install the Debian packages for all targets. The targets install what t
 	@scripts/install-deps.sh cpp demo java bench lint valgrind compat install
 
 ##@ Single test suites
-.PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-sanitizers test-docs test-demo test-java test-compat test-install
+.PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-loads test-sanitizers test-docs test-demo test-java test-compat test-install
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
 	@cargo test --locked --quiet --features async
 
@@ -82,6 +82,10 @@ test-trace: build ## The cursor's rules: seeded brokers give the digests of test
 test-group: build ## Seeded brokers with groups against bare cursors. BROKERS sets their number
 	@scripts/install-deps.sh cpp python
 	@scripts/test-group.sh
+
+test-loads: build ## Ordinary loads of groups against an absolute standard, and against 0.2.4. LOADS sets their number
+	@scripts/install-deps.sh cpp python
+	@scripts/test-loads.sh
 
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
 fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)

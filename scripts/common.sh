@@ -2,6 +2,7 @@
 # What the scripts for packages, platforms and old programs share. They read it at the top of the repository.
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+first_with_groups=4c9e2a2 # 0.2.4
 
 passed=0
 set -o errtrace
@@ -24,6 +25,16 @@ use_zig() {
         python3 -m venv "$target/tools"
         "$target/tools/bin/pip" install --quiet cargo-zigbuild ziglang
     fi
+}
+
+# library_of COMMIT: builds the shared library of a commit, and prints its path.
+library_of() {
+    local folder
+    folder=$target/commits/$(git rev-parse --short "$1^{commit}")
+    mkdir -p "$folder"
+    git archive "$1" | tar -x -C "$folder"
+    cargo build --release --locked --quiet --manifest-path "$folder/Cargo.toml" --target-dir "$folder/target" || return
+    echo "$folder/target/release/libqueuecore.so"
 }
 
 soname() { readelf --dynamic "$1" | sed -n 's/.*(SONAME).*\[\(.*\)\]/\1/p'; }

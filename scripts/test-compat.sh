@@ -40,14 +40,23 @@ fi
 
 # Each other check runs in a copy of the release's sources.
 
-# Random brokers do no worse with today's library than with the release's.
-check_brokers() {
-    quietly cargo build --release --locked --target-dir ../library
-    g++ -std=c++17 -O2 -rdynamic -Iinclude "$today/tests/compat/random_brokers.cpp" -L../library/release -lqueuecore -o ../brokers
-    play_brokers ../brokers ../library/release >../brokers-release.txt &
+# compare_brokers RULES [COMPILER FLAG]: random brokers do no worse with today's library than with the release's.
+compare_brokers() {
+    local library
+    library=$(cd "$today" && library_of "$commit")
+    g++ -std=c++17 -O2 -rdynamic -Iinclude "${@:2}" "$today/tests/compat/random_brokers.cpp" "$library" -o ../brokers
+    play_brokers ../brokers "${library%/*}" >../brokers-release.txt &
     play_brokers ../brokers "$target/release" >../brokers-today.txt
     wait $!
-    "$today/tests/compat/compare_brokers.py" "$release" ../brokers-{release,today}.txt
+    "$today/tests/compat/compare_brokers.py" "$1" ../brokers-{release,today}.txt
+}
+
+check_brokers() {
+    compare_brokers "$release"
+    if [[ -e include/queuecore/group.hpp ]]; then
+        echo "With groups:"
+        compare_brokers groups -DWITH_GROUPS
+    fi
 }
 
 # Its C and C++ tests, examples and demo, built with its headers, run with today's library.

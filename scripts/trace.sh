@@ -63,20 +63,11 @@ update() {
     echo "Say in CHANGELOG.md what a host will notice, with the fingerprint of the digests: $(fingerprint)"
 }
 
-# library_of COMMIT: builds it, and prints its path.
-library_of() {
-    local commit
-    commit=$(git rev-parse --short --verify --quiet "$1^{commit}") || refuse "$1 is neither a file nor a commit"
-    mkdir -p "$work/$commit"
-    git archive "$commit" | tar -x -C "$work/$commit"
-    cargo build --release --locked --quiet --manifest-path "$work/$commit/Cargo.toml" --target-dir "$work/$commit/target" || exit
-    echo "$work/$commit/target/release/libqueuecore.so"
-}
-
 # compare FIRST COUNT
 compare() {
     local seed
     [[ $1 =~ ^[0-9]{1,18}$ && $2 =~ ^[1-9][0-9]{0,17}$ ]] || refuse "FIRST must be a number from 0, and COUNT one from 1"
+    [[ -f $old ]] || git rev-parse --verify --quiet "$old^{commit}" >/dev/null || refuse "$old is neither a file nor a commit"
     [[ -f $old ]] || old=$(library_of "$old") || exit
     use_library old "$old"
     # If a library crashes, its output ends early, and so differs.

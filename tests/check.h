@@ -1,4 +1,4 @@
-/* CHECK(condition) ends a test program with the line that failed. For C and C++. */
+/* Checks that end a test program with the line that failed. For C and C++. */
 #ifndef CHECK_H
 #define CHECK_H
 
@@ -7,5 +7,14 @@
 
 #define CHECK(condition) \
     ((condition) ? (void)0 : (fprintf(stderr, "%s:%d: %s\n", __FILE__, __LINE__, #condition), abort()))
+
+static inline void check_equal(long long got, long long want, const char* text, const char* file, int line) {
+    if (got == want) return;
+    fprintf(stderr, "%s:%d: %s is %lld, not %lld\n", file, line, text, got, want);
+    abort();
+}
+
+/* Compares two integers, and prints both if they differ. */
+#define CHECK_EQUAL(got, want) check_equal((long long)(got), (long long)(want), #got, __FILE__, __LINE__)
 
 #endif

@@ -4,8 +4,8 @@
 Where the release ends, today's library must end too, and at most 1 % of the brokers may need over twice the reads. Each
 exemption names a rule of the manual.
 
-With the version "groups", the files are from bare cursors and from groups. Then no exemption counts: at most 0.2 % of the brokers may
-newly hang, and none within the manual's promise.
+With the version "groups", TODAY is from groups, and RELEASE from bare cursors or from a release's groups. Then no exemption counts: at
+most 0.2 % of the brokers may newly hang, and none within the manual's promise.
 """
 import sys
 from collections import Counter
@@ -15,7 +15,7 @@ Run = dict[str, int]
 
 BOTH_END = "both end"
 MORE_READS = "over twice the reads"
-HANGS_WITH_GROUPS = "only bare cursors end, beyond the promise"
+HANGS_WITH_GROUPS = "newly hangs, beyond the promise"
 
 
 def read(path: str) -> dict[int, Run]:
@@ -45,7 +45,7 @@ def verdict(version: str, old: Run, new: Run) -> str:
     if not old["ended"]:
         if not new["ended"]:
             return "neither ends"
-        return "only groups end" if version == "groups" else "only today's library ends"
+        return "newly ends"
     if not new["ended"] and version == "groups":
         return HANGS_WITH_GROUPS
     if not new["ended"]:

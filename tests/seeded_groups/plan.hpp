@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_SEEDED_GROUPS_PLAN_HPP
 #define QUEUECORE_TESTS_SEEDED_GROUPS_PLAN_HPP
 
-#include "../trace/dice.hpp"
+#include "../harness/dice.hpp"
 
 #include <algorithm>
 #include <vector>

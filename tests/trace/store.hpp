@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_TRACE_STORE_HPP
 #define QUEUECORE_TESTS_TRACE_STORE_HPP
 
-#include "dice.hpp"
+#include "../harness/dice.hpp"
 #include "events.hpp"
 #include <queuecore.h>
 

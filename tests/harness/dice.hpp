@@ -1,7 +1,8 @@
 // Random choices that are the same on all systems. The distributions of <random> are not.
-#ifndef QUEUECORE_TESTS_TRACE_DICE_HPP
-#define QUEUECORE_TESTS_TRACE_DICE_HPP
+#ifndef QUEUECORE_TESTS_HARNESS_DICE_HPP
+#define QUEUECORE_TESTS_HARNESS_DICE_HPP
 
+#include <cmath>
 #include <cstdint>
 #include <initializer_list>
 #include <random>
@@ -14,6 +15,11 @@ class Dice {
     std::uint64_t below(std::uint64_t end) { return engine_() % end; }
     bool one_in(std::uint64_t cases) { return below(cases) == 0; }
     std::uint64_t one_of(std::initializer_list<std::uint64_t> values) { return values.begin()[below(values.size())]; }
+    // The time between two independent events, at least 1.
+    std::uint64_t exponential(std::uint64_t mean) {
+        const double fraction = static_cast<double>((engine_() >> 11) + 1) / 0x1p53;
+        return static_cast<std::uint64_t>(-std::log(fraction) * static_cast<double>(mean)) + 1;
+    }
 
   private:
     std::mt19937_64 engine_;

@@ -1,0 +1,36 @@
+// The page that a store's `fetch` returns, with the rules for its size.
+#ifndef QUEUECORE_TESTS_HARNESS_PAGE_HPP
+#define QUEUECORE_TESTS_HARNESS_PAGE_HPP
+
+#include <queuecore.h>
+
+#include <algorithm>
+#include <vector>
+
+class Page {
+  public:
+    Page(std::size_t max_messages, std::uint64_t max_bytes) : max_messages_(max_messages), max_bytes_(max_bytes) {}
+
+    // Returns false if the message does not fit. The first one fits at any size.
+    bool add(const qc_message& message) {
+        bytes_ += message.size_bytes;
+        if (messages.size() == max_messages_ || (!messages.empty() && bytes_ > max_bytes_)) return false;
+        messages.push_back(message);
+        return true;
+    }
+
+    // Returns the number of messages.
+    std::size_t copy_to(qc_message* out) const {
+        std::copy(messages.begin(), messages.end(), out);
+        return messages.size();
+    }
+
+    std::vector<qc_message> messages;
+
+  private:
+    std::size_t max_messages_;
+    std::uint64_t max_bytes_;
+    std::uint64_t bytes_ = 0;
+};
+
+#endif

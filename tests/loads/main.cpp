@@ -1,0 +1,38 @@
+// Plays brokers with groups in simulated time, and prints one line for each seed. scripts/test-loads.sh runs it.
+#include "lent_shares.hpp"
+#include "ordinary.hpp"
+
+#include <string>
+
+namespace {
+
+using Suite = std::function<void(std::uint64_t seed)>;
+using ordinary::Variant;
+
+Suite ordinary_loads(Variant variant) {
+    return [variant](std::uint64_t seed) { ordinary::play(seed, variant); };
+}
+
+} // namespace
+
+int main(int count, char** arguments) {
+    const std::map<std::string, Suite> suites{
+        {"plain", ordinary_loads(Variant::plain)},
+        {"reserved", ordinary_loads(Variant::reserved)},
+        {"mixed_sizes", ordinary_loads(Variant::mixed_sizes)},
+        {"short_pages", ordinary_loads(Variant::short_pages)},
+        {"two_groups", ordinary_loads(Variant::two_groups)},
+        {"all_wake", ordinary_loads(Variant::all_wake)},
+        {"batches", lent_shares::play_batches},
+        {"slow_consumers", lent_shares::play_slow_consumers},
+    };
+    if (count != 4 || suites.count(arguments[1]) == 0) {
+        std::cerr << "usage: play SUITE FIRST_SEED COUNT\nThe suites:";
+        for (const auto& suite : suites) std::cerr << ' ' << suite.first;
+        std::cerr << '\n';
+        return 2;
+    }
+    const std::uint64_t first = std::stoull(arguments[2]);
+    const std::uint64_t end = first + std::stoull(arguments[3]);
+    for (std::uint64_t seed = first; seed < end; ++seed) suites.at(arguments[1])(seed);
+}

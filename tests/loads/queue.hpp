@@ -1,0 +1,225 @@
+// One queue with its store, its producers and its consumer. It checks that no message is skipped, or read before its commit.
+#ifndef QUEUECORE_TESTS_LOADS_QUEUE_HPP
+#define QUEUECORE_TESTS_LOADS_QUEUE_HPP
+
+#include "../check.h"
+#include "../harness/dice.hpp"
+#include "../harness/page.hpp"
+#include "schedule.hpp"
+#include <queuecore.hpp>
+
+constexpr std::uint64_t KiB = 1024;
+constexpr std::uint64_t MiB = 1024 * KiB;
+
+// The store that all queues of a broker share.
+struct Disk {
+    Nanoseconds read_time = 0;  // give or take a quarter; 0: it answers at once
+    Nanoseconds write_time = 0; // 0: a message is stored before its push
+    bool commits_in_groups = false;
+    bool returns_short_pages = false;
+    Nanoseconds flooded_until = 0;
+};
+
+struct World {
+    Schedule schedule;
+    Dice dice{7};
+    Disk disk;
+};
+
+struct Messages {
+    std::uint64_t bytes = KiB;
+    std::uint64_t sequence_step = 1;
+    bool has_mixed_sizes = false; // from 1/64 of `bytes` up to `bytes`
+};
+
+struct Counts {
+    std::uint64_t reads = 0;
+    std::uint64_t loaded = 0;
+    std::uint64_t acknowledged = 0;
+};
+
+class Queue : public queuecore::Store {
+  public:
+    // The store has `stored` messages from before a restart.
+    Queue(World& world, queuecore::Group& group, const Messages& messages, std::uint64_t stored)
+        : world_(world), group_(group), messages_(messages), id_(group.add_queue(*this)) {
+        for (std::uint64_t i = 0; i < stored; ++i) append(false);
+        group_.open(id_, messages_.sequence_step, stored * messages_.sequence_step);
+    }
+
+    void push_committed(std::uint64_t count) {
+        for (std::uint64_t i = 0; i < count; ++i) group_.push(id_, append(false));
+    }
+
+    void expire_oldest(std::uint64_t count) {
+        for (std::uint64_t i = 0; i < count; ++i) {
+            rows_[i].is_deleted = true;
+            group_.remove_message(id_, rows_[i].sequence);
+        }
+    }
+
+    // Starts a producer with random pauses.
+    void produce(std::uint64_t per_second, bool reserves) {
+        world_.schedule.after(world_.dice.exponential(second / per_second), [this, per_second, reserves] {
+            if (reserves) {
+                when_admitted([this] { write_reserved(time_until_commit()); });
+            } else {
+                write(time_until_commit());
+            }
+            produce(per_second, reserves);
+        });
+    }
+
+    // Starts a producer that is faster than the disk, and that only `admit` slows down.
+    void flood() {
+        constexpr std::uint64_t disk_bytes_per_second = 100 * MiB;
+        when_admitted([this] {
+            const Nanoseconds now = world_.schedule.now();
+            Nanoseconds& end = world_.disk.flooded_until;
+            end = std::max(end, now) + messages_.bytes * second / disk_bytes_per_second;
+            write_reserved(end - now);
+            flood();
+        });
+    }
+
+    // Attaches a consumer, which gets the sequence of each message.
+    void attach(std::size_t credit, std::function<void(std::uint64_t)> consumer) {
+        credit_ = credit;
+        consumer_ = std::move(consumer);
+        dispatch();
+    }
+
+    // Attaches a consumer that works on one message at a time, and acknowledges each.
+    void consume(std::size_t prefetch, Nanoseconds work) {
+        constexpr Nanoseconds network_delay = millisecond / 2;
+        attach(prefetch, [this, work](std::uint64_t sequence) {
+            busy_until_ = std::max(busy_until_, world_.schedule.now() + network_delay) + work;
+            world_.schedule.at(busy_until_ + network_delay, [this, sequence] {
+                acknowledge(sequence);
+                credit_ += 1;
+                dispatch();
+            });
+        });
+    }
+
+    // Attaches a consumer that never acknowledges.
+    void stall(std::size_t credit) {
+        attach(credit, [](std::uint64_t /*sequence*/) {});
+    }
+
+    void poll(std::size_t credit) {
+        attach(credit, [this](std::uint64_t sequence) { acknowledge(sequence); });
+        detach();
+    }
+
+    void detach() {
+        credit_ = 0;
+        group_.consumers_left(id_);
+    }
+
+    void acknowledge(std::uint64_t sequence) {
+        CHECK(group_.ack(id_, sequence));
+        rows_[row_from(sequence)].is_deleted = true;
+        counts.acknowledged += 1;
+    }
+
+    void dispatch() {
+        qc_message messages[max_credit];
+        const std::size_t count = group_.pull(id_, messages, std::min(credit_, max_credit));
+        credit_ -= count;
+        for (std::size_t i = 0; i < count; ++i) {
+            while (rows_.at(next_row_).is_deleted) ++next_row_;
+            CHECK_EQUAL(messages[i].sequence, rows_[next_row_].sequence);
+            CHECK(!rows_[next_row_].is_uncommitted);
+            ++next_row_;
+            consumer_(messages[i].sequence);
+        }
+    }
+
+    Counts counts;
+
+  private:
+    static constexpr std::size_t max_credit = 1000;
+
+    struct Row {
+        std::uint64_t sequence;
+        std::uint32_t bytes;
+        bool is_uncommitted;
+        bool is_deleted;
+    };
+
+    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
+                      qc_message* out) override {
+        // Such a store stops at the end of each block of 32 messages.
+        if (world_.disk.returns_short_pages) max_messages = std::min(max_messages, 32 - row_from(first) % 32);
+        Page page(max_messages, max_bytes);
+        for (std::size_t at = row_from(first); at < rows_.size() && rows_[at].sequence <= last; ++at) {
+            const Row& row = rows_[at];
+            CHECK(!row.is_uncommitted);
+            if (!row.is_deleted && !page.add({row.sequence, 0, row.bytes, 0})) break;
+        }
+        counts.reads += 1;
+        counts.loaded += page.messages.size();
+        if (world_.disk.read_time == 0) return page.copy_to(out);
+        const Nanoseconds time = world_.disk.read_time * (750 + world_.dice.below(501)) / 1000;
+        world_.schedule.after(time, [this, page] { group_.fetched(id_, page.messages.data(), page.messages.size()); });
+        return QC_FETCH_STARTED;
+    }
+
+    // The index of the first row from a sequence on.
+    std::size_t row_from(std::uint64_t sequence) const { return (sequence - 1) / messages_.sequence_step; }
+
+    qc_message append(bool is_uncommitted) {
+        const std::uint64_t halvings = messages_.has_mixed_sizes ? world_.dice.below(7) : 0;
+        const auto bytes = static_cast<std::uint32_t>(messages_.bytes >> halvings);
+        rows_.push_back({(rows_.size() + 1) * messages_.sequence_step, bytes, is_uncommitted, false});
+        return {rows_.back().sequence, 0, bytes, 0};
+    }
+
+    Nanoseconds time_until_commit() const {
+        const Nanoseconds time = world_.disk.write_time;
+        if (time == 0 || !world_.disk.commits_in_groups) return time;
+        return 2 * time - world_.schedule.now() % time;
+    }
+
+    void write(Nanoseconds time) {
+        const qc_message message = append(time > 0);
+        group_.push(id_, message, time > 0);
+        if (time > 0) world_.schedule.after(time, [this, message] { commit(message.sequence); });
+    }
+
+    void when_admitted(const Schedule::Event& event) {
+        group_.usage(id_)->admit_async(messages_.bytes, [this, event](qc_status status) {
+            if (status == QC_OK) world_.schedule.after(microsecond, event);
+        });
+    }
+
+    void write_reserved(Nanoseconds time) {
+        queuecore::Reservation bytes = group_.usage(id_)->adopt(messages_.bytes);
+        const qc_message message = append(time > 0);
+        const bool is_kept = group_.push_reserved(id_, message, bytes, time > 0);
+        if (time == 0) return;
+        bytes.detach();
+        world_.schedule.after(time, [this, message, is_kept] {
+            commit(message.sequence);
+            if (!is_kept) group_.usage(id_)->decrease(message.size_bytes);
+        });
+    }
+
+    void commit(std::uint64_t sequence) {
+        rows_[row_from(sequence)].is_uncommitted = false;
+        group_.committed(id_, sequence);
+    }
+
+    World& world_;
+    queuecore::Group& group_;
+    const Messages messages_;
+    const qc_queue_id id_;
+    std::vector<Row> rows_;
+    std::size_t next_row_ = 0; // the first that was never delivered
+    std::function<void(std::uint64_t)> consumer_;
+    std::size_t credit_ = 0;
+    Nanoseconds busy_until_ = 0;
+};
+
+#endif

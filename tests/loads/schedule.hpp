@@ -1,0 +1,47 @@
+// Events in simulated time.
+#ifndef QUEUECORE_TESTS_LOADS_SCHEDULE_HPP
+#define QUEUECORE_TESTS_LOADS_SCHEDULE_HPP
+
+#include <cstdint>
+#include <functional>
+#include <map>
+
+using Nanoseconds = std::uint64_t;
+constexpr Nanoseconds microsecond = 1'000;
+constexpr Nanoseconds millisecond = 1'000 * microsecond;
+constexpr Nanoseconds second = 1'000 * millisecond;
+
+class Schedule {
+  public:
+    using Event = std::function<void()>;
+
+    Nanoseconds now() const { return now_; }
+
+    void at(Nanoseconds time, Event event) { events_.emplace(time, std::move(event)); }
+    void after(Nanoseconds delay, Event event) { at(now_ + delay, std::move(event)); }
+    void every(Nanoseconds period, const Event& event) {
+        after(period, [this, period, event] {
+            event();
+            every(period, event);
+        });
+    }
+
+    // Runs all events of the next moment. If there is none up to `end`, goes there and returns false.
+    bool advance(Nanoseconds end) {
+        if (!has_event_until(end)) {
+            now_ = end;
+            return false;
+        }
+        now_ = events_.begin()->first;
+        while (has_event_until(now_)) events_.extract(events_.begin()).mapped()();
+        return true;
+    }
+
+  private:
+    bool has_event_until(Nanoseconds time) const { return !events_.empty() && events_.begin()->first <= time; }
+
+    Nanoseconds now_ = 0;
+    std::multimap<Nanoseconds, Event> events_;
+};
+
+#endif
