@@ -13,6 +13,7 @@
 //! first, then repays the pool, its FIFO half before the rest, and only then frees free bytes. So it does not matter which message
 //! was paid how.
 
+use super::lent_shares::LentShares;
 use super::policy::Parent;
 use super::policy::lending::PoolUsage;
 use crate::error::Result;
@@ -33,6 +34,7 @@ pub(super) enum Membership {
 
 pub(super) struct Account {
     membership: Membership,
+    pub lent_shares: LentShares,
     /// The queue's tracker.
     usage: Shared<Usage>,
     /// Its parent, with the pool.
@@ -58,6 +60,7 @@ impl Account {
         usage.add_dependent();
         Ok(Account {
             membership: Membership::Bare,
+            lent_shares: LentShares::new(),
             usage,
             lender,
             charged_bytes: 0,
@@ -125,23 +128,38 @@ impl Account {
         self.reserved
     }
 
-    /// The trackers above the queue that have a limit, each with the queues that divide its pool into fair shares.
+    /// The trackers above the queue that have a limit, each with its numbers for the thresholds. A resting queue gets no lent shares
+    /// there: free bytes do not wake it, so any number of such queues would take the same share.
     #[inline]
     pub fn parents(&self) -> impl Iterator<Item = (&Shared<Usage>, Parent)> {
-        let limited = self.usage.path().skip(1).filter(|usage| usage.limit() > 0);
-        limited.map(|usage| (usage, self.among_sharers(usage)))
+        let is_awake = self.membership == Membership::Awake;
+        self.limited_parents()
+            .map(move |usage| (usage, if is_awake { among_awake(usage) } else { among_all(usage) }))
+    }
+
+    #[inline]
+    fn limited_parents(&self) -> impl Iterator<Item = &Shared<Usage>> {
+        self.usage.path().skip(1).filter(|usage| usage.limit() > 0)
+    }
+
+    /// The smallest fair share at any parent, with what resting queues lend. `None`: no parent has a limit.
+    pub fn strictest_with_lent_shares(&self) -> Option<Parent> {
+        self.limited_parents().map(|usage| self.among_sharers(usage)).reduce(Parent::stricter)
+    }
+
+    /// Tells the groups below each parent whose FIFO half lacks `bytes` that a page was too short for its pull.
+    pub fn note_short_page(&self, bytes: u64) {
+        self.limited_parents().for_each(|parent| parent.note_short_page(bytes));
     }
 
     #[inline]
     fn among_sharers(&self, parent: &Usage) -> Parent {
-        let queues = if self.is_in_group() { &parent.cursors.awake } else { &parent.cursors.number };
-        Parent::new(parent.limit(), queues.load(Relaxed).into())
+        if self.is_in_group() { among_awake(parent) } else { among_all(parent) }
     }
 
     /// The lowest limit of any parent, and the smallest share among all queues, resting ones too. `None`: no parent has a limit.
     pub fn strictest_parent(&self) -> Option<Parent> {
-        let limited = self.usage.path().skip(1).filter(|usage| usage.limit() > 0);
-        limited.map(|usage| among_all(usage)).reduce(Parent::stricter)
+        self.limited_parents().map(|usage| among_all(usage)).reduce(Parent::stricter)
     }
 
     /// The lowest answer of a rule at the pools of all parents.
@@ -391,4 +409,9 @@ impl Drop for Account {
 #[inline]
 fn among_all(usage: &Usage) -> Parent {
     Parent::new(usage.limit(), usage.cursors.number.load(Relaxed).into())
+}
+
+#[inline]
+fn among_awake(usage: &Usage) -> Parent {
+    Parent::new(usage.limit(), usage.cursors.awake.load(Relaxed).into())
 }

@@ -58,7 +58,7 @@ use super::policy::thresholds::FREE_END_PERCENT;
 use super::policy::{Demand, Parent};
 use super::store::Message;
 use crate::error::Result;
-use crate::usage::{Goal, PerSource, Source, full};
+use crate::usage::{Goal, PerSource, Reservations, Source, full};
 
 /// What a queue waits for at each source. Any one of them is worth another try.
 pub(super) type Goals = PerSource<Option<Goal>>;
@@ -98,6 +98,9 @@ pub(super) fn reserve_page(
     has_hard_limit: bool,
 ) -> u64 {
     let Some(parent) = account.strictest_parent() else { return bytes };
+    if queue.cached_bytes == 0 {
+        account.lent_shares.are_in_cache = false;
+    }
 
     let mut from_free = bytes.saturating_sub(account.reserved().bytes());
     for (usage, parent) in account.parents() {
@@ -121,15 +124,30 @@ pub(super) fn reserve_page(
 
     let reserved = account.reserved();
     let borrowed_bytes = account.lowest_of_pools(|pool| {
-        let of_others = PoolUsage { lent_in_turns: pool.lent_in_turns.saturating_sub(reserved.turn), ..pool };
+        let of_others = PoolUsage {
+            lent_in_turns: pool.lent_in_turns.saturating_sub(reserved.turn),
+            fair_share: account.lent_shares.share_for_page(pool),
+            ..pool
+        };
         rules::borrowed_page_bytes(of_others, queue)
     });
     let returning_idle_bytes = consumers.are_returning().then(|| idle_bytes(account));
     let offer = Offer { borrowed_bytes, reserved, returning_idle_bytes };
+    let wanted_bytes = bytes.min(queue.wanted_bytes.unwrap_or(0));
     let bytes = bytes.min(rules::page_bytes(parent, queue, offer, has_hard_limit));
 
     account.reserve_up_to(Source::Pool, bytes.saturating_sub(reserved.bytes()), 100);
     account.extend_turn();
+    account.lent_shares.note_borrowed_page(bytes);
+    if bytes < wanted_bytes {
+        account.note_short_page(wanted_bytes - bytes);
+    } else if account.is_in_group() {
+        let own_bytes =
+            account.lowest_of_pools(|pool| rules::max_page_without_lent_shares(pool.parent, queue));
+        if bytes.min(borrowed_bytes) > own_bytes {
+            account.lent_shares.are_in_cache = true;
+        }
+    }
     account.reserved().bytes().min(bytes)
 }
 
@@ -166,31 +184,43 @@ pub(super) fn charge_page(account: &mut Account, need: &Need, page: &[Message]) 
     }
 }
 
-/// Charges a new message to the pool, if the rules and the queue's own limit allow that.
+/// Charges a new message to the pool, if the rules and the queue's own limit allow that. `uncommitted_bytes` are those of the cache,
+/// with this message.
 #[inline(never)]
-pub(super) fn try_borrow_for_push(account: &mut Account, queue: &Demand, consumers: &Consumers) -> bool {
-    let smallest_share = account.parents().map(|(_, parent)| parent).reduce(Parent::stricter);
-    if !smallest_share.is_some_and(|parent| rules::lends_to_cache(parent, queue)) {
-        return false;
-    }
+pub(super) fn try_borrow_for_push(
+    account: &mut Account,
+    queue: &Demand,
+    consumers: &Consumers,
+    uncommitted_bytes: u64,
+) -> bool {
     let Some(parent) = account.strictest_parent() else { return false };
-    // The next poll may never come. So until then, the queue has what a departure would leave it: its idle bytes, and no turn.
-    if consumers.have_left() && account.borrowed_bytes() + queue.message_bytes > idle_bytes(account) {
+    let needs_lent_shares = !rules::lends_to_cache(parent, queue);
+    if needs_lent_shares
+        && !account.strictest_with_lent_shares().is_some_and(|parent| rules::lends_to_cache(parent, queue))
+    {
         return false;
     }
+    // The next poll may never come, and a commit may wait for a batch. So neither may hold up the turns: these messages borrow outside
+    // the FIFO half, within the bound for idle queues.
+    let bytes = queue.message_bytes;
+    let avoids_fifo_half =
+        consumers.have_left() || needs_lent_shares && uncommitted_bytes > account.debt_out_of_turn();
+    if avoids_fifo_half && account.debt_out_of_turn() + bytes > idle_bytes(account) {
+        return false;
+    }
+
     // The message must not spend what is reserved for a read, nor use the turn of that read.
     let for_read = account.take_reserved();
-    let bytes = queue.message_bytes;
-    let is_charged = match try_borrow(account, parent, queue, Shortfall { missing: bytes, worthwhile: bytes })
-    {
-        Attempt::Reserved => account.try_charge_reserved(bytes),
-        Attempt::Refused(_) => false,
-    };
-    if consumers.have_left() {
-        account.release_turn_to_reserved();
+    let attempt = try_borrow(account, parent, queue, Shortfall { missing: bytes, worthwhile: bytes });
+    if avoids_fifo_half {
+        account.give_back_up_to(Reservations { free: 0, pool: 0, turn: u64::MAX });
     }
+    let is_charged = matches!(attempt, Attempt::Reserved) && account.try_charge_reserved(bytes);
     account.give_back_reserved();
     account.add_reserved(for_read);
+    if is_charged && needs_lent_shares {
+        account.lent_shares.are_in_cache = true;
+    }
     is_charged
 }
 

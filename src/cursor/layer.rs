@@ -28,6 +28,8 @@ pub(crate) enum Directive {
     ExpectPoll(bool),
     /// Whether the queue lends its fair share to the others.
     Rest(bool),
+    /// The group has taken lent shares back, so the next pages use them only step by step.
+    SlowStart,
 }
 
 /// Facts.
@@ -62,6 +64,12 @@ impl<S: Store> Cursor<S> {
     #[inline]
     pub(crate) fn has_debt(&self) -> bool {
         self.account.debt() > 0
+    }
+
+    /// Whether the cache may have bytes of the pool that it got, or has kept at a departure, only because other queues rested.
+    #[inline]
+    pub(crate) fn has_lent_shares(&self) -> bool {
+        self.has_debt() && (self.account.lent_shares.are_in_cache || self.consumers.have_left())
     }
 
     /// The fair share that the queue would have if none rested.
@@ -124,6 +132,7 @@ impl<S: Store> Cursor<S> {
         self.call(Notify::Never, |cursor| match directive {
             Directive::Join | Directive::Rest(false) => cursor.account.set_membership(Membership::Awake),
             Directive::Rest(true) => cursor.account.set_membership(Membership::Resting),
+            Directive::SlowStart => cursor.account.lent_shares.note_recall(),
             Directive::Quota { .. } if cursor.waiter.has_request() => {}
             Directive::Quota { bytes } => cursor.options.page_bytes = bytes,
             Directive::ExpectPoll(is_expected) => cursor.consumers.expect_poll(is_expected),

@@ -92,7 +92,7 @@
 // | `uncommitted.rs`                                | the writes in progress                                            |
 // | `reader.rs`                                     | the read in progress, and the sizes to expect                     |
 // | `consumers.rs`                                  | whether anybody takes messages                                    |
-// | `account.rs`                                    | the bytes that the trackers count                                 |
+// | `account.rs`, with `lent_shares.rs`             | the bytes that the trackers count                                 |
 // | `waiter.rs`, with `ready.rs`                    | the requests of a pull that waits, and `on_ready`                 |
 //
 // | decisions                                       |                                                                   |
@@ -117,6 +117,7 @@ mod consumers;
 mod end_of_call;
 mod entries;
 mod layer;
+mod lent_shares;
 pub mod policy;
 mod pull;
 mod push;

@@ -33,7 +33,7 @@ impl<S: Store> Cursor<S> {
         if keep != Keep::No {
             self.cache.prepare_push(&self.backlog)?;
         }
-        let stays = self.try_charge(keep, message.size_bytes.into());
+        let stays = self.try_charge(keep, write, message.size_bytes.into());
         let position = self.backlog.end();
         if stays {
             self.cache.push(message);
@@ -80,12 +80,14 @@ impl<S: Store> Cursor<S> {
 
     /// Returns whether the trackers count the message now.
     #[inline(always)]
-    fn try_charge(&mut self, keep: Keep, bytes: u64) -> bool {
+    fn try_charge(&mut self, keep: Keep, write: Write, bytes: u64) -> bool {
         match keep {
             Keep::InFreeBytes | Keep::InFreeBytesOrBorrowed if self.account.try_charge_free(bytes) => true,
             Keep::InFreeBytesOrBorrowed | Keep::Borrowed => {
                 let queue = Demand { message_bytes: bytes, ..self.demand() };
-                borrowing::try_borrow_for_push(&mut self.account, &queue, &self.consumers)
+                let uncommitted_bytes =
+                    self.uncommitted.cached_bytes() + if write == Write::Uncommitted { bytes } else { 0 };
+                borrowing::try_borrow_for_push(&mut self.account, &queue, &self.consumers, uncommitted_bytes)
             }
             Keep::Reserved | Keep::ReservedBeyondThresholds => {
                 self.account.take_over(bytes);
@@ -112,6 +114,11 @@ impl<S: Store> Cursor<S> {
         )
     }
 
+    /// Beyond the thresholds, a message has the bytes of producers. It must not keep them until the next poll.
+    fn demand_beyond_thresholds(&self) -> Demand {
+        Demand { has_consumers: self.consumers.are_present() && !self.consumers.have_left(), ..self.demand() }
+    }
+
     #[inline(never)]
     fn may_exceed_thresholds(&self, write: Write) -> bool {
         if !caching::allows_another_range(self.backlog.range_count()) {
@@ -121,7 +128,7 @@ impl<S: Store> Cursor<S> {
             self.backlog.max_messages() + (self.cache.ready_count() + self.cache.evicted_count()) as u64;
         caching::may_exceed_thresholds(
             &self.options,
-            &self.demand(),
+            &self.demand_beyond_thresholds(),
             write,
             undelivered,
             self.uncommitted.count() as u64,
@@ -134,7 +141,7 @@ impl<S: Store> Cursor<S> {
         let committed_bytes = |usage: &Usage| usage.used().saturating_sub(uncommitted_bytes);
 
         // Consumers are not behind if this is their next message. Nor does it count against them what they cannot have yet.
-        let mut queue = self.demand();
+        let mut queue = self.demand_beyond_thresholds();
         if self.cache.first_ready() == sequence {
             queue.cached_bytes = 0;
         } else {

@@ -22,6 +22,11 @@ impl Rank {
     /// The highest rank of a queue with consumers.
     const LAST_WITH_CONSUMERS: Rank = Rank(191);
 
+    #[inline]
+    pub fn has_consumers(self) -> bool {
+        self <= Rank::LAST_WITH_CONSUMERS
+    }
+
     pub fn without_consumers(bytes: u64) -> Rank {
         Rank(Rank::LAST_WITH_CONSUMERS.0 + 1 + bytes.max(1).ilog2() as u8)
     }

@@ -112,6 +112,7 @@ impl<S: Store> Group<S> {
     fn watch_reservations(&mut self, slot: Slot) {
         let Some(queue) = self.queues.at(slot) else { return };
         if queue.watch().has_request_or_refusal() {
+            queue.watches_own_limit = true;
             self.timer.remind(slot);
         }
     }
@@ -166,6 +167,9 @@ impl<S: Store> Group<S> {
         }
         // It may have been passed over.
         self.ledger.update(queue);
+        if !std::mem::take(&mut queue.watches_own_limit) {
+            return;
+        }
         if queue.cursor.usage().limit() > 0 {
             queue.cursor.usage().tick();
             self.evict_for_reservations_at(slot, Reach::StalledPagesToo);

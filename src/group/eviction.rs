@@ -13,33 +13,25 @@ use crate::cursor::Store;
 use crate::memory::Shared;
 use crate::usage::{Shortage, Usage, Watch};
 
-/// The mark of the notice for whose sake quotas apply below their threshold.
-#[derive(Default)]
-pub struct NoticeMark {
-    percent: Option<u32>,
-    /// Until this tick, the mark does not fall when its notice ends.
-    pub kept_until: u64,
-}
-
-impl NoticeMark {
-    /// `waiting` is the highest mark of the notices that wait now.
-    pub fn update(&mut self, waiting: Option<u32>, now: u64) {
-        self.percent = if now < self.kept_until { self.percent.max(waiting) } else { waiting };
-    }
-}
-
 /// The tracker of the group, or one above it.
 pub struct Parent {
-    watch: Watch,
+    pub watch: Watch,
     /// A reservation has lacked bytes here at the last tick.
     was_short: bool,
     pause: Pause,
-    pub notice_mark: NoticeMark,
+    pub patience: rules::Patience,
+    pub quotas_until: u64,
 }
 
 impl Parent {
     pub fn new(watch: Watch) -> Parent {
-        Parent { watch, was_short: false, pause: Pause::default(), notice_mark: NoticeMark::default() }
+        Parent {
+            watch,
+            was_short: false,
+            pause: Pause::default(),
+            patience: rules::Patience::default(),
+            quotas_until: 0,
+        }
     }
 
     #[inline]
@@ -48,12 +40,9 @@ impl Parent {
     }
 
     /// The fair page for a read. `None`: no quotas apply here now.
-    fn fair_page_in_force(&self) -> Option<u64> {
-        if !self.usage().is_below(SHARED_PAGES_PERCENT) {
-            return Some(self.fair_page());
-        }
-        let percent = self.notice_mark.percent.filter(|_| self.usage().limit() > 0)?;
-        Some(rules::fair_page_for_notice(self.fair_page(), percent))
+    fn fair_page_in_force(&self, now: u64) -> Option<u64> {
+        let is_after_notice = now < self.quotas_until && self.usage().limit() > 0;
+        (!self.usage().is_below(SHARED_PAGES_PERCENT) || is_after_notice).then(|| self.fair_page())
     }
 
     pub fn fair_page(&self) -> u64 {
@@ -82,7 +71,11 @@ enum Attempt {
 impl<S: Store> Group<S> {
     /// That of the strictest parent; `u64::MAX`: all are below the threshold.
     pub(super) fn fair_page(&self) -> u64 {
-        self.parents.iter().filter_map(Parent::fair_page_in_force).min().unwrap_or(u64::MAX)
+        self.parents
+            .iter()
+            .filter_map(|parent| parent.fair_page_in_force(self.timer.now()))
+            .min()
+            .unwrap_or(u64::MAX)
     }
 }
 
@@ -148,14 +141,22 @@ impl<S: Store> Group<S> {
 
     /// While any queue waits for a pool, the debtors give back what resting queues have lent them.
     pub(super) fn recall_lent_shares(&mut self) {
-        if self.ledger.first_debtor().is_none() || !self.ledger.parent().is_any_pool_awaited() {
+        let short_pages = self.ledger.parent().short_pages();
+        let had_short_page = std::mem::replace(&mut self.short_pages, short_pages) != short_pages;
+        if self.ledger.first_debtor().is_none()
+            || !(had_short_page || self.ledger.parent().is_any_pool_awaited())
+        {
             return;
         }
         for _ in 0..MOST_VISITS {
             let Some(queue) = self.ledger.first_debtor().and_then(|slot| self.queues.at(slot)) else {
                 return;
             };
-            let evicted = queue.return_lent_shares();
+            let is_stalled = self.timer.is_two_ticks_ago(queue.used_at);
+            if !is_stalled {
+                self.timer.remind(queue.id.slot());
+            }
+            let evicted = queue.return_lent_shares(is_stalled);
             self.ledger.count_eviction(queue, evicted);
             self.ledger.pass_over_debtor(queue);
         }
@@ -220,6 +221,7 @@ impl<S: Store> Group<S> {
             }
             let step = rules::eviction_step(parent.usage().limit());
             let bytes = shortage.missing_bytes.min(step);
+            let stalled_bytes = rules::stalled_bytes(parent.usage().limit(), shortage).min(step);
             let (fair_page, is_paused) = (parent.fair_page(), parent.pause.applies(shortage.bytes, now));
             if self.evict_without_consumers(bytes) {
                 continue;
@@ -230,7 +232,7 @@ impl<S: Store> Group<S> {
 
             let evicted_before = self.ledger.stats().evicted;
             let has_found_cache = self.evict_beyond_page(fair_page, bytes)
-                || reach == Reach::StalledPagesToo && self.evict_stalled_pages(step);
+                || reach == Reach::StalledPagesToo && self.evict_stalled_pages(stalled_bytes);
             if !has_found_cache {
                 if paid_for.is_some() {
                     self.parents[level].pause = self.parents[level].pause.after_failure(shortage.bytes, now);
@@ -279,11 +281,11 @@ impl<S: Store> Group<S> {
     /// The same for the limit of one queue. Only that queue can help, so it evicts only for those that its cache is enough for.
     pub(super) fn evict_for_reservations_at(&mut self, slot: Slot, reach: Reach) {
         let Some(queue) = self.queues.at(slot) else { return };
-        while let Some(Shortage { missing_bytes, .. }) =
+        while let Some(shortage @ Shortage { missing_bytes, .. }) =
             queue.watch().shortage_within(queue.cursor.evictable_bytes())
         {
             let evicted = if reach == Reach::StalledPagesToo && self.timer.is_two_ticks_ago(queue.used_at) {
-                queue.evict_page(missing_bytes.max(rules::eviction_step(queue.cursor.usage().limit())))
+                queue.evict_page(rules::stalled_bytes(queue.cursor.usage().limit(), shortage))
             } else {
                 queue.evict_beyond_page(rules::fair_page(queue.cursor.usage().limit(), 1), missing_bytes)
             };

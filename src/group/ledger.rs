@@ -7,8 +7,8 @@ use super::queue::Queue;
 use crate::cursor::{Evicted, Store};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
-use crate::usage::Usage;
-use std::mem::{replace, take};
+use crate::usage::{Offer, Usage};
+use std::mem::replace;
 
 /// What a group has now, and what it has done since it was created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -30,6 +30,8 @@ pub struct Stats {
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct Standing {
     pub rank: Rank,
+    /// What evictions beyond its window would free at the parents.
+    pub surplus_bytes: u64,
     pub is_reader: bool,
     pub is_waiting: bool,
     /// It has bytes of the reserve pool. An `ack` may have repaid them since.
@@ -43,6 +45,7 @@ pub struct Ledger {
     debtors: Lists<1>,
     idle_debtors: Lists<1>,
     stats: Stats,
+    pub offer: Offer,
     /// It counts the readers of all groups below it, and so do its parents.
     parent: Shared<Usage>,
 }
@@ -54,6 +57,7 @@ impl Ledger {
             debtors: Lists::new(heap),
             idle_debtors: Lists::new(heap),
             stats: Stats::default(),
+            offer: Offer::default(),
             parent,
         }
     }
@@ -113,7 +117,8 @@ impl Ledger {
 
     /// Takes a queue out of the order of evictions, until its next `update`.
     pub fn pass_over<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.caches.change(queue.id.slot(), take(&mut queue.standing.rank), Rank::NO_CACHE);
+        let new = Standing { rank: Rank::NO_CACHE, surplus_bytes: 0, ..queue.standing };
+        self.enter(queue.id.slot(), &mut queue.standing, new);
     }
 
     /// Takes a queue off the list of idle debtors, until its next `update`.
@@ -134,6 +139,23 @@ impl Ledger {
 
     #[inline(always)]
     fn enter(&mut self, slot: Slot, old: &mut Standing, new: Standing) {
+        if old.surplus_bytes > 0 {
+            if old.rank.has_consumers() {
+                self.offer.busy_bytes -= old.surplus_bytes;
+                self.offer.busy_caches -= 1;
+            } else {
+                self.offer.idle_bytes -= old.surplus_bytes;
+            }
+        }
+        if new.surplus_bytes > 0 {
+            if new.rank.has_consumers() {
+                self.offer.busy_bytes += new.surplus_bytes;
+                self.offer.busy_caches += 1;
+            } else {
+                self.offer.idle_bytes += new.surplus_bytes;
+            }
+        }
+        old.surplus_bytes = new.surplus_bytes;
         if old.rank != new.rank {
             self.caches.change(slot, replace(&mut old.rank, new.rank), new.rank);
         }

@@ -149,6 +149,8 @@ pub struct Group<S: Store> {
     parents: Vec<Parent, Heap>,
     /// A reservation may lack bytes at one of them. Only their locks would tell, so the group looks only while this is set.
     may_have_shortage: bool,
+    /// What the parents had counted at the last tick.
+    short_pages: u64,
     timer: Timer,
     heap: Heap,
 }
@@ -168,6 +170,7 @@ impl<S: Store> Group<S> {
         }
         Ok(Group {
             queues: Slots::new(heap),
+            short_pages: parent.short_pages(),
             ledger: Ledger::new(parent, heap),
             inbox,
             has_future: false,
@@ -360,7 +363,10 @@ impl<S: Store> Group<S> {
         // The cache and the backlog stay as they are, and a pull that waits for memory does so until the next one.
         let queue = self.queues.get_mut(queue)?;
         let message = queue.cursor.ack(sequence)?;
-        queue.review_rest();
+        if queue.is_quiet {
+            std::hint::cold_path();
+            self.ledger.update(queue);
+        }
         Ok(message)
     }
 

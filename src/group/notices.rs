@@ -5,6 +5,7 @@ use super::lists::Slot;
 use super::rules::{self, MOST_VISITS, NOTICE_QUOTA_TICKS};
 use super::timer::Deadline;
 use crate::cursor::Store;
+use crate::usage::Offer;
 
 impl<S: Store> Group<S> {
     /// Evicts what exceeds quotas until no notice waits at any parent.
@@ -21,17 +22,29 @@ impl<S: Store> Group<S> {
     /// Returns false if no notice lacks bytes at this parent, or no cache can yield.
     fn evict_step_for_notice(&mut self, level: usize) -> bool {
         let (parent, now) = (&mut self.parents[level], self.timer.now());
-        let notice = parent.usage().notice();
-        parent.notice_mark.update(notice.map(|notice| notice.percent), now);
-        let Some(notice) = notice.filter(|notice| notice.missing_bytes > 0) else { return false };
-        let bytes = notice.missing_bytes.min(rules::eviction_step(parent.usage().limit()));
-        let fair_page = rules::fair_page_for_notice(parent.fair_page(), notice.percent);
+        let Some(notice) = parent.usage().notice() else {
+            parent.patience = rules::Patience::default();
+            parent.watch.withdraw_offer();
+            return false;
+        };
+        let limit = parent.usage().limit();
+        parent.patience =
+            parent.patience.after_look(notice, parent.usage().is_below(rules::SHARED_PAGES_PERCENT), now);
+        let all = parent
+            .watch
+            .offer(Offer { urgent_groups: parent.patience.is_over(now).into(), ..self.ledger.offer });
+        if notice.missing_bytes == 0 || !rules::can_meet(notice, limit, all) {
+            return false;
+        }
+        let bytes = notice.missing_bytes.min(rules::eviction_step(limit));
         if self.evict_without_consumers(bytes) {
             return true;
         }
-        let has_found_cache = self.evict_beyond_page(fair_page, bytes);
+        let fair_page = rules::fair_page(limit, all.busy_caches.into()) / 5 * 4;
+        let has_found_cache =
+            all.idle_bytes < notice.missing_bytes && self.evict_beyond_page(fair_page, bytes);
         if has_found_cache {
-            self.parents[level].notice_mark.kept_until = now + NOTICE_QUOTA_TICKS;
+            self.parents[level].quotas_until = now + NOTICE_QUOTA_TICKS;
         }
         has_found_cache
     }
@@ -40,10 +53,11 @@ impl<S: Store> Group<S> {
     pub(super) fn evict_for_notices_at(&mut self, slot: Slot) {
         let Some(queue) = self.queues.at(slot) else { return };
         while let Some(notice) = queue.cursor.usage().notice() {
-            // Consumers that work keep a whole page. They will use it up, and so end the wait without a second read.
-            let whole_page = if queue.is_quiet { 0 } else { queue.cursor.page_bytes() };
-            let fair_page = rules::fair_page(queue.cursor.usage().limit(), 1);
-            let fair_page = rules::fair_page_for_notice(fair_page, notice.percent).max(whole_page);
+            let fair_page =
+                if queue.is_quiet { rules::fair_page(queue.cursor.usage().limit(), 1) } else { u64::MAX };
+            if queue.cursor.evictable_bytes().saturating_sub(queue.quota(fair_page)) < notice.missing_bytes {
+                return self.timer.start(Deadline::Notice, slot);
+            }
             let evicted = queue.evict_beyond_page(fair_page, notice.missing_bytes);
             queue.forget_overhang();
             self.ledger.count_eviction(queue, evicted);

@@ -42,6 +42,8 @@ pub struct Queue<S: Store> {
     pub used_at: u64,
     /// That was `QUIET_TICKS` ago, or more.
     pub is_quiet: bool,
+    /// Its reminder is also for the reservations at its own limit.
+    pub watches_own_limit: bool,
     /// The tick at which the host has learnt that the queue is ready, if bytes are reserved for a pull that has not come since.
     pub grant_handed_out_at: Option<u64>,
     /// It is dropped after the cursor.
@@ -91,6 +93,7 @@ impl<S: Store> Queue<S> {
             overhang_bytes: 0,
             used_at: 0,
             is_quiet: false,
+            watches_own_limit: false,
             grant_handed_out_at: None,
             tracker: Tracker(requests),
         })
@@ -173,13 +176,27 @@ impl<S: Store> Queue<S> {
     /// What the ledger should have for it.
     #[inline(always)]
     pub fn actual_standing(&self) -> Standing {
+        let rank = self.rank();
         Standing {
-            rank: self.rank(),
+            rank,
+            surplus_bytes: if rank > Rank::WITHIN_WINDOW { self.surplus_bytes() } else { 0 },
             is_reader: self.is_reader(),
-            is_debtor: self.cursor.has_debt(),
+            is_debtor: self.cursor.has_lent_shares(),
             is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
             is_idle_debtor: !self.expects_consumers() && self.cursor.has_debt(),
         }
+    }
+
+    #[inline(always)]
+    fn surplus_bytes(&self) -> u64 {
+        self.cursor
+            .evictable_bytes()
+            .saturating_sub(self.overhang_bytes + self.window_bytes + self.cursor.borrowed_bytes())
+    }
+
+    /// What an eviction leaves in the cache.
+    pub fn quota(&self, fair_page: u64) -> u64 {
+        if self.expects_consumers() { rules::page(fair_page, self.window_bytes) } else { 0 }
     }
 
     #[inline(always)]
@@ -246,7 +263,7 @@ impl<S: Store> Queue<S> {
 
     /// Rule 2: evicts about so many bytes, as far as they exceed the queue's page.
     pub fn evict_beyond_page(&mut self, fair_page: u64, bytes: u64) -> Evicted {
-        let page_bytes = if self.expects_consumers() { rules::page(fair_page, self.window_bytes) } else { 0 };
+        let page_bytes = self.quota(fair_page);
         let keep_bytes = if self.consumers.are_owed_a_message() { page_bytes.max(1) } else { page_bytes };
         let evicted = self.cursor.evict_beyond(keep_bytes, bytes);
         if evicted.bytes < bytes {
@@ -257,18 +274,23 @@ impl<S: Store> Queue<S> {
     }
 
     /// Gives back the cached bytes that the queue could borrow only because others rested.
-    pub fn return_lent_shares(&mut self) -> Evicted {
-        let cache_bytes =
-            rules::cache_of_debtor(self.cursor.share_among_all(), self.window_bytes, self.is_quiet);
+    pub fn return_lent_shares(&mut self, is_stalled: bool) -> Evicted {
+        let share = self.cursor.share_among_all();
+        let cache_bytes = if is_stalled {
+            share.saturating_sub(self.cursor.in_flight_bytes())
+        } else {
+            share.max(self.window_bytes)
+        };
         let excess =
             self.cursor.evictable_bytes().saturating_sub(cache_bytes).min(self.cursor.borrowed_bytes());
         if excess == 0 || !self.cursor.has_debt() {
             return Evicted::default();
         }
         self.overhang_bytes = 0;
-        // Only a quiet queue gives up a message that is in part within its share.
+        // Only a stalled queue gives up a message that is in part within its share.
         let keep_bytes =
-            if self.is_quiet { self.consumers.are_owed_a_message().into() } else { cache_bytes.max(1) };
+            if is_stalled { self.consumers.are_owed_a_message().into() } else { cache_bytes.max(1) };
+        self.cursor.follow(Directive::SlowStart);
         self.cursor.evict_beyond(keep_bytes, excess)
     }
 

@@ -1,5 +1,7 @@
 //! The two rules of a group, as pure functions, and each of their numbers with its reason.
 
+use crate::usage::{Notice, Offer};
+
 /// Rule 1 applies from this percentage of a parent's limit on. Below it, any cursor may cache what it likes.
 pub const SHARED_PAGES_PERCENT: u32 = 70;
 
@@ -30,27 +32,44 @@ pub const POLLING_TICKS: u64 = 1000;
 /// often, so fair shares do not change with each message.
 pub const QUIET_TICKS: u64 = 100;
 
-/// A quiet queue keeps this part of its window when others wait for the pool: the smallest page that it could have borrowed.
-const QUIET_WINDOW_DIVISOR: u64 = 8;
-
 /// After a queue with consumers has evicted for a notice, quotas apply for so many ticks. Otherwise a host that renews its notice
 /// would have each new page evicted.
 pub const NOTICE_QUOTA_TICKS: u64 = 1000;
 
-/// The cache that a debtor keeps while others wait for the pool. The window of a quiet queue is in flight, or nobody wants it. If it
-/// kept a second one, stalled consumers would block twice as much of the pool as without resting queues.
-pub fn cache_of_debtor(share_among_all: u64, window: u64, is_quiet: bool) -> u64 {
-    share_among_all.max(if is_quiet { window / QUIET_WINDOW_DIVISOR } else { window })
+/// Whether evictions can meet a notice. Queues with consumers keep a quarter of the limit together.
+pub fn can_meet(notice: Notice, limit: u64, all: Offer) -> bool {
+    let from_busy =
+        if all.urgent_groups > 0 { all.busy_bytes.saturating_sub(limit / PAGES_DIVISOR) } else { 0 };
+    all.idle_bytes + from_busy >= notice.missing_bytes
 }
 
-/// The fair page while a notice waits for a usage below `percent`. Fair pages take a quarter of the limit together, so for a mark
-/// within that, short pages would cost reads and not reach it.
-pub fn fair_page_for_notice(fair_page: u64, percent: u32) -> u64 {
-    if u64::from(percent) * PAGES_DIVISOR > 100 {
-        fair_page
-    } else {
-        fair_page.max(crate::cursor::Options::default().page_bytes)
+/// How long a notice has waited for consumers.
+#[derive(Clone, Copy, Default)]
+pub struct Patience {
+    percent: u32,
+    least_missing_bytes: u64,
+    end: u64,
+}
+
+impl Patience {
+    pub fn after_look(self, notice: Notice, is_calm: bool, now: u64) -> Patience {
+        let is_new = notice.percent != self.percent;
+        let has_progress = !self.is_over(now) && notice.missing_bytes < self.least_missing_bytes;
+        if is_calm && !is_new && !has_progress {
+            return self;
+        }
+        let end = if is_calm { now + QUIET_TICKS } else { now };
+        Patience { percent: notice.percent, least_missing_bytes: notice.missing_bytes, end }
     }
+
+    pub fn is_over(self, now: u64) -> bool {
+        now >= self.end
+    }
+}
+
+/// What stalled queues yield at a time: enough to leave a whole step free.
+pub fn stalled_bytes(limit: u64, shortage: crate::usage::Shortage) -> u64 {
+    shortage.missing_bytes + eviction_step(limit).saturating_sub(shortage.bytes)
 }
 
 /// A reader's part of a limit.

@@ -25,7 +25,7 @@ use super::waiting::Goal;
 use super::waiting::keys::QUEUED;
 use crate::error::Result;
 use crate::memory::Shared;
-use crate::sync::{self, AtomicI64, AtomicU32, OnceLock, Ordering::*};
+use crate::sync::{self, AtomicI64, AtomicU32, AtomicU64, OnceLock, Ordering::*};
 use std::ops::{Index, IndexMut};
 
 /// The pool is this part of the limit, and the FIFO half this part of the pool. `cursor/policy/thresholds.rs` has the reasons.
@@ -60,6 +60,8 @@ struct Pool {
     lent_in_turns: Shared<Usage>,
     /// The borrowed messages in memory, for the statistics.
     borrowed: AtomicI64,
+    /// How often the FIFO half had less than a pull asked for.
+    short_pages: AtomicU64,
     abandoned: Abandoned,
 }
 
@@ -225,6 +227,7 @@ fn add_pool(level: &Shared<Usage>) -> Result<()> {
         lent: tracker(above.map(|above| &above.lent))?,
         lent_in_turns: tracker(above.map(|above| &above.lent_in_turns))?,
         borrowed: AtomicI64::new(0),
+        short_pages: AtomicU64::new(0),
         abandoned: Abandoned::default(),
     };
     // Before another thread's cursor can find it, and borrow without a limit.
@@ -273,6 +276,20 @@ impl Usage {
         self.levels()
             .flat_map(|level| level.cursors.pool_trackers())
             .any(|pool| pool.lock().waiters.has(QUEUED))
+    }
+
+    /// A borrowed page has `missing_bytes` less than its pull asks for. That counts here if the FIFO half of this tracker lacks them.
+    pub(crate) fn note_short_page(&self, missing_bytes: u64) {
+        if let Some(pool) = self.pool()
+            && pool.lent_in_turns.used() + missing_bytes > pool.lent_in_turns.limit()
+        {
+            pool.short_pages.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// How many short pages this tracker and its parents have counted.
+    pub(crate) fn short_pages(&self) -> u64 {
+        self.levels().filter_map(Usage::pool).map(|pool| pool.short_pages.load(Relaxed)).sum()
     }
 
     /// What the cursors of children have borrowed.

@@ -89,6 +89,8 @@ struct Watchers {
     known_refusals: Refusals,
     /// See `announce_threshold`.
     is_announced: AtomicBool,
+    /// The sum of what all watchers offer.
+    offers: Mutex<Offer>,
 }
 
 /// What a tracker knows of the groups of cursors below it.
@@ -116,11 +118,25 @@ pub(crate) struct Notice {
     pub missing_bytes: u64,
 }
 
+/// What one group or all of them could evict for a notice.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) struct Offer {
+    /// The caches of queues without consumers.
+    pub idle_bytes: u64,
+    /// What the caches of the other queues have beyond their windows.
+    pub busy_bytes: u64,
+    /// The number of those other queues.
+    pub busy_caches: u32,
+    /// The groups that no longer wait for consumers to use up their caches.
+    pub urgent_groups: u32,
+}
+
 /// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it uses.
 pub(crate) struct Watch {
     usage: Shared<Usage>,
     watcher: Shared<Watcher>,
     place: usize,
+    offer: Offer,
 }
 
 impl Watch {
@@ -139,6 +155,7 @@ impl Watch {
             places: Mutex::default(),
             known_refusals: Refusals::new(),
             is_announced: AtomicBool::new(false),
+            offers: Mutex::default(),
         });
         let mut places = sync::lock(&watchers.places);
         let place = places.iter().position(Option::is_none).unwrap_or(places.len());
@@ -148,7 +165,7 @@ impl Watch {
         }
         places[place] = Some(watcher.clone());
         watchers.known_refusals.clear();
-        Ok(Watch { usage: usage.clone(), watcher, place })
+        Ok(Watch { usage: usage.clone(), watcher, place, offer: Offer::default() })
     }
 
     #[inline]
@@ -201,6 +218,26 @@ impl Watch {
         Some(self.watcher.success_of_others.swap(0, Relaxed)).filter(|bytes| *bytes > 0)
     }
 
+    /// Replaces this watcher's offer, and returns the sum of all.
+    pub fn offer(&mut self, new: Offer) -> Offer {
+        let Some(watchers) = self.usage.groups.watchers.get() else { return new };
+        let old = std::mem::replace(&mut self.offer, new);
+        let mut sum = sync::lock(&watchers.offers);
+        *sum = Offer {
+            idle_bytes: sum.idle_bytes - old.idle_bytes + new.idle_bytes,
+            busy_bytes: sum.busy_bytes - old.busy_bytes + new.busy_bytes,
+            busy_caches: sum.busy_caches - old.busy_caches + new.busy_caches,
+            urgent_groups: sum.urgent_groups - old.urgent_groups + new.urgent_groups,
+        };
+        *sum
+    }
+
+    pub fn withdraw_offer(&mut self) {
+        if self.offer != Offer::default() {
+            self.offer(Offer::default());
+        }
+    }
+
     /// A producer that has given up must not cause evictions for ever. One that tries again calls the watchers again.
     pub fn forget_refusals(&self) {
         self.watcher.refusals.clear();
@@ -210,6 +247,7 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
+        self.withdraw_offer();
         if let Some(watchers) = self.usage.groups.watchers.get() {
             sync::lock(&watchers.places)[self.place] = None;
         }

@@ -84,3 +84,19 @@ fn messages_for_the_next_poll_leave_the_fifo_half_to_batches() {
     let batch = host.add_backlog(KIB);
     assert_eq!(host.hold(batch, 5000).len(), 5000);
 }
+
+#[test]
+fn the_last_bytes_of_producers_are_not_kept_for_the_next_poll() {
+    let mut host = Host::new(&filled(100 * MIB, 99));
+    let queue = add_polled(&mut host);
+    let usage = host.group.usage(queue).unwrap().clone();
+    for (sequence, is_open) in [(1, true), (2, false)] {
+        let message = host.journal(queue).message(sequence);
+        host.group.push_reserved(queue, message, &mut usage.try_acquire(KIB).ok(), is_open).unwrap();
+        if is_open {
+            host.group.committed(queue, sequence).unwrap();
+        }
+        assert_eq!(host.cached(queue), 0);
+        host.poll(queue, 1);
+    }
+}

@@ -26,7 +26,7 @@ fn an_unread_queue_yields_until_the_usage_is_below_each_mark() {
 }
 
 #[test]
-fn at_its_own_limit_a_queue_keeps_a_whole_page_until_it_is_quiet() {
+fn at_its_own_limit_a_queue_with_consumers_keeps_its_cache_until_it_is_quiet() {
     let mut host = Host::new(&tracker(0, None));
     let queue = host.add_with(KIB, QueueOptions::default().with_limit(LIMIT));
     host.push(queue, 700);
@@ -38,41 +38,72 @@ fn at_its_own_limit_a_queue_keeps_a_whole_page_until_it_is_quiet() {
     assert_eq!(producer.result(), Some(Ok(())));
 }
 
-/// Three consumers take 2,000 messages each. Whole pages take 60 % of the limit, and others 5 %. Returns the size of each read.
-fn pages_beside_notice(percent: i32, is_renewed: bool) -> Vec<usize> {
-    let broker = filled(LIMIT, 5);
-    let mut host = Host::new(&broker);
-    let queues = [(); 3].map(|()| host.add_backlog(KIB));
-    for round in 0..200 {
-        queues.iter().for_each(|queue| host.consume(*queue, 10));
-        if is_renewed || round == 0 {
-            broker.notify_below(percent, |_| {}).unwrap();
-        }
-        host.tick(1);
-    }
-    let evicted = host.group.stats().evicted;
-    assert!(evicted < 600, "{evicted} messages are more than the first pages");
-    queues.iter().flat_map(|queue| host.journal(*queue).pages.clone()).collect()
+#[test]
+fn nothing_is_evicted_until_all_groups_together_can_meet_the_notice() {
+    let broker = filled(LIMIT, 10);
+    let mut hosts = [(); 2].map(|()| Host::new(&broker));
+    hosts.iter_mut().for_each(|host| _ = host.add_cached(300));
+    let producer = Producer::pauses_until_below(&broker, 10);
+    hosts.iter_mut().for_each(|host| _ = host.tick(200));
+    assert_eq!(broker.percent(), 70);
+    broker.decrease(1).unwrap();
+    hosts.iter_mut().for_each(|host| _ = host.tick(1));
+    assert_eq!(producer.result(), Some(Ok(())));
 }
 
 #[test]
 fn a_standing_notice_at_a_low_mark_costs_readers_nothing() {
-    assert_eq!(pages_beside_notice(1, false), [200; 30]);
+    let broker = filled(LIMIT, 5);
+    let mut host = Host::new(&broker);
+    let queues = [(); 3].map(|()| host.add_backlog(KIB));
+    Producer::pauses_until_below(&broker, 1);
+    for _ in 0..200 {
+        queues.iter().for_each(|queue| host.consume(*queue, 10));
+        host.tick(1);
+    }
+    for queue in queues {
+        assert_eq!(host.journal(queue).pages, [200; 10]);
+    }
 }
 
 #[test]
-fn a_notice_that_is_renewed_shortens_pages_to_the_quota_and_has_none_read_twice() {
-    assert_eq!(pages_beside_notice(40, true).last(), Some(&83));
+fn many_small_caches_of_stalled_consumers_yield_although_none_has_a_backlog() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    for _ in 0..40 {
+        let queue = host.add(KIB);
+        host.pull(queue, 1);
+        assert_eq!(host.push(queue, 20), 20);
+    }
+    let producer = Producer::pauses_until_below(&broker, 30);
+    host.ready();
+    assert_eq!(producer.result(), Some(Ok(())));
 }
 
 #[test]
-fn pages_are_whole_again_1000_ticks_after_the_last_eviction_for_a_notice() {
+fn in_a_calm_broker_consumers_keep_their_caches_while_they_bring_the_usage_down() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let queue = host.add_cached(600);
+    let producer = Producer::pauses_until_below(&broker, 40);
+    for _ in 0..3 {
+        host.consume(queue, 1);
+        host.tick(99);
+    }
+    host.tick(1);
+    assert_eq!(host.group.stats().evicted, 0);
+    host.tick(1);
+    assert_eq!(producer.result(), Some(Ok(())));
+}
+
+#[test]
+fn quotas_apply_for_1000_ticks_after_consumers_have_yielded_to_a_notice() {
     for (ticks, page) in [(999, 62), (1000, 200)] {
-        let broker = tracker(LIMIT, None);
+        let broker = filled(LIMIT, 15);
         let mut host = Host::new(&broker);
         let queues = [(); 4].map(|()| host.add_backlog(KIB));
         queues[1..].iter().for_each(|queue| host.consume(*queue, 1));
-        let producer = Producer::pauses_until_below(&broker, 40);
+        let producer = Producer::pauses_until_below(&broker, 50);
         host.ready();
         assert_eq!(producer.result(), Some(Ok(())));
         host.tick(ticks);

@@ -374,6 +374,17 @@ fn stalled_pages_yield_a_whole_step_however_small_each_is() {
 }
 
 #[test]
+fn for_a_request_above_a_step_stalled_pages_yield_only_what_it_lacks() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let stalled = host.add_cached(100);
+    host.pull(stalled, 1);
+    Producer::waits(&broker, 901 * KIB);
+    host.tick(2);
+    assert_eq!(host.group.stats().evicted, 1);
+}
+
+#[test]
 fn groups_that_make_a_reservation_fit_together_do_not_back_off() {
     let broker = filled(10 * LIMIT, 50);
     let mut hosts = [(); 2].map(|()| {

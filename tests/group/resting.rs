@@ -108,19 +108,66 @@ fn add_waiter_for_pool(host: &mut Host) -> QueueId {
 }
 
 #[test]
-fn lent_shares_come_back_only_when_a_queue_of_any_group_waits_for_the_pool() {
-    for (window, kept, kept_when_quiet) in [(1, 10, 10), (30, 30, 10), (96, 96, 12)] {
+fn lent_shares_come_back_when_a_queue_of_any_group_waits_for_the_pool() {
+    for (window, kept, kept_when_stalled) in [(1, 10, 9), (30, 30, 0)] {
         let (broker, mut host) = host_with_998_resting_queues();
         let debtor = host.add_backlog(KIB);
         host.pull(debtor, window);
-        host.tick(10);
-        assert_eq!(host.cached(debtor), 200 - window as u64);
-
         let mut other = Host::new(&tracker(0, Some(&broker)));
         add_waiter_for_pool(&mut other);
         host.tick(1);
         assert_eq!(host.cached(debtor), kept);
-        host.tick(89);
-        assert_eq!(host.cached(debtor), kept_when_quiet);
+        host.tick(2);
+        assert_eq!(host.cached(debtor), kept_when_stalled);
     }
+}
+
+#[test]
+fn they_also_come_back_for_a_queue_that_gets_a_short_page_instead_of_waiting() {
+    let (_, mut host) = host_with_998_resting_queues();
+    let stalled = [(); 5].map(|()| host.add_backlog(10 * KIB));
+    stalled.iter().for_each(|queue| _ = host.pull(*queue, 1));
+    host.tick(10);
+    assert_eq!(host.group.stats().evicted, 0);
+    let healthy = host.add_backlog(KIB);
+    host.consume(healthy, 100);
+    assert_eq!(host.last_page(healthy), 9);
+    host.tick(1);
+    assert_eq!(host.pull(healthy, 100).len(), 100);
+}
+
+#[test]
+fn after_a_recall_pages_grow_step_by_step() {
+    let (_, mut host) = host_with_998_resting_queues();
+    let debtor = host.add_backlog(KIB);
+    host.consume(debtor, 1);
+    let waiter = add_waiter_for_pool(&mut host);
+    host.tick(1);
+    host.group.remove_queue(waiter).unwrap();
+    (0..400).for_each(|_| host.consume(debtor, 1));
+    assert_eq!(host.journal(debtor).pages, [200, 10, 20, 40, 80, 160, 200]);
+}
+
+#[test]
+fn uncommitted_writes_do_not_hold_up_the_batch_that_their_commit_waits_for() {
+    let (broker, mut host) = host_with_998_resting_queues();
+    let target = host.add(KIB);
+    host.pull(target, 1);
+    (1..10_000).for_each(|sequence| _ = host.push_uncommitted(target, sequence));
+    assert_eq!(broker.detailed_stats().borrowed_bytes, 4005 * KIB);
+    let source = host.add_backlog(KIB);
+    assert_eq!(host.hold(source, 4900).len(), 4900);
+}
+
+#[test]
+fn resting_queues_do_not_each_take_all_lent_shares_from_the_free_bytes() {
+    let broker = filled(100 * MIB, 70);
+    let mut host = Host::new(&broker);
+    let queues = [(); 20].map(|()| host.add(16 * KIB));
+    queues[..5].iter().for_each(|queue| _ = host.pull(*queue, 1));
+    host.tick(100);
+    for _ in 0..1000 {
+        queues[..5].iter().for_each(|queue| _ = host.push(*queue, 1));
+    }
+    assert_eq!(broker.percent(), 80);
 }

@@ -155,6 +155,11 @@ pub fn borrowed_page_bytes(pool: PoolUsage, queue: &Demand) -> u64 {
     on_turn.max(out_of_turn).max(worthwhile_bytes(parent, queue))
 }
 
+/// The most that [`borrowed_page_bytes`] gives while no queue rests.
+pub fn max_page_without_lent_shares(parent: Parent, queue: &Demand) -> u64 {
+    queue.wanted_bytes.unwrap_or(0).max(parent.share()).max(worthwhile_bytes(parent, queue))
+}
+
 /// What the parents offer for a page that does not fit into their free bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Offer {

@@ -105,6 +105,10 @@ pub const FEWEST_READERS: u64 = 2;
 /// makes each borrowed page tiny. So a page may always use this part of what is reserved for it.
 pub const HARD_LIMIT_PAGE_DIVISOR: u64 = 8;
 
+/// A queue that had to give lent shares back starts again from its own, and each page is at most so many times the last. Otherwise a
+/// slow consumer would read a whole page for each message, and have the rest evicted.
+pub const LENT_PAGE_GROWTH_FACTOR: u64 = 2;
+
 /// When its consumers have left, a queue keeps borrowed messages up to this part of a fair share. Consumers that come for one
 /// message at a time would otherwise cause a read for each.
 pub const IDLE_SHARE_DIVISOR: u64 = 2;
