@@ -126,7 +126,7 @@ pub(super) fn reserve_page(
     let borrowed_bytes = account.lowest_of_pools(|pool| {
         let of_others = PoolUsage {
             lent_in_turns: pool.lent_in_turns.saturating_sub(reserved.turn),
-            fair_share: account.lent_shares.share_for_page(pool),
+            fair_share: account.lent_shares.share_for_page(pool, queue.held_bytes),
             ..pool
         };
         rules::borrowed_page_bytes(of_others, queue)

@@ -32,6 +32,7 @@ pub struct Standing {
     pub rank: Rank,
     /// What evictions beyond its window would free at the parents.
     pub surplus_bytes: u64,
+    pub window_bytes: u64,
     pub is_reader: bool,
     pub is_waiting: bool,
     /// It has bytes of the reserve pool. An `ack` may have repaid them since.
@@ -142,7 +143,7 @@ impl Ledger {
         if old.surplus_bytes > 0 {
             if old.rank.has_consumers() {
                 self.offer.busy_bytes -= old.surplus_bytes;
-                self.offer.busy_caches -= 1;
+                self.offer.window_bytes -= old.window_bytes;
             } else {
                 self.offer.idle_bytes -= old.surplus_bytes;
             }
@@ -150,12 +151,13 @@ impl Ledger {
         if new.surplus_bytes > 0 {
             if new.rank.has_consumers() {
                 self.offer.busy_bytes += new.surplus_bytes;
-                self.offer.busy_caches += 1;
+                self.offer.window_bytes += new.window_bytes;
             } else {
                 self.offer.idle_bytes += new.surplus_bytes;
             }
         }
         old.surplus_bytes = new.surplus_bytes;
+        old.window_bytes = new.window_bytes;
         if old.rank != new.rank {
             self.caches.change(slot, replace(&mut old.rank, new.rank), new.rank);
         }

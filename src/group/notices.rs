@@ -23,7 +23,6 @@ impl<S: Store> Group<S> {
     fn evict_step_for_notice(&mut self, level: usize) -> bool {
         let (parent, now) = (&mut self.parents[level], self.timer.now());
         let Some(notice) = parent.usage().notice() else {
-            parent.patience = rules::Patience::default();
             parent.watch.withdraw_offer();
             return false;
         };
@@ -40,13 +39,16 @@ impl<S: Store> Group<S> {
         if self.evict_without_consumers(bytes) {
             return true;
         }
-        let fair_page = rules::fair_page(limit, all.busy_caches.into()) / 5 * 4;
-        let has_found_cache =
-            all.idle_bytes < notice.missing_bytes && self.evict_beyond_page(fair_page, bytes);
-        if has_found_cache {
-            self.parents[level].quotas_until = now + NOTICE_QUOTA_TICKS;
+        if all.idle_bytes >= notice.missing_bytes || self.ledger.offer.busy_bytes == 0 {
+            return false;
         }
-        has_found_cache
+        let Some(queue) = self.ledger.caches().first().and_then(|slot| self.queues.at(slot)) else {
+            return false;
+        };
+        let evicted = queue.yield_to_notice(bytes);
+        self.ledger.count_eviction(queue, evicted);
+        self.parents[level].quotas_until = now + NOTICE_QUOTA_TICKS;
+        true
     }
 
     /// Evicts for the notices at a queue's own tracker, and looks again later while any waits.

@@ -179,6 +179,7 @@ impl<S: Store> Queue<S> {
         let rank = self.rank();
         Standing {
             rank,
+            window_bytes: self.window_bytes,
             surplus_bytes: if rank > Rank::WITHIN_WINDOW { self.surplus_bytes() } else { 0 },
             is_reader: self.is_reader(),
             is_debtor: self.cursor.has_lent_shares(),
@@ -189,9 +190,14 @@ impl<S: Store> Queue<S> {
 
     #[inline(always)]
     fn surplus_bytes(&self) -> u64 {
+        let kept = if self.consumers.are_owed_a_message() {
+            self.cursor.expected_message_bytes()
+        } else {
+            self.window_bytes
+        };
         self.cursor
             .evictable_bytes()
-            .saturating_sub(self.overhang_bytes + self.window_bytes + self.cursor.borrowed_bytes())
+            .saturating_sub(self.overhang_bytes + kept + self.cursor.borrowed_bytes())
     }
 
     /// What an eviction leaves in the cache.
@@ -273,8 +279,20 @@ impl<S: Store> Queue<S> {
         evicted
     }
 
+    /// Evicts about `bytes` for a notice, but only half of what exceeds the window.
+    pub fn yield_to_notice(&mut self, bytes: u64) -> Evicted {
+        let half = self.cursor.evictable_bytes().saturating_sub(self.window_bytes).div_ceil(2);
+        let evicted = self.cursor.evict_beyond(self.consumers.are_owed_a_message().into(), bytes.min(half));
+        self.overhang_bytes = if evicted.messages == 0 { self.cursor.evictable_bytes() } else { 0 };
+        evicted
+    }
+
     /// Gives back the cached bytes that the queue could borrow only because others rested.
     pub fn return_lent_shares(&mut self, is_stalled: bool) -> Evicted {
+        if self.consumers.are_owed_a_message() && self.expects_consumers() {
+            return Evicted::default();
+        }
+        let is_stalled = is_stalled && self.cursor.last_wait().is_none();
         let share = self.cursor.share_among_all();
         let cache_bytes = if is_stalled {
             share.saturating_sub(self.cursor.in_flight_bytes())

@@ -38,28 +38,31 @@ pub const NOTICE_QUOTA_TICKS: u64 = 1000;
 
 /// Whether evictions can meet a notice. Queues with consumers keep a quarter of the limit together.
 pub fn can_meet(notice: Notice, limit: u64, all: Offer) -> bool {
-    let from_busy =
-        if all.urgent_groups > 0 { all.busy_bytes.saturating_sub(limit / PAGES_DIVISOR) } else { 0 };
+    let from_busy = if all.urgent_groups > 0 {
+        all.busy_bytes.saturating_sub((limit / PAGES_DIVISOR).saturating_sub(all.window_bytes))
+    } else {
+        0
+    };
     all.idle_bytes + from_busy >= notice.missing_bytes
 }
 
 /// How long a notice has waited for consumers.
 #[derive(Clone, Copy, Default)]
 pub struct Patience {
-    percent: u32,
+    ticket: Option<u64>,
     least_missing_bytes: u64,
     end: u64,
 }
 
 impl Patience {
     pub fn after_look(self, notice: Notice, is_calm: bool, now: u64) -> Patience {
-        let is_new = notice.percent != self.percent;
+        let is_new = Some(notice.ticket) != self.ticket;
         let has_progress = !self.is_over(now) && notice.missing_bytes < self.least_missing_bytes;
         if is_calm && !is_new && !has_progress {
             return self;
         }
         let end = if is_calm { now + QUIET_TICKS } else { now };
-        Patience { percent: notice.percent, least_missing_bytes: notice.missing_bytes, end }
+        Patience { ticket: Some(notice.ticket), least_missing_bytes: notice.missing_bytes, end }
     }
 
     pub fn is_over(self, now: u64) -> bool {

@@ -114,7 +114,7 @@ pub(crate) struct Shortage {
 /// A `notify_below` of the host that waits at a tracker.
 #[derive(Clone, Copy)]
 pub(crate) struct Notice {
-    pub percent: u32,
+    pub ticket: u64,
     pub missing_bytes: u64,
 }
 
@@ -125,8 +125,8 @@ pub(crate) struct Offer {
     pub idle_bytes: u64,
     /// What the caches of the other queues have beyond their windows.
     pub busy_bytes: u64,
-    /// The number of those other queues.
-    pub busy_caches: u32,
+    /// The windows of those other queues.
+    pub window_bytes: u64,
     /// The groups that no longer wait for consumers to use up their caches.
     pub urgent_groups: u32,
 }
@@ -226,7 +226,7 @@ impl Watch {
         *sum = Offer {
             idle_bytes: sum.idle_bytes - old.idle_bytes + new.idle_bytes,
             busy_bytes: sum.busy_bytes - old.busy_bytes + new.busy_bytes,
-            busy_caches: sum.busy_caches - old.busy_caches + new.busy_caches,
+            window_bytes: sum.window_bytes - old.window_bytes + new.window_bytes,
             urgent_groups: sum.urgent_groups - old.urgent_groups + new.urgent_groups,
         };
         *sum
@@ -348,9 +348,10 @@ impl Usage {
 
     /// The highest mark that the usage has to fall below, while a notice waits here. This takes the tracker's lock.
     pub(crate) fn notice(&self) -> Option<Notice> {
-        let keys = self.lock().waiters.requests.merged();
-        let percent = keys.below as u32;
-        keys.has(NOTICE).then(|| Notice { percent, missing_bytes: self.bytes_above(percent) })
+        let requests = &self.lock().waiters.requests;
+        let percent = Some(requests.merged()).filter(|keys| keys.has(NOTICE))?.below;
+        let ticket = requests.oldest(|keys| keys.below >= percent)?.ticket;
+        Some(Notice { ticket, missing_bytes: self.bytes_above(percent as u32) })
     }
 
     /// How many bytes have to be freed until the usage is below a percentage.

@@ -111,3 +111,35 @@ fn quotas_apply_for_1000_ticks_after_consumers_have_yielded_to_a_notice() {
         assert_eq!(host.last_page(queues[0]), page);
     }
 }
+
+#[test]
+fn a_renewed_notice_waits_for_consumers_anew() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let queue = host.add_cached(400);
+    host.pull(queue, 1);
+    for _ in 0..3 {
+        Producer::pauses_until_below(&broker, 40);
+        host.tick(60);
+        host.consume(queue, 1);
+        assert_eq!(host.push(queue, 1), 1);
+    }
+}
+
+#[test]
+fn stalled_consumers_yield_down_to_their_windows_also_with_large_messages() {
+    // Each of ten queues has a window in flight, and 40 KiB in its cache.
+    for (window, message_kib, mark) in [(1, 40, 30), (30, 1, 61)] {
+        let broker = tracker(LIMIT, None);
+        let mut host = Host::new(&broker);
+        for _ in 0..10 {
+            let queue = host.add_cached(window);
+            host.pull(queue, window as usize);
+            host.journal(queue).message_bytes = message_kib * KIB;
+            host.push(queue, 40 / message_kib);
+        }
+        let producer = Producer::pauses_until_below(&broker, mark);
+        host.tick(101);
+        assert_eq!(producer.result(), Some(Ok(())));
+    }
+}

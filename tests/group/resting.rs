@@ -171,3 +171,30 @@ fn resting_queues_do_not_each_take_all_lent_shares_from_the_free_bytes() {
     }
     assert_eq!(broker.percent(), 80);
 }
+
+#[test]
+fn a_recall_leaves_what_consumers_have_asked_a_slow_store_for() {
+    for is_poll in [false, true] {
+        let (_, mut host) = host_with_998_resting_queues();
+        let queue = host.add_backlog(20 * KIB);
+        host.journal(queue).is_asynchronous = true;
+        if is_poll {
+            host.poll(queue, 5);
+            host.poll(queue, 5);
+        } else {
+            host.pull(queue, 5);
+        }
+        host.finish_read(queue);
+        add_waiter_for_pool(&mut host);
+        host.tick(5);
+        assert_eq!(host.pull(queue, 5), [1, 2, 3, 4, 5]);
+    }
+}
+
+#[test]
+fn a_queue_with_half_of_a_fair_share_in_flight_gets_no_lent_shares() {
+    let (_, mut host) = host_with_998_resting_queues();
+    let queues = [(); 100].map(|()| host.add_backlog(KIB));
+    (0..101).for_each(|_| _ = host.pull(queues[0], 1));
+    assert_eq!(host.journal(queues[0]).pages, [100, 12]);
+}
