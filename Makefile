@@ -72,10 +72,10 @@ test-cpp: build ## C and C++: the promises of the headers, through the shared li
 	@$(call cmake,tests,test-build)
 	@ctest --test-dir $(target)/test-build --output-on-failure --stop-on-failure $(jobs)
 
-test-trace: build ## The cursor's rules: seeded brokers give the digests of tests/trace/digests.txt
+test-trace: build ## The rules of cursors and groups: seeded brokers give the digests in tests/trace
 	@scripts/install-deps.sh cpp
 	@scripts/trace.sh check
-	@# Again with a library that checks the cursor's invariants after each call.
+	@# Again with a library that checks their invariants after each call.
 	@cargo build --profile test --locked --quiet --features async
 	@LIBRARY=$(target)/debug/libqueuecore.so scripts/trace.sh check
 

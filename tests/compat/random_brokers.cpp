@@ -5,7 +5,7 @@
 #ifdef WITH_GROUPS
 #include "grouped_cursor.hpp"
 #endif
-#include "played_clock.hpp"
+#include "../harness/simulated_clock.hpp"
 #include <queuecore.hpp>
 
 #include <iostream>
@@ -206,12 +206,12 @@ bool play_round(Broker& broker, std::list<Queue>& queues) {
         for (Queue& queue : queues) has_moved |= queue.evict_if_idle();
     }
 #ifdef WITH_GROUPS
-    played_ms += 10;
+    simulated_ms += 10;
     broker.groups.tick();
     has_moved |= broker.groups.ask();
 #elif HAS_LATER_CALLS
     if (broker.ticks) {
-        played_ms += 10;
+        simulated_ms += 10;
         broker.memory.tick();
         for (auto& tenant : broker.tenants) tenant.tick();
     }

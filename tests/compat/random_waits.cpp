@@ -1,7 +1,7 @@
-// Seeded brokers with one large request and a light queue, on a played clock. Fails if too many large requests starve that a
+// Seeded brokers with one large request and a light queue, on a simulated clock. Fails if too many large requests starve that a
 // FIFO semaphore serves, or too many light queues wait beside free memory.
 #include "../check.h"
-#include "played_clock.hpp"
+#include "../harness/simulated_clock.hpp"
 #include <queuecore.hpp>
 
 #include <deque>
@@ -18,7 +18,7 @@ struct Flow {
     Number size, send_gap_ms, pause_ms, batch, most_held, next_send_ms = 0, held = 0;
     bool is_asking = false;
 
-    void grant() { ++held, is_asking = false, next_send_ms = played_ms + send_gap_ms; }
+    void grant() { ++held, is_asking = false, next_send_ms = simulated_ms + send_gap_ms; }
 };
 
 class Library {
@@ -67,21 +67,21 @@ struct Result {
 // The first flow is the large request, and the last one the light queue.
 template <typename Engine, typename... Arguments>
 Result play(std::vector<Flow> flows, Arguments... arguments) {
-    played_ms = 0;
+    simulated_ms = 0;
     Engine engine(arguments...);
     Result result;
-    for (Number stopped_ms = 0; played_ms < duration_ms && !result.is_served; ++played_ms) {
-        if (played_ms % 10 == 0) engine.tick();
+    for (Number stopped_ms = 0; simulated_ms < duration_ms && !result.is_served; ++simulated_ms) {
+        if (simulated_ms % 10 == 0) engine.tick();
         for (std::size_t at = 0; at < flows.size(); ++at) {
             Flow& flow = flows[at];
             const auto produce = [&] {
-                while (!flow.is_asking && flow.next_send_ms <= played_ms && flow.held < flow.most_held) {
+                while (!flow.is_asking && flow.next_send_ms <= simulated_ms && flow.held < flow.most_held) {
                     flow.is_asking = true;
                     engine.ask(at, flow);
                 }
             };
             produce();
-            if (at == 0 || (played_ms + 7 * static_cast<Number>(at)) % flow.pause_ms != 0) continue;
+            if (at == 0 || (simulated_ms + 7 * static_cast<Number>(at)) % flow.pause_ms != 0) continue;
             for (Number count = std::min(flow.batch, flow.held); count > 0; --count) {
                 --flow.held;
                 engine.release(at, flow.size);

@@ -14,7 +14,11 @@ class Dice {
 
     std::uint64_t below(std::uint64_t end) { return engine_() % end; }
     bool one_in(std::uint64_t cases) { return below(cases) == 0; }
-    std::uint64_t one_of(std::initializer_list<std::uint64_t> values) { return values.begin()[below(values.size())]; }
+    std::uint64_t one_of(std::initializer_list<std::uint64_t> values) { return pick(values); }
+    template <typename Value>
+    Value pick(std::initializer_list<Value> values) {
+        return values.begin()[below(values.size())];
+    }
     // The time between two independent events, at least 1.
     std::uint64_t exponential(std::uint64_t mean) {
         const double fraction = static_cast<double>((engine_() >> 11) + 1) / 0x1p53;

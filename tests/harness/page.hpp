@@ -5,6 +5,7 @@
 #include <queuecore.h>
 
 #include <algorithm>
+#include <cstdint>
 #include <vector>
 
 class Page {

@@ -3,7 +3,9 @@
 #define QUEUECORE_TESTS_TRACE_STORE_HPP
 
 #include "../harness/dice.hpp"
+#include "../harness/page.hpp"
 #include "events.hpp"
+#include "messages.hpp"
 #include <queuecore.h>
 
 #include <algorithm>
@@ -19,6 +21,8 @@ class Store {
 
     qc_store functions() { return {sizeof(qc_store), this, fetch, discard}; }
 
+    bool is_reading() const { return started_.has_value(); }
+
     // The page of the read in progress, if there is one.
     std::optional<std::vector<qc_message>> finish_read() {
         if (!started_) return std::nullopt;
@@ -26,6 +30,13 @@ class Store {
         started_.reset();
         // The store may have read its page before the latest deletions, or after them.
         return dice_.one_in(2) ? early_page_ : load(read);
+    }
+
+    void delete_all_except(const Sequences& in_flight, const Sequences& uncommitted) {
+        for (auto next = sizes.begin(); next != sizes.end();) {
+            const bool stays = contains(in_flight, next->first) || contains(uncommitted, next->first);
+            next = stays ? std::next(next) : sizes.erase(next);
+        }
     }
 
     // The size of each message, by its sequence.
@@ -37,15 +48,13 @@ class Store {
     };
 
     std::vector<qc_message> load(const Read& read) {
-        std::vector<qc_message> page;
-        std::uint64_t bytes = 0;
+        Page correct(read.max_messages, read.max_bytes);
         for (auto next = sizes.lower_bound(read.first); next != sizes.end() && next->first <= read.last; ++next) {
             const auto [sequence, size] = *next;
-            bytes += size;
-            if (page.size() == read.max_messages || (!page.empty() && bytes > read.max_bytes)) break;
             const std::uint32_t redeliveries = counts_redeliveries_ && sequence % 7 == 0 ? 1 : 0;
-            page.push_back({sequence, sequence, size, redeliveries});
+            if (!correct.add({sequence, sequence, size, redeliveries})) break;
         }
+        std::vector<qc_message> page = std::move(correct.messages);
         if (is_unreliable_ && dice_.one_in(8)) page.resize((page.size() + 1) / 2);
         if (is_unreliable_ && dice_.one_in(20)) std::reverse(page.begin(), page.end());
         return page;

@@ -1,26 +1,25 @@
-// One queue of a broker, with its producers and consumers. Each step makes random calls of its cursor.
-#ifndef QUEUECORE_TESTS_TRACE_QUEUE_HPP
-#define QUEUECORE_TESTS_TRACE_QUEUE_HPP
+// One queue with a bare cursor, with its producers and consumers. Each step makes random calls of its cursor.
+#ifndef QUEUECORE_TESTS_TRACE_CURSOR_QUEUE_HPP
+#define QUEUECORE_TESTS_TRACE_CURSOR_QUEUE_HPP
 
+#include "stats.hpp"
 #include "store.hpp"
 #include "trackers.hpp"
 
-#include <deque>
-
-class Queue {
+class CursorQueue {
   public:
-    Queue(int id, qc_usage* parent, std::uint64_t broker_limit, bool has_hard_limit, Dice& dice, Events& events)
+    CursorQueue(int id, qc_usage* parent, std::uint64_t broker_limit, bool has_hard_limit, Dice& dice, Events& events)
         : id_(id), broker_limit_(broker_limit), has_hard_limit_(has_hard_limit), dice_(dice), events_(events),
           usage_(new_tracker(random_limit(), parent)) {
         const qc_store functions = store_.functions();
         const qc_cursor_options options = random_options();
-        CHECK(qc_cursor_create(usage_, &functions, &options, &cursor_) == QC_OK);
-        CHECK(qc_cursor_on_ready(cursor_, on_ready, this) == QC_OK);
+        CHECK_EQUAL(qc_cursor_create(usage_, &functions, &options, &cursor_), QC_OK);
+        CHECK_EQUAL(qc_cursor_on_ready(cursor_, on_ready, this), QC_OK);
         if (dice_.one_in(2)) restart_with_backlog();
     }
-    Queue(const Queue&) = delete;
-    Queue& operator=(const Queue&) = delete;
-    ~Queue() {
+    CursorQueue(const CursorQueue&) = delete;
+    CursorQueue& operator=(const CursorQueue&) = delete;
+    ~CursorQueue() {
         events_.add("destroy", {{"queue", id_}});
         qc_cursor_destroy(cursor_);
         qc_usage_destroy(usage_);
@@ -31,22 +30,22 @@ class Queue {
     void step() {
         struct Action {
             std::uint64_t weight;
-            void (Queue::*run)();
+            void (CursorQueue::*run)();
         };
-        const Action actions[] = {{200, &Queue::produce},
-                                  {pull_weight_, &Queue::pull},
-                                  {ack_weight_, &Queue::acknowledge},
-                                  {commit_weight_, &Queue::finish_writes},
-                                  {100, &Queue::finish_read},
-                                  {20, &Queue::leave},
-                                  {10, &Queue::evict},
-                                  {10, &Queue::expire},
-                                  {5, &Queue::requeue_while_deferring},
-                                  {2, &Queue::replace_on_ready},
-                                  {1, &Queue::purge},
-                                  {1, &Queue::configure},
-                                  {1, &Queue::change_limit},
-                                  {1, &Queue::change_habits}};
+        const Action actions[] = {{200, &CursorQueue::produce},
+                                  {pull_weight_, &CursorQueue::pull},
+                                  {ack_weight_, &CursorQueue::acknowledge},
+                                  {commit_weight_, &CursorQueue::finish_writes},
+                                  {100, &CursorQueue::finish_read},
+                                  {20, &CursorQueue::leave},
+                                  {10, &CursorQueue::evict},
+                                  {10, &CursorQueue::expire},
+                                  {5, &CursorQueue::requeue_while_deferring},
+                                  {2, &CursorQueue::replace_on_ready},
+                                  {1, &CursorQueue::purge},
+                                  {1, &CursorQueue::configure},
+                                  {1, &CursorQueue::change_limit},
+                                  {1, &CursorQueue::change_habits}};
         std::uint64_t total = 0;
         for (const Action& action : actions) total += action.weight;
         std::uint64_t choice = dice_.below(total);
@@ -61,31 +60,12 @@ class Queue {
     }
 
   private:
-    using Sequences = std::deque<std::uint64_t>;
-
     static void on_ready(void* context) {
-        Queue& queue = *static_cast<Queue*>(context);
+        CursorQueue& queue = *static_cast<CursorQueue*>(context);
         queue.events_.add("on_ready", {{"queue", queue.id_}});
     }
 
-    static bool contains(const Sequences& sequences, std::uint64_t sequence) {
-        return std::find(sequences.begin(), sequences.end(), sequence) != sequences.end();
-    }
-
-    // Takes out the oldest one, or in one of so many cases any.
-    std::uint64_t take_one(Sequences& sequences, std::uint64_t cases) {
-        const auto chosen = sequences.begin() + static_cast<long>(dice_.one_in(cases) ? dice_.below(sequences.size()) : 0);
-        const std::uint64_t sequence = *chosen;
-        sequences.erase(chosen);
-        return sequence;
-    }
-
     std::uint64_t random_limit() { return dice_.one_of({0, 0, broker_limit_ / 10, broker_limit_ / 2}); }
-
-    std::uint32_t random_size() {
-        if (dice_.one_in(40)) return static_cast<std::uint32_t>(usual_size_ * (1 + dice_.below(30)));
-        return static_cast<std::uint32_t>(1 + usual_size_ / 2 + dice_.below(usual_size_));
-    }
 
     qc_cursor_options random_options() {
         qc_cursor_options options{};
@@ -108,7 +88,7 @@ class Queue {
     void restart_with_backlog() {
         for (std::uint64_t left = 1 + dice_.below(600); left > 0; --left) {
             last_ += dice_.one_in(10) ? 2 : 1;
-            store_.sizes[last_] = random_size();
+            store_.sizes[last_] = random_size(dice_, usual_size_);
         }
         show_call("open", last_, qc_cursor_open(cursor_, store_.sizes.begin()->first, last_));
     }
@@ -119,7 +99,7 @@ class Queue {
 
     void push() {
         ++last_;
-        const qc_message message{last_, last_, random_size(), 0};
+        const qc_message message{last_, last_, random_size(dice_, usual_size_), 0};
         const bool is_open = dice_.below(100) < open_percent_;
         const bool reserves = dice_.below(100) < reserved_percent_;
         const bool is_reserved = reserves && qc_usage_try_reserve(usage_, message.size_bytes) == QC_OK;
@@ -135,12 +115,12 @@ class Queue {
                                                              {"open", is_open},
                                                              {"status", status},
                                                              {"kept", kept}});
-        if (is_reserved && kept == 0) CHECK(qc_usage_decrease(usage_, message.size_bytes) == QC_OK);
+        if (is_reserved && kept == 0) CHECK_EQUAL(qc_usage_decrease(usage_, message.size_bytes), QC_OK);
     }
 
     void finish_writes() {
         for (std::uint64_t left = dice_.below(2 * uncommitted_.size() + 1); left > 0 && !uncommitted_.empty(); --left) {
-            const std::uint64_t sequence = take_one(uncommitted_, 3);
+            const std::uint64_t sequence = take_one(dice_, uncommitted_, 3);
             if (dice_.one_in(10)) {
                 store_.sizes.erase(sequence);
                 show_call("aborted", sequence, qc_cursor_aborted(cursor_, sequence));
@@ -175,7 +155,7 @@ class Queue {
 
     void acknowledge() {
         for (std::uint64_t left = 1 + dice_.below(2 * batch_); left > 0 && !unacknowledged_.empty(); --left) {
-            const std::uint64_t sequence = take_one(unacknowledged_, 8);
+            const std::uint64_t sequence = take_one(dice_, unacknowledged_, 8);
             if (dice_.one_in(20)) {
                 show_call("requeue", sequence, qc_cursor_requeue(cursor_, sequence));
             } else {
@@ -220,10 +200,7 @@ class Queue {
     }
 
     void purge() {
-        for (auto next = store_.sizes.begin(); next != store_.sizes.end();) {
-            const bool stays = contains(unacknowledged_, next->first) || contains(uncommitted_, next->first);
-            next = stays ? std::next(next) : store_.sizes.erase(next);
-        }
+        store_.delete_all_except(unacknowledged_, uncommitted_);
         show_call("clear", qc_cursor_clear(cursor_));
     }
 
@@ -252,21 +229,8 @@ class Queue {
     void show_stats() {
         qc_cursor_stats stats{};
         stats.struct_size = sizeof stats;
-        CHECK(qc_cursor_get_stats(cursor_, &stats) == QC_OK);
-        events_.add("cursor", {{"queue", id_},
-                               {"in_memory", stats.in_memory},
-                               {"held", stats.held},
-                               {"bytes", stats.bytes},
-                               {"not_kept", stats.not_kept},
-                               {"loaded", stats.loaded},
-                               {"fetches", stats.fetches},
-                               {"failed_fetches", stats.failed_fetches},
-                               {"evicted", stats.evicted},
-                               {"first_stored", stats.first_stored},
-                               {"last_stored", stats.last_stored},
-                               {"pending_read", stats.pending_read},
-                               {"oldest_open_write", stats.oldest_open_write},
-                               {"last_wait", stats.last_wait}});
+        CHECK_EQUAL(qc_cursor_get_stats(cursor_, &stats), QC_OK);
+        show_cursor(events_, id_, stats);
         show_tracker(events_, "its tracker", usage_);
     }
 

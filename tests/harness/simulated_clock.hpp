@@ -1,15 +1,15 @@
 // Replaces the clock of the process, so that a program gives the same result in each run. Include it in one file only.
-#ifndef QUEUECORE_TESTS_PLAYED_CLOCK_HPP
-#define QUEUECORE_TESTS_PLAYED_CLOCK_HPP
+#ifndef QUEUECORE_TESTS_HARNESS_SIMULATED_CLOCK_HPP
+#define QUEUECORE_TESTS_HARNESS_SIMULATED_CLOCK_HPP
 
 #include <cstdint>
 #include <ctime>
 
-inline std::int64_t played_ms = 0;
+inline std::int64_t simulated_ms = 0;
 
 // NOLINTNEXTLINE(misc-definitions-in-headers,readability-inconsistent-declaration-parameter-name)
 extern "C" int clock_gettime(clockid_t /*clock*/, timespec* time) noexcept {
-    *time = {1'000 + played_ms / 1'000, played_ms % 1'000 * 1'000'000};
+    *time = {1'000 + simulated_ms / 1'000, simulated_ms % 1'000 * 1'000'000};
     return 0;
 }
 

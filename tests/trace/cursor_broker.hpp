@@ -1,33 +1,39 @@
-// A broker with tenants and queues. Besides the steps of its queues, it has a clock, producers that wait, and an operator.
-#ifndef QUEUECORE_TESTS_TRACE_BROKER_HPP
-#define QUEUECORE_TESTS_TRACE_BROKER_HPP
+// A broker with tenants and bare cursors. Besides the steps of its queues, it has a clock, producers that wait, and an operator.
+#ifndef QUEUECORE_TESTS_TRACE_CURSOR_BROKER_HPP
+#define QUEUECORE_TESTS_TRACE_CURSOR_BROKER_HPP
 
-#include "../compat/played_clock.hpp"
-#include "queue.hpp"
+#include "../harness/simulated_clock.hpp"
+#include "cursor_queue.hpp"
+#include "request.hpp"
 
 #include <memory>
 
-class Broker {
+class CursorBroker {
   public:
-    Broker(std::uint64_t seed, Events& events) : dice_(seed), events_(events) {
-        played_ms = 0;
+    CursorBroker(std::uint64_t seed, Events& events) : dice_(seed), events_(events) {
+        simulated_ms = 0;
         parents_.push_back(new_tracker(limit_, nullptr));
         for (std::uint64_t left = dice_.one_of({0, 0, 0, 1, 3}); left > 0; --left) {
             qc_usage* parent = any_parent();
             parents_.push_back(new_tracker(dice_.one_of({0, limit_ / 2, limit_ * 2}), parent));
         }
-        if (dice_.one_in(4)) CHECK(qc_usage_set_stall_timeout(root(), 200'000'000) == QC_OK);
+        if (dice_.one_in(4)) CHECK_EQUAL(qc_usage_set_stall_timeout(root(), 200'000'000), QC_OK);
         for (std::uint64_t left = dice_.one_of({1, 2, 4, 12, 40}); left > 0; --left) add_queue();
         change_other_usage();
     }
-    Broker(const Broker&) = delete;
-    Broker& operator=(const Broker&) = delete;
-    ~Broker() {
+    CursorBroker(const CursorBroker&) = delete;
+    CursorBroker& operator=(const CursorBroker&) = delete;
+    ~CursorBroker() {
         while (!queues_.empty()) queues_.pop_back();
         show_tracker(events_, "broker", root());
         for (; !parents_.empty(); parents_.pop_back()) qc_usage_destroy(parents_.back());
     }
 
+    void run() {
+        for (int left = 3'000; left > 0; --left) step();
+    }
+
+  private:
     void step() {
         const std::uint64_t choice = dice_.below(1'000);
         if (choice < 25) {
@@ -45,32 +51,14 @@ class Broker {
         if (parents_.size() > 1) show_tracker(events_, "last tenant", parents_.back());
     }
 
-  private:
-    // A producer's request for memory.
-    struct Request {
-        Events& events;
-        int id;
-        qc_usage* usage;
-        std::uint64_t bytes;
-        std::uint64_t ticket = 0;
-        bool has_ended = false, is_granted = false;
-    };
-
-    static void on_outcome(void* context, qc_status status) {
-        Request& request = *static_cast<Request*>(context);
-        request.has_ended = true;
-        request.is_granted = status == QC_OK;
-        request.events.add("outcome", {{"request", request.id}, {"status", status}});
-    }
-
     qc_usage* root() const { return parents_.front(); }
     qc_usage* any_parent() { return parents_[dice_.below(parents_.size())]; }
-    Queue& any_queue() { return *queues_[dice_.below(queues_.size())]; }
+    CursorQueue& any_queue() { return *queues_[dice_.below(queues_.size())]; }
     qc_usage* any_tracker() { return dice_.one_in(2) ? any_parent() : any_queue().usage(); }
 
     void add_queue() {
         qc_usage* parent = dice_.one_in(30) ? nullptr : any_parent();
-        queues_.push_back(std::make_unique<Queue>(next_id_++, parent, limit_, has_hard_limit_, dice_, events_));
+        queues_.push_back(std::make_unique<CursorQueue>(next_id_++, parent, limit_, has_hard_limit_, dice_, events_));
     }
 
     void delete_queue() {
@@ -80,29 +68,26 @@ class Broker {
     }
 
     void let_time_pass() {
-        played_ms += static_cast<std::int64_t>(dice_.one_of({1, 20, 300}));
+        simulated_ms += static_cast<std::int64_t>(dice_.one_of({1, 20, 300}));
         if (!ticks_) return;
         const qc_status status = qc_usage_tick(any_tracker());
-        events_.add("tick", {{"ms", played_ms}, {"status", status}});
+        events_.add("tick", {{"ms", simulated_ms}, {"status", status}});
     }
 
     void ask_for_memory() {
         qc_usage* usage = any_parent();
         const std::uint64_t bytes = 1 + dice_.below(limit_ / dice_.one_of({200, 20, 3}));
-        const bool admits = dice_.one_in(3);
-        Request& request = requests_.emplace_back(Request{events_, next_id_++, usage, bytes});
-        const auto ask = admits ? qc_usage_admit_async : qc_usage_reserve_async;
-        const qc_status status = ask(usage, bytes, on_outcome, &request, &request.ticket);
-        if (status != QC_OK) request.has_ended = true;
-        events_.add(admits ? "admit_async" : "reserve_async", {{"request", request.id}, {"bytes", bytes}, {"status", status}});
+        Request& request = requests_.emplace_back(next_id_++, usage, events_);
+        if (dice_.one_in(3)) {
+            request.admit(bytes);
+        } else {
+            request.reserve(bytes);
+        }
     }
 
     void finish_oldest_request() {
         if (requests_.empty()) return;
-        const Request& request = requests_.front();
-        events_.add("finish", {{"request", request.id}});
-        if (!request.has_ended) CHECK(qc_usage_cancel(request.usage, request.ticket) == QC_OK);
-        if (request.is_granted) CHECK(qc_usage_decrease(request.usage, request.bytes) == QC_OK);
+        requests_.front().finish();
         requests_.pop_front();
     }
 
@@ -134,8 +119,8 @@ class Broker {
     void change_other_usage() {
         const std::uint64_t bytes = limit_ * dice_.one_of({0, 0, 0, 0, 60, 85, 93, 96, 100}) / 100;
         events_.add("other usage", {{"bytes", bytes}});
-        CHECK(qc_usage_increase(root(), bytes) == QC_OK);
-        CHECK(qc_usage_decrease(root(), other_usage_) == QC_OK);
+        CHECK_EQUAL(qc_usage_increase(root(), bytes), QC_OK);
+        CHECK_EQUAL(qc_usage_decrease(root(), other_usage_), QC_OK);
         other_usage_ = bytes;
     }
 
@@ -146,7 +131,7 @@ class Broker {
     const bool has_hard_limit_ = dice_.one_in(4);
     // The root, and its tenants.
     std::vector<qc_usage*> parents_;
-    std::vector<std::unique_ptr<Queue>> queues_;
+    std::vector<std::unique_ptr<CursorQueue>> queues_;
     std::deque<Request> requests_;
     std::uint64_t other_usage_ = 0;
     int next_id_ = 0;

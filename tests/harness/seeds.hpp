@@ -1,0 +1,29 @@
+// The seeds that a command line asks for.
+#ifndef QUEUECORE_TESTS_HARNESS_SEEDS_HPP
+#define QUEUECORE_TESTS_HARNESS_SEEDS_HPP
+
+#include <charconv>
+#include <cstdint>
+#include <cstdlib>
+#include <iostream>
+#include <string_view>
+
+// Ends the program if the argument is not a number.
+inline std::uint64_t parse_number(std::string_view argument) {
+    std::uint64_t number = 0;
+    const char* end = argument.data() + argument.size();
+    const auto parsed = std::from_chars(argument.data(), end, number);
+    if (parsed.ec == std::errc() && parsed.ptr == end) return number;
+    std::cerr << "'" << argument << "' is not a number from 0\n";
+    std::exit(2);
+}
+
+// Calls `play` with each seed of the arguments FIRST_SEED and COUNT.
+template <typename Play>
+void for_each_seed(std::string_view first_seed, std::string_view count, const Play& play) {
+    const std::uint64_t first = parse_number(first_seed);
+    const std::uint64_t end = first + parse_number(count);
+    for (std::uint64_t seed = first; seed < end; ++seed) play(seed);
+}
+
+#endif

@@ -1,0 +1,5 @@
+// The trace of groups, for scripts/trace.sh.
+#include "group_broker.hpp"
+#include "program.hpp"
+
+int main(int count, char** words) { return run_trace<GroupBroker>(count, words); }
