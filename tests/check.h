@@ -17,4 +17,13 @@ static inline void check_equal(long long got, long long want, const char* text, 
 /* Compares two integers, and prints both if they differ. */
 #define CHECK_EQUAL(got, want) check_equal((long long)(got), (long long)(want), #got, __FILE__, __LINE__)
 
+static inline void check_at_most(long long got, long long max, const char* text, const char* file, int line) {
+    if (got <= max) return;
+    fprintf(stderr, "%s:%d: %s is %lld, more than %lld\n", file, line, text, got, max);
+    abort();
+}
+
+/* Compares two integers, and prints both if the first is larger. */
+#define CHECK_AT_MOST(got, max) check_at_most((long long)(got), (long long)(max), #got, __FILE__, __LINE__)
+
 #endif

@@ -11,17 +11,13 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-Run = dict[str, int]
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
+from runs import Run, read_runs
 
 BOTH_END = "both end"
 MORE_READS = "over twice the reads"
 HANGS_WITH_GROUPS = "newly hangs, beyond the promise"
-
-
-def read(path: str) -> dict[int, Run]:
-    rows = ((field.split("=") for field in line.split()) for line in Path(path).read_text().splitlines())
-    runs = ({name: int(value) for name, value in row} for row in rows)
-    return {run["seed"]: run for run in runs}
 
 
 def exemption(version: str, new: Run) -> str | None:
@@ -59,8 +55,10 @@ def verdict(version: str, old: Run, new: Run) -> str:
 
 
 def main() -> int:
-    version, release, today = sys.argv[1], read(sys.argv[2]), read(sys.argv[3])
-    verdicts = {seed: verdict(version, old, today[seed]) for seed, old in release.items()}
+    version = sys.argv[1]
+    release = read_runs(sys.argv[2])
+    today = {run["seed"]: run for run in read_runs(sys.argv[3])}
+    verdicts = {old["seed"]: verdict(version, old, today[old["seed"]]) for old in release}
     counts = Counter(verdicts.values())
     for text, count in counts.most_common():
         print(f"{count:6} {text} (first: seed {next(seed for seed in verdicts if verdicts[seed] == text)})")

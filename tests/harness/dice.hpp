@@ -14,6 +14,7 @@ class Dice {
 
     std::uint64_t below(std::uint64_t end) { return engine_() % end; }
     bool one_in(std::uint64_t cases) { return below(cases) == 0; }
+    bool chance(std::uint64_t percent) { return below(100) < percent; }
     std::uint64_t one_of(std::initializer_list<std::uint64_t> values) { return pick(values); }
     template <typename Value>
     Value pick(std::initializer_list<Value> values) {

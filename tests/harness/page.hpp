@@ -34,4 +34,15 @@ class Page {
     std::uint64_t bytes_ = 0;
 };
 
+// The page of a store that has each sequence from `first` to `last`. `message_of` returns the message of a sequence.
+template <typename MessageOf>
+Page page_without_gaps(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
+                       const MessageOf& message_of) {
+    Page page(max_messages, max_bytes);
+    for (std::uint64_t sequence = first; sequence <= last; ++sequence) {
+        if (!page.add(message_of(sequence))) break;
+    }
+    return page;
+}
+
 #endif

@@ -3,15 +3,12 @@
 import sys
 from pathlib import Path
 
-Run = dict[str, int]
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
+from runs import Run, read_runs
 
 # Some loads of these suites miss the standard, for the reasons in docs/benchmarks.md. None may be worse than with the release.
 MAY_MISS = ("reserved", "all_wake")
-
-
-def read(path: str) -> list[Run]:
-    rows = ((field.split("=") for field in line.split()) for line in Path(path).read_text().splitlines())
-    return [{name: int(value) for name, value in row} for row in rows]
 
 
 def misses_standard(run: Run) -> bool:
@@ -45,7 +42,7 @@ def summary(suite: str, runs: list[Run]) -> str:
 
 
 def main() -> int:
-    suite, release, today = sys.argv[1], read(sys.argv[2]), read(sys.argv[3])
+    suite, release, today = sys.argv[1], read_runs(sys.argv[2]), read_runs(sys.argv[3])
     pairs = list(zip(release, today, strict=True))
     print(f"0.2.4: {summary(suite, release)}\ntoday: {summary(suite, today)}")
     if suite != "batches":

@@ -2,9 +2,8 @@
 #ifndef QUEUECORE_TESTS_LOADS_LENT_SHARES_HPP
 #define QUEUECORE_TESTS_LOADS_LENT_SHARES_HPP
 
+#include "../harness/runs.hpp"
 #include "broker.hpp"
-
-#include <iostream>
 
 namespace lent_shares {
 
@@ -68,7 +67,7 @@ inline void play_batches(std::uint64_t seed) {
     }
     broker.run(5 * second);
     const std::uint64_t awaited = (borrowers.size() * credit + batch_queues.size() * batch) * messages.bytes;
-    std::cout << "seed=" << seed << " ended=" << (complete_batches == batch_queues.size()) << " awaited=" << awaited * 100 / limit << '\n';
+    print_run(seed, {{"ended", complete_batches == batch_queues.size()}, {"awaited", awaited * 100 / limit}});
 }
 
 // Prints the reads of consumers that need 2 s for a message, with and without one that always waits for the pool. There are 8 seeds.
@@ -84,7 +83,7 @@ inline void play_slow_consumers(std::uint64_t seed) {
     broker.add({64 * KiB}, 1'000).stall(choices.one_of({0, 1'000}));
     broker.run(second);
     const Counts counts = broker.measure(slow, 800 * second);
-    std::cout << "seed=" << seed << " reads=" << counts.reads << " delivered=" << counts.acknowledged << '\n';
+    print_run(seed, {{"reads", counts.reads}, {"delivered", counts.acknowledged}});
 }
 
 } // namespace lent_shares

@@ -1,12 +1,10 @@
 // Plays brokers with groups in simulated time, and prints one line for each seed. scripts/test-loads.sh runs it.
+#include "../harness/suites.hpp"
 #include "lent_shares.hpp"
 #include "ordinary.hpp"
 
-#include <string>
-
 namespace {
 
-using Suite = std::function<void(std::uint64_t seed)>;
 using ordinary::Variant;
 
 Suite ordinary_loads(Variant variant) {
@@ -26,13 +24,5 @@ int main(int count, char** arguments) {
         {"batches", lent_shares::play_batches},
         {"slow_consumers", lent_shares::play_slow_consumers},
     };
-    if (count != 4 || suites.count(arguments[1]) == 0) {
-        std::cerr << "usage: play SUITE FIRST_SEED COUNT\nThe suites:";
-        for (const auto& suite : suites) std::cerr << ' ' << suite.first;
-        std::cerr << '\n';
-        return 2;
-    }
-    const std::uint64_t first = std::stoull(arguments[2]);
-    const std::uint64_t end = first + std::stoull(arguments[3]);
-    for (std::uint64_t seed = first; seed < end; ++seed) suites.at(arguments[1])(seed);
+    return run_suite(suites, count, arguments);
 }

@@ -2,9 +2,8 @@
 #ifndef QUEUECORE_TESTS_LOADS_ORDINARY_HPP
 #define QUEUECORE_TESTS_LOADS_ORDINARY_HPP
 
+#include "../harness/runs.hpp"
 #include "broker.hpp"
-
-#include <iostream>
 
 namespace ordinary {
 
@@ -18,8 +17,8 @@ constexpr std::uint64_t seconds = 3;
 struct Load {
     Load(std::uint64_t seed, Variant load_variant) : variant(load_variant) {
         Dice dice(seed);
-        consumers = static_cast<Consumers>(dice.one_of({keep_up, keep_up, work_off_backlog, work_off_backlog, poll}));
-        neighbour = static_cast<Neighbour>(dice.below(4));
+        consumers = dice.pick({keep_up, keep_up, work_off_backlog, work_off_backlog, poll});
+        neighbour = dice.pick({none, dead_letters, stalled_consumers, producers_fill_broker});
         empty_queues = dice.one_of({0, 0, 1'000, 10'000});
         credit_of_empty = dice.one_of({0, 10});
         messages.sequence_step = dice.one_of({1, 1, 50});
@@ -29,7 +28,7 @@ struct Load {
         disk.commits_in_groups = !dice.one_in(2);
         disk.read_time = dice.one_of({0, 0, 1, 5}) * millisecond;
         disk.returns_short_pages = variant == Variant::short_pages;
-        oldest_expire = dice.one_of({0, 0, 0, 1}) == 1;
+        oldest_expire = dice.pick({false, false, false, true});
         do {
             limit = dice.one_of({64, 256, 1024}) * MiB;
             busy_queues = dice.one_of({1, 10, 100, 500});
@@ -122,11 +121,20 @@ inline void play(std::uint64_t seed, Variant variant) {
 
     Broker alone(MiB * MiB, 1);
     alone.world.disk = load.disk;
-    std::cout << "seed=" << seed << " reads=" << counts.reads << " loaded=" << counts.loaded << " delivered=" << counts.acknowledged
-              << " alone=" << run_busy_queues(alone, load).acknowledged << " consumers=" << load.consumers
-              << " neighbour=" << load.neighbour << " mib=" << load.limit / MiB << " busy=" << load.busy_queues
-              << " empty=" << load.empty_queues << " bytes=" << load.messages.bytes << " prefetch=" << load.prefetch
-              << " write_ms=" << load.disk.write_time / millisecond << " read_ms=" << load.disk.read_time / millisecond << '\n';
+    const Counts counts_alone = run_busy_queues(alone, load);
+    print_run(seed, {{"reads", counts.reads},
+                     {"loaded", counts.loaded},
+                     {"delivered", counts.acknowledged},
+                     {"alone", counts_alone.acknowledged},
+                     {"consumers", load.consumers},
+                     {"neighbour", load.neighbour},
+                     {"mib", load.limit / MiB},
+                     {"busy", load.busy_queues},
+                     {"empty", load.empty_queues},
+                     {"bytes", load.messages.bytes},
+                     {"prefetch", load.prefetch},
+                     {"write_ms", load.disk.write_time / millisecond},
+                     {"read_ms", load.disk.read_time / millisecond}});
 }
 
 } // namespace ordinary

@@ -8,9 +8,6 @@
 #include "schedule.hpp"
 #include <queuecore.hpp>
 
-constexpr std::uint64_t KiB = 1024;
-constexpr std::uint64_t MiB = 1024 * KiB;
-
 // The store that all queues of a broker share.
 struct Disk {
     Nanoseconds read_time = 0;  // give or take a quarter; 0: it answers at once

@@ -2,14 +2,10 @@
 #ifndef QUEUECORE_TESTS_LOADS_SCHEDULE_HPP
 #define QUEUECORE_TESTS_LOADS_SCHEDULE_HPP
 
-#include <cstdint>
+#include "../harness/units.hpp"
+
 #include <functional>
 #include <map>
-
-using Nanoseconds = std::uint64_t;
-constexpr Nanoseconds microsecond = 1'000;
-constexpr Nanoseconds millisecond = 1'000 * microsecond;
-constexpr Nanoseconds second = 1'000 * millisecond;
 
 class Schedule {
   public:

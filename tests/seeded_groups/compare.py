@@ -4,17 +4,14 @@ import sys
 from pathlib import Path
 from statistics import geometric_mean
 
-Run = dict[str, int]
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
+from runs import Run, read_runs
 
 CALM = "memory stays below 85 %"
 SMALL = "windows take up to 75 %"
 LARGE = "windows take up to 100 %"
 TOO_LARGE = "windows do not fit"
-
-
-def read(paths: list[str]) -> list[Run]:
-    lines = (line for path in paths for line in Path(path).read_text().splitlines())
-    return [{name: int(value) for name, value in (field.split("=") for field in line.split())} for line in lines]
 
 
 def kind(run: Run) -> str:
@@ -34,7 +31,7 @@ def reads(run: Run) -> float:
 
 
 def main() -> int:
-    variant, runs = sys.argv[1], read(sys.argv[2:])
+    variant, runs = sys.argv[1], read_runs(*sys.argv[2:])
     # The other variants have fewer seeds, and two threads differ from run to run. So their bounds are wider.
     is_plain = variant == "plain"
     rows = {name: [run for run in runs if kind(run) == name] for name in (CALM, SMALL, LARGE, TOO_LARGE)}

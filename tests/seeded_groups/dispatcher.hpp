@@ -3,17 +3,13 @@
 #define QUEUECORE_TESTS_SEEDED_GROUPS_DISPATCHER_HPP
 
 #include "../check.h"
+#include "../harness/page.hpp"
 #include "plan.hpp"
+#include "result.hpp"
 #include <queuecore.hpp>
 
 #include <array>
 #include <deque>
-
-struct Result {
-    Count delivered = 0, reads = 0, peak_percent = 0;
-    // For each consumer, what it has got as a part of what it would with unlimited memory.
-    std::vector<double> shares;
-};
 
 template <typename Engine>
 class Dispatcher {
@@ -66,7 +62,10 @@ class Dispatcher {
         for (std::size_t i = 0; i < queues_.size(); ++i) {
             Queue& queue = queues_[i];
             while (queue.acknowledged < goals[i]) {
-                for (Count left = queue.plan.batch; left > 0; --left) CHECK(engine_.ack(queue.id, ++queue.acknowledged));
+                for (Count left = queue.plan.batch; left > 0; --left) {
+                    queue.acknowledged += 1;
+                    CHECK(engine_.ack(queue.id, queue.acknowledged));
+                }
                 pull(queue);
                 serve_ready();
             }
@@ -99,19 +98,22 @@ class Dispatcher {
         qc_message message(Count sequence) const { return {sequence, 0, static_cast<std::uint32_t>(plan.message_size), 0}; }
 
         std::size_t fetch(Count first, Count end, std::size_t max_messages, Bytes max_bytes, qc_message* out) override {
-            CHECK(first > acknowledged);
-            const auto count = std::min<Count>({end - first + 1, max_messages, std::max<Count>(max_bytes / plan.message_size, 1)});
-            for (Count i = 0; i < count; ++i) out[i] = message(first + i);
+            CHECK_AT_MOST(acknowledged + 1, first);
+            const Page page = page_without_gaps(first, end, max_messages, max_bytes, [this](Count sequence) { return message(sequence); });
             reads += 1;
-            if (dispatcher.plan_.variant != Variant::asynchronous) return count;
-            dispatcher.reads_.push_back({id, {out, out + count}});
+            if (dispatcher.plan_.variant != Variant::asynchronous) return page.copy_to(out);
+            dispatcher.reads_.push_back({id, page.messages});
             return QC_FETCH_STARTED;
         }
 
         Dispatcher& dispatcher;
         const QueuePlan& plan;
         qc_queue_id id = 0;
-        Count last = 0, pulled = 0, acknowledged = 0, ideal = 0, reads = 0;
+        Count last = 0;
+        Count pulled = 0;
+        Count acknowledged = 0;
+        Count ideal = 0; // what its consumer would have acknowledged with unlimited memory
+        Count reads = 0;
         bool has_consumer = false;
     };
 
@@ -150,7 +152,8 @@ class Dispatcher {
     void pull(Queue& queue) {
         const Count credit = queue.has_consumer ? queue.plan.window - (queue.pulled - queue.acknowledged) : 0;
         const std::size_t count = engine_.pull(queue.id, out_.data(), credit);
-        for (std::size_t i = 0; i < count; ++i) CHECK(out_[i].sequence == ++queue.pulled);
+        for (std::size_t i = 0; i < count; ++i) CHECK_EQUAL(out_[i].sequence, queue.pulled + 1 + i);
+        queue.pulled += count;
         peak_percent_ = std::max(peak_percent_, static_cast<Bytes>(broker_.bytes()) * 100 / limit_);
     }
 

@@ -1,58 +1,13 @@
 // seeded_groups VARIANT FIRST COUNT: plays seeded brokers with many queues, each with bare cursors and with groups. Prints a line for
 // each, which compare.py turns into a table.
+#include "../harness/runs.hpp"
+#include "../harness/suites.hpp"
 #include "bare_cursors.hpp"
-#include "dispatcher.hpp"
+#include "two_threads.hpp"
 
-#include <condition_variable>
-#include <iostream>
-#include <map>
 #include <optional>
-#include <string>
-#include <thread>
 
 namespace {
-
-// Runs one step of both dispatchers at the same time. The one that finishes first sleeps, and serves its queues after each signal.
-template <typename Engine>
-class TwoThreads {
-  public:
-    explicit TwoThreads(std::deque<Dispatcher<Engine>>& dispatchers) : dispatchers_(dispatchers) {
-        for (const std::size_t index : {0, 1}) {
-            dispatchers_[index].on_signal([this, index] {
-                const std::lock_guard lock(mutex_);
-                is_signalled_[index] = true;
-                changed_.notify_all();
-            });
-        }
-    }
-
-    void run(const std::function<void(Dispatcher<Engine>&)>& step) {
-        awake_ = 2;
-        std::thread other([&] { work(1, step); });
-        work(0, step);
-        other.join();
-    }
-
-  private:
-    void work(std::size_t index, const std::function<void(Dispatcher<Engine>&)>& step) {
-        step(dispatchers_[index]);
-        for (;;) {
-            dispatchers_[index].settle();
-            std::unique_lock lock(mutex_);
-            --awake_;
-            changed_.notify_all();
-            changed_.wait(lock, [&] { return is_signalled_[index] || (awake_ == 0 && !is_signalled_[1 - index]); });
-            if (!std::exchange(is_signalled_[index], false)) return;
-            ++awake_;
-        }
-    }
-
-    std::deque<Dispatcher<Engine>>& dispatchers_;
-    std::mutex mutex_;
-    std::condition_variable changed_;
-    std::array<bool, 2> is_signalled_{};
-    int awake_ = 0;
-};
 
 template <typename Engine>
 Result play(const Plan& plan) {
@@ -83,27 +38,35 @@ Result play(const Plan& plan) {
     return result;
 }
 
-// A broker throttles if a tenth of its consumers get under 90 % of what they would with unlimited memory.
-void print(const char* engine, Result result) {
-    std::sort(result.shares.begin(), result.shares.end());
-    const bool throttles = !result.shares.empty() && result.shares[result.shares.size() / 10] < 0.9;
-    std::cout << ' ' << engine << "_delivered=" << result.delivered << ' ' << engine << "_reads=" << result.reads << ' ' << engine
-              << "_peak=" << result.peak_percent << ' ' << engine << "_throttles=" << throttles;
+void compare_engines(Count seed, Variant variant) {
+    const Plan plan(seed, variant);
+    const Result bare = play<BareCursors>(plan);
+    const Result group = play<queuecore::Group>(plan);
+    print_run(seed, {{"demand", plan.demand_percent()},
+                     {"bare_delivered", bare.delivered},
+                     {"bare_reads", bare.reads},
+                     {"bare_peak", bare.peak_percent},
+                     {"bare_throttles", bare.throttles()},
+                     {"group_delivered", group.delivered},
+                     {"group_reads", group.reads},
+                     {"group_peak", group.peak_percent},
+                     {"group_throttles", group.throttles()}});
+}
+
+Suite suite_of(Variant variant) {
+    return [variant](Count seed) { compare_engines(seed, variant); };
 }
 
 } // namespace
 
 int main(int count, char** arguments) {
-    const std::map<std::string, Variant> variants = {
-        {"plain", Variant::plain},           {"asynchronous", Variant::asynchronous},   {"reserved_writes", Variant::reserved_writes},
-        {"hard_limit", Variant::hard_limit}, {"changed_limit", Variant::changed_limit}, {"two_threads", Variant::two_threads}};
-    CHECK(count == 4 && variants.count(arguments[1]) == 1);
-    const Count first = std::stoull(arguments[2]), end = first + std::stoull(arguments[3]);
-    for (Count seed = first; seed < end; ++seed) {
-        const Plan plan(seed, variants.at(arguments[1]));
-        std::cout << "seed=" << seed << " demand=" << plan.demand_percent();
-        print("bare", play<BareCursors>(plan));
-        print("group", play<queuecore::Group>(plan));
-        std::cout << '\n';
-    }
+    const std::map<std::string, Suite> suites{
+        {"plain", suite_of(Variant::plain)},
+        {"asynchronous", suite_of(Variant::asynchronous)},
+        {"reserved_writes", suite_of(Variant::reserved_writes)},
+        {"hard_limit", suite_of(Variant::hard_limit)},
+        {"changed_limit", suite_of(Variant::changed_limit)},
+        {"two_threads", suite_of(Variant::two_threads)},
+    };
+    return run_suite(suites, count, arguments);
 }

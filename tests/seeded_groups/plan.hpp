@@ -3,12 +3,10 @@
 #define QUEUECORE_TESTS_SEEDED_GROUPS_PLAN_HPP
 
 #include "../harness/dice.hpp"
+#include "../harness/units.hpp"
 
 #include <algorithm>
 #include <vector>
-
-using Count = std::uint64_t;
-using Bytes = std::uint64_t;
 
 // What a host does beyond the plain calls.
 enum class Variant { plain, asynchronous, reserved_writes, hard_limit, changed_limit, two_threads };
@@ -22,7 +20,8 @@ struct QueuePlan {
     Bytes message_size = 0;
     Count window = 0;             // the most messages that its consumer holds
     Count batch = 1;              // it acknowledges so many together
-    Count arrives = 0, leaves = never; // rounds
+    Count arrives = 0;            // in this round
+    Count leaves = never;
     Count new_messages = 0;       // in each round
     bool is_stalled = false;      // it never acknowledges
     bool has_backlog = false;
@@ -31,7 +30,7 @@ struct QueuePlan {
 struct Plan {
     Plan(Count seed, Variant kind) : variant(kind) {
         Dice dice(seed);
-        limit = dice.one_of({8, 32, 64, 256}) << 20;
+        limit = dice.one_of({8, 32, 64, 256}) * MiB;
         queues.resize(dice.one_of({10, 100, 300, 1000}));
         const Bytes size = dice.one_of({300, 1400, 4500, 20000});
         const Count window = dice.one_of({5, 20, 100});
@@ -41,20 +40,19 @@ struct Plan {
         const Count batch_percent = dice.one_of({0, 0, 20});
         const Count churn_percent = dice.one_of({0, 0, 30});
         others_percent = dice.one_of({0, 0, 0, 50, 90});
-        is_restart = dice.one_of({0, 1}) == 1;
-        const bool is_mixed = dice.one_of({0, 1}) == 1;
+        is_restart = dice.pick({false, true});
+        const bool is_mixed = dice.pick({false, true});
 
-        const auto chance = [&](Count percent) { return dice.below(100) < percent; };
         for (QueuePlan& queue : queues) {
             queue.message_size = is_mixed ? size * dice.one_of({1, 2, 4, 16}) / 4 : size;
             queue.window = is_mixed ? std::min<Count>(100, window * dice.one_of({1, 2, 4}) / 2) : window;
-            if (chance(offline_percent)) queue.arrives = never;
-            else if (chance(churn_percent)) queue.arrives = dice.below(10);
-            if (chance(churn_percent)) queue.leaves = queue.arrives + 1 + dice.below(10);
-            queue.is_stalled = chance(stalled_percent);
-            if (chance(batch_percent)) queue.batch = std::min<Count>(queue.window, 10);
+            if (dice.chance(offline_percent)) queue.arrives = never;
+            else if (dice.chance(churn_percent)) queue.arrives = dice.below(10);
+            if (dice.chance(churn_percent)) queue.leaves = queue.arrives + 1 + dice.below(10);
+            queue.is_stalled = dice.chance(stalled_percent);
+            if (dice.chance(batch_percent)) queue.batch = std::min<Count>(queue.window, 10);
             queue.new_messages = dice.one_of({0, 1, queue.window / 2});
-            queue.has_backlog = chance(backlog_percent);
+            queue.has_backlog = dice.chance(backlog_percent);
         }
     }
 

@@ -100,8 +100,8 @@ class CursorQueue {
     void push() {
         ++last_;
         const qc_message message{last_, last_, random_size(dice_, usual_size_), 0};
-        const bool is_open = dice_.below(100) < open_percent_;
-        const bool reserves = dice_.below(100) < reserved_percent_;
+        const bool is_open = dice_.chance(open_percent_);
+        const bool reserves = dice_.chance(reserved_percent_);
         const bool is_reserved = reserves && qc_usage_try_reserve(usage_, message.size_bytes) == QC_OK;
         store_.sizes[last_] = message.size_bytes;
         if (is_open) uncommitted_.push_back(last_);

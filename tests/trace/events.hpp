@@ -2,18 +2,12 @@
 #ifndef QUEUECORE_TESTS_TRACE_EVENTS_HPP
 #define QUEUECORE_TESTS_TRACE_EVENTS_HPP
 
+#include "../harness/field.hpp"
+
 #include <cstdint>
 #include <initializer_list>
 #include <iostream>
 #include <string_view>
-
-struct Field {
-    template <typename Number>
-    Field(const char* field_name, Number number) : name(field_name), value(static_cast<std::uint64_t>(number)) {}
-
-    const char* name;
-    std::uint64_t value;
-};
 
 class Events {
   public:
@@ -24,7 +18,7 @@ class Events {
         for (const Field& field : fields) mix(field.value);
         if (!prints_) return;
         std::cout << event;
-        for (const Field& field : fields) std::cout << ' ' << field.name << '=' << field.value;
+        for (const Field& field : fields) std::cout << ' ' << field;
         std::cout << '\n';
     }
 

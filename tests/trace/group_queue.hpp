@@ -104,8 +104,8 @@ class GroupQueue {
     void flood() { produce(100); }
 
     void push(const qc_message& message) {
-        const bool is_open = dice_.below(100) < habits_.writer.uncommitted_percent;
-        const bool reserves = dice_.below(100) < habits_.writer.reserved_percent;
+        const bool is_open = dice_.chance(habits_.writer.uncommitted_percent);
+        const bool reserves = dice_.chance(habits_.writer.reserved_percent);
         const bool is_reserved = reserves && qc_usage_try_reserve(usage_, message.size_bytes) == QC_OK;
         if (is_open) uncommitted_.push_back(message.sequence);
         int kept = 0;
