@@ -1,0 +1,33 @@
+// What the queues of a random broker share.
+#ifndef QUEUECORE_TESTS_COMPAT_WORLD_HPP
+#define QUEUECORE_TESTS_COMPAT_WORLD_HPP
+
+#include "plan.hpp"
+#include <queuecore.hpp>
+
+#include <deque>
+
+struct World {
+    explicit World(const Plan& broker_plan) : plan(broker_plan) {
+        parents.emplace_back(plan.limit());
+        memory().increase(plan.limit() * plan.others_percent / 100);
+        for (std::size_t tenant = 1; tenant < plan.limits.size(); ++tenant) parents.emplace_back(plan.limits[tenant], &memory());
+    }
+
+    queuecore::Usage& memory() { return parents.front(); }
+
+    // The host holds a lock during a pull, which its on_ready takes too. With a hard limit or ticks, the manual asks for DeferReady
+    // instead.
+    void note_on_ready() { has_deadlock |= is_in_pull && !plan.has_hard_limit && !plan.ticks; }
+
+    const Plan& plan;
+    std::deque<queuecore::Usage> parents; // the broker's tracker, and then those of its tenants
+    bool is_in_pull = false;
+    bool has_deadlock = false;
+    bool is_short = false; // a pull waits for a parent
+    Count loaded = 0;
+    Count reads = 0;
+    Count refused_by_cache = 0;
+};
+
+#endif
