@@ -1,127 +1,120 @@
 // Seeded brokers with one large request and a light queue, on a simulated clock. Fails if too many large requests starve that a
 // FIFO semaphore serves, or too many light queues wait beside free memory.
 #include "../check.h"
-#include "../harness/simulated_clock.hpp"
-#include <queuecore.hpp>
+#include "../harness/dice.hpp"
+#include "semaphores.hpp"
 
-#include <deque>
+#include <algorithm>
 #include <iostream>
-#include <random>
+#include <vector>
 
 namespace {
 
-using Number = std::int64_t;
-constexpr Number kib = 1024, mib = 1024 * kib, limit = 64 * mib, duration_ms = 200'000;
+// The bounds in main() are for the brokers of this generator.
+using Dice32 = BasicDice<std::mt19937>;
 
-// A producer with one request at a time, and a consumer that frees a batch after each pause.
-struct Flow {
-    Number size, send_gap_ms, pause_ms, batch, most_held, next_send_ms = 0, held = 0;
-    bool is_asking = false;
+constexpr Bytes limit = 64 * MiB;
+constexpr std::int64_t duration_ms = 200'000;
+constexpr Count brokers = 600;
 
-    void grant() { ++held, is_asking = false, next_send_ms = simulated_ms + send_gap_ms; }
-};
+Flow large_request(Dice32& dice) {
+    Flow flow;
+    flow.size = limit / 100 * dice.one_of({3, 10, 30, 50});
+    flow.next_send_ms = 3'000;
+    return flow;
+}
 
-class Library {
-  public:
-    Library(Number never_freed, std::size_t flows, std::chrono::seconds stall_timeout) {
-        broker.increase(never_freed);
-        broker.set_stall_timeout(stall_timeout);
-        while (queues.size() < flows) queues.emplace_back(0, &broker);
+Flow heavy_queue(Dice32& dice) {
+    Flow flow;
+    flow.size = dice.one_of({16, 64, 512}) * KiB;
+    flow.pause_ms = dice.pick({2, 20, 50, 200, 1'000});
+    const Bytes per_second = dice.one_of({2, 10, 30}) * MiB;
+    flow.batch = std::max<Count>(1, per_second * flow.pause_ms / 1'000 / flow.size);
+    flow.max_held = dice.one_of({8, 24, 64}) * MiB / flow.size;
+    return flow;
+}
+
+Flow light_queue() {
+    Flow flow;
+    flow.size = 8 * KiB;
+    flow.send_gap_ms = 1;
+    flow.batch = 100;
+    flow.max_held = 4;
+    return flow;
+}
+
+template <typename Semaphore>
+void produce(Semaphore& semaphore, std::size_t queue, Flow& flow) {
+    while (flow.wants_to_ask()) {
+        flow.is_asking = true;
+        semaphore.ask(queue, flow);
     }
-    void ask(std::size_t at, Flow& flow) {
-        queues[at].reserve_async(flow.size, [&flow](qc_status status) {
-            if (status == QC_OK) flow.grant();
-        });
+}
+
+template <typename Semaphore>
+void consume(Semaphore& semaphore, std::size_t queue, Flow& flow) {
+    // Consumers with the same pause work at different moments.
+    const std::int64_t offset_ms = 7 * static_cast<std::int64_t>(queue);
+    if ((simulated_ms + offset_ms) % flow.pause_ms != 0) return;
+    for (Count left = std::min(flow.batch, flow.held); left > 0; --left) {
+        flow.held -= 1;
+        semaphore.release(queue, flow.size);
+        produce(semaphore, queue, flow);
     }
-    void release(std::size_t at, Number bytes) { queues[at].decrease(bytes); }
-    void tick() { broker.tick(); }
-    Number free() const { return limit - broker.bytes(); }
-
-  private:
-    queuecore::Usage broker{limit};
-    std::deque<queuecore::Usage> queues;
-};
-
-class Fifo {
-  public:
-    explicit Fifo(Number never_freed) : room(limit - never_freed) {}
-    void ask(std::size_t at, Flow& flow) { waiting.push_back(&flow), release(at, 0); }
-    void release(std::size_t /*at*/, Number bytes) {
-        for (room += bytes; !waiting.empty() && waiting.front()->size <= room; waiting.pop_front()) {
-            room -= waiting.front()->size;
-            waiting.front()->grant();
-        }
-    }
-    void tick() {}
-    Number free() const { return room; }
-
-  private:
-    Number room;
-    std::deque<Flow*> waiting;
-};
+}
 
 struct Result {
-    bool is_served = false, has_stopped_light_queue = false;
+    bool is_served = false;
+    bool has_stopped_light_queue = false;
 };
 
-// The first flow is the large request, and the last one the light queue.
-template <typename Engine, typename... Arguments>
+// The first flow is the large request, and the last one the light queue. `arguments` are for the semaphore's constructor.
+template <typename Semaphore, typename... Arguments>
 Result play(std::vector<Flow> flows, Arguments... arguments) {
     simulated_ms = 0;
-    Engine engine(arguments...);
+    Semaphore semaphore(arguments...);
     Result result;
-    for (Number stopped_ms = 0; simulated_ms < duration_ms && !result.is_served; ++simulated_ms) {
-        if (simulated_ms % 10 == 0) engine.tick();
-        for (std::size_t at = 0; at < flows.size(); ++at) {
-            Flow& flow = flows[at];
-            const auto produce = [&] {
-                while (!flow.is_asking && flow.next_send_ms <= simulated_ms && flow.held < flow.most_held) {
-                    flow.is_asking = true;
-                    engine.ask(at, flow);
-                }
-            };
-            produce();
-            if (at == 0 || (simulated_ms + 7 * static_cast<Number>(at)) % flow.pause_ms != 0) continue;
-            for (Number count = std::min(flow.batch, flow.held); count > 0; --count) {
-                --flow.held;
-                engine.release(at, flow.size);
-                produce();
-            }
+    std::int64_t stopped_ms = 0;
+    for (; simulated_ms < duration_ms && !result.is_served; ++simulated_ms) {
+        if (simulated_ms % 10 == 0) semaphore.tick();
+        for (std::size_t queue = 0; queue < flows.size(); ++queue) {
+            produce(semaphore, queue, flows[queue]);
+            consume(semaphore, queue, flows[queue]);
         }
-        stopped_ms = flows.back().is_asking && engine.free() >= 2 * mib ? stopped_ms + 1 : 0;
+        const bool is_stopped = flows.back().is_asking && semaphore.has_free(2 * MiB);
+        stopped_ms = is_stopped ? stopped_ms + 1 : 0;
         result.has_stopped_light_queue |= stopped_ms > 500;
-        result.is_served = flows[0].held > 0;
+        result.is_served = flows.front().held > 0;
     }
     return result;
 }
 
-void play_brokers(std::chrono::seconds stall_timeout, int most_starved_percent, int most_stopped) {
-    int fit = 0, starved = 0, stopped = 0;
-    for (int seed = 0; seed < 600; ++seed) {
-        std::mt19937 random(seed);
-        const auto one_of = [&](std::initializer_list<Number> values) { return values.begin()[random() % values.size()]; };
-        const Number never_freed = limit / 100 * one_of({0, 0, 30, 60});
-        std::vector<Flow> flows{{limit / 100 * one_of({3, 10, 30, 50}), 0, 1, 1, 1, 3'000}};
-        for (Number count = one_of({1, 2, 4}); count > 0; --count) {
-            const Number size = one_of({16, 64, 512}) * kib, pause = one_of({2, 20, 50, 200, 1'000});
-            const Number batch = std::max<Number>(1, one_of({2, 10, 30}) * mib * pause / 1'000 / size);
-            flows.push_back({size, 0, pause, batch, one_of({8, 24, 64}) * mib / size});
-        }
-        flows.push_back({8 * kib, 1, 1, 100, 4});
-        const Result ours = play<Library>(flows, never_freed, flows.size(), stall_timeout);
-        const bool fits = play<Fifo>(flows, never_freed).is_served;
-        fit += static_cast<int>(fits);
-        starved += static_cast<int>(fits && !ours.is_served);
-        stopped += static_cast<int>(ours.has_stopped_light_queue);
+void play_brokers(std::chrono::seconds stall_timeout, Count max_starved_percent, Count max_stopped) {
+    Count fit = 0;
+    Count starved = 0;
+    Count stopped = 0;
+    for (Count seed = 0; seed < brokers; ++seed) {
+        Dice32 dice(seed);
+        const Bytes never_freed = limit / 100 * dice.one_of({0, 0, 30, 60});
+        std::vector<Flow> flows{large_request(dice)};
+        for (Count left = dice.one_of({1, 2, 4}); left > 0; --left) flows.push_back(heavy_queue(dice));
+        flows.push_back(light_queue());
+
+        const Result ours = play<Trackers>(flows, limit, never_freed, flows.size(), stall_timeout);
+        const Result fifo = play<Fifo>(flows, limit - never_freed);
+        if (fifo.is_served) fit += 1;
+        if (fifo.is_served && !ours.is_served) starved += 1;
+        if (ours.has_stopped_light_queue) stopped += 1;
     }
-    std::cout << "stall timeout " << stall_timeout.count() << " s: " << starved << " of " << fit
-              << " requests that fit starve; in " << stopped << " of 600 brokers, the light queue waits over 0.5 s" << std::endl;
-    CHECK(starved * 100 <= fit * most_starved_percent && stopped <= most_stopped);
+    std::cout << "stall timeout " << stall_timeout.count() << " s: " << starved << " of " << fit << " requests that fit starve; in "
+              << stopped << " of " << brokers << " brokers, the light queue waits over 0.5 s" << std::endl;
+    CHECK_AT_MOST(starved, fit * max_starved_percent / 100);
+    CHECK_AT_MOST(stopped, max_stopped);
 }
 
 } // namespace
 
 int main() {
-    play_brokers(std::chrono::seconds(0), 3, 15);
-    play_brokers(std::chrono::seconds(2), 0, 49);
+    play_brokers(std::chrono::seconds(0), /*max_starved_percent=*/3, /*max_stopped=*/15);
+    play_brokers(std::chrono::seconds(2), /*max_starved_percent=*/0, /*max_stopped=*/49);
 }

@@ -8,9 +8,10 @@
 #include <random>
 
 // Make one choice in a statement: compilers evaluate arguments and operands in different orders.
-class Dice {
+template <typename Generator>
+class BasicDice {
   public:
-    explicit Dice(std::uint64_t seed) : engine_(seed) {}
+    explicit BasicDice(std::uint64_t seed) : engine_(seed) {}
 
     std::uint64_t below(std::uint64_t end) { return engine_() % end; }
     bool one_in(std::uint64_t cases) { return below(cases) == 0; }
@@ -22,12 +23,15 @@ class Dice {
     }
     // The time between two independent events, at least 1.
     std::uint64_t exponential(std::uint64_t mean) {
+        static_assert(Generator::word_size == 64);
         const double fraction = static_cast<double>((engine_() >> 11) + 1) / 0x1p53;
         return static_cast<std::uint64_t>(-std::log(fraction) * static_cast<double>(mean)) + 1;
     }
 
   private:
-    std::mt19937_64 engine_;
+    Generator engine_;
 };
+
+using Dice = BasicDice<std::mt19937_64>;
 
 #endif
