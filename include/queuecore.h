@@ -719,8 +719,9 @@ qc_status qc_cursor_get_stats(const qc_cursor *cursor, qc_cursor_stats *out);
 // 4. Sleep until an event, the timer or the group's signal.
 //
 // From 70 % of the tracker's limit on, the queues that have consumers and a backlog share a quarter of it: that is their quota.
-// From 85 % on, and for a producer that waits or was refused, the group evicts: first the caches of queues without consumers,
-// then what exceeds a quota. When the reserve pool runs out, it also evicts what queues without consumers have borrowed.
+// From 85 % on, for a producer that waits or was refused, and for qc_usage_notify_below(), the group evicts: first the caches of
+// queues without consumers, then what exceeds a quota. When the reserve pool runs out, it also evicts what queues without consumers
+// have borrowed, and what others have borrowed only because some queues rested.
 // It does so in pull, next_ready, tick and consumers_left, so these may call qc_store.discard of any queue.
 // The other words are those of qc_cursor, and of docs/cursor.md.
 //

@@ -249,7 +249,7 @@ impl Account {
         self.give_back(part);
     }
 
-    /// Gives up all reserved bytes without a callback: see `usage/abandoned.rs`.
+    /// Gives up all reserved bytes without a callback: see `usage/stored_queues/abandoned.rs`.
     pub fn abandon_reserved(&mut self) {
         let reserved = self.take_reserved();
         if let Some(lender) = &self.lender {

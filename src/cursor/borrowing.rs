@@ -2,7 +2,7 @@
 //!
 //! # One queue at a full broker
 //! The broker has a limit of 100 MiB, of which 96 are in use, and 100 queues. So its *reserve pool* has 10 MiB, the *FIFO half* of
-//! that 5 MiB, and a queue's *fair share* is 102 KiB. `usage/cursors.rs` has a tracker for the pool and one for that half. Our
+//! that 5 MiB, and a queue's *fair share* is 102 KiB. `usage/stored_queues/cursors.rs` has a tracker for the pool and one for that half. Our
 //! queue has a backlog of messages of 4 KiB. Its consumer pulls 10 at a time, and acknowledges 200 together.
 //!
 //! 1. The cache is empty, so a pull has to read. Nothing is in flight, so the queue may *overdraw*: it need not wait for any bytes.
@@ -23,7 +23,7 @@
 //!
 //! If the consumer *leaves* instead, with a pull of 0 while nothing is in flight, the queue evicts its [`excess_when_idle`]. The
 //! rest no longer counts in the FIFO half. Without a hard limit, a pull must run no callbacks of other queues, so the bytes are
-//! abandoned: see `usage/abandoned.rs`.
+//! abandoned: see `usage/stored_queues/abandoned.rs`.
 //!
 //! # Why nobody waits for ever
 //! Borrowed bytes come back when their messages are acknowledged, or when the consumers leave. That fails for two kinds of queues:

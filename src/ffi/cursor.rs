@@ -5,7 +5,9 @@ use super::common::{qc_allocator, qc_status};
 use super::cursor_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, shared};
 use super::usage::qc_usage;
-use crate::cursor::{Cursor, DeferReady, FETCH_STARTED, Fetch, Message, Options, Pull, Store, Wait};
+use crate::cursor::{
+    Cursor, DeferReady, DetailedStats, FETCH_STARTED, Fetch, Message, Options, Pull, Store, Wait,
+};
 use crate::error::{Error, Result};
 use std::ffi::{c_int, c_void};
 
@@ -547,6 +549,28 @@ unsafe impl Growing for qc_cursor_stats {
 }
 const _: () = qc_cursor_stats::HAS_NO_PADDING_AT_END;
 
+impl From<DetailedStats> for qc_cursor_stats {
+    fn from(stats: DetailedStats) -> qc_cursor_stats {
+        let (first_stored, last_stored) = stats.only_stored.unwrap_or(0..=0).into_inner();
+        qc_cursor_stats {
+            struct_size: 0,
+            in_memory: stats.totals.in_memory,
+            held: stats.totals.held,
+            bytes: stats.totals.bytes,
+            not_kept: stats.totals.not_kept,
+            loaded: stats.totals.loaded,
+            fetches: stats.totals.fetches,
+            failed_fetches: stats.totals.failed_fetches,
+            evicted: stats.evicted,
+            first_stored,
+            last_stored,
+            pending_read: stats.pending_read.unwrap_or(0),
+            oldest_open_write: stats.oldest_open_write.unwrap_or(0),
+            last_wait: stats.last_wait.map_or(qc_wait::QC_WAIT_NONE, qc_wait::from) as u64,
+        }
+    }
+}
+
 /// Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_get_stats(
@@ -556,6 +580,6 @@ pub unsafe extern "C" fn qc_cursor_get_stats(
     call(|| {
         // SAFETY: as the caller promises.
         let (published, out) = unsafe { (published("cursor", cursor)?, GrowingOutput::new(out)?) };
-        Ok(out.write(&published.read()))
+        Ok(out.write(&published.read().into()))
     })
 }

@@ -1,7 +1,6 @@
 //! The statistics of a `qc_cursor`, where any thread can read them. Each call that changes the cursor updates them.
 
-use super::cursor::{qc_cursor_stats, qc_store, qc_wait};
-use crate::cursor::{Cursor, DetailedStats};
+use crate::cursor::{Cursor, DetailedStats, Stats, Store, Wait};
 use crate::sync::{AtomicU64, Ordering::Relaxed};
 
 #[derive(Default)]
@@ -11,6 +10,7 @@ pub(super) struct Published {
     bytes: AtomicU64,
     /// `u64::MAX`: none.
     oldest_open_write: AtomicU64,
+    /// 0: none.
     last_wait: AtomicU64,
     /// Most calls leave the numbers below as they are. They are those of this revision of the cursor.
     paging_revision: AtomicU64,
@@ -26,13 +26,13 @@ pub(super) struct Published {
 
 impl Published {
     #[inline(always)]
-    pub fn update(&self, cursor: &Cursor<qc_store>) {
+    pub fn update(&self, cursor: &Cursor<impl Store>) {
         let snapshot = cursor.snapshot();
         self.in_memory.store(snapshot.in_memory, Relaxed);
         self.held.store(snapshot.held, Relaxed);
         self.bytes.store(snapshot.bytes, Relaxed);
         self.oldest_open_write.store(snapshot.oldest_open_write, Relaxed);
-        self.last_wait.store(snapshot.last_wait.map_or(qc_wait::QC_WAIT_NONE, qc_wait::from) as u64, Relaxed);
+        self.last_wait.store(snapshot.last_wait.map_or(0, number_of), Relaxed);
         if cursor.paging_revision() != self.paging_revision.load(Relaxed) {
             self.update_paging(cursor);
         }
@@ -44,7 +44,7 @@ impl Published {
     }
 
     #[inline(never)]
-    fn update_paging(&self, cursor: &Cursor<qc_store>) {
+    fn update_paging(&self, cursor: &Cursor<impl Store>) {
         for (published, actual) in self.paging(cursor) {
             published.store(actual, Relaxed);
         }
@@ -53,7 +53,7 @@ impl Published {
 
     /// Each statistic that is not in the snapshot, with its present value.
     #[inline(always)]
-    fn paging(&self, cursor: &Cursor<qc_store>) -> [(&AtomicU64, u64); 8] {
+    fn paging(&self, cursor: &Cursor<impl Store>) -> [(&AtomicU64, u64); 8] {
         let stats = cursor.detailed_stats();
         let (first_stored, last_stored) = stats.only_stored.unwrap_or(0..=0).into_inner();
         [
@@ -68,45 +68,32 @@ impl Published {
         ]
     }
 
-    pub fn read(&self) -> qc_cursor_stats {
-        let oldest_open_write = self.oldest_open_write.load(Relaxed);
-        qc_cursor_stats {
-            struct_size: 0,
-            in_memory: self.in_memory.load(Relaxed),
-            held: self.held.load(Relaxed),
-            bytes: self.bytes.load(Relaxed),
-            not_kept: self.not_kept.load(Relaxed),
-            loaded: self.loaded.load(Relaxed),
-            fetches: self.fetches.load(Relaxed),
-            failed_fetches: self.failed_fetches.load(Relaxed),
+    pub fn read(&self) -> DetailedStats {
+        let sequence =
+            |published: &AtomicU64| Some(published.load(Relaxed)).filter(|it| (1..u64::MAX).contains(it));
+        let last_wait = self.last_wait.load(Relaxed);
+        DetailedStats {
+            totals: Stats {
+                in_memory: self.in_memory.load(Relaxed),
+                held: self.held.load(Relaxed),
+                bytes: self.bytes.load(Relaxed),
+                not_kept: self.not_kept.load(Relaxed),
+                loaded: self.loaded.load(Relaxed),
+                fetches: self.fetches.load(Relaxed),
+                failed_fetches: self.failed_fetches.load(Relaxed),
+            },
             evicted: self.evicted.load(Relaxed),
-            first_stored: self.first_stored.load(Relaxed),
-            last_stored: self.last_stored.load(Relaxed),
-            pending_read: self.pending_read.load(Relaxed),
-            oldest_open_write: if oldest_open_write == u64::MAX { 0 } else { oldest_open_write },
-            last_wait: self.last_wait.load(Relaxed),
+            only_stored: sequence(&self.first_stored).map(|first| first..=self.last_stored.load(Relaxed)),
+            pending_read: sequence(&self.pending_read),
+            oldest_open_write: sequence(&self.oldest_open_write),
+            last_wait: WAITS.into_iter().find(|wait| number_of(*wait) == last_wait),
         }
     }
 }
 
-impl From<DetailedStats> for qc_cursor_stats {
-    fn from(stats: DetailedStats) -> qc_cursor_stats {
-        let (first_stored, last_stored) = stats.only_stored.unwrap_or(0..=0).into_inner();
-        qc_cursor_stats {
-            struct_size: 0,
-            in_memory: stats.totals.in_memory,
-            held: stats.totals.held,
-            bytes: stats.totals.bytes,
-            not_kept: stats.totals.not_kept,
-            loaded: stats.totals.loaded,
-            fetches: stats.totals.fetches,
-            failed_fetches: stats.totals.failed_fetches,
-            evicted: stats.evicted,
-            first_stored,
-            last_stored,
-            pending_read: stats.pending_read.unwrap_or(0),
-            oldest_open_write: stats.oldest_open_write.unwrap_or(0),
-            last_wait: stats.last_wait.map_or(qc_wait::QC_WAIT_NONE, qc_wait::from) as u64,
-        }
-    }
+const WAITS: [Wait; 4] = [Wait::Messages, Wait::Commit, Wait::Memory, Wait::Parent];
+
+#[inline(always)]
+fn number_of(wait: Wait) -> u64 {
+    wait as u64 + 1
 }

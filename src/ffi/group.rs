@@ -8,7 +8,7 @@ use super::object::{Opaque, call, call_alone, create, destroy, published, read_a
 use super::usage::{Handle, qc_usage};
 use crate::cursor::{Fetch, Message, Store};
 use crate::error::Result;
-use crate::group::{Group, QueueId, QueueOptions, unknown_queue};
+use crate::group::{Group, QueueId, QueueOptions, Stats, unknown_queue};
 use std::ffi::{c_int, c_void};
 
 /// The stored queues of one dispatcher thread. They share the memory of a tracker with each other, and with those of other
@@ -20,8 +20,9 @@ use std::ffi::{c_int, c_void};
 /// 4. Sleep until an event, the timer or the group's signal.
 ///
 /// From 70 % of the tracker's limit on, the queues that have consumers and a backlog share a quarter of it: that is their quota.
-/// From 85 % on, and for a producer that waits or was refused, the group evicts: first the caches of queues without consumers,
-/// then what exceeds a quota. When the reserve pool runs out, it also evicts what queues without consumers have borrowed.
+/// From 85 % on, for a producer that waits or was refused, and for qc_usage_notify_below(), the group evicts: first the caches of
+/// queues without consumers, then what exceeds a quota. When the reserve pool runs out, it also evicts what queues without consumers
+/// have borrowed, and what others have borrowed only because some queues rested.
 /// It does so in pull, next_ready, tick and consumers_left, so these may call qc_store.discard of any queue.
 /// The other words are those of qc_cursor, and of docs/cursor.md.
 ///
@@ -465,7 +466,8 @@ pub unsafe extern "C" fn qc_group_get_stats(group: *const qc_group, out: *mut qc
     call(|| {
         // SAFETY: as the caller promises.
         let (published, out) = unsafe { (published("group", group)?, GrowingOutput::new(out)?) };
-        Ok(out.write(&published.read()))
+        let Stats { queues, reading, waiting, evicted, evicted_bytes } = published.read();
+        Ok(out.write(&qc_group_stats { struct_size: 0, queues, reading, waiting, evicted, evicted_bytes }))
     })
 }
 

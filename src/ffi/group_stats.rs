@@ -1,6 +1,5 @@
 //! The statistics of a `qc_group`, where any thread can read them. Each call that changes the group updates them.
 
-use super::group::qc_group_stats;
 use crate::group::Stats;
 use crate::sync::{AtomicU64, Ordering::Relaxed};
 
@@ -23,9 +22,8 @@ impl Published {
         self.evicted_bytes.store(stats.evicted_bytes, Relaxed);
     }
 
-    pub fn read(&self) -> qc_group_stats {
-        qc_group_stats {
-            struct_size: 0,
+    pub fn read(&self) -> Stats {
+        Stats {
             queues: self.queues.load(Relaxed),
             reading: self.reading.load(Relaxed),
             waiting: self.waiting.load(Relaxed),

@@ -10,17 +10,17 @@
 //!    destroyed, and a visit may begin under the lock of the list.
 //! 3. The lock of the list comes before that of a link. No other lock is held with them.
 
-use super::counter::Service;
 use super::cursors::{Lender, PerSource, Reservations, Source};
-use super::tracker::Usage;
-use super::waiting::keys::QUEUED;
 use crate::memory::Shared;
 use crate::sync::{self, AtomicU64, Mutex, Ordering::*};
+use crate::usage::counter::Service;
+use crate::usage::tracker::Usage;
+use crate::usage::waiting::keys::QUEUED;
 use std::mem::{replace, take};
 
 /// What the cursors of one tracker's children have abandoned.
 #[derive(Default)]
-pub(super) struct Abandoned {
+pub(in crate::usage) struct Abandoned {
     bytes: PerSource<AtomicU64>,
     /// Only that of a root is used.
     list: Mutex<List>,
@@ -114,7 +114,7 @@ impl Lender {
 
     /// Gives back the bytes of the trackers that are on this root's list now. Pulls on other threads may add more than this thread
     /// can serve, so those wait for the next call.
-    pub(super) fn return_abandoned_below(&self) {
+    pub(in crate::usage) fn return_abandoned_below(&self) {
         let root = self.tracker(Source::Free);
         let joined_before = sync::lock(&self.abandoned().list).joined;
         loop {

@@ -18,14 +18,14 @@
 //! 2. Each byte of [`Reservations`] has one owner: a cursor, or the [`Abandoned`] bytes of a pool. Only the owner gives it back.
 
 use super::abandoned::Abandoned;
-use super::charge::Charge;
-use super::counter::percent::NEVER;
-use super::tracker::Usage;
-use super::waiting::Goal;
-use super::waiting::keys::QUEUED;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::{self, AtomicI64, AtomicU32, AtomicU64, OnceLock, Ordering::*};
+use crate::usage::charge::Charge;
+use crate::usage::counter::percent::NEVER;
+use crate::usage::tracker::Usage;
+use crate::usage::waiting::Goal;
+use crate::usage::waiting::keys::QUEUED;
 use std::ops::{Index, IndexMut};
 
 /// The pool is this part of the limit, and the FIFO half this part of the pool. `cursor/policy/thresholds.rs` has the reasons.
@@ -43,11 +43,11 @@ pub(crate) struct Cursors {
 }
 
 impl Cursors {
-    pub(super) fn note_new_limit(&self) {
+    pub(in crate::usage) fn note_new_limit(&self) {
         self.limit_changes.fetch_add(1, Release);
     }
 
-    pub(super) fn pool_trackers(&self) -> impl Iterator<Item = &Shared<Usage>> {
+    pub(in crate::usage) fn pool_trackers(&self) -> impl Iterator<Item = &Shared<Usage>> {
         self.pool.get().into_iter().flat_map(|pool| [&pool.lent, &pool.lent_in_turns])
     }
 }
@@ -184,7 +184,7 @@ impl Lender {
     }
 
     /// `None`: there has never been a cursor below this tracker.
-    pub(super) fn of(parent: &Shared<Usage>) -> Option<Lender> {
+    pub(in crate::usage) fn of(parent: &Shared<Usage>) -> Option<Lender> {
         Some(Lender { parent: parent.clone(), pool: parent.pool()?.clone() })
     }
 
@@ -214,7 +214,7 @@ impl Lender {
     }
 
     #[inline]
-    pub(super) fn abandoned(&self) -> &Abandoned {
+    pub(in crate::usage) fn abandoned(&self) -> &Abandoned {
         &self.pool.abandoned
     }
 }
@@ -260,7 +260,7 @@ impl Usage {
     }
 
     /// The limit or the stall timeout has changed.
-    pub(super) fn update_pool(&self) {
+    pub(in crate::usage) fn update_pool(&self) {
         if let Some(pool) = self.pool() {
             pool.follow(self);
         }
@@ -293,7 +293,7 @@ impl Usage {
     }
 
     /// What the cursors of children have borrowed.
-    pub(super) fn borrowed(&self) -> i64 {
+    pub(in crate::usage) fn borrowed(&self) -> i64 {
         self.pool().map_or(0, |pool| pool.borrowed.load(Relaxed))
     }
 
@@ -317,7 +317,7 @@ impl Shared<Usage> {
     }
 
     /// The part of `tick` for the pools of this tracker and its parents, and for all abandoned room below their root.
-    pub(super) fn tick_pools(&self) {
+    pub(in crate::usage) fn tick_pools(&self) {
         if let Some(root) = self.path().last().and_then(Lender::of) {
             root.return_abandoned_below();
         }

@@ -10,57 +10,15 @@
 //! 2. A watcher keeps its place until it is removed. So a thread that visits them one by one misses none that was there before.
 //! 3. Each time that a request begins to wait at a level, the watchers of that level are called, and no others.
 
-use super::counter::percent::first_of;
-use super::tracker::Usage;
-use super::waiting::keys::{ADMIT, DROWSY, Keys, NO_PLACE, NOTICE};
-use super::waiting::{Asker, Goal, Request};
+use super::refusals::Refusals;
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, AtomicI64, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
+use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
+use crate::usage::counter::percent::first_of;
+use crate::usage::tracker::Usage;
+use crate::usage::waiting::keys::{ADMIT, DROWSY, Keys, NO_PLACE, NOTICE};
+use crate::usage::waiting::{Asker, Goal, Request};
 use allocator_api2::boxed::Box;
-
-/// The smallest and the largest size of some refused reservations.
-struct Refusals {
-    smallest: AtomicI64,
-    largest: AtomicI64,
-}
-
-impl Refusals {
-    const NO_SMALLEST: i64 = i64::MAX;
-    const NO_LARGEST: i64 = 0;
-
-    fn new() -> Refusals {
-        Refusals {
-            smallest: AtomicI64::new(Refusals::NO_SMALLEST),
-            largest: AtomicI64::new(Refusals::NO_LARGEST),
-        }
-    }
-
-    fn sizes(&self) -> impl Iterator<Item = i64> {
-        let sizes = [self.smallest.load(Relaxed), self.largest.load(Relaxed)];
-        sizes.into_iter().filter(|bytes| ![Refusals::NO_SMALLEST, Refusals::NO_LARGEST].contains(bytes))
-    }
-
-    /// Returns whether it is smaller or larger than all before.
-    fn add(&self, bytes: i64) -> bool {
-        let is_smallest =
-            bytes < self.smallest.load(Relaxed) && bytes < self.smallest.fetch_min(bytes, AcqRel);
-        let is_largest = bytes > self.largest.load(Relaxed) && bytes > self.largest.fetch_max(bytes, AcqRel);
-        is_smallest || is_largest
-    }
-
-    fn remove(&self, bytes: i64) {
-        _ = self.smallest.compare_exchange(bytes, Refusals::NO_SMALLEST, Relaxed, Relaxed);
-        _ = self.largest.compare_exchange(bytes, Refusals::NO_LARGEST, Relaxed, Relaxed);
-    }
-
-    /// A group clears its watcher's, and then the tracker's. A producer's `add` that sees the second must see the first too, or its
-    /// size would be lost, and none like it be passed on again.
-    fn clear(&self) {
-        self.smallest.store(Refusals::NO_SMALLEST, Release);
-        self.largest.store(Refusals::NO_LARGEST, Release);
-    }
-}
 
 /// Why a watcher is called.
 #[derive(Clone, Copy, PartialEq)]
@@ -69,7 +27,7 @@ pub(crate) enum Cause {
     Request,
     /// This level has refused one.
     Refusal,
-    /// See `announce_threshold`.
+    /// A group has found this level above the threshold of evictions.
     Threshold,
 }
 
@@ -78,7 +36,7 @@ type Look = Box<dyn Fn(&Usage, Cause) + Send + Sync, Heap>;
 struct Watcher {
     look: Look,
     refusals: Refusals,
-    /// See `Watch::take_success_of_others`.
+    /// The largest reservation that the evictions of another group have made fit; 0: none.
     success_of_others: AtomicU64,
 }
 
@@ -87,7 +45,7 @@ struct Watchers {
     places: Mutex<Vec<Option<Shared<Watcher>>>>,
     /// All watchers have these. Only a size beyond them is passed on, so producers that poll a full tracker seldom take a lock here.
     known_refusals: Refusals,
-    /// See `announce_threshold`.
+    /// The watchers have been told that this level is above the threshold of evictions.
     is_announced: AtomicBool,
     /// The sum of what all watchers offer.
     offers: Mutex<Offer>,
@@ -95,7 +53,7 @@ struct Watchers {
 
 /// What a tracker knows of the groups of cursors below it.
 #[derive(Default)]
-pub(super) struct Groups {
+pub(in crate::usage) struct Groups {
     watchers: OnceLock<Watchers>,
     /// The queues of all groups that have consumers and a backlog.
     readers: AtomicU32,
@@ -119,7 +77,7 @@ pub(crate) struct Notice {
 }
 
 /// What one group or all of them could evict for a notice.
-#[derive(Clone, Copy, Default, PartialEq)]
+#[derive(Clone, Copy, Default, PartialEq, Debug)]
 pub(crate) struct Offer {
     /// The caches of queues without consumers.
     pub idle_bytes: u64,
@@ -179,13 +137,13 @@ impl Watch {
         self.usage.shortage_of_oldest().or_else(|| self.shortage_of_refused())
     }
 
-    /// The same among the reservations for which it is enough to free so many bytes. A larger one, which may never fit,
+    /// Like `shortage`, but skips reservations that lack more than `bytes`. A larger one, which may never fit,
     /// hides them only during the first 10 ms that its thread sleeps.
     pub fn shortage_within(&self, bytes: u64) -> Option<Shortage> {
         let counter = &self.usage.counter;
-        let most_need = (counter.limit() - counter.usage().max(0)).saturating_add_unsigned(bytes);
+        let max_need = (counter.limit() - counter.usage().max(0)).saturating_add_unsigned(bytes);
         let is_within = |shortage: &Shortage| shortage.missing_bytes <= bytes;
-        let of_waiting = self.usage.shortage_of_oldest_up_to(most_need).filter(is_within);
+        let of_waiting = self.usage.shortage_of_oldest_up_to(max_need).filter(is_within);
         of_waiting.or_else(|| self.shortage_of_refused().filter(is_within))
     }
 
@@ -267,7 +225,7 @@ impl Usage {
     }
 
     /// Whether this level has watchers that would evict for a request.
-    pub(super) fn concerns_watchers(&self, request: &Request) -> bool {
+    pub(in crate::usage) fn concerns_watchers(&self, request: &Request) -> bool {
         self.groups.watchers.get().is_some()
             && match request.goal {
                 Goal::Below(percent) => request.asker == Asker::Host && self.bytes_above(percent as u32) > 0,
@@ -275,20 +233,20 @@ impl Usage {
             }
     }
 
-    /// Such a request has begun to wait at this level.
-    pub(super) fn announce_request(&self) {
+    /// Tells the watchers that a request has begun to wait at this level.
+    pub(in crate::usage) fn announce_request(&self) {
         self.for_each_watcher(|watcher| (watcher.look)(self, Cause::Request));
     }
 
     /// A request no longer waits at this level. Its first attempt was refused, and groups must not evict for that a second time.
-    pub(super) fn forget_refusal_of(&self, goal: Goal) {
+    pub(in crate::usage) fn forget_refusal_of(&self, goal: Goal) {
         if let Some(bytes) = least_free_bytes(goal) {
             self.forget_refusals_of(bytes);
         }
     }
 
     /// This level has refused a reservation of the host.
-    pub(super) fn note_refusal(&self, goal: Goal) {
+    pub(in crate::usage) fn note_refusal(&self, goal: Goal) {
         if let Some(watchers) = self.groups.watchers.get()
             && let Some(bytes) = least_free_bytes(goal).filter(|bytes| *bytes <= self.counter.limit())
             && watchers.known_refusals.add(bytes)
@@ -326,17 +284,17 @@ impl Usage {
 
 /// What they find.
 impl Usage {
-    /// That of the oldest reservation that waits here. This takes the tracker's lock.
+    /// What the oldest reservation that waits here lacks. This takes the tracker's lock.
     pub(crate) fn shortage_of_oldest(&self) -> Option<Shortage> {
         self.shortage_of_oldest_up_to(i64::MAX)
     }
 
-    /// The same among those that need at most so many free bytes. A thread that has just begun to sleep counts at any size,
+    /// Skips the reservations that need more than `max_need` free bytes. A thread that has just begun to sleep counts at any size,
     /// since its keys overstate its need: see `DROWSY`.
-    fn shortage_of_oldest_up_to(&self, most_need: i64) -> Option<Shortage> {
+    fn shortage_of_oldest_up_to(&self, max_need: i64) -> Option<Shortage> {
         let locked = self.lock();
         let oldest = locked.waiters.requests.oldest(|keys: &Keys| {
-            keys.place != NO_PLACE && (keys.need <= most_need || keys.has(DROWSY)) || keys.has(ADMIT)
+            keys.place != NO_PLACE && (keys.need <= max_need || keys.has(DROWSY)) || keys.has(ADMIT)
         })?;
         self.shortage_of(Some(oldest.ticket), least_free_bytes(oldest.value.goal)?)
     }
@@ -346,7 +304,7 @@ impl Usage {
         (missing > 0).then_some(Shortage { ticket, bytes: bytes as u64, missing_bytes: missing as u64 })
     }
 
-    /// The highest mark that the usage has to fall below, while a notice waits here. This takes the tracker's lock.
+    /// The notice with the highest mark, among those that wait here. This takes the tracker's lock.
     pub(crate) fn notice(&self) -> Option<Notice> {
         let requests = &self.lock().waiters.requests;
         let percent = Some(requests.merged()).filter(|keys| keys.has(NOTICE))?.below;
