@@ -75,6 +75,10 @@ impl Account {
         self.membership != Membership::Bare
     }
 
+    pub fn is_resting(&self) -> bool {
+        self.membership == Membership::Resting
+    }
+
     pub fn set_membership(&mut self, membership: Membership) {
         let was_resting = replace(&mut self.membership, membership) == Membership::Resting;
         if was_resting == (membership == Membership::Resting) {
@@ -393,6 +397,7 @@ impl Account {
 
 impl Drop for Account {
     fn drop(&mut self) {
+        // This takes the queue out of the count of those that are awake.
         self.set_membership(Membership::Resting);
         for parent in self.usage.path().skip(1) {
             parent.cursors.number.fetch_sub(1, Relaxed);

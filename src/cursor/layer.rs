@@ -44,6 +44,14 @@ impl<S: Store> Cursor<S> {
         self.cache.in_flight_bytes()
     }
 
+    pub(crate) fn is_resting(&self) -> bool {
+        self.account.is_resting()
+    }
+
+    pub(crate) fn has_uncommitted(&self) -> bool {
+        self.uncommitted.count() > 0
+    }
+
     pub(crate) fn has_in_flight(&self) -> bool {
         self.cache.in_flight_count() > 0
     }

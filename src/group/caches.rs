@@ -22,16 +22,11 @@ impl Rank {
     /// The highest rank of a queue with consumers.
     const LAST_WITH_CONSUMERS: Rank = Rank(191);
 
-    #[inline]
-    pub fn has_consumers(self) -> bool {
-        self <= Rank::LAST_WITH_CONSUMERS
-    }
-
     pub fn without_consumers(bytes: u64) -> Rank {
         Rank(Rank::LAST_WITH_CONSUMERS.0 + 1 + bytes.max(1).ilog2() as u8)
     }
 
-    /// A higher rank has more bytes. So a cache that outranks a fair page is larger than that, and one that is a quarter larger does.
+    /// A higher rank has more bytes. So a cache that outranks a quota is larger than that, and one that is a quarter larger does.
     #[inline]
     pub fn beyond_window(bytes: u64) -> Rank {
         let doublings = bytes.max(4).ilog2();
@@ -73,13 +68,13 @@ impl Caches {
         }
     }
 
-    /// Whether rule 2 could evict anything, if fair pages were tiny.
+    /// Whether any cache would exceed its quota if the base quota were 0.
     #[inline]
     pub fn has_any_beyond_window(&self) -> bool {
         self.occupied != [0; RANKS / 64]
     }
 
-    /// `WITHIN_WINDOW` also if there is no cache at all.
+    /// The rank of the first cache to yield. It is `WITHIN_WINDOW` also if there is no cache at all.
     pub fn highest_rank(&self) -> Rank {
         match self.occupied.iter().rposition(|bits| *bits != 0) {
             Some(word) => Rank((word as u32 * 64 + self.occupied[word].ilog2()) as u8),

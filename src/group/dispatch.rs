@@ -1,13 +1,12 @@
 //! The steps of the host's loop: a pull, the question which queue is next, and a tick.
 
 use super::Group;
-use super::eviction::Reach;
 use super::inbox::Post;
 use super::lists::Slot;
 use super::queue::Report;
-use super::rules::MOST_VISITS;
+use super::rules::{self, MAX_VISITS, Reach};
 use super::slots::QueueId;
-use super::timer::Deadline;
+use super::timer::{Deadline, Reminder};
 use crate::cursor::{Message, Store};
 use crate::error::Result;
 
@@ -21,8 +20,8 @@ impl<S: Store> Group<S> {
         deliver: impl FnMut(Message),
     ) -> Result<usize> {
         let mut queue = self.queues.get_mut(id)?;
-        if !queue.has_consumers() {
-            queue.note_arrival(self.timer.now());
+        if !queue.consumers.are_present() {
+            queue.consumers.arrive(self.timer.now());
             self.timer.cancel(Deadline::Absence, id.slot());
         }
         queue.note_use(&mut self.timer);
@@ -37,7 +36,7 @@ impl<S: Store> Group<S> {
             Ok(0) => Report::NotDue,
             Ok(_) => Report::WhenNotEmpty,
             Err(_) => {
-                self.timer.remind(id.slot());
+                self.timer.remind(Reminder::FailedPull, id.slot());
                 Report::AfterFailure
             }
         };
@@ -59,8 +58,8 @@ impl<S: Store> Group<S> {
 
         self.evict_above_threshold();
         self.ask_other_groups();
-        let fair_page = self.fair_page();
-        self.queues.get_mut(id)?.set_fair_page(fair_page);
+        let base_quota = self.base_quota();
+        self.queues.get_mut(id)?.apply_quota(base_quota);
         Ok(())
     }
 
@@ -70,20 +69,19 @@ impl<S: Store> Group<S> {
         let mut visits = 0;
         loop {
             // Also if the reservation is older than the caches that can help it.
-            if self.may_have_shortage && self.has_cache_beyond_page() {
+            if self.may_have_shortage && self.has_cache_beyond_quota() {
                 self.evict_for_reservations();
             }
             self.evict_above_threshold();
             // Other threads may post faster than this one handles that. The ready queues must not wait for them.
-            match self.inbox.take_or_arm(self.ledger.caches().highest_rank(), visits >= MOST_VISITS)? {
+            match self.inbox.take_or_arm(self.ledger.caches().highest_rank(), visits >= MAX_VISITS)? {
                 Post::Shortage => {
                     self.may_have_shortage = true;
                     self.evict_for_notices();
                 }
                 Post::Request(slot) => {
-                    self.evict_for_reservations_at(slot, Reach::BeyondPages);
-                    self.watch_reservations(slot);
-                    self.evict_for_notices_at(slot);
+                    self.evict_for_own_reservations(slot, Reach::BeyondQuotas);
+                    self.evict_for_own_notices(slot);
                 }
                 Post::Ready(slot) => {
                     if let Some(id) = self.hand_out(slot) {
@@ -103,25 +101,16 @@ impl<S: Store> Group<S> {
         if queue.cursor.has_unused_grant() {
             // The consumers may have lost their credit meanwhile, and then no pull follows.
             queue.grant_handed_out_at = Some(self.timer.now());
-            self.timer.remind(slot);
+            self.timer.remind(Reminder::UnusedGrant, slot);
         }
-        queue.has_consumers().then_some(queue.id)
-    }
-
-    /// A queue's tracker gets reminders for as long as reservations wait there.
-    fn watch_reservations(&mut self, slot: Slot) {
-        let Some(queue) = self.queues.at(slot) else { return };
-        if queue.watch().has_request_or_refusal() {
-            queue.watches_own_limit = true;
-            self.timer.remind(slot);
-        }
+        queue.consumers.are_present().then_some(queue.id)
     }
 
     pub(super) fn run_tick(&mut self) {
         self.timer.tick();
         self.ledger.parent().tick();
         for deadline in Deadline::ALL {
-            for _ in 0..MOST_VISITS {
+            for _ in 0..MAX_VISITS {
                 let Some(slot) = self.timer.take_due(deadline) else { break };
                 self.handle_deadline(deadline, slot);
             }
@@ -137,8 +126,8 @@ impl<S: Store> Group<S> {
     fn handle_deadline(&mut self, deadline: Deadline, slot: Slot) {
         let Some(queue) = self.queues.at(slot) else { return };
         match deadline {
-            Deadline::Reminder => self.follow_reminder(slot),
-            Deadline::Notice => self.evict_for_notices_at(slot),
+            Deadline::Reminder => self.follow_reminders(slot),
+            Deadline::Notice => self.evict_for_own_notices(slot),
             Deadline::Quiet => {
                 queue.is_quiet = true;
                 self.ledger.update(queue);
@@ -150,33 +139,34 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// A reminder does not say why it was set, so this looks for each of the reasons.
-    fn follow_reminder(&mut self, slot: Slot) {
+    /// A pull or a departure may have done what a reminder is for.
+    fn follow_reminders(&mut self, slot: Slot) {
         let Some(queue) = self.queues.at(slot) else { return };
-        if queue.report == Report::AfterFailure {
+        let reminders = self.timer.reminders(slot);
+        if reminders.contains(Reminder::FailedPull) && queue.report == Report::AfterFailure {
             queue.report = Report::WhenNotEmpty;
             queue.post_if_ready(&self.inbox);
         }
-        if let Some(tick) = queue.grant_handed_out_at {
-            if self.timer.is_two_ticks_ago(tick) {
+        if reminders.contains(Reminder::UnusedGrant)
+            && let Some(tick) = queue.grant_handed_out_at
+        {
+            if rules::has_grant_expired(tick, self.timer.now()) {
                 queue.grant_handed_out_at = None;
                 queue.cursor.give_back_unused_grant();
             } else {
-                self.timer.remind(slot);
+                self.timer.remind(Reminder::UnusedGrant, slot);
             }
         }
-        // It may have been passed over.
+        // This is all that `Reminder::PassedOver` needs.
         self.ledger.update(queue);
-        if !std::mem::take(&mut queue.watches_own_limit) {
-            return;
-        }
-        if queue.cursor.usage().limit() > 0 {
-            queue.cursor.usage().tick();
-            self.evict_for_reservations_at(slot, Reach::StalledPagesToo);
-            self.watch_reservations(slot);
-        } else {
-            // The host may have lifted the limit since a refusal.
-            queue.watch().forget_refusals();
+        if reminders.contains(Reminder::OwnLimit) {
+            if queue.cursor.usage().limit() > 0 {
+                queue.cursor.usage().tick();
+                self.evict_for_own_reservations(slot, Reach::StalledQueuesToo);
+            } else {
+                // The host has lifted the limit.
+                queue.watch().forget_refusals();
+            }
         }
     }
 }

@@ -9,7 +9,7 @@
 
 use super::caches::Rank;
 use super::lists::{Lists, Slot};
-use super::rules::{EVICTION_PERCENT, fair_page};
+use super::rules::{EVICTION_PERCENT, base_quota, exceeds_quota};
 use crate::cursor::{Callback, Notifier};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
@@ -22,7 +22,7 @@ use std::mem::{replace, take};
 pub enum Post {
     /// A parent of the group may be short of bytes.
     Shortage,
-    /// A reservation has begun to wait at the tracker of this queue, or was refused there.
+    /// A reservation or a notice has begun to wait at the tracker of this queue, or a reservation was refused there.
     Request(Slot),
     /// A pull may return something.
     Ready(Slot),
@@ -33,7 +33,7 @@ struct Posts {
     has_shortage: bool,
     requests: Lists<1>,
     ready: Lists<1>,
-    /// That of the group's caches, when the signal was armed.
+    /// The highest rank of the group's caches when the signal was armed.
     highest_rank: Rank,
 }
 
@@ -73,7 +73,7 @@ impl Inbox {
         }
     }
 
-    /// Posts a shortage. The signal follows only if this parent has one, and rule 2 can do something about it. A group that has nothing
+    /// Posts a shortage. The signal follows only if this parent has one, and a cache exceeds its quota. A group that has nothing
     /// to give sleeps on, and finds the post when its caches may have grown.
     pub fn check_parent(&self, parent: &Usage, cause: Cause) {
         if parent.limit() == 0 {
@@ -82,7 +82,7 @@ impl Inbox {
         let mut posts = sync::lock(&self.posts);
         posts.has_shortage = true;
         let can_help = self.signal.is_waiting()
-            && posts.highest_rank > Rank::beyond_window(fair_page(parent.limit(), parent.readers()));
+            && exceeds_quota(posts.highest_rank, base_quota(parent.limit(), parent.readers()));
         drop(posts);
         if can_help
             && (cause != Cause::Request
@@ -172,6 +172,10 @@ impl Inbox {
     /// Waits until a running call of the old one has returned, except from inside it.
     pub fn set_signal(&self, signal: Option<Callback>) {
         self.signal.set_callback(signal);
+    }
+
+    pub fn has_ready(&self, slot: Slot) -> bool {
+        sync::lock(&self.posts).ready.contains(slot)
     }
 
     /// The consumers of a queue have left.

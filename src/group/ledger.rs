@@ -3,7 +3,7 @@
 
 use super::caches::{Caches, Rank};
 use super::lists::{Lists, Slot};
-use super::queue::Queue;
+use super::queue::{Queue, Roles, Standing, Surplus};
 use crate::cursor::{Evicted, Store};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
@@ -14,39 +14,25 @@ use std::mem::replace;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Stats {
-    /// All its queues.
+    /// The number of its queues.
     pub queues: u64,
-    /// Those that have a backlog in the store, and consumers that are present or expected again.
+    /// The queues that have a backlog in the store, and consumers that are present or expected again.
     pub reading: u64,
-    /// Those whose last pull waits for memory, of their own or of a parent.
+    /// The queues whose last pull waits for memory, of their own or of a parent.
     pub waiting: u64,
     /// Messages that the group has evicted.
     pub evicted: u64,
-    /// Their size.
+    /// The size of the evicted messages.
     pub evicted_bytes: u64,
-}
-
-/// The entry of one queue.
-#[derive(Clone, Copy, PartialEq, Debug, Default)]
-pub struct Standing {
-    pub rank: Rank,
-    /// What evictions beyond its window would free at the parents.
-    pub surplus_bytes: u64,
-    pub window_bytes: u64,
-    pub is_reader: bool,
-    pub is_waiting: bool,
-    /// It has bytes of the reserve pool. An `ack` may have repaid them since.
-    pub is_debtor: bool,
-    /// It expects no consumers, and has bytes of the reserve pool.
-    pub is_idle_debtor: bool,
 }
 
 pub struct Ledger {
     caches: Caches,
-    debtors: Lists<1>,
+    with_lent_shares: Lists<1>,
     idle_debtors: Lists<1>,
     stats: Stats,
-    pub offer: Offer,
+    /// The sum of all surpluses.
+    offer: Offer,
     /// It counts the readers of all groups below it, and so do its parents.
     parent: Shared<Usage>,
 }
@@ -55,7 +41,7 @@ impl Ledger {
     pub fn new(parent: Shared<Usage>, heap: &Heap) -> Ledger {
         Ledger {
             caches: Caches::new(heap),
-            debtors: Lists::new(heap),
+            with_lent_shares: Lists::new(heap),
             idle_debtors: Lists::new(heap),
             stats: Stats::default(),
             offer: Offer::default(),
@@ -73,11 +59,14 @@ impl Ledger {
         &self.caches
     }
 
-    pub fn first_debtor(&self) -> Option<Slot> {
-        self.debtors.first(0)
+    pub fn offer(&self) -> Offer {
+        self.offer
     }
 
-    /// The one that has been listed for longest.
+    pub fn first_with_lent_shares(&self) -> Option<Slot> {
+        self.with_lent_shares.first(0)
+    }
+
     pub fn first_idle_debtor(&self) -> Option<Slot> {
         self.idle_debtors.first(0)
     }
@@ -89,7 +78,7 @@ impl Ledger {
 
     pub fn grow(&mut self, slots: usize) -> Result<()> {
         self.caches.grow(slots)?;
-        self.debtors.grow(slots)?;
+        self.with_lent_shares.grow(slots)?;
         self.idle_debtors.grow(slots)
     }
 
@@ -98,18 +87,29 @@ impl Ledger {
     }
 
     pub fn remove<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.enter(queue.id.slot(), &mut queue.standing, Standing::default());
+        self.pass_over_cache(queue);
+        self.enter_roles(queue, Roles::default());
         self.stats.queues -= 1;
     }
 
+    /// Brings a queue's entry up to date, and the parents' counts of readers and of resting queues.
     #[inline(always)]
     pub fn update<S: Store>(&mut self, queue: &mut Queue<S>) {
         queue.review_rest();
-        let actual = queue.actual_standing();
-        self.enter(queue.id.slot(), &mut queue.standing, actual);
+        let rank = queue.rank();
+        if rank > Rank::WITHIN_WINDOW || queue.standing.rank > Rank::WITHIN_WINDOW {
+            let surplus = queue.surplus();
+            self.enter_surplus(&mut queue.standing, surplus);
+        }
+        if rank != queue.standing.rank {
+            self.caches.change(queue.id.slot(), replace(&mut queue.standing.rank, rank), rank);
+        }
+        if queue.roles() != queue.standing.roles {
+            self.enter_roles(queue, queue.roles());
+        }
     }
 
-    /// The same after an eviction.
+    /// Adds an eviction to the statistics, and updates the queue's entry.
     pub fn count_eviction<S: Store>(&mut self, queue: &mut Queue<S>, evicted: Evicted) {
         self.stats.evicted += evicted.messages;
         self.stats.evicted_bytes += evicted.bytes;
@@ -117,76 +117,86 @@ impl Ledger {
     }
 
     /// Takes a queue out of the order of evictions, until its next `update`.
-    pub fn pass_over<S: Store>(&mut self, queue: &mut Queue<S>) {
-        let new = Standing { rank: Rank::NO_CACHE, surplus_bytes: 0, ..queue.standing };
-        self.enter(queue.id.slot(), &mut queue.standing, new);
+    pub fn pass_over_cache<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.enter_surplus(&mut queue.standing, Surplus::None);
+        self.caches.change(
+            queue.id.slot(),
+            replace(&mut queue.standing.rank, Rank::NO_CACHE),
+            Rank::NO_CACHE,
+        );
     }
 
     /// Takes a queue off the list of idle debtors, until its next `update`.
     pub fn pass_over_idle_debtor<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.list_as_idle_debtor(queue.id.slot(), &mut queue.standing, false);
+        self.enter_roles(queue, Roles { is_idle_debtor: false, ..queue.standing.roles });
     }
 
-    /// Takes a queue off the list of debtors, until its next `update`.
-    pub fn pass_over_debtor<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.list_as_debtor(queue.id.slot(), &mut queue.standing, false);
-    }
-
-    #[cold]
-    fn list_as_debtor(&mut self, slot: Slot, standing: &mut Standing, is_debtor: bool) {
-        standing.is_debtor = is_debtor;
-        if is_debtor { self.debtors.push(0, slot) } else { self.debtors.remove(slot) }
+    /// Takes a queue off the list of those with lent shares, until its next `update`.
+    pub fn pass_over_lent_shares<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.enter_roles(queue, Roles { has_lent_shares: false, ..queue.standing.roles });
     }
 
     #[inline(always)]
-    fn enter(&mut self, slot: Slot, old: &mut Standing, new: Standing) {
-        if old.surplus_bytes > 0 {
-            if old.rank.has_consumers() {
-                self.offer.busy_bytes -= old.surplus_bytes;
-                self.offer.window_bytes -= old.window_bytes;
-            } else {
-                self.offer.idle_bytes -= old.surplus_bytes;
-            }
-        }
-        if new.surplus_bytes > 0 {
-            if new.rank.has_consumers() {
-                self.offer.busy_bytes += new.surplus_bytes;
-                self.offer.window_bytes += new.window_bytes;
-            } else {
-                self.offer.idle_bytes += new.surplus_bytes;
-            }
-        }
-        old.surplus_bytes = new.surplus_bytes;
-        old.window_bytes = new.window_bytes;
-        if old.rank != new.rank {
-            self.caches.change(slot, replace(&mut old.rank, new.rank), new.rank);
-        }
-        if old.is_reader != new.is_reader || old.is_waiting != new.is_waiting {
-            self.count(old, new.is_reader, new.is_waiting);
-        }
-        if old.is_debtor != new.is_debtor {
-            self.list_as_debtor(slot, old, new.is_debtor);
-        }
-        if old.is_idle_debtor != new.is_idle_debtor {
-            self.list_as_idle_debtor(slot, old, new.is_idle_debtor);
-        }
+    fn enter_surplus(&mut self, standing: &mut Standing, surplus: Surplus) {
+        subtract(&mut self.offer, replace(&mut standing.surplus, surplus));
+        add(&mut self.offer, surplus);
     }
 
     #[cold]
-    fn list_as_idle_debtor(&mut self, slot: Slot, standing: &mut Standing, is_idle_debtor: bool) {
-        standing.is_idle_debtor = is_idle_debtor;
-        if is_idle_debtor { self.idle_debtors.push(0, slot) } else { self.idle_debtors.remove(slot) }
+    fn enter_roles<S: Store>(&mut self, queue: &mut Queue<S>, new: Roles) {
+        let old = replace(&mut queue.standing.roles, new);
+        if old.is_reader != new.is_reader {
+            self.parent.count_reader(new.is_reader);
+        }
+        self.stats.reading = self.stats.reading + u64::from(new.is_reader) - u64::from(old.is_reader);
+        self.stats.waiting = self.stats.waiting + u64::from(new.is_waiting) - u64::from(old.is_waiting);
+        let slot = queue.id.slot();
+        for (list, is_listed) in
+            [(&mut self.idle_debtors, new.is_idle_debtor), (&mut self.with_lent_shares, new.has_lent_shares)]
+        {
+            if is_listed { list.push(0, slot) } else { list.remove(slot) }
+        }
     }
 
-    #[cold]
-    fn count(&mut self, standing: &mut Standing, is_reader: bool, is_waiting: bool) {
-        let was_reader = replace(&mut standing.is_reader, is_reader);
-        let was_waiting = replace(&mut standing.is_waiting, is_waiting);
-        if was_reader != is_reader {
-            self.parent.count_reader(is_reader);
+    /// Checks that the sums and lists agree with the entries of all queues.
+    pub fn check_invariants<'a>(&self, entries: impl Iterator<Item = (Slot, &'a Standing)>) {
+        let mut stats = Stats { queues: 0, reading: 0, waiting: 0, ..self.stats };
+        let mut offer = Offer::default();
+        for (slot, standing) in entries {
+            stats.queues += 1;
+            stats.reading += u64::from(standing.roles.is_reader);
+            stats.waiting += u64::from(standing.roles.is_waiting);
+            add(&mut offer, standing.surplus);
+            assert!(standing.rank <= self.caches.highest_rank(), "a cache is missing from the order");
+            assert_eq!(self.idle_debtors.contains(slot), standing.roles.is_idle_debtor);
+            assert_eq!(self.with_lent_shares.contains(slot), standing.roles.has_lent_shares);
         }
-        self.stats.reading = self.stats.reading + u64::from(is_reader) - u64::from(was_reader);
-        self.stats.waiting = self.stats.waiting + u64::from(is_waiting) - u64::from(was_waiting);
+        assert_eq!(self.stats, stats);
+        assert_eq!(self.offer, offer);
+    }
+}
+
+#[inline(always)]
+fn add(offer: &mut Offer, surplus: Surplus) {
+    match surplus {
+        Surplus::None => {}
+        Surplus::Idle { bytes } => offer.idle_bytes += bytes,
+        Surplus::Busy { bytes, window_bytes } => {
+            offer.busy_bytes += bytes;
+            offer.window_bytes += window_bytes;
+        }
+    }
+}
+
+#[inline(always)]
+fn subtract(offer: &mut Offer, surplus: Surplus) {
+    match surplus {
+        Surplus::None => {}
+        Surplus::Idle { bytes } => offer.idle_bytes -= bytes,
+        Surplus::Busy { bytes, window_bytes } => {
+            offer.busy_bytes -= bytes;
+            offer.window_bytes -= window_bytes;
+        }
     }
 }
 

@@ -39,10 +39,7 @@ impl<const COUNT: usize> Lists<COUNT> {
 
     /// Makes room for at least so many slots.
     pub fn grow(&mut self, slots: usize) -> Result<()> {
-        let more = slots.saturating_sub(self.links.len());
-        reserve(&mut self.links, more)?;
-        self.links.resize(self.links.len() + more, UNLISTED);
-        Ok(())
+        grow_to(&mut self.links, slots, UNLISTED)
     }
 
     /// Takes the contents of lists with fewer slots.
@@ -95,4 +92,12 @@ impl<const COUNT: usize> Lists<COUNT> {
         self.remove(first);
         Some(first)
     }
+}
+
+/// Gives a vector with one value for each slot at least this length.
+pub fn grow_to<T: Clone>(values: &mut Vec<T, Heap>, slots: usize, value: T) -> Result<()> {
+    let more = slots.saturating_sub(values.len());
+    reserve(values, more)?;
+    values.resize(values.len() + more, value);
+    Ok(())
 }

@@ -26,7 +26,8 @@ impl QueueOptions {
         QueueOptions { cursor: options, ..self }
     }
 
-    /// See [`Cursor::set_hard_limit`](cursor::Cursor::set_hard_limit). The group gives back a turn that no pull uses.
+    /// Without a hard limit, a queue with nothing in flight may always read one message. With it, the queue waits for its turn rather
+    /// than take a parent beyond 110 % of its limit. The group gives back a turn that no pull uses.
     pub fn with_hard_limit(self, has_hard_limit: bool) -> QueueOptions {
         QueueOptions { has_hard_limit, ..self }
     }

@@ -1,52 +1,193 @@
-//! The two rules of a group, as pure functions, and each of their numbers with its reason.
+//! Each rule of a group, as a pure function or a number, with its reason. `mod.rs` has the table of when they apply.
+//!
+//! What a queue may cache and borrow is decided by its cursor, in `cursor/policy`. `cursor::Directive` lists what a group changes there.
 
-use crate::usage::{Notice, Offer};
+use super::caches::Rank;
+use crate::usage::{Notice, Offer, Shortage};
 
-/// Rule 1 applies from this percentage of a parent's limit on. Below it, any cursor may cache what it likes.
-pub const SHARED_PAGES_PERCENT: u32 = 70;
+// Time and work
 
-/// The pages of all readers together take this part of the limit. The rest is for the messages in flight, which earn the rate.
-const PAGES_DIVISOR: u64 = 4;
-
-/// Rule 2 applies from here on. It leaves a tenth of the limit for reads, before cursors have to borrow and their pages shrink.
-pub const EVICTION_PERCENT: u32 = 85;
-
-/// One step of rule 2 evicts this part of the limit: enough for many reads, and little to read again.
-const STEP_DIVISOR: u64 = 100;
-
-/// But no more than a default page, so that a large broker does not pause.
-const MOST_STEP_BYTES: u64 = 1 << 20;
-
-/// A call looks at no more queues than these for one job. What is left goes on in the next call, or the next tick. `eviction.rs` has
-/// the one exception.
-pub const MOST_VISITS: usize = 1024;
-
-/// The longest pause after evictions that were in vain. A reservation that they can help by then waits no longer than this.
-const MOST_PAUSE_TICKS: u64 = 256;
-
-/// Consumers that have come back within so many ticks are expected for as long after their next departure. Otherwise each poll at a
-/// full broker would read a whole page, and have it evicted. For slower polls, that costs little.
-pub const POLLING_TICKS: u64 = 1000;
+/// The shortest wait that means anything: the first tick may come at once.
+pub const TWO_TICKS: u64 = 2;
 
 /// A queue is *quiet* after so many ticks in which it has neither pulled nor finished a read: 1 to 10 s. Consumers that work pull more
 /// often, so fair shares do not change with each message.
 pub const QUIET_TICKS: u64 = 100;
 
+/// Consumers that poll are expected back for so many ticks. Otherwise each poll at a full broker would read a whole page, and have it
+/// evicted. For slower polls, that costs little.
+pub const POLLING_TICKS: u64 = 1000;
+
+/// A call looks at no more queues than these for one job, so that the dispatcher does not pause. The next call or tick goes on.
+/// [`Reach::max_steps`] is the one exception.
+pub const MAX_VISITS: usize = 1024;
+
+/// Whether a queue is *stalled*: it has neither pulled nor finished a read for two ticks. Its cache may never be used up.
+pub fn is_stalled(used_at: u64, now: u64) -> bool {
+    used_at + TWO_TICKS <= now
+}
+
+/// Whether consumers that come back now count as polling.
+pub fn is_poll(left_at: u64, now: u64) -> bool {
+    now - left_at < POLLING_TICKS
+}
+
+/// Whether bytes that are reserved for a pull go back. The consumers may have lost their credit, and then no pull follows.
+pub fn has_grant_expired(handed_out_at: u64, now: u64) -> bool {
+    handed_out_at + TWO_TICKS <= now
+}
+
+// Quotas
+
+/// Quotas apply from this percentage of a parent's limit on. Below it the parent is *calm*, and any cursor may cache what it likes.
+pub const QUOTA_PERCENT: u32 = 70;
+
+/// The quotas of all readers together take this part of the limit. The rest is for the messages in flight, which earn the throughput.
+const QUOTAS_DIVISOR: u64 = 4;
+
+/// The base quota while no quotas apply.
+pub const NO_QUOTA: u64 = u64::MAX;
+
+/// A reader's equal part of a limit.
+pub fn base_quota(limit: u64, readers: u64) -> u64 {
+    limit / QUOTAS_DIVISOR / readers.max(1)
+}
+
+/// What a queue's consumers hold and ask for. One with unlimited credit must not protect more than the option `page_bytes`.
+#[inline]
+pub fn window(in_flight_bytes: u64, asked_bytes: u64, page_bytes: u64) -> u64 {
+    in_flight_bytes.saturating_add(asked_bytes).min(page_bytes)
+}
+
+/// The largest page of a queue, and what evictions leave in its cache. Less than a window would throttle its consumers. For those it
+/// is never 0, or an asynchronous read would be evicted before its pull, again and again.
+pub fn quota(base_quota: u64, window: u64, expects_consumers: bool) -> u64 {
+    if expects_consumers { base_quota.max(window).max(1) } else { 0 }
+}
+
+/// The bytes that stay in a cache whatever its quota. Evictions take whole messages, so one byte keeps the next message. Consumers
+/// are *owed* that if they have left during its read: at a full broker, short polls would otherwise never get one.
+pub fn owed_bytes(are_owed_a_message: bool) -> u64 {
+    are_owed_a_message.into()
+}
+
+// All evictions
+
+/// The group evicts from here on, unasked. That leaves a tenth of the limit for reads, before cursors borrow and their pages shrink.
+pub const EVICTION_PERCENT: u32 = 85;
+
+/// What one queue evicts before the group chooses again. A hundredth of the limit is enough for many reads, and little to read again.
+/// It is at most a default page, so that a large broker does not pause.
+pub fn eviction_step(limit: u64) -> u64 {
+    (limit / 100).clamp(1, 1 << 20)
+}
+
+/// A cache's place in the order of evictions. Nobody misses that of a queue without consumers, and the largest lasts longest.
+#[inline(always)]
+pub fn rank(evictable_bytes: u64, overhang_bytes: u64, window: u64, expects_consumers: bool) -> Rank {
+    if evictable_bytes == 0 {
+        return Rank::NO_CACHE;
+    }
+    let bytes = evictable_bytes.saturating_sub(overhang_bytes);
+    if bytes <= window {
+        Rank::WITHIN_WINDOW
+    } else if expects_consumers {
+        Rank::beyond_window(bytes)
+    } else {
+        Rank::without_consumers(bytes)
+    }
+}
+
+/// Whether a cache of this rank has anything beyond its quota. Ranks are coarse, so up to a quarter more goes unnoticed.
+pub fn exceeds_quota(rank: Rank, base_quota: u64) -> bool {
+    rank > Rank::beyond_window(base_quota)
+}
+
+// Producers
+
+/// Which caches yield to a reservation, after those of queues without consumers.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Reach {
+    BeyondQuotas,
+    /// Stalled queues would keep the producer waiting for ever. The quotas of the others are being used up, and stay.
+    StalledQueuesToo,
+}
+
+impl Reach {
+    /// Stalled queues yield from the second tick in a row at which some reservation lacks bytes. Most waits end by themselves before.
+    pub fn in_tick(was_short_at_last_tick: bool) -> Reach {
+        if was_short_at_last_tick { Reach::StalledQueuesToo } else { Reach::BeyondQuotas }
+    }
+
+    /// With a bound, a tick might never come to the stalled queues: the caches of thousands of busy ones grow again between two ticks.
+    pub fn max_steps(self) -> usize {
+        if self == Reach::StalledQueuesToo { usize::MAX } else { MAX_VISITS }
+    }
+}
+
+/// What stalled queues yield to a reservation. For a small one they free a whole step, or each later message would wait two ticks
+/// again. For a large one, more than it lacks would only be read again.
+pub fn bytes_from_stalled(limit: u64, shortage: Shortage) -> u64 {
+    shortage.missing_bytes + eviction_step(limit).saturating_sub(shortage.bytes)
+}
+
+/// The longest backoff. A reservation that evictions can help by then waits no longer than this.
+const MAX_BACKOFF_TICKS: u64 = 256;
+
+/// After evictions that could not make a reservation fit, queues with consumers evict for none as large. Otherwise a reservation that
+/// cannot fit, or a producer that tries again and again, would have each page read again at each tick.
+#[derive(Clone, Copy, Default)]
+pub struct Backoff {
+    bytes: u64,
+    ticks: u64,
+    end: u64,
+}
+
+impl Backoff {
+    pub fn applies(self, bytes: u64, now: u64) -> bool {
+        bytes >= self.bytes && now < self.end
+    }
+
+    /// That evictions have helped a smaller reservation says nothing of the larger ones.
+    pub fn after_success(self, bytes: u64) -> Backoff {
+        if bytes >= self.bytes { Backoff::default() } else { self }
+    }
+
+    /// The first backoff lasts until the next tick. Each further one is twice as long, unless the last is long over.
+    pub fn after_failure(self, bytes: u64, now: u64) -> Backoff {
+        let ticks =
+            if now < self.end + MAX_BACKOFF_TICKS { (2 * self.ticks).clamp(1, MAX_BACKOFF_TICKS) } else { 1 };
+        Backoff { bytes, ticks, end: now + ticks }
+    }
+}
+
+// Notices
+
 /// After a queue with consumers has evicted for a notice, quotas apply for so many ticks. Otherwise a host that renews its notice
 /// would have each new page evicted.
 pub const NOTICE_QUOTA_TICKS: u64 = 1000;
 
-/// Whether evictions can meet a notice. Queues with consumers keep a quarter of the limit together.
+/// Whether the caches of `all` groups can meet a notice. If not, nothing is evicted: a standing notice at a low mark would have the
+/// same pages read without end. Queues with consumers keep their windows, and as much as all quotas together.
 pub fn can_meet(notice: Notice, limit: u64, all: Offer) -> bool {
-    let from_busy = if all.urgent_groups > 0 {
-        all.busy_bytes.saturating_sub((limit / PAGES_DIVISOR).saturating_sub(all.window_bytes))
-    } else {
-        0
-    };
+    let quotas_beyond_windows = (limit / QUOTAS_DIVISOR).saturating_sub(all.window_bytes);
+    let from_busy =
+        if all.urgent_groups > 0 { all.busy_bytes.saturating_sub(quotas_beyond_windows) } else { 0 };
     all.idle_bytes + from_busy >= notice.missing_bytes
 }
 
-/// How long a notice has waited for consumers.
+/// The most that a queue with consumers yields to a notice in one step. With half of what exceeds the window, caches shrink evenly.
+pub fn step_for_notice(evictable_bytes: u64, window: u64) -> u64 {
+    evictable_bytes.saturating_sub(window).div_ceil(2)
+}
+
+/// The base quota for a notice at a queue's own limit. Consumers that work bring the usage down themselves, without a second read.
+pub fn base_quota_for_own_notice(limit: u64, is_quiet: bool) -> u64 {
+    if is_quiet { base_quota(limit, 1) } else { NO_QUOTA }
+}
+
+/// How long a notice waits before queues with consumers yield to it. In a calm broker, the host pauses its producers so that these
+/// consumers catch up. So the patience lasts until the usage has reached no new low for `QUIET_TICKS`, or the broker is not calm.
 #[derive(Clone, Copy, Default)]
 pub struct Patience {
     ticket: Option<u64>,
@@ -70,55 +211,32 @@ impl Patience {
     }
 }
 
-/// What stalled queues yield at a time: enough to leave a whole step free.
-pub fn stalled_bytes(limit: u64, shortage: crate::usage::Shortage) -> u64 {
-    shortage.missing_bytes + eviction_step(limit).saturating_sub(shortage.bytes)
+// The reserve pool
+
+/// Whether a quiet queue *rests*, and so lends its fair share. Otherwise thousands of idle queues would leave the busy ones pages of
+/// one message.
+pub fn rests(has_in_flight: bool, borrowed_bytes: u64, is_reader: bool) -> bool {
+    !has_in_flight && borrowed_bytes == 0 && !is_reader
 }
 
-/// A reader's part of a limit.
-pub fn fair_page(limit: u64, readers: u64) -> u64 {
-    limit / PAGES_DIVISOR / readers.max(1)
+/// What a recall of lent shares leaves in a cache, in whole messages.
+#[derive(Clone, Copy)]
+pub enum Remainder {
+    AtLeast(u64),
+    AtMost(u64),
 }
 
-/// What a queue's consumers hold and ask for, up to the option `page_bytes`.
-#[inline]
-pub fn window(in_flight_bytes: u64, asked_bytes: u64, option_bytes: u64) -> u64 {
-    in_flight_bytes.saturating_add(asked_bytes).min(option_bytes)
-}
-
-/// The size of a page by rule 1, before the option `page_bytes`. It is also what rule 2 leaves in the cache. That is never nothing:
-/// an asynchronous read would otherwise be evicted before its pull, again and again.
-pub fn page(fair_page: u64, window: u64) -> u64 {
-    fair_page.max(window).max(1)
-}
-
-pub fn eviction_step(limit: u64) -> u64 {
-    (limit / STEP_DIVISOR).clamp(1, MOST_STEP_BYTES)
-}
-
-/// After evictions that could not make a reservation fit, queues with consumers evict for none as large. Otherwise a reservation that
-/// cannot fit, or a producer that tries again and again, would have each page read again at each tick.
-#[derive(Clone, Copy, Default)]
-pub struct Pause {
-    bytes: u64,
-    ticks: u64,
-    end: u64,
-}
-
-impl Pause {
-    pub fn applies(self, bytes: u64, now: u64) -> bool {
-        bytes >= self.bytes && now < self.end
-    }
-
-    /// That evictions have helped a smaller reservation says nothing of the larger ones.
-    pub fn after_success(self, bytes: u64) -> Pause {
-        if bytes >= self.bytes { Pause::default() } else { self }
-    }
-
-    /// It is twice as long as this one, unless that is long over.
-    pub fn after_failure(self, bytes: u64, now: u64) -> Pause {
-        let ticks =
-            if now < self.end + MOST_PAUSE_TICKS { (2 * self.ticks).clamp(1, MOST_PAUSE_TICKS) } else { 1 };
-        Pause { bytes, ticks, end: now + ticks }
+/// Consumers that want more keep their window, and the queue its own share, or slow ones would need a read for each message. Stalled
+/// consumers must block no more of the pool than if no queue rested, or batches within the guarantee of progress would hang.
+pub fn remainder_after_recall(
+    share_among_all: u64,
+    window: u64,
+    in_flight_bytes: u64,
+    want_more: bool,
+) -> Remainder {
+    if want_more {
+        Remainder::AtLeast(share_among_all.max(window))
+    } else {
+        Remainder::AtMost(share_among_all.saturating_sub(in_flight_bytes))
     }
 }

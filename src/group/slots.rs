@@ -7,6 +7,7 @@ use crate::sync;
 use allocator_api2::boxed::Box;
 use allocator_api2::vec::Vec;
 use std::num::NonZeroU64;
+use std::ops::Range;
 
 /// Names a queue of a [`Group`](super::Group). The ID of a removed queue is not used again.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -14,10 +15,10 @@ pub struct QueueId(NonZeroU64);
 
 /// The lower bits of an ID are its slot. The others are from a counter of the process, which repeats only after 2^39 steps.
 const SLOT_BITS: u32 = 24;
-const MOST_QUEUES: usize = 1 << SLOT_BITS;
+const MAX_QUEUES: usize = 1 << SLOT_BITS;
 
 impl QueueId {
-    /// As a number, which is never 0.
+    /// Returns the ID as a number, which is never 0.
     pub fn to_bits(self) -> u64 {
         self.0.get()
     }
@@ -35,7 +36,7 @@ impl QueueId {
 
     #[inline]
     pub(super) fn slot(self) -> Slot {
-        (self.0.get() % MOST_QUEUES as u64) as Slot
+        (self.0.get() % MAX_QUEUES as u64) as Slot
     }
 }
 
@@ -63,8 +64,8 @@ impl<T> Slots<T> {
             return Ok(QueueId::new(*slot));
         }
         let count = self.slots.len();
-        if count == MOST_QUEUES {
-            return Err(Error::Full { limit: "the queues of a group", value: MOST_QUEUES as u64 });
+        if count == MAX_QUEUES {
+            return Err(Error::Full { limit: "the queues of a group", value: MAX_QUEUES as u64 });
         }
         reserve(&mut self.slots, 1)?;
         reserve(&mut self.free, count + 1)?;
@@ -107,7 +108,11 @@ impl<T> Slots<T> {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &T> {
-        self.slots.iter().flatten().map(|(_, value)| &**value)
+        self.in_slots(0..self.count())
+    }
+
+    pub fn in_slots(&self, slots: Range<usize>) -> impl Iterator<Item = &T> {
+        self.slots[slots].iter().flatten().map(|(_, value)| &**value)
     }
 
     pub fn clear(&mut self) {

@@ -30,11 +30,11 @@ fn lists_agree_with_vectors() {
 }
 
 #[test]
-fn a_cache_that_is_a_quarter_larger_outranks_a_page() {
-    for page in (4..5000).chain([1 << 20, (1 << 30) - 1, 1 << 40]) {
-        assert!(Rank::beyond_window(page) > Rank::WITHIN_WINDOW);
-        assert!(Rank::beyond_window(page) <= Rank::beyond_window(page + 1));
-        assert!(Rank::beyond_window(page) < Rank::beyond_window(page + page.div_ceil(4)));
+fn a_cache_that_is_a_quarter_larger_outranks_a_quota() {
+    for quota in (4..5000).chain([1 << 20, (1 << 30) - 1, 1 << 40]) {
+        assert!(Rank::beyond_window(quota) > Rank::WITHIN_WINDOW);
+        assert!(Rank::beyond_window(quota) <= Rank::beyond_window(quota + 1));
+        assert!(Rank::beyond_window(quota) < Rank::beyond_window(quota + quota.div_ceil(4)));
     }
     assert!(Rank::without_consumers(1) > Rank::beyond_window(u64::MAX));
     assert!(Rank::without_consumers(u64::MAX) > Rank::without_consumers(1 << 62));

@@ -1,17 +1,38 @@
 //! A group's clock, which counts the host's ticks, and the queues that it has to look at again later.
 
-use super::lists::{Lists, Slot};
-use super::rules::{POLLING_TICKS, QUIET_TICKS};
+use super::lists::{Lists, Slot, grow_to};
+use super::rules::{POLLING_TICKS, QUIET_TICKS, TWO_TICKS};
 use crate::error::Result;
-use crate::memory::{Heap, reserve};
+use crate::memory::Heap;
 use allocator_api2::vec::Vec;
 
-/// The shortest wait that means anything: the first tick may come at once.
-const TWO_TICKS: u64 = 2;
+/// What the group has to do at a queue in two ticks. All reminders of a queue share one deadline, so a second one can come sooner.
+#[derive(Clone, Copy)]
+pub enum Reminder {
+    /// Its pull has failed: make it ready again.
+    FailedPull,
+    /// Bytes are reserved for its pull: give them back if that has not come.
+    UnusedGrant,
+    /// The ledger has passed it over: enter it again, since it may have stalled.
+    PassedOver,
+    /// A reservation lacks bytes at its own limit: evict within its quota if it has stalled.
+    OwnLimit,
+}
+
+/// A set of reminders.
+#[derive(Clone, Copy, Default)]
+pub struct Reminders(u8);
+
+impl Reminders {
+    pub fn contains(self, reminder: Reminder) -> bool {
+        self.0 & 1 << reminder as u8 != 0
+    }
+}
 
 /// Why the group has to look at a queue again. A queue has one deadline at most for each reason.
 #[derive(Clone, Copy)]
 pub enum Deadline {
+    /// The queue has one [`Reminder`] or more.
     Reminder,
     /// A notice waits at the queue's own tracker.
     Notice,
@@ -36,14 +57,20 @@ impl Deadline {
 pub struct Timer {
     now: u64,
     deadlines: [Deadlines; Deadline::ALL.len()],
+    reminders: Vec<Reminders, Heap>,
 }
 
 impl Timer {
     pub fn new(heap: &Heap) -> Timer {
-        Timer { now: 0, deadlines: Deadline::ALL.map(|_| Deadlines::new(heap)) }
+        Timer {
+            now: 0,
+            deadlines: Deadline::ALL.map(|_| Deadlines::new(heap)),
+            reminders: Vec::new_in(heap.clone()),
+        }
     }
 
     pub fn grow(&mut self, slots: usize) -> Result<()> {
+        grow_to(&mut self.reminders, slots, Reminders::default())?;
         self.deadlines.iter_mut().try_for_each(|deadlines| deadlines.grow(slots))
     }
 
@@ -55,13 +82,21 @@ impl Timer {
         self.now += 1;
     }
 
-    /// `then` is an earlier value of `now`.
-    pub fn is_two_ticks_ago(&self, then: u64) -> bool {
-        then + TWO_TICKS <= self.now
+    pub fn remind(&mut self, reminder: Reminder, slot: Slot) {
+        if !self.is_running(Deadline::Reminder, slot) {
+            self.reminders[slot as usize] = Reminders::default();
+            self.start(Deadline::Reminder, slot);
+        }
+        self.reminders[slot as usize].0 |= 1 << reminder as u8;
     }
 
-    pub fn remind(&mut self, slot: Slot) {
-        self.start(Deadline::Reminder, slot);
+    /// What the queue's `Deadline::Reminder` is for: the one that is running, or else the last.
+    pub fn reminders(&self, slot: Slot) -> Reminders {
+        self.reminders[slot as usize]
+    }
+
+    pub fn is_running(&self, deadline: Deadline, slot: Slot) -> bool {
+        self.deadlines[deadline as usize].order.contains(slot)
     }
 
     /// A deadline that is running stays as it is.
@@ -97,10 +132,7 @@ impl Deadlines {
 
     fn grow(&mut self, slots: usize) -> Result<()> {
         self.order.grow(slots)?;
-        let more = slots.saturating_sub(self.ticks.len());
-        reserve(&mut self.ticks, more)?;
-        self.ticks.resize(self.ticks.len() + more, 0);
-        Ok(())
+        grow_to(&mut self.ticks, slots, 0)
     }
 
     /// A deadline that the slot has already stays as it is.

@@ -1,4 +1,4 @@
-//! Rule 2: what is evicted from 85 % on.
+//! What is evicted from 85 % on.
 
 use crate::broker::{Host, KIB, MIB, filled, tracker};
 

@@ -1,4 +1,4 @@
-//! Rule 1: the size of a page.
+//! Quotas: the size of a page.
 
 use crate::broker::{Host, KIB, MIB, filled, tracker};
 use queuecore::cursor::Options;

@@ -30,7 +30,7 @@ fn it_yields_also_if_it_is_newer_than_the_last_question_or_the_reservation() {
     let producer = Producer::waits(&broker, 500 * KIB);
     host.ready();
     assert_eq!(producer.result(), Some(Ok(())));
-    assert!(broker.is_below(85), "the granted bytes count for rule 2");
+    assert!(broker.is_below(85), "the granted bytes count for the threshold");
 
     broker.decrease(500 * KIB).unwrap();
     host.hold(queue, 600);

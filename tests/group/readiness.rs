@@ -81,7 +81,7 @@ fn a_queue_whose_pull_has_failed_is_ready_after_two_ticks() {
 fn borrower_and_waiter(first: &mut Host, second: &mut Host) -> (QueueId, QueueId, usize) {
     (0..98).for_each(|_| _ = first.add(KIB));
     let (borrower, waiter) = (first.add_backlog(4 * KIB), second.add_backlog(4 * KIB));
-    // Its consumers have come back, so no eviction by rule 2 follows when they leave again.
+    // Its consumers have come back, so no eviction follows when they leave again.
     first.pull(borrower, 1);
     first.group.consumers_left(borrower).unwrap();
     first.hold(borrower, 10_000);
@@ -122,7 +122,7 @@ fn a_turn_that_no_pull_uses_goes_to_the_next_queue() {
 }
 
 #[test]
-fn a_queue_that_waits_keeps_its_place_when_fair_pages_change() {
+fn a_queue_that_waits_keeps_its_place_when_quotas_change() {
     let mut host = Host::new(&filled(1000 * KIB, 100));
     let options = QueueOptions::default().with_hard_limit(true);
     let borrower = host.add_backlog_with(100 * KIB, options);

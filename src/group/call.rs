@@ -1,0 +1,125 @@
+//! The one place where each call that changes a group begins and ends. In debug builds, it checks the invariants of `mod.rs`.
+
+use super::Group;
+use super::caches::Rank;
+use super::queue::{Queue, Report};
+use super::slots::QueueId;
+use super::timer::{Deadline, Reminder};
+use crate::cursor::{Cursor, Store};
+use crate::error::Result;
+use std::mem::take;
+
+/// A group with more slots has so many of them checked in each call, in turn. Otherwise debug builds would take quadratic time.
+const MAX_CHECKED_SLOTS: usize = 16;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Evictions {
+    Allowed,
+    Forbidden,
+}
+
+/// What the checks of debug builds remember.
+#[derive(Default)]
+pub struct Checks {
+    /// A panic of the host leaves a call halfway, and this above 0. The invariants need not hold after that.
+    unfinished_calls: u64,
+    next_slot: usize,
+}
+
+impl<S: Store> Group<S> {
+    #[inline(always)]
+    pub(super) fn call<T>(&mut self, evictions: Evictions, work: impl FnOnce(&mut Self) -> T) -> T {
+        self.disarm_signal();
+        if !cfg!(debug_assertions) {
+            return work(self);
+        }
+        let evicted_before = self.stats().evicted;
+        self.checks.unfinished_calls += 1;
+        let result = work(self);
+        self.checks.unfinished_calls -= 1;
+        assert!(evictions == Evictions::Allowed || self.stats().evicted == evicted_before, "invariant 4");
+        if self.checks.unfinished_calls == 0 {
+            self.check_invariants();
+        }
+        result
+    }
+
+    /// Runs a call of a queue's cursor.
+    #[inline(always)]
+    pub(crate) fn change<T>(
+        &mut self,
+        id: QueueId,
+        work: impl FnOnce(&mut Cursor<S>) -> Result<T>,
+    ) -> Result<T> {
+        self.call(
+            Evictions::Forbidden,
+            #[inline(always)]
+            |group| {
+                let queue = group.queues.get_mut(id)?;
+                let result = work(&mut queue.cursor)?;
+                queue.forget_overhang();
+                queue.post_if_ready(&group.inbox);
+                group.ledger.update(queue);
+                Ok(result)
+            },
+        )
+    }
+
+    /// The first step of each call that can post to the inbox. The thread is awake, so it needs no signal.
+    #[inline(always)]
+    pub(super) fn disarm_signal(&mut self) {
+        if self.inbox.is_armed() {
+            self.inbox.disarm();
+            if take(&mut self.has_future) {
+                self.inbox.complete_futures();
+            }
+        }
+    }
+
+    fn check_invariants(&mut self) {
+        let (first, slots) = (self.checks.next_slot, self.queues.count());
+        let end = slots.min(first + MAX_CHECKED_SLOTS);
+        self.queues.in_slots(first..end).for_each(|queue| self.check_queue(queue));
+        self.checks.next_slot = end;
+        if end == slots {
+            self.checks.next_slot = 0;
+            self.ledger.check_invariants(self.queues.iter().map(|queue| (queue.id.slot(), &queue.standing)));
+        }
+    }
+
+    /// The numbers are those of the list in `mod.rs`.
+    fn check_queue(&self, queue: &Queue<S>) {
+        let (slot, entered, actual) = (queue.id.slot(), queue.standing.roles, queue.roles());
+        let is_running = |deadline| self.timer.is_running(deadline, slot);
+        let has_reminder =
+            |reminder| is_running(Deadline::Reminder) && self.timer.reminders(slot).contains(reminder);
+        // 1
+        if queue.standing.rank != Rank::NO_CACHE || !has_reminder(Reminder::PassedOver) {
+            assert_eq!(queue.standing.rank, queue.rank(), "the ledger has the rank");
+        }
+        assert_eq!(entered.is_reader, actual.is_reader, "the ledger counts each reader");
+        assert_eq!(entered.is_waiting, actual.is_waiting, "the ledger counts each queue that waits");
+        if actual.is_idle_debtor && !queue.cursor.has_uncommitted() {
+            assert!(entered.is_idle_debtor, "an idle debtor is not listed");
+        }
+        // 2
+        match queue.report {
+            Report::NotDue => {}
+            Report::WhenNotEmpty => assert!(!queue.has_undelivered(), "a ready queue is not posted"),
+            Report::AfterFailure => assert!(has_reminder(Reminder::FailedPull), "a failed pull is forgotten"),
+        }
+        assert!(!queue.is_posted || self.inbox.has_ready(slot), "a post is lost");
+        // 5
+        assert!(
+            queue.grant_handed_out_at.is_none() || has_reminder(Reminder::UnusedGrant),
+            "a grant is forgotten"
+        );
+        assert_eq!(
+            is_running(Deadline::Absence),
+            queue.consumers.are_between_polls(),
+            "an absence has a deadline"
+        );
+        assert_eq!(is_running(Deadline::Quiet), !queue.is_quiet, "a queue that is not quiet has a deadline");
+        assert_eq!(queue.cursor.is_resting(), queue.should_rest(), "the parents know who rests");
+    }
+}

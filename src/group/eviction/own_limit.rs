@@ -1,0 +1,50 @@
+//! Evictions for reservations and notices at the limit of one queue. Only that queue can help, so it skips those that lack more
+//! bytes than it can evict. A tick does not visit all queues, so the timer brings the group back for as long as any waits.
+
+use crate::cursor::Store;
+use crate::group::Group;
+use crate::group::lists::Slot;
+use crate::group::rules::{self, Reach};
+use crate::group::timer::{Deadline, Reminder};
+
+impl<S: Store> Group<S> {
+    pub(in crate::group) fn evict_for_own_reservations(&mut self, slot: Slot, reach: Reach) {
+        let Some(queue) = self.queues.at(slot) else { return };
+        while let Some(shortage) = queue.watch().shortage_within(queue.cursor.evictable_bytes()) {
+            let limit = queue.cursor.usage().limit();
+            let evicted = if reach == Reach::StalledQueuesToo && queue.is_stalled(self.timer.now()) {
+                queue.evict_within_quota(rules::bytes_from_stalled(limit, shortage))
+            } else {
+                queue.evict_beyond_quota(rules::base_quota(limit, 1), shortage.missing_bytes)
+            };
+            self.ledger.count_eviction(queue, evicted);
+            if evicted.bytes < shortage.missing_bytes {
+                break;
+            }
+        }
+        if reach == Reach::StalledQueuesToo {
+            queue.watch().forget_refusals();
+        }
+        if queue.watch().has_request_or_refusal() {
+            self.timer.remind(Reminder::OwnLimit, slot);
+        }
+    }
+
+    pub(in crate::group) fn evict_for_own_notices(&mut self, slot: Slot) {
+        let Some(queue) = self.queues.at(slot) else { return };
+        loop {
+            let Some(notice) = queue.cursor.usage().notice() else { return };
+            let base_quota = rules::base_quota_for_own_notice(queue.cursor.usage().limit(), queue.is_quiet);
+            if queue.cursor.evictable_bytes().saturating_sub(queue.quota(base_quota)) < notice.missing_bytes {
+                break;
+            }
+            let evicted = queue.evict_beyond_quota(base_quota, notice.missing_bytes);
+            queue.forget_overhang();
+            self.ledger.count_eviction(queue, evicted);
+            if evicted.messages == 0 {
+                break;
+            }
+        }
+        self.timer.start(Deadline::Notice, slot);
+    }
+}

@@ -1,0 +1,180 @@
+//! Evictions for a reservation that waits at a parent, or was refused there. That can be far below 85 %: a reservation of 40 % does
+//! not fit beside a cache of 70 %.
+//!
+//! # When a producer gets its bytes
+//! | call of the host | what yields |
+//! |---|---|
+//! | the next `next_ready`, and each later one | caches of queues without consumers, then what exceeds a quota |
+//! | the first tick | the same. It notes that bytes are still missing |
+//! | the second tick, and each later one | also the quotas of stalled queues: the highest rank first, and within it the queue that has had it longest |
+//!
+//! That search passes over a queue that has not stalled yet. It is back in the order with its next pull or push, or with its reminder
+//! two ticks later. If queues with consumers have evicted and that was not enough, they yield nothing more during a backoff.
+
+use crate::cursor::Store;
+use crate::group::Group;
+use crate::group::parent::Parent;
+use crate::group::rules::{self, Reach};
+use crate::group::timer::Reminder;
+use crate::usage::Shortage;
+
+/// How an attempt to make the reservations at a parent fit has ended.
+#[derive(PartialEq)]
+enum Attempt {
+    AllFit,
+    /// Nothing more is within reach.
+    Exhausted,
+    /// It has to go on later: there is a backoff, or the call has done enough.
+    Postponed,
+}
+
+/// What one step of an attempt has done.
+enum Step {
+    /// It has got further, and no consumer has lost a cached message.
+    Free,
+    /// A queue with consumers has evicted, and will have to read again.
+    Costly,
+    BackingOff,
+    NothingInReach,
+}
+
+/// Which reservation the steps of one attempt were for. It keeps the parent's backoff up to date.
+#[derive(Default)]
+struct Progress {
+    of_last_step: Option<Shortage>,
+    of_last_costly_step: Option<Shortage>,
+}
+
+impl Progress {
+    /// Returns the reservation for the next step. If that is another one, the last has come to fit.
+    fn next_shortage(&mut self, parent: &mut Parent) -> Option<Shortage> {
+        let next = parent.watch.shortage();
+        let fits_now = |last: &mut Shortage| next.is_none_or(|next| next.ticket != last.ticket);
+        if let Some(met) = self.of_last_costly_step.take_if(fits_now) {
+            parent.backoff = parent.backoff.after_success(met.bytes);
+        }
+        if let Some(met) = self.of_last_step.take_if(fits_now) {
+            parent.watch.share_success(met.bytes);
+        }
+        if next.is_some()
+            && let Some(bytes) = parent.watch.take_success_of_others()
+        {
+            parent.backoff = parent.backoff.after_success(bytes);
+        }
+        self.of_last_step = next;
+        next
+    }
+
+    fn note_costly_step(&mut self) {
+        self.of_last_costly_step = self.of_last_step;
+    }
+
+    /// Begins a backoff if consumers have lost messages in vain.
+    fn give_up(self, parent: &mut Parent, shortage: Shortage, now: u64) {
+        if self.of_last_costly_step.is_some() {
+            parent.backoff = parent.backoff.after_failure(shortage.bytes, now);
+        }
+    }
+}
+
+impl<S: Store> Group<S> {
+    /// Whether any cache exceeds its quota at any parent.
+    pub(in crate::group) fn has_cache_beyond_quota(&self) -> bool {
+        let rank = self.ledger.caches().highest_rank();
+        self.parents
+            .iter()
+            .any(|parent| parent.limit() > 0 && rules::exceeds_quota(rank, parent.base_quota()))
+    }
+
+    /// Evicts what reservations lack at each parent, as far as that exceeds quotas.
+    pub(in crate::group) fn evict_for_reservations(&mut self) {
+        self.may_have_shortage = false;
+        for level in 0..self.parents.len() {
+            self.may_have_shortage |= self.evict_at_parent(level, Reach::BeyondQuotas) != Attempt::AllFit;
+        }
+    }
+
+    /// Evicts what reservations lack at each parent, also at stalled queues if the last tick has left a shortage there.
+    pub(in crate::group) fn evict_for_reservations_in_tick(&mut self) {
+        self.may_have_shortage = false;
+        for level in 0..self.parents.len() {
+            let reach = Reach::in_tick(self.parents[level].was_short);
+            let attempt = self.evict_at_parent(level, reach);
+            let parent = &mut self.parents[level];
+            if reach == Reach::StalledQueuesToo && attempt == Attempt::Exhausted {
+                parent.watch.forget_refusals();
+            }
+            parent.was_short = attempt != Attempt::AllFit && parent.watch.shortage().is_some();
+            self.may_have_shortage |= parent.was_short;
+        }
+    }
+
+    fn evict_at_parent(&mut self, level: usize, reach: Reach) -> Attempt {
+        let mut progress = Progress::default();
+        for _ in 0..reach.max_steps() {
+            let Some(shortage) = progress.next_shortage(&mut self.parents[level]) else {
+                return Attempt::AllFit;
+            };
+            match self.evict_step_for_reservation(level, shortage, reach) {
+                Step::Free => {}
+                Step::Costly => progress.note_costly_step(),
+                Step::BackingOff => return Attempt::Postponed,
+                Step::NothingInReach => {
+                    progress.give_up(&mut self.parents[level], shortage, self.timer.now());
+                    return Attempt::Exhausted;
+                }
+            }
+        }
+        Attempt::Postponed
+    }
+
+    /// Chooses who yields next, and evicts there.
+    fn evict_step_for_reservation(&mut self, level: usize, shortage: Shortage, reach: Reach) -> Step {
+        let limit = self.parents[level].limit();
+        let step = rules::eviction_step(limit);
+        let bytes = shortage.missing_bytes.min(step);
+        if self.evict_without_consumers(bytes).is_some() {
+            return Step::Free;
+        }
+        if self.parents[level].backoff.applies(shortage.bytes, self.timer.now()) {
+            return Step::BackingOff;
+        }
+        match self.evict_beyond_quota(self.parents[level].base_quota(), bytes) {
+            Some(evicted) if evicted.messages > 0 => Step::Costly,
+            Some(_) => Step::Free,
+            None if reach == Reach::BeyondQuotas => Step::NothingInReach,
+            None => self.evict_at_stalled_queues(rules::bytes_from_stalled(limit, shortage).min(step)),
+        }
+    }
+
+    /// Frees `bytes` of the parents at stalled queues, or all that these have.
+    ///
+    /// It passes over any number of others, or busy queues could hide the stalled ones for ever. Each of them has had a call or a
+    /// reminder since it was last passed over, so this adds only a constant to the cost of those.
+    fn evict_at_stalled_queues(&mut self, bytes: u64) -> Step {
+        let (mut freed, mut messages) = (0, 0);
+        while freed < bytes
+            && let Some(queue) = self.ledger.caches().first().and_then(|slot| self.queues.at(slot))
+        {
+            let freed_before = freed;
+            // Borrowed bytes would go to the reserve pool, where no producer gets them.
+            let borrowed = queue.cursor.borrowed_bytes();
+            if queue.is_stalled(self.timer.now()) && queue.cursor.evictable_bytes() > borrowed {
+                let evicted = queue.yield_to_others(borrowed + bytes - freed);
+                self.ledger.count_eviction(queue, evicted);
+                freed += evicted.bytes + queue.cursor.borrowed_bytes() - borrowed;
+                messages += evicted.messages;
+            }
+            // Even a stalled queue may free nothing, while the cursor's count of evictable bytes is too low.
+            if freed == freed_before {
+                self.ledger.pass_over_cache(queue);
+                self.timer.remind(Reminder::PassedOver, queue.id.slot());
+            }
+        }
+        match (freed, messages) {
+            (0, _) => Step::NothingInReach,
+            (_, 0) => Step::Free,
+            _ => Step::Costly,
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The public calls for the messages of one queue. None of them touches another queue's cache.
+
+use super::call::Evictions;
+use super::{Group, QueueId};
+use crate::cursor::{Message, Store};
+#[cfg(doc)]
+use crate::error::Error;
+use crate::error::Result;
+use crate::usage::Reservation;
+
+/// The messages of one queue.
+impl<S: Store> Group<S> {
+    /// After a restart, tells a queue that its store has messages from `first` to `last`. Call it before the first `push`.
+    /// Nothing is read until a consumer pulls. A `last` of 0 means that the store is empty.
+    ///
+    /// # Errors
+    /// - [`Error::Invalid`] if `first` is above `last` or not above all earlier sequences, or `last` is `u64::MAX`.
+    /// - [`Error::NoMemory`] if an allocation fails.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn open(&mut self, queue: QueueId, first: u64, last: u64) -> Result<()> {
+        self.change(queue, |cursor| cursor.open(first, last))
+    }
+
+    /// Adds a new message, which the host also writes to its store. With `is_open`, that write is still in progress: `committed`
+    /// or `aborted` must follow.
+    ///
+    /// Returns true if the message is cached: its body is the group's now, until a pull or [`Store::discard`]. After false or an
+    /// error, the body is still the caller's, to free once it is stored.
+    ///
+    /// # Errors
+    /// - [`Error::Invalid`] if the sequence is not above all earlier ones, or is `u64::MAX`.
+    /// - [`Error::NoMemory`] if an allocation fails.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    #[inline]
+    pub fn push(&mut self, queue: QueueId, message: Message, is_open: bool) -> Result<bool> {
+        self.change(queue, |cursor| cursor.push(message, is_open))
+    }
+
+    /// Adds a new message whose bytes a producer has reserved at the queue's [tracker](Group::usage), so that they count once.
+    /// With `is_open`, its write is still in progress: `committed` or `aborted` must follow.
+    ///
+    /// Returns true if the message is cached: the group has taken over the body and the reservation, and leaves `None`. After
+    /// false or an error, both are still the caller's. Keep the reservation until the body is freed.
+    ///
+    /// # Errors
+    /// - [`Error::Invalid`] if the sequence is not above all earlier ones, or is `u64::MAX`, or if the reservation does not have
+    ///   the size of the message.
+    /// - [`Error::NoMemory`] if an allocation fails.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group, or if the reservation is `None` or from another
+    ///   tracker.
+    #[inline]
+    pub fn push_reserved(
+        &mut self,
+        queue: QueueId,
+        message: Message,
+        reservation: &mut Option<Reservation<'_>>,
+        is_open: bool,
+    ) -> Result<bool> {
+        self.change(queue, |cursor| cursor.push_reserved(message, reservation, is_open))
+    }
+
+    /// Reports that the write of a message is complete, so that it can be delivered and evicted. If `push_reserved` has cached it
+    /// although memory was short, this may pass its body to [`Store::discard`].
+    ///
+    /// # Errors
+    /// - [`Error::NotFound`] if the message has no uncommitted write.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    #[inline]
+    pub fn committed(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.change(queue, |cursor| cursor.committed(sequence))
+    }
+
+    /// Reports that the write of a message has failed. The queue forgets the message, and passes its body to [`Store::discard`]
+    /// if it was cached.
+    ///
+    /// # Errors
+    /// - [`Error::NotFound`] if the message has no uncommitted write.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn aborted(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.change(queue, |cursor| cursor.aborted(sequence))
+    }
+
+    /// Finishes the read for which the store has returned [`FETCH_STARTED`](crate::cursor::FETCH_STARTED), with its messages or its
+    /// error code. If the read has failed or the page is wrong, the next pull that needs it says so.
+    ///
+    /// The group takes over the bodies, unless this call returns an error.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group, or has no read in progress.
+    pub fn fetched(&mut self, queue: QueueId, page: std::result::Result<&[Message], i32>) -> Result<()> {
+        self.change(queue, |cursor| cursor.fetched(page))?;
+        self.call(Evictions::Forbidden, |group| Ok(group.queues.get_mut(queue)?.note_use(&mut group.timer)))
+    }
+
+    /// Reports that a consumer is done with a message. Returns the message: the caller frees its body, and deletes it from the
+    /// store.
+    ///
+    /// # Errors
+    /// - [`Error::NotFound`] if the message is not in flight.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    #[inline]
+    pub fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<Message> {
+        self.call(Evictions::Forbidden, |group| {
+            let queue = group.queues.get_mut(queue)?;
+            let message = queue.cursor.ack(sequence)?;
+            // The rank stays as it is, and a pull that waits for memory does so until the next one. But a quiet queue may begin to rest.
+            if queue.is_quiet {
+                std::hint::cold_path();
+                group.ledger.update(queue);
+            }
+            Ok(message)
+        })
+    }
+
+    /// Returns a message in flight to its place in the queue, and raises its `redeliveries`. Its body is the group's again.
+    ///
+    /// # Errors
+    /// - [`Error::NotFound`] if the message is not in flight.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn requeue(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.change(queue, |cursor| cursor.requeue(sequence))
+    }
+
+    /// Forgets a message that the host has deleted from the store; an unknown one is no error. A cached body goes to
+    /// [`Store::discard`], and one in flight stays the caller's. An uncommitted write still needs `committed` or `aborted`.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn remove_message(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.change(queue, |cursor| Ok(cursor.remove(sequence)))
+    }
+
+    /// Forgets all messages of a queue that are neither in flight nor uncommitted, after the host has deleted them from the
+    /// store. Cached bodies go to [`Store::discard`].
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn clear(&mut self, queue: QueueId) -> Result<()> {
+        self.change(queue, |cursor| Ok(cursor.clear()))
+    }
+}

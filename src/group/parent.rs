@@ -1,0 +1,55 @@
+//! The tracker of a group, or one above it, with what the group remembers of shortages there.
+
+use super::rules::{self, Backoff, EVICTION_PERCENT, Patience, QUOTA_PERCENT};
+use crate::memory::Shared;
+use crate::usage::{Usage, Watch};
+
+pub struct Parent {
+    pub watch: Watch,
+    /// Some reservation still lacked bytes here after the evictions of the last tick.
+    pub was_short: bool,
+    pub backoff: Backoff,
+    pub patience: Patience,
+    /// Until this tick, quotas apply even while the parent is calm.
+    pub quotas_until: u64,
+}
+
+impl Parent {
+    pub fn new(watch: Watch) -> Parent {
+        Parent {
+            watch,
+            was_short: false,
+            backoff: Backoff::default(),
+            patience: Patience::default(),
+            quotas_until: 0,
+        }
+    }
+
+    #[inline]
+    pub fn usage(&self) -> &Shared<Usage> {
+        self.watch.usage()
+    }
+
+    /// The tracker's limit; 0: none.
+    pub fn limit(&self) -> u64 {
+        self.usage().limit()
+    }
+
+    pub fn is_calm(&self) -> bool {
+        self.usage().is_below(QUOTA_PERCENT)
+    }
+
+    #[inline]
+    pub fn is_above_threshold(&self) -> bool {
+        !self.usage().is_below(EVICTION_PERCENT)
+    }
+
+    /// Whether its quotas limit pages now. Evictions for producers go by them at any usage.
+    pub fn limits_pages(&self, now: u64) -> bool {
+        !self.is_calm() || now < self.quotas_until && self.limit() > 0
+    }
+
+    pub fn base_quota(&self) -> u64 {
+        rules::base_quota(self.limit(), self.usage().readers())
+    }
+}

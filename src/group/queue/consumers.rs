@@ -1,0 +1,73 @@
+//! Whether a queue has consumers. They arrive with a pull, and leave when the host says so.
+//!
+//! | event | `NoneYet` | `Attached` | `Polling` | `BetweenPolls` | `Gone` |
+//! |---|---|---|---|---|---|
+//! | a pull, within `POLLING_TICKS` of a departure | | | | `Polling` | `Polling` |
+//! | any other pull | `Attached` | | | `Attached` | `Attached` |
+//! | `consumers_left` | | `Gone` | `BetweenPolls` | | |
+//! | `POLLING_TICKS` have passed since | | | | `Gone` | |
+
+use crate::group::rules;
+
+#[derive(Clone, Copy)]
+pub enum Consumers {
+    Attached,
+    /// Like `Attached`, after a short absence. So they will be expected back.
+    Polling,
+    /// The rules treat them as present.
+    BetweenPolls(Departure),
+    Gone(Departure),
+    NoneYet,
+}
+use Consumers::*;
+
+#[derive(Clone, Copy)]
+pub struct Departure {
+    pub tick: u64,
+    /// They have asked for a message, and left before its read could deliver it.
+    pub is_during_read: bool,
+}
+
+impl Consumers {
+    #[inline]
+    pub fn are_present(&self) -> bool {
+        matches!(self, Attached | Polling)
+    }
+
+    /// This is what "has consumers" means in the rules.
+    #[inline]
+    pub fn are_expected(&self) -> bool {
+        matches!(self, Attached | Polling | BetweenPolls(_))
+    }
+
+    pub fn are_between_polls(&self) -> bool {
+        matches!(self, BetweenPolls(_))
+    }
+
+    #[inline]
+    pub fn are_owed_a_message(&self) -> bool {
+        matches!(self, BetweenPolls(departure) | Gone(departure) if departure.is_during_read)
+    }
+
+    pub fn arrive(&mut self, now: u64) {
+        *self = match *self {
+            BetweenPolls(departure) | Gone(departure) if rules::is_poll(departure.tick, now) => Polling,
+            NoneYet | BetweenPolls(_) | Gone(_) => Attached,
+            Attached | Polling => *self,
+        };
+    }
+
+    pub fn leave(&mut self, departure: Departure) {
+        *self = match *self {
+            Attached => Gone(departure),
+            Polling => BetweenPolls(departure),
+            NoneYet | BetweenPolls(_) | Gone(_) => *self,
+        };
+    }
+
+    pub fn stop_expecting(&mut self) {
+        if let BetweenPolls(departure) = *self {
+            *self = Gone(departure);
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! One queue of a group: its cursor, and what the group knows of its consumers.
+
+mod consumers;
+mod standing;
+mod yielding;
+
+pub use standing::{Roles, Standing, Surplus};
+
+use super::inbox::{Inbox, Post};
+use super::options::QueueOptions;
+use super::rules;
+use super::slots::QueueId;
+use super::timer::{Deadline, Timer};
+use crate::cursor::{Cursor, Directive, Message, Pull, Store};
+use crate::error::Result;
+use crate::memory::{Heap, Shared};
+use crate::usage::{self, Usage, Watch};
+use consumers::{Consumers, Departure};
+
+/// What makes the queue ready, after a pull. If that pull has returned nothing, its cursor's `on_ready` does.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Report {
+    NotDue,
+    /// The last pull has delivered messages, so its cursor will not call back.
+    WhenNotEmpty,
+    /// The last pull has failed. A reminder follows.
+    AfterFailure,
+}
+
+pub struct Queue<S: Store> {
+    pub id: QueueId,
+    pub cursor: Cursor<S>,
+    pub consumers: Consumers,
+    pub report: Report,
+    /// The group has posted that the queue is ready, and has not taken that post yet.
+    pub is_posted: bool,
+    /// What the ledger has for it.
+    pub standing: Standing,
+    /// The option that the host has set. A quota replaces that of the cursor.
+    page_bytes: u64,
+    /// What consumers held and asked for at the last pull.
+    window_bytes: u64,
+    /// The part of the cache that the last eviction had to leave beyond the quota, since it takes only whole messages.
+    overhang_bytes: u64,
+    /// The tick of its last pull, or of the end of its last read.
+    used_at: u64,
+    /// Its last use was `QUIET_TICKS` ago, or more.
+    pub is_quiet: bool,
+    /// The tick at which the host has learnt that the queue is ready, if bytes are reserved for a pull that has not come since.
+    pub grant_handed_out_at: Option<u64>,
+    /// It is dropped after the cursor.
+    tracker: Tracker,
+}
+
+/// The queue's tracker, which posts each request that begins to wait there, and each new refusal.
+struct Tracker(Watch);
+
+impl Drop for Tracker {
+    /// The host may free its allocator next, so this waits for other threads that still work at the tracker.
+    fn drop(&mut self) {
+        self.0.usage().close();
+    }
+}
+
+impl<S: Store> Queue<S> {
+    pub fn new(
+        id: QueueId,
+        store: S,
+        options: QueueOptions,
+        parent: &Shared<Usage>,
+        inbox: &Shared<Inbox>,
+        now: u64,
+        heap: &Heap,
+    ) -> Result<Queue<S>> {
+        let tracker = usage::Options { parent: Some(parent.clone()), limit: options.limit, percent_step: 0 };
+        let usage = Usage::new(tracker, heap)?;
+        let (slot, for_requests, for_ready) = (id.slot(), inbox.clone(), inbox.clone());
+        let requests = Watch::new(&usage, move |usage, _| {
+            if usage.limit() > 0 {
+                for_requests.post(Post::Request(slot));
+            }
+        })?;
+        let mut cursor = Cursor::new(usage, store, options.cursor, heap)?;
+        cursor.follow(Directive::Join);
+        cursor.set_hard_limit(options.has_hard_limit);
+        cursor.on_ready(move || for_ready.post(Post::Ready(slot)))?;
+        Ok(Queue {
+            id,
+            page_bytes: cursor.page_bytes(),
+            cursor,
+            consumers: Consumers::NoneYet,
+            report: Report::NotDue,
+            is_posted: false,
+            standing: Standing::default(),
+            window_bytes: 0,
+            overhang_bytes: 0,
+            used_at: now,
+            is_quiet: false,
+            grant_handed_out_at: None,
+            tracker: Tracker(requests),
+        })
+    }
+
+    pub fn watch(&self) -> &Watch {
+        &self.tracker.0
+    }
+
+    /// Ends the waits at its tracker, and refuses new ones.
+    pub fn stop_producers(&self) {
+        self.tracker.0.usage().stop();
+    }
+
+    pub fn stop_expecting_consumers(&mut self) {
+        self.consumers.stop_expecting();
+        self.cursor.follow(Directive::ExpectPoll(false));
+        self.forget_overhang();
+    }
+
+    #[inline(always)]
+    pub fn has_undelivered(&self) -> bool {
+        self.cursor.has_cached() || self.cursor.has_stored()
+    }
+
+    #[inline(always)]
+    pub fn post_if_ready(&mut self, inbox: &Inbox) {
+        if self.report == Report::WhenNotEmpty && self.has_undelivered() {
+            self.report = Report::NotDue;
+            if !self.is_posted {
+                self.is_posted = true;
+                inbox.post(Post::Ready(self.id.slot()));
+            }
+        }
+    }
+
+    /// The queue pulls, or has finished a read.
+    #[inline(always)]
+    pub fn note_use(&mut self, timer: &mut Timer) {
+        if self.used_at != timer.now() {
+            self.note_first_use_of_tick(timer);
+        }
+    }
+
+    #[cold]
+    fn note_first_use_of_tick(&mut self, timer: &mut Timer) {
+        self.used_at = timer.now();
+        self.is_quiet = false;
+        self.cursor.follow(Directive::Rest(false));
+        timer.cancel(Deadline::Quiet, self.id.slot());
+        timer.start(Deadline::Quiet, self.id.slot());
+    }
+
+    /// Begins or ends the rest of a quiet queue, after a change.
+    #[inline(always)]
+    pub fn review_rest(&mut self) {
+        if self.is_quiet {
+            std::hint::cold_path();
+            self.cursor.follow(Directive::Rest(self.should_rest()));
+        }
+    }
+
+    #[inline(never)]
+    pub fn should_rest(&self) -> bool {
+        self.is_quiet
+            && rules::rests(self.cursor.has_in_flight(), self.cursor.borrowed_bytes(), self.roles().is_reader)
+    }
+
+    pub fn is_stalled(&self, now: u64) -> bool {
+        rules::is_stalled(self.used_at, now)
+    }
+
+    pub fn quota(&self, base_quota: u64) -> u64 {
+        rules::quota(base_quota, self.window_bytes, self.consumers.are_expected())
+    }
+
+    /// Limits the next page to the quota.
+    pub fn apply_quota(&mut self, base_quota: u64) {
+        self.cursor.follow(Directive::Quota { bytes: self.quota(base_quota).min(self.page_bytes) });
+    }
+
+    /// Returns the number of messages. `max` is not 0.
+    #[inline(always)]
+    pub fn pull(&mut self, max: usize, deliver: impl FnMut(Message)) -> Result<usize> {
+        self.forget_overhang();
+        self.grant_handed_out_at = None;
+        let count = match self.cursor.pull(max, deliver)? {
+            Pull::Messages(count) => count,
+            Pull::Nothing(_) => 0,
+        };
+        self.note_window(max - count);
+        Ok(count)
+    }
+
+    /// Updates the window. Consumers ask for `asked_messages` that they have not got yet.
+    #[inline(always)]
+    pub fn note_window(&mut self, asked_messages: usize) {
+        let asked_bytes = self.cursor.expected_message_bytes().saturating_mul(asked_messages as u64);
+        self.window_bytes = rules::window(self.cursor.in_flight_bytes(), asked_bytes, self.page_bytes);
+    }
+
+    pub fn note_departure(&mut self, now: u64) {
+        let is_during_read = self.cursor.last_wait().is_some() && self.cursor.has_read_or_next();
+        self.consumers.leave(Departure { tick: now, is_during_read });
+        self.report = Report::NotDue;
+        self.grant_handed_out_at = None;
+        self.window_bytes = 0;
+        self.forget_overhang();
+        self.cursor.requeue_all();
+        // A pull of 0 messages cannot fail.
+        _ = self.cursor.pull(0, |_| {});
+        self.cursor.follow(Directive::ExpectPoll(self.consumers.are_between_polls()));
+        self.cursor.hand_on_abandoned();
+    }
+}

@@ -1,0 +1,83 @@
+//! What the ledger needs to know of one queue.
+
+use super::Queue;
+use crate::cursor::{Store, Wait};
+use crate::group::caches::Rank;
+use crate::group::rules;
+
+/// The ledger's entry for a queue.
+#[derive(Default)]
+pub struct Standing {
+    pub rank: Rank,
+    pub surplus: Surplus,
+    pub roles: Roles,
+}
+
+/// What a cache beyond its window could free at the parents for a notice.
+#[derive(Clone, Copy, Default)]
+pub enum Surplus {
+    #[default]
+    None,
+    /// The queue expects no consumers.
+    Idle {
+        bytes: u64,
+    },
+    Busy {
+        bytes: u64,
+        window_bytes: u64,
+    },
+}
+
+/// Where the ledger counts or lists a queue.
+#[derive(Clone, Copy, PartialEq, Default)]
+pub struct Roles {
+    pub is_reader: bool,
+    /// Its last pull waits for memory.
+    pub is_waiting: bool,
+    /// It expects no consumers, and has bytes of the reserve pool.
+    pub is_idle_debtor: bool,
+    /// It may have bytes of the pool only because other queues rested.
+    pub has_lent_shares: bool,
+}
+
+impl<S: Store> Queue<S> {
+    #[inline(always)]
+    pub fn rank(&self) -> Rank {
+        rules::rank(
+            self.cursor.evictable_bytes(),
+            self.overhang_bytes,
+            self.window_bytes,
+            self.consumers.are_expected(),
+        )
+    }
+
+    #[inline(always)]
+    pub fn surplus(&self) -> Surplus {
+        let window_bytes = self.window_bytes;
+        let staying = if self.consumers.are_owed_a_message() {
+            self.cursor.expected_message_bytes()
+        } else {
+            window_bytes
+        };
+        // Borrowed bytes would go to the reserve pool, and not lower the usage.
+        match self
+            .cursor
+            .evictable_bytes()
+            .saturating_sub(staying + self.overhang_bytes + self.cursor.borrowed_bytes())
+        {
+            0 => Surplus::None,
+            bytes if self.consumers.are_expected() => Surplus::Busy { bytes, window_bytes },
+            bytes => Surplus::Idle { bytes },
+        }
+    }
+
+    #[inline(always)]
+    pub fn roles(&self) -> Roles {
+        Roles {
+            is_reader: self.cursor.has_stored() && self.consumers.are_expected(),
+            is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
+            is_idle_debtor: self.cursor.has_debt() && !self.consumers.are_expected(),
+            has_lent_shares: self.cursor.has_lent_shares(),
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! How one queue gives up memory. Each method evicts whole messages, the newest first. `eviction/` chooses the queue.
+
+use super::Queue;
+use crate::cursor::{Directive, Evicted, Store};
+use crate::group::rules::{self, Remainder};
+
+impl<S: Store> Queue<S> {
+    /// Evicts about `bytes`, as far as they exceed the queue's quota.
+    pub fn evict_beyond_quota(&mut self, base_quota: u64, bytes: u64) -> Evicted {
+        let quota = self.quota(base_quota);
+        let evicted = self.cursor.evict_beyond(quota.max(self.owed_bytes()), bytes);
+        if evicted.bytes < bytes {
+            // Without this, the queue would keep its rank, and be asked again without end.
+            self.overhang_bytes = self.cursor.evictable_bytes().saturating_sub(quota);
+        }
+        evicted
+    }
+
+    /// Evicts at least `bytes`, or else all that is committed.
+    pub fn evict_within_quota(&mut self, bytes: u64) -> Evicted {
+        self.forget_overhang();
+        self.cursor.evict_beyond(0, bytes)
+    }
+
+    /// Gives `bytes` back to the parents or their pools, whatever the quota. A message that consumers are owed gives up its bytes and
+    /// stays as the queue's overdraft, unless the queue has a hard limit.
+    pub fn yield_to_others(&mut self, bytes: u64) -> Evicted {
+        if !self.consumers.are_owed_a_message() {
+            return self.evict_within_quota(bytes);
+        }
+        self.forget_overhang();
+        self.cursor.evict_or_overdraw(bytes)
+    }
+
+    /// Evicts up to about `bytes` for a notice. A message that is in part within the window goes too, since the surplus counts on that.
+    pub fn yield_to_notice(&mut self, bytes: u64) -> Evicted {
+        let step = rules::step_for_notice(self.cursor.evictable_bytes(), self.window_bytes);
+        let evicted = self.cursor.evict_beyond(self.owed_bytes(), bytes.min(step));
+        self.overhang_bytes = if evicted.messages == 0 { self.cursor.evictable_bytes() } else { 0 };
+        evicted
+    }
+
+    /// Gives back the cached bytes that the queue could borrow only because others rested.
+    pub fn return_lent_shares(&mut self, now: u64) -> Evicted {
+        // The page that a poll has asked for waits for the next poll. It has nothing of the FIFO half.
+        if self.consumers.are_owed_a_message() && self.consumers.are_between_polls() {
+            return Evicted::default();
+        }
+        let want_more = !self.is_stalled(now) || self.cursor.last_wait().is_some();
+        let (share, in_flight_bytes) = (self.cursor.share_among_all(), self.cursor.in_flight_bytes());
+        let (remainder, floor) =
+            match rules::remainder_after_recall(share, self.window_bytes, in_flight_bytes, want_more) {
+                Remainder::AtLeast(bytes) => (bytes, bytes.max(1)),
+                Remainder::AtMost(bytes) => (bytes, self.owed_bytes()),
+            };
+        let excess =
+            self.cursor.evictable_bytes().saturating_sub(remainder).min(self.cursor.borrowed_bytes());
+        if excess == 0 || !self.cursor.has_debt() {
+            return Evicted::default();
+        }
+        self.forget_overhang();
+        self.cursor.follow(Directive::SlowStart);
+        self.cursor.evict_beyond(floor, excess)
+    }
+
+    /// The cache has changed, so the last eviction says nothing about it any more.
+    #[inline]
+    pub fn forget_overhang(&mut self) {
+        self.overhang_bytes = 0;
+    }
+
+    fn owed_bytes(&self) -> u64 {
+        rules::owed_bytes(self.consumers.are_owed_a_message())
+    }
+}
