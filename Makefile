@@ -131,7 +131,7 @@ test-install: build ## Install from the sources with the lines of docs/packages.
 	@scripts/test-install.sh
 
 ##@ Long test runs
-.PHONY: test-all test-loom-long test-random test-tsan test-asan fuzz check-activemq nightly
+.PHONY: test-all test-loom-long test-mutants test-random test-tsan test-asan fuzz check-activemq nightly
 host = $(shell rustc -vV | sed -n 's/^host: //p')
 test-asan: export RUSTFLAGS := -Zsanitizer=address
 asan = --release --locked --quiet --target $(host) --target-dir $(target)/asan
@@ -139,10 +139,14 @@ fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
 test-all: export RELEASES := all
-test-all: test test-slow test-loom-long test-random test-tsan test-asan fuzz check-activemq ## All tests, and all of these: over an hour on 2 cores
+test-all: test test-slow test-loom-long test-mutants test-random test-tsan test-asan fuzz check-activemq ## All tests, and all of these: over an hour on 2 cores
 
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
+
+test-mutants: test-trace ## The quick tests notice each of 30 small faults in the group's code
+	@scripts/install-deps.sh python
+	@tests/mutants/run.py
 
 test-random: ## A billion random operations, compared with simple models
 	@ROUNDS=130 cargo test --locked --quiet --lib --test history --test cursor

@@ -23,7 +23,7 @@ if command -v actionlint >/dev/null; then
 else
     echo "SKIPPED: the workflows, since actionlint is not installed"
 fi
-echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,seeded_groups}/*.py
+echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,mutants,seeded_groups}/*.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

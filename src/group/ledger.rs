@@ -105,8 +105,14 @@ impl Ledger {
             self.caches.change(queue.id.slot(), replace(&mut queue.standing.rank, rank), rank);
         }
         if queue.roles() != queue.standing.roles {
-            self.enter_roles(queue, queue.roles());
+            self.update_roles(queue);
         }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn update_roles<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.enter_roles(queue, queue.roles());
     }
 
     /// Adds an eviction to the statistics, and updates the queue's entry.
@@ -142,7 +148,6 @@ impl Ledger {
         add(&mut self.offer, surplus);
     }
 
-    #[cold]
     fn enter_roles<S: Store>(&mut self, queue: &mut Queue<S>, new: Roles) {
         let old = replace(&mut queue.standing.roles, new);
         if old.is_reader != new.is_reader {

@@ -1,9 +1,11 @@
-//! The lists and the ranks. `tests/group` has the behaviour of a whole group.
+//! The lists, the ranks and the inbox. `tests/group` has the behaviour of a whole group.
 
 use super::caches::{Caches, Rank};
+use super::inbox::Inbox;
 use super::lists::Lists;
 use crate::memory::Heap;
 use crate::random::Random;
+use crate::usage::{self, Cause, Usage};
 
 #[test]
 fn lists_agree_with_vectors() {
@@ -59,4 +61,18 @@ fn caches_come_by_rank_and_then_by_age() {
         order.push(slot);
     }
     assert_eq!(order, [2, 4, 1, 3, 0]);
+}
+
+/// The oldest request can fit and still wait, as a thread does in its first 10 ms. It then hides what a newer one lacks.
+#[test]
+fn from_85_percent_on_a_request_wakes_the_group_although_no_shortage_shows() {
+    for (percent, sleeps_on) in [(84, true), (85, false)] {
+        let heap = Heap::default();
+        let broker = Usage::new(usage::Options { limit: 100, ..Default::default() }, &heap).expect("memory");
+        broker.increase(percent).expect("a valid amount");
+        let inbox = Inbox::new(&heap).expect("memory");
+        let _sleep = inbox.future(Rank::without_consumers(70));
+        inbox.check_parent(&broker, Cause::Request);
+        assert_eq!(inbox.is_armed(), sleeps_on);
+    }
 }

@@ -433,3 +433,15 @@ fn a_cache_yields_at_a_limit_that_its_queue_gets_during_the_wait() {
     host.ready();
     assert_eq!(producer.result(), Some(Ok(())));
 }
+
+#[test]
+fn the_second_tick_evicts_at_as_many_queues_as_a_reservation_needs() {
+    let broker = tracker(10 * LIMIT, None);
+    let mut host = Host::new(&broker);
+    (0..5000).for_each(|_| _ = host.add_cached(1));
+    let producer = Producer::waits(&broker, 10 * LIMIT);
+    host.group.tick();
+    assert_eq!(host.group.stats().evicted, 1024);
+    host.group.tick();
+    assert_eq!(producer.result(), Some(Ok(())));
+}

@@ -1,0 +1,67 @@
+#!/usr/bin/env python3
+"""run.py [NUMBER...]: makes each change of mutants.txt in a copy of the sources, and says which quick test notices it.
+
+It needs the program that `make test-trace` builds.
+"""
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parents[2]
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", TOP / "target")).resolve()
+COPY = TARGET / "mutants"
+DIGESTS = "tests/trace/group_digests.txt"
+
+BUILD = "cargo build --profile test --locked --quiet"
+TESTS = {
+    "the digests": f'LD_LIBRARY_PATH=target/debug timeout 300 ../trace/groups digests 0 "$(wc -l <{DIGESTS})" | cmp - {DIGESTS}',
+    "tests/group": "timeout 600 cargo test --locked --quiet --test group",
+    "unit tests": "timeout 600 cargo test --locked --quiet --lib group::",
+}
+
+
+def passes(command: str) -> bool:
+    environment = {**os.environ, "CARGO_TARGET_DIR": str(COPY / "target")}
+    return subprocess.run(command, shell=True, cwd=COPY, env=environment, capture_output=True).returncode == 0
+
+
+def first_failing_test() -> str | None:
+    if not passes(BUILD):
+        sys.exit(f"The sources in {COPY} do not compile.")
+    return next((name for name, command in TESTS.items() if not passes(command)), None)
+
+
+def try_mutant(line: str) -> str | None:
+    """Returns the test that notices it."""
+    name, old, new = (part.strip() for part in line.split("##"))
+    file = COPY / "src" / name
+    original = file.read_text()
+    if original.count(old) != 1:
+        sys.exit(f"{name} must have this text once: {old}")
+    file.write_text(original.replace(old, new))
+    test = first_failing_test()
+    file.write_text(original)
+    return test
+
+
+def main() -> int:
+    mutants = [line for line in (TOP / "tests/mutants/mutants.txt").read_text().splitlines() if not line.startswith("#")]
+    numbers = [int(word) for word in sys.argv[1:]] or list(range(1, len(mutants) + 1))
+    # With new times, or Cargo would keep the last mutant's library.
+    ignored = shutil.ignore_patterns(".git", "target", "dist", TARGET.name)
+    shutil.copytree(TOP, COPY, ignore=ignored, copy_function=shutil.copy, dirs_exist_ok=True)
+    if test := first_failing_test():
+        sys.exit(f"The unchanged sources fail {test}.")
+    noticed = 0
+    for number in numbers:
+        test = try_mutant(mutants[number - 1])
+        noticed += test is not None
+        print(f"{number:2} {test or 'SURVIVES':12} {mutants[number - 1]}", flush=True)
+    print(f"The tests notice {noticed} of {len(numbers)} changes.")
+    return int(noticed < len(numbers))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
