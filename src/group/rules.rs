@@ -22,7 +22,8 @@ pub const POLLING_TICKS: u64 = 1000;
 /// [`Reach::max_steps`] is the one exception.
 pub const MAX_VISITS: usize = 1024;
 
-/// Whether a queue is *stalled*: it has neither pulled nor finished a read for two ticks. Its cache may never be used up.
+/// Whether a queue is *stalled*: from the second tick after its last pull or finished read on. Pushes and
+/// acknowledgements do not count. Its cache may never be used up.
 pub fn is_stalled(used_at: u64, now: u64) -> bool {
     used_at + TWO_TICKS <= now
 }
@@ -226,16 +227,20 @@ pub enum Remainder {
     AtMost(u64),
 }
 
-/// Consumers that want more keep their window, and the queue its own share, or slow ones would need a read for each message. Stalled
-/// consumers must block no more of the pool than if no queue rested, or batches within the guarantee of progress would hang.
+/// Consumers that work keep their window, and the queue its own share, or slow ones would need a read for each message. Stalled
+/// consumers must block no more of the pool than if no queue rested, or batches within the guarantee of progress would hang. What
+/// their open pull has asked for stays, or each page of an asynchronous store could go before it is delivered.
 pub fn remainder_after_recall(
     share_among_all: u64,
     window: u64,
     in_flight_bytes: u64,
-    want_more: bool,
+    is_stalled: bool,
+    has_open_pull: bool,
 ) -> Remainder {
-    if want_more {
+    if !is_stalled {
         Remainder::AtLeast(share_among_all.max(window))
+    } else if has_open_pull {
+        Remainder::AtLeast(share_among_all.max(window).saturating_sub(in_flight_bytes))
     } else {
         Remainder::AtMost(share_among_all.saturating_sub(in_flight_bytes))
     }

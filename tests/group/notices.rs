@@ -143,3 +143,16 @@ fn stalled_consumers_yield_down_to_their_windows_also_with_large_messages() {
         assert_eq!(producer.result(), Some(Ok(())));
     }
 }
+
+#[test]
+fn a_large_message_from_a_slow_store_stays_for_the_pull_that_has_asked_for_it() {
+    let broker = filled(16 * LIMIT, 32);
+    let mut host = Host::new(&broker);
+    let queue = host.add_backlog(8 * LIMIT);
+    host.journal(queue).is_asynchronous = true;
+    host.pull(queue, 1);
+    host.finish_read(queue);
+    Producer::pauses_until_below(&broker, 60);
+    host.tick(1);
+    assert_eq!(host.pull(queue, 1), [1]);
+}

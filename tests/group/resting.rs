@@ -198,3 +198,16 @@ fn a_queue_with_half_of_a_fair_share_in_flight_gets_no_lent_shares() {
     (0..101).for_each(|_| _ = host.pull(queues[0], 1));
     assert_eq!(host.journal(queues[0]).pages, [100, 12]);
 }
+
+#[test]
+fn a_consumer_that_stalls_during_a_read_keeps_no_second_window() {
+    let (_, mut host) = host_with_998_resting_queues();
+    let queue = host.add_backlog(KIB);
+    host.hold(queue, 200);
+    host.journal(queue).is_asynchronous = true;
+    host.pull(queue, 3);
+    host.finish_read(queue);
+    add_waiter_for_pool(&mut host);
+    host.tick(3);
+    assert_eq!(host.cached(queue), 3);
+}

@@ -164,6 +164,17 @@ impl<S: Store> Queue<S> {
             && rules::rests(self.cursor.has_in_flight(), self.cursor.borrowed_bytes(), self.roles().is_reader)
     }
 
+    /// Whether its last pull has returned nothing.
+    #[inline]
+    fn has_open_pull(&self) -> bool {
+        self.cursor.last_wait().is_some()
+    }
+
+    #[inline]
+    fn is_next_message_awaited(&self) -> bool {
+        self.has_open_pull() || self.consumers.are_owed_a_message()
+    }
+
     pub fn is_stalled(&self, now: u64) -> bool {
         rules::is_stalled(self.used_at, now)
     }
@@ -198,7 +209,7 @@ impl<S: Store> Queue<S> {
     }
 
     pub fn note_departure(&mut self, now: u64) {
-        let is_during_read = self.cursor.last_wait().is_some() && self.cursor.has_read_or_next();
+        let is_during_read = self.has_open_pull() && self.cursor.has_read_or_next();
         self.consumers.leave(Departure { tick: now, is_during_read });
         self.report = Report::NotDue;
         self.grant_handed_out_at = None;

@@ -54,8 +54,8 @@ impl<S: Store> Queue<S> {
     #[inline(always)]
     pub fn surplus(&self) -> Surplus {
         let window_bytes = self.window_bytes;
-        let staying = if self.consumers.are_owed_a_message() {
-            self.cursor.expected_message_bytes()
+        let staying = if self.is_next_message_awaited() {
+            self.cursor.expected_message_bytes().max(window_bytes)
         } else {
             window_bytes
         };

@@ -33,9 +33,11 @@ impl<S: Store> Queue<S> {
     }
 
     /// Evicts up to about `bytes` for a notice. A message that is in part within the window goes too, since the surplus counts on that.
+    /// One that consumers wait for stays, or its read and the next notice could take turns without end.
     pub fn yield_to_notice(&mut self, bytes: u64) -> Evicted {
         let step = rules::step_for_notice(self.cursor.evictable_bytes(), self.window_bytes);
-        let evicted = self.cursor.evict_beyond(self.owed_bytes(), bytes.min(step));
+        let evicted =
+            self.cursor.evict_beyond(rules::owed_bytes(self.is_next_message_awaited()), bytes.min(step));
         self.overhang_bytes = if evicted.messages == 0 { self.cursor.evictable_bytes() } else { 0 };
         evicted
     }
@@ -46,13 +48,17 @@ impl<S: Store> Queue<S> {
         if self.consumers.are_owed_a_message() && self.consumers.are_between_polls() {
             return Evicted::default();
         }
-        let want_more = !self.is_stalled(now) || self.cursor.last_wait().is_some();
-        let (share, in_flight_bytes) = (self.cursor.share_among_all(), self.cursor.in_flight_bytes());
-        let (remainder, floor) =
-            match rules::remainder_after_recall(share, self.window_bytes, in_flight_bytes, want_more) {
-                Remainder::AtLeast(bytes) => (bytes, bytes.max(1)),
-                Remainder::AtMost(bytes) => (bytes, self.owed_bytes()),
-            };
+        let remainder = rules::remainder_after_recall(
+            self.cursor.share_among_all(),
+            self.window_bytes,
+            self.cursor.in_flight_bytes(),
+            self.is_stalled(now),
+            self.has_open_pull(),
+        );
+        let (remainder, floor) = match remainder {
+            Remainder::AtLeast(bytes) => (bytes, bytes.max(1)),
+            Remainder::AtMost(bytes) => (bytes, self.owed_bytes()),
+        };
         let excess =
             self.cursor.evictable_bytes().saturating_sub(remainder).min(self.cursor.borrowed_bytes());
         if excess == 0 || !self.cursor.has_debt() {
