@@ -76,7 +76,7 @@ impl<S: Store> Cursor<S> {
 
     /// Whether the cache may have bytes of the pool that it got, or has kept at a departure, only because other queues rested.
     #[inline]
-    pub(crate) fn has_lent_shares(&self) -> bool {
+    pub(crate) fn uses_lent_shares(&self) -> bool {
         self.has_debt() && (self.account.lent_shares.are_in_cache || self.consumers.have_left())
     }
 

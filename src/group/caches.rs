@@ -12,12 +12,12 @@ use crate::memory::Heap;
 /// | 192 to 255 | without consumers; one rank for each doubling of the cache |
 /// | 2 to 191 | with consumers, and a cache beyond their window; four ranks for each doubling |
 /// | 1 | with a cache within their window |
-/// | 0 | with nothing to evict; they are on no list |
+/// | 0 | with nothing to evict, or passed over; they are on no list |
 #[derive(Clone, Copy, PartialEq, PartialOrd, Debug, Default)]
 pub struct Rank(u8);
 
 impl Rank {
-    pub const NO_CACHE: Rank = Rank(0);
+    pub const UNLISTED: Rank = Rank(0);
     pub const WITHIN_WINDOW: Rank = Rank(1);
     /// The highest rank of a queue with consumers.
     const LAST_WITH_CONSUMERS: Rank = Rank(191);
@@ -54,13 +54,13 @@ impl Caches {
 
     #[inline(always)]
     pub fn change(&mut self, slot: Slot, old: Rank, new: Rank) {
-        if old != Rank::NO_CACHE {
+        if old != Rank::UNLISTED {
             self.lists.remove(slot);
             if old > Rank::WITHIN_WINDOW && self.lists.first(old.0.into()).is_none() {
                 self.occupied[usize::from(old.0 / 64)] &= !(1 << (old.0 % 64));
             }
         }
-        if new != Rank::NO_CACHE {
+        if new != Rank::UNLISTED {
             self.lists.push(new.0.into(), slot);
             if new > Rank::WITHIN_WINDOW {
                 self.occupied[usize::from(new.0 / 64)] |= 1 << (new.0 % 64);

@@ -94,7 +94,7 @@ impl<S: Store> Group<S> {
         let has_reminder =
             |reminder| is_running(Deadline::Reminder) && self.timer.reminders(slot).contains(reminder);
         // 1
-        if queue.standing.rank != Rank::NO_CACHE || !has_reminder(Reminder::PassedOver) {
+        if queue.standing.rank != Rank::UNLISTED || !has_reminder(Reminder::PassedOver) {
             assert_eq!(queue.standing.rank, queue.rank(), "the ledger has the rank");
         }
         assert_eq!(entered.is_reader, actual.is_reader, "the ledger counts each reader");

@@ -43,7 +43,7 @@ impl Posts {
             has_shortage: false,
             requests: Lists::new(heap),
             ready: Lists::new(heap),
-            highest_rank: Rank::NO_CACHE,
+            highest_rank: Rank::UNLISTED,
         }
     }
 

@@ -127,8 +127,8 @@ impl Ledger {
         self.enter_surplus(&mut queue.standing, Surplus::None);
         self.caches.change(
             queue.id.slot(),
-            replace(&mut queue.standing.rank, Rank::NO_CACHE),
-            Rank::NO_CACHE,
+            replace(&mut queue.standing.rank, Rank::UNLISTED),
+            Rank::UNLISTED,
         );
     }
 
@@ -139,7 +139,7 @@ impl Ledger {
 
     /// Takes a queue off the list of those with lent shares, until its next `update`.
     pub fn pass_over_lent_shares<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.enter_roles(queue, Roles { has_lent_shares: false, ..queue.standing.roles });
+        self.enter_roles(queue, Roles { uses_lent_shares: false, ..queue.standing.roles });
     }
 
     #[inline(always)]
@@ -157,7 +157,7 @@ impl Ledger {
         self.stats.waiting = self.stats.waiting + u64::from(new.is_waiting) - u64::from(old.is_waiting);
         let slot = queue.id.slot();
         for (list, is_listed) in
-            [(&mut self.idle_debtors, new.is_idle_debtor), (&mut self.with_lent_shares, new.has_lent_shares)]
+            [(&mut self.idle_debtors, new.is_idle_debtor), (&mut self.with_lent_shares, new.uses_lent_shares)]
         {
             if is_listed { list.push(0, slot) } else { list.remove(slot) }
         }
@@ -174,7 +174,7 @@ impl Ledger {
             add(&mut offer, standing.surplus);
             assert!(standing.rank <= self.caches.highest_rank(), "a cache is missing from the order");
             assert_eq!(self.idle_debtors.contains(slot), standing.roles.is_idle_debtor);
-            assert_eq!(self.with_lent_shares.contains(slot), standing.roles.has_lent_shares);
+            assert_eq!(self.with_lent_shares.contains(slot), standing.roles.uses_lent_shares);
         }
         assert_eq!(self.stats, stats);
         assert_eq!(self.offer, offer);

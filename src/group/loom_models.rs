@@ -72,7 +72,7 @@ fn a_future_sees_a_post_or_is_woken() {
         let inbox = Inbox::new(&Heap::default()).expect("memory");
         let thread = post_on_another_thread(&inbox, Post::Shortage);
         let task = std::sync::Arc::new(Task(AtomicUsize::new(0)));
-        let mut future = std::pin::pin!(inbox.future(Rank::NO_CACHE));
+        let mut future = std::pin::pin!(inbox.future(Rank::UNLISTED));
         let poll = future.as_mut().poll(&mut Context::from_waker(&Waker::from(task.clone())));
         thread.join().expect("no panic");
         assert!(poll.is_ready() || task.0.load(SeqCst) == 1);
@@ -131,7 +131,7 @@ fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
         let broker = Usage::new(options, &Heap::default()).expect("memory");
         broker.increase(90).expect("a valid amount");
         let (inbox, signals) = counted_inbox();
-        assert_eq!(inbox.take_or_arm(Rank::NO_CACHE, false), None);
+        assert_eq!(inbox.take_or_arm(Rank::UNLISTED, false), None);
 
         let for_watcher = inbox.clone();
         let thread = thread::spawn(move || for_watcher.check_parent(&broker, Cause::Request));

@@ -14,7 +14,7 @@ impl<S: Store> Group<S> {
     /// Nothing is read until a consumer pulls. A `last` of 0 means that the store is empty.
     ///
     /// # Errors
-    /// - [`Error::Invalid`] if `first` is above `last` or not above all earlier sequences, or `last` is `u64::MAX`.
+    /// - [`Error::Invalid`] if `first` is 0, above `last` or not above all earlier sequences, or `last` is `u64::MAX`.
     /// - [`Error::NoMemory`] if an allocation fails.
     /// - [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn open(&mut self, queue: QueueId, first: u64, last: u64) -> Result<()> {
@@ -28,7 +28,7 @@ impl<S: Store> Group<S> {
     /// error, the body is still the caller's, to free once it is stored.
     ///
     /// # Errors
-    /// - [`Error::Invalid`] if the sequence is not above all earlier ones, or is `u64::MAX`.
+    /// - [`Error::Invalid`] if the sequence is 0, is not above all earlier ones, or is `u64::MAX`.
     /// - [`Error::NoMemory`] if an allocation fails.
     /// - [`Error::Misuse`] if the queue was removed, or is of another group.
     #[inline]
@@ -43,7 +43,7 @@ impl<S: Store> Group<S> {
     /// false or an error, both are still the caller's. Keep the reservation until the body is freed.
     ///
     /// # Errors
-    /// - [`Error::Invalid`] if the sequence is not above all earlier ones, or is `u64::MAX`, or if the reservation does not have
+    /// - [`Error::Invalid`] if the sequence is 0, is not above all earlier ones, or is `u64::MAX`, or if the reservation does not have
     ///   the size of the message.
     /// - [`Error::NoMemory`] if an allocation fails.
     /// - [`Error::Misuse`] if the queue was removed, or is of another group, or if the reservation is `None` or from another
@@ -83,7 +83,7 @@ impl<S: Store> Group<S> {
     /// Finishes the read for which the store has returned [`FETCH_STARTED`](crate::cursor::FETCH_STARTED), with its messages or its
     /// error code. If the read has failed or the page is wrong, the next pull that needs it says so.
     ///
-    /// The group takes over the bodies, unless this call returns an error.
+    /// The group takes over the bodies, unless this call returns an error. It may pass them to [`Store::discard`] at once.
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group, or has no read in progress.

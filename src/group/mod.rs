@@ -17,10 +17,11 @@
 //! | `notify_below` at a parent | `next_ready`, `tick` | if that can reach the mark: queues without consumers; then the largest caches, once the usage is at 70 % or has stopped falling | windows, and a quarter of the limit in all |
 //! | `notify_below` at a queue's own limit | `next_ready`, then every second tick | that queue, if that can reach the mark, and it has no consumers or is quiet | its quota |
 //! | a queue for which the reserve pool is used up | `tick` | queues without consumers that have borrowed, in FIFO order | what is not borrowed |
-//! | a queue that waits for the pool, or got a short page from it | `tick` | all queues that have used lent shares | their own shares; their windows, until they have stalled |
+//! | a queue that waits for the pool, or got a short page from it | `tick` | all queues that have used lent shares, or whose consumers have left | their own shares; their windows, until they have stalled |
 //!
-//! Messages in flight and uncommitted writes always stay. A queue is *stalled* after two ticks without a pull or a finished read, and
-//! *quiet* after 100. With several levels of parents, the strictest counts. Consumers that poll count as present between their polls.
+//! Messages in flight and uncommitted writes always stay. A queue is *stalled* from the second tick after its last pull or finished
+//! read on, and *quiet* from the 100th. With several levels of parents, the strictest counts. Consumers that have come back within
+//! 1,000 ticks *poll*, and count as present between their polls.
 
 // # For those who change it
 // ## One read at a full broker
@@ -51,7 +52,7 @@
 // |-------------|--------------------------------------------------------------------------------------------|
 // | reader      | a queue that has consumers or expects them, and messages that are only in the store        |
 // | window      | the bytes that a queue's consumers held and asked for at their last pull                   |
-// | base quota  | a quarter of a parent's limit, divided by its readers                                      |
+// | base quota  | a quarter of a parent's limit, divided by its readers; the whole quarter if there are none |
 // | quota       | the larger of these two; 0 for a queue without consumers                                   |
 // | rank        | a queue's place in the order of evictions                                                  |
 // | overhang    | what an eviction had to leave beyond the quota, since it takes only whole messages         |
@@ -345,7 +346,7 @@ impl<S: Store> Group<S> {
     /// Passes the next messages to `deliver`, at most `max`, and returns their number. They are in flight now, and their bodies
     /// are the caller's until it requeues them. With a `max` of 0, it does nothing.
     ///
-    /// The queue has consumers from now on, and `next_ready` returns it when it can go on; after an error, after two ticks. It
+    /// The queue has consumers from now on, and `next_ready` returns it when it can go on; after an error, within two ticks. It
     /// reads only if the cache lacks the next message, so it may return fewer messages than the queue has. Before a read, it may
     /// call [`Store::discard`] of any queue.
     ///
@@ -364,9 +365,10 @@ impl<S: Store> Group<S> {
     }
 
     /// The last consumer of a queue has left. Requeues all messages in flight, so their bodies are no longer the host's. The
-    /// queue's cache is now among the first to be evicted.
+    /// queue's cache is now among the first to be evicted, unless its consumers are expected again. This may call
+    /// [`Store::discard`] of any queue.
     ///
-    /// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and keep their page so long.
+    /// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and count as present so long.
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.

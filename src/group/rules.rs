@@ -87,7 +87,7 @@ pub fn eviction_step(limit: u64) -> u64 {
 #[inline(always)]
 pub fn rank(evictable_bytes: u64, overhang_bytes: u64, window: u64, expects_consumers: bool) -> Rank {
     if evictable_bytes == 0 {
-        return Rank::NO_CACHE;
+        return Rank::UNLISTED;
     }
     let bytes = evictable_bytes.saturating_sub(overhang_bytes);
     if bytes <= window {
@@ -228,8 +228,8 @@ pub enum Remainder {
 }
 
 /// Consumers that work keep their window, and the queue its own share, or slow ones would need a read for each message. Stalled
-/// consumers must block no more of the pool than if no queue rested, or batches within the guarantee of progress would hang. What
-/// their open pull has asked for stays, or each page of an asynchronous store could go before it is delivered.
+/// consumers must block no more of the pool than if no queue rested, or batches within the guarantee of progress would hang. For
+/// an open pull, the rest of the window stays, or each page of an asynchronous store could go before it is delivered.
 pub fn remainder_after_recall(
     share_among_all: u64,
     window: u64,

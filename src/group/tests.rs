@@ -50,14 +50,14 @@ fn caches_come_by_rank_and_then_by_age() {
         Rank::without_consumers(100),
         Rank::beyond_window(100),
         Rank::without_consumers(101),
-        Rank::NO_CACHE,
+        Rank::UNLISTED,
     ];
     let mut caches = Caches::new(&Heap::default());
     caches.grow(ranks.len()).expect("memory");
-    (0..).zip(ranks).for_each(|(slot, rank)| caches.change(slot, Rank::NO_CACHE, rank));
+    (0..).zip(ranks).for_each(|(slot, rank)| caches.change(slot, Rank::UNLISTED, rank));
     let mut order = Vec::new();
     while let Some(slot) = caches.first() {
-        caches.change(slot, ranks[slot as usize], Rank::NO_CACHE);
+        caches.change(slot, ranks[slot as usize], Rank::UNLISTED);
         order.push(slot);
     }
     assert_eq!(order, [2, 4, 1, 3, 0]);

@@ -8,8 +8,10 @@
 //! | the first tick | the same. It notes that bytes are still missing |
 //! | the second tick, and each later one | also the quotas of stalled queues: the highest rank first, and within it the queue that has had it longest |
 //!
-//! That search passes over a queue that has not stalled yet. It is back in the order with its next pull or push, or with its reminder
-//! two ticks later. If queues with consumers have evicted and that was not enough, they yield nothing more during a backoff.
+//! That search passes over a queue that has not stalled yet. No eviction by rank sees that queue until its next pull or push, or
+//! until its reminder within two ticks. So a producer can wait a tick longer than the queue takes to stall.
+//!
+//! If queues with consumers have evicted and that was not enough, they yield nothing more during a backoff.
 
 use crate::cursor::Store;
 use crate::group::Group;

@@ -37,7 +37,7 @@ pub struct Roles {
     /// It expects no consumers, and has bytes of the reserve pool.
     pub is_idle_debtor: bool,
     /// It may have bytes of the pool only because other queues rested.
-    pub has_lent_shares: bool,
+    pub uses_lent_shares: bool,
 }
 
 impl<S: Store> Queue<S> {
@@ -77,7 +77,7 @@ impl<S: Store> Queue<S> {
             is_reader: self.cursor.has_stored() && self.consumers.are_expected(),
             is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
             is_idle_debtor: self.cursor.has_debt() && !self.consumers.are_expected(),
-            has_lent_shares: self.cursor.has_lent_shares(),
+            uses_lent_shares: self.cursor.uses_lent_shares(),
         }
     }
 }
