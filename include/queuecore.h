@@ -490,7 +490,7 @@ typedef enum qc_wait {
 // - uncommitted: its write to the store is still in progress.
 // - high-water mark: the part of the queue's own limit at which it stops caching and reading.
 // - reserve pool: a tenth of a parent's limit, on top of it. Queues borrow from it when that parent is nearly full.
-// - fair share: the reserve pool divided by the number of queues.
+// - fair share: the reserve pool divided by the number of queues. A queue in a group leaves out those that rest.
 typedef struct qc_cursor qc_cursor;
 
 // What a cursor knows of a message.

@@ -98,7 +98,7 @@ class Group {
     void aborted(qc_queue_id queue, std::uint64_t sequence) { detail::check(qc_group_aborted(c_ptr(), queue, sequence)); }
 
     // Writes up to `max` messages to `out`, in order, and returns how many; they are in flight now. With max = 0 it does nothing.
-    // Otherwise next_ready() returns the queue when it can go on; after an exception, two ticks later.
+    // Otherwise next_ready() returns the queue when it can go on; after an exception, within two ticks.
     std::size_t pull(qc_queue_id queue, qc_message* out, std::size_t max) {
         std::size_t count = 0;
         const qc_status status = qc_group_pull(c_ptr(), queue, max, out, &count);

@@ -77,7 +77,7 @@
 // | watermark, threshold    | a percentage of the queue's limit; of a parent's limit                   | mark                             |
 // | free bytes              | what is left below a parent's limit                                      |                                  |
 // | reserve pool            | bytes on top of a parent's limit, which its queues may borrow            | budget                           |
-// | fair share              | the pool divided by the number of queues                                 | share                            |
+// | fair share              | the pool divided by the number of queues; in a group, of those awake     | share                            |
 // | FIFO half, turn         | the half of the pool that is handed out in order; the right to use it    |                                  |
 // | overdraft               | one message for which neither free bytes nor the pool have paid          |                                  |
 // | reserved, charged bytes | the parents count them for a read; all trackers count them for a message |                                  |
