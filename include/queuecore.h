@@ -465,6 +465,10 @@ qc_status qc_usage_get_stats(const qc_usage *usage, qc_usage_stats *out);
 // From qc_store.fetch, as its result or in *count: the read goes on in the background.
 #define QC_FETCH_STARTED 1902313472
 
+// The library's own bytes for each message in memory, rounded up. No tracker counts them unless you add them to size_bytes. Do so
+// if bodies can be small: otherwise a queue caches any number of empty ones.
+#define QC_MESSAGE_OVERHEAD_BYTES 32
+
 // What a pull that returned nothing waits for.
 typedef enum qc_wait {
     QC_WAIT_NONE = 0,
@@ -811,6 +815,11 @@ qc_status qc_group_on_signal(qc_group *group,
                              void (*signal)(void *ctx),
                              void *ctx);
 
+// Gives the signal if the group's thread may be asleep: qc_group_next_ready() has found nothing, and neither the signal nor a call
+// that changes the group has followed. Any thread may call it, after it has queued work of your own for that thread, such as a
+// finished read. That thread must look for such work after qc_group_next_ready() has found nothing.
+qc_status qc_group_wake(const qc_group *group);
+
 // Call it every 10 to 100 ms, and qc_group_next_ready() afterwards. It does qc_usage_tick() for the parent and the queues, evicts
 // for producers that still wait and for queues that wait for the reserve pool, makes a queue ready again whose pull has failed,
 // and gives back memory that was reserved for a pull which has not come.
@@ -870,9 +879,27 @@ qc_status qc_group_fetched(qc_group *group,
 // QC_ERR_NOT_FOUND: it is not in flight.
 qc_status qc_group_ack(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
+// Acknowledges a message as qc_group_ack() does, and returns its qc_message.user, so that you need no map to find the body.
+// QC_ERR_NOT_FOUND: it is not in flight.
+qc_status qc_group_take(qc_group *group,
+                        qc_queue_id queue,
+                        uint64_t sequence,
+                        uint64_t *user);
+
 // A consumer returns a message. It goes back to its place with one more redelivery, and its body is the group's again.
 // QC_ERR_NOT_FOUND: it is not in flight.
 qc_status qc_group_requeue(qc_group *group, qc_queue_id queue, uint64_t sequence);
+
+// Does qc_group_requeue() for all messages in flight. Unlike after qc_group_consumers_left(), the queue still has consumers. Call it
+// before qc_group_remove_queue() if you want qc_store.discard to get their bodies too.
+qc_status qc_group_requeue_all(qc_group *group,
+                               qc_queue_id queue);
+
+// Returns a pulled message that no consumer has seen. It goes back to its place without a redelivery, and its body is the group's
+// again. QC_ERR_NOT_FOUND: it is not in flight.
+qc_status qc_group_put_back(qc_group *group,
+                            qc_queue_id queue,
+                            uint64_t sequence);
 
 // The last consumer of a queue has left. Does qc_group_requeue() for all messages in flight, so do not free their
 // bodies. Queues that wait usually get what this one has borrowed beyond half of a fair share, and its cache is among the first

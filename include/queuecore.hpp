@@ -14,6 +14,7 @@
 #include "queuecore/cursor.hpp"
 #include "queuecore/group.hpp"
 #include "queuecore/history.hpp"
+#include "queuecore/owning_group.hpp"
 #include "queuecore/usage.hpp"
 
 #endif

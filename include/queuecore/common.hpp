@@ -25,6 +25,9 @@ class Error : public std::runtime_error {
   public:
     explicit Error(qc_status status)
         : std::runtime_error(std::string(qc_status_string(status)) + ": " + qc_last_error()), status_(status) {}
+    // An error that these headers have found themselves.
+    explicit Error(qc_status status, const std::string& reason)
+        : std::runtime_error(std::string(qc_status_string(status)) + ": " + reason), status_(status) {}
     qc_status status() const noexcept { return status_; }
 
   private:

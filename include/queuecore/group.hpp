@@ -5,12 +5,13 @@
 
 #include "cursor.hpp"
 
+#include <optional>
 #include <unordered_map>
 
 namespace queuecore {
 
 // The stored queues of one dispatcher thread, which share memory without tuning. One thread at a time. queuecore.h has the loop
-// that you write, and more about each call.
+// that you write, and more about each call. Here you free the bodies by hand: prefer owning::Group, which does that.
 //
 // A call throws an Error with QC_ERR_MISUSE for a queue that was removed or is of another group, from inside a store, and after the
 // group was moved from. pull(), next_ready(), tick() and consumers_left() may call Store::discard() of any queue.
@@ -26,8 +27,8 @@ class Group {
     // is destroyed: declare it before the group.
     qc_queue_id add_queue(Store& store, qc_queue_options options = {}) {
         // All that can throw comes before the library has the queue. After this, the map has room for the node.
-        const std::shared_ptr<Usage> usage(new Usage(nullptr, nullptr, nullptr));
-        if (!state_) tick(); // throws the library's error
+        const std::shared_ptr<Usage> usage = Usage::share(Usage(Usage::WithoutTracker{}));
+        require_not_moved();
         auto node = state_->queues.extract(state_->queues.emplace(0, Queue{store, state_.get(), usage}).first);
         auto functions = detail::sized<qc_store>();
         functions.ctx = &node.mapped();
@@ -47,8 +48,8 @@ class Group {
     }
     // Whether the queue is of this group, and has not been removed.
     bool contains(qc_queue_id queue) const noexcept { return state_ && state_->queues.count(queue) != 0; }
-    // The tracker of a queue. Producers on any thread may reserve there. Keep the pointer while a producer or a Reservation may
-    // outlive the queue.
+    // The tracker of a queue. Producers on any thread may reserve there. The pointer and each Reservation keep the
+    // tracker alive, also after the queue is removed.
     std::shared_ptr<Usage> usage(qc_queue_id queue) const { return find(queue).usage; }
     Store& store(qc_queue_id queue) const { return find(queue).store; }
 
@@ -122,6 +123,18 @@ class Group {
     bool requeue(qc_queue_id queue, std::uint64_t sequence) {
         return detail::check_unless(QC_ERR_NOT_FOUND, qc_group_requeue(c_ptr(), queue, sequence));
     }
+    // Acknowledges a message, and returns its qc_message.user; nothing if it is not in flight.
+    std::optional<std::uint64_t> take(qc_queue_id queue, std::uint64_t sequence) {
+        std::uint64_t user = 0;
+        if (!detail::check_unless(QC_ERR_NOT_FOUND, qc_group_take(c_ptr(), queue, sequence, &user))) return std::nullopt;
+        return user;
+    }
+    // Returns a pulled message that no consumer has seen, without a redelivery. Returns false if it is not in flight.
+    bool put_back(qc_queue_id queue, std::uint64_t sequence) {
+        return detail::check_unless(QC_ERR_NOT_FOUND, qc_group_put_back(c_ptr(), queue, sequence));
+    }
+    // Requeues all messages in flight. The queue still has consumers.
+    void requeue_all(qc_queue_id queue) { detail::check(qc_group_requeue_all(c_ptr(), queue)); }
     // The last consumer has left, or a poll is over. Requeues all messages in flight, so do not free their bodies.
     void consumers_left(qc_queue_id queue) { detail::check(qc_group_consumers_left(c_ptr(), queue)); }
     // You have deleted a message from the store, or all that are neither in flight nor uncommitted. If the message is in flight,
@@ -165,6 +178,9 @@ class Group {
         qc_group* group = nullptr;
     };
 
+    void require_not_moved() const {
+        if (!state_) stats(); // throws the library's error
+    }
     const Queue& find(qc_queue_id queue) const {
         if (!contains(queue)) queue_stats(queue); // throws the library's error
         return state_->queues.at(queue);

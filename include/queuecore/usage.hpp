@@ -7,13 +7,18 @@
 
 namespace queuecore {
 
-// Bytes that a tracker counts until this is destroyed. It must not outlive the tracker, which may be moved.
+class Usage;
+
+// Bytes that a tracker counts until this is destroyed. It keeps a shared tracker alive: that of a group's queue, or one from
+// Usage::shared(). It must not outlive any other tracker, which may be moved.
 class [[nodiscard]] Reservation {
   public:
     Reservation() = default;
-    Reservation(Reservation&& other) noexcept : usage_(other.usage_), status_(other.status_), bytes_(other.detach()) {}
+    Reservation(Reservation&& other) noexcept
+        : owner_(std::move(other.owner_)), usage_(other.usage_), status_(other.status_), bytes_(other.detach()) {}
     Reservation& operator=(Reservation&& other) noexcept {
         Reservation old(std::move(other));
+        std::swap(owner_, old.owner_);
         std::swap(usage_, old.usage_);
         std::swap(status_, old.status_);
         std::swap(bytes_, old.bytes_);
@@ -28,10 +33,14 @@ class [[nodiscard]] Reservation {
     std::uint64_t bytes() const noexcept { return bytes_; }
     // Gives the bytes back now.
     void release() noexcept {
-        if (qc_usage* const usage = usage_) qc_usage_decrease(usage, detach());
+        qc_usage* const usage = usage_;
+        if (usage == nullptr) return;
+        const std::shared_ptr<Usage> owner = std::move(owner_);
+        qc_usage_decrease(usage, detach());
     }
     // Returns the number of bytes, and leaves them counted: somebody has to decrease() them.
     std::uint64_t detach() noexcept {
+        const std::shared_ptr<Usage> owner = std::move(owner_);
         usage_ = nullptr;
         return std::exchange(bytes_, 0);
     }
@@ -40,9 +49,12 @@ class [[nodiscard]] Reservation {
 
   private:
     friend class Usage;
-    Reservation(qc_usage* usage, std::uint64_t bytes, qc_status status) noexcept
-        : usage_(status == QC_OK ? usage : nullptr), status_(status), bytes_(status == QC_OK ? bytes : 0) {}
+    Reservation(std::shared_ptr<Usage> owner, qc_usage* usage, std::uint64_t bytes, qc_status status) noexcept
+        : owner_(std::move(owner)), usage_(usage), status_(status), bytes_(bytes) {
+        if (status != QC_OK) detach();
+    }
 
+    std::shared_ptr<Usage> owner_{};
     qc_usage* usage_ = nullptr;
     qc_status status_ = QC_OK;
     std::uint64_t bytes_ = 0;
@@ -59,7 +71,12 @@ class Usage {
         detail::check(qc_usage_create(&options, &usage));
         usage_.reset(usage);
     }
-    Usage(Usage&&) noexcept = default;
+    // Creates a tracker that lives until its last pointer and its last Reservation are gone. Those share one reference count, on
+    // which threads contend.
+    static std::shared_ptr<Usage> shared(std::uint64_t limit_bytes, const Usage* parent = nullptr) {
+        return share(Usage(limit_bytes, parent));
+    }
+    Usage(Usage&& other) noexcept : listener_(std::move(other.listener_)), usage_(std::move(other.usage_)) {}
     Usage& operator=(Usage&& other) noexcept {
         Usage old(std::move(other)); // is destroyed in the right order
         std::swap(usage_, old.usage_);
@@ -83,10 +100,10 @@ class Usage {
         return waited(qc_usage_reserve(usage_.get(), bytes, nanoseconds(timeout)));
     }
     // Same as try_reserve() and reserve(), with an object that gives the bytes back.
-    Reservation try_acquire(std::uint64_t bytes) { return {c_ptr(), bytes, try_reserve(bytes) ? QC_OK : QC_ERR_FULL}; }
-    Reservation acquire(std::uint64_t bytes, Timeout timeout = forever) { return {c_ptr(), bytes, reserve(bytes, timeout)}; }
+    Reservation try_acquire(std::uint64_t bytes) { return {self_.lock(), c_ptr(), bytes, try_reserve(bytes) ? QC_OK : QC_ERR_FULL}; }
+    Reservation acquire(std::uint64_t bytes, Timeout timeout = forever) { return {self_.lock(), c_ptr(), bytes, reserve(bytes, timeout)}; }
     // Such an object for bytes that are counted already, by increase() or reserve_async().
-    Reservation adopt(std::uint64_t bytes) noexcept { return {c_ptr(), bytes, QC_OK}; }
+    Reservation adopt(std::uint64_t bytes) noexcept { return {self_.lock(), c_ptr(), bytes, QC_OK}; }
     // Counts any number of bytes unless this tracker or a parent is full. So a limit is exceeded by one request at most.
     bool try_admit(std::uint64_t bytes) { return detail::check_unless(QC_ERR_FULL, qc_usage_try_admit(usage_.get(), bytes)); }
     // Same, but waits until a byte is free. Returns QC_OK, QC_ERR_TIMEOUT or QC_ERR_STOPPED.
@@ -154,9 +171,16 @@ class Usage {
 
     using Listener = detail::Callback<std::int32_t, std::int32_t>;
 
-    // Without a tracker. It has three parameters, so that no call of a public constructor becomes ambiguous.
-    Usage(std::nullptr_t /*unused*/, std::nullptr_t /*unused*/, std::nullptr_t /*unused*/) noexcept : listener_(), usage_() {}
+    // A template, so that no call of a public constructor with braces becomes ambiguous.
+    struct WithoutTracker {};
+    template <typename Tag, typename = std::enable_if_t<std::is_same_v<Tag, WithoutTracker>>>
+    explicit Usage(Tag /*unused*/) noexcept : listener_(), usage_() {}
 
+    static std::shared_ptr<Usage> share(Usage usage) {
+        auto pointer = std::make_shared<Usage>(std::move(usage));
+        pointer->self_ = pointer;
+        return pointer;
+    }
     static qc_usage_options with(std::uint64_t limit_bytes, const Usage* parent) {
         qc_usage_options options{};
         options.limit_bytes = limit_bytes;
@@ -175,6 +199,7 @@ class Usage {
         return status;
     }
 
+    std::weak_ptr<Usage> self_{}; // empty unless the tracker is shared
     Listener listener_; // outlives the tracker, which may call it until it is destroyed
     std::unique_ptr<qc_usage, detail::Destroy<qc_usage_destroy>> usage_;
 };

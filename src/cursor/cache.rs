@@ -153,6 +153,13 @@ impl Cache {
         Ok(())
     }
 
+    /// A message in flight is ready again, and no consumer has seen it.
+    pub fn put_back(&mut self, sequence: u64) -> Result<()> {
+        let message = self.entries.set_state(sequence, InFlight, Ready).ok_or(super::not_found(sequence))?;
+        self.in_flight_bytes -= u64::from(message.size_bytes);
+        Ok(())
+    }
+
     pub fn requeue_all(&mut self) {
         let mut sequence = self.entries.first_from(0, InFlight);
         while self.requeue(sequence).is_ok() {

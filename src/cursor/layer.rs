@@ -5,6 +5,7 @@ use super::account::Membership;
 use super::end_of_call::Notify;
 use super::store::END;
 use super::{Cursor, Store, Wait};
+use crate::error::Result;
 use crate::memory::Shared;
 use crate::usage::{Source, Usage};
 
@@ -183,9 +184,19 @@ impl<S: Store> Cursor<S> {
         evicted
     }
 
+    /// Requeues a message without counting a redelivery.
+    pub(crate) fn put_back(&mut self, sequence: u64) -> Result<()> {
+        self.try_call(Notify::IfReady, |cursor| cursor.cache.put_back(sequence))
+    }
+
     /// Requeues each message that is in flight.
     pub(crate) fn requeue_all(&mut self) {
         self.call(Notify::IfReady, |cursor| cursor.cache.requeue_all());
+    }
+
+    /// Makes the messages in flight ready, and nothing else. Like the drop that follows, this checks no invariants.
+    pub(crate) fn reclaim_before_drop(&mut self) {
+        self.cache.requeue_all();
     }
 
     /// Gives back the bytes that are reserved for a pull which has not come, and ends the wait.

@@ -133,7 +133,7 @@ pub use policy::{Options, Wait};
 pub use ready::DeferReady;
 pub(crate) use ready::{Callback, Notifier, callback};
 pub use stats::{DetailedStats, Stats};
-pub use store::{FETCH_STARTED, Fetch, Message, Store};
+pub use store::{FETCH_STARTED, Fetch, MESSAGE_OVERHEAD_BYTES, Message, Store};
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};

@@ -19,6 +19,10 @@ pub struct Message {
     pub redeliveries: u32,
 }
 
+/// The library's own bytes for each message in memory, rounded up. No tracker counts them unless you add them to the size of each
+/// message. Do so if bodies can be small: otherwise a queue caches any number of empty ones.
+pub const MESSAGE_OVERHEAD_BYTES: usize = 32;
+
 /// Which messages a store should return.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Fetch {

@@ -58,6 +58,11 @@ unsafe fn change(
 pub const QC_FETCH_STARTED: usize = 0x7163_0000;
 const _: () = assert!(QC_FETCH_STARTED == FETCH_STARTED);
 
+/// The library's own bytes for each message in memory, rounded up. No tracker counts them unless you add them to size_bytes. Do so
+/// if bodies can be small: otherwise a queue caches any number of empty ones.
+pub const QC_MESSAGE_OVERHEAD_BYTES: usize = 32;
+const _: () = assert!(QC_MESSAGE_OVERHEAD_BYTES == crate::cursor::MESSAGE_OVERHEAD_BYTES);
+
 /// What a cursor knows of a message.
 #[repr(C)]
 #[derive(Clone, Copy)]

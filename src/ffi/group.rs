@@ -7,7 +7,7 @@ use super::group_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, read_alone, shared};
 use super::usage::{Handle, qc_usage};
 use crate::cursor::{Fetch, Message, Store};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::group::{Group, QueueId, QueueOptions, Stats, unknown_queue};
 use std::ffi::{c_int, c_void};
 
@@ -149,7 +149,12 @@ pub unsafe extern "C" fn qc_group_create(
             (shared("parent", parent)?.0.clone(), self::options(options)?, Output::new("out", out)?)
         };
         let heap = given.allocator.heap()?;
-        out.write(create(Group::new(parent, &heap)?, &heap)?);
+        let group = Group::new(parent, &heap)?;
+        let inbox = group.inbox().clone();
+        let group: *mut qc_group = create(group, &heap)?;
+        // SAFETY: `create` has just returned it.
+        _ = unsafe { published("group", group) }?.inbox.set(inbox);
+        out.write(group);
         Ok(())
     })
 }
@@ -249,6 +254,18 @@ pub unsafe extern "C" fn qc_group_on_signal(
     };
     // SAFETY: as the caller promises.
     unsafe { call_alone("group", group, set) }
+}
+
+/// Gives the signal if the group's thread may be asleep: qc_group_next_ready() has found nothing, and neither the signal nor a call
+/// that changes the group has followed. Any thread may call it, after it has queued work of your own for that thread, such as a
+/// finished read. That thread must look for such work after qc_group_next_ready() has found nothing.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_wake(group: *const qc_group) -> qc_status {
+    call(|| {
+        // SAFETY: as the caller promises. The reference ends here: the woken thread may destroy the group.
+        let inbox = unsafe { published("group", group) }?.inbox.get().cloned();
+        Ok(inbox.ok_or(Error::Internal)?.wake())
+    })
 }
 
 /// Call it every 10 to 100 ms, and qc_group_next_ready() afterwards. It does qc_usage_tick() for the parent and the queues, evicts
@@ -396,6 +413,24 @@ pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, 
     unsafe { change(group, queue, |group, queue| group.ack(queue, sequence).map(|_| ())) }
 }
 
+/// Acknowledges a message as qc_group_ack() does, and returns its qc_message.user, so that you need no map to find the body.
+/// QC_ERR_NOT_FOUND: it is not in flight.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_take(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+    user: *mut u64,
+) -> qc_status {
+    let take = |group: &mut Group<QueueStore>, queue| {
+        // SAFETY: as the caller promises.
+        let user = unsafe { Output::new("user", user)? };
+        Ok(user.write(group.ack(queue, sequence)?.user))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, take) }
+}
+
 /// A consumer returns a message. It goes back to its place with one more redelivery, and its body is the group's again.
 /// QC_ERR_NOT_FOUND: it is not in flight.
 #[unsafe(no_mangle)]
@@ -406,6 +441,26 @@ pub unsafe extern "C" fn qc_group_requeue(
 ) -> qc_status {
     // SAFETY: as the caller promises.
     unsafe { change(group, queue, |group, queue| group.requeue(queue, sequence)) }
+}
+
+/// Does qc_group_requeue() for all messages in flight. Unlike after qc_group_consumers_left(), the queue still has consumers. Call it
+/// before qc_group_remove_queue() if you want qc_store.discard to get their bodies too.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_requeue_all(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, Group::requeue_all) }
+}
+
+/// Returns a pulled message that no consumer has seen. It goes back to its place without a redelivery, and its body is the group's
+/// again. QC_ERR_NOT_FOUND: it is not in flight.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_put_back(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.put_back(queue, sequence)) }
 }
 
 /// The last consumer of a queue has left. Does qc_group_requeue() for all messages in flight, so do not free their

@@ -1,7 +1,8 @@
 //! The statistics of a `qc_group`, where any thread can read them. Each call that changes the group updates them.
 
-use crate::group::Stats;
-use crate::sync::{AtomicU64, Ordering::Relaxed};
+use crate::group::{Inbox, Stats};
+use crate::memory::Shared;
+use crate::sync::{AtomicU64, OnceLock, Ordering::Relaxed};
 
 #[derive(Default)]
 pub(super) struct Published {
@@ -10,6 +11,8 @@ pub(super) struct Published {
     waiting: AtomicU64,
     evicted: AtomicU64,
     evicted_bytes: AtomicU64,
+    /// For `qc_group_wake`. It is set before the host gets the group.
+    pub inbox: OnceLock<Shared<Inbox>>,
 }
 
 impl Published {

@@ -67,7 +67,7 @@ impl<S: Store> Group<S> {
 
     /// The first step of each call that can post to the inbox. The thread is awake, so it needs no signal.
     #[inline(always)]
-    pub(super) fn disarm_signal(&mut self) {
+    pub(crate) fn disarm_signal(&mut self) {
         if self.inbox.is_armed() {
             self.inbox.disarm();
             if take(&mut self.has_future) {

@@ -73,6 +73,17 @@ impl Inbox {
         }
     }
 
+    /// Gives the signal if it is armed, for work that is not in the inbox. The caller has published that work, and the group's thread
+    /// looks for it after it has armed the signal. Without the lock, each thread could miss the other's write.
+    pub fn wake(&self) {
+        let posts = sync::lock(&self.posts);
+        let is_armed = self.signal.is_waiting();
+        drop(posts);
+        if is_armed {
+            self.signal.notify();
+        }
+    }
+
     /// Posts a shortage. The signal follows only if this parent has one, and a cache exceeds its quota. A group that has nothing
     /// to give sleeps on, and finds the post when its caches may have grown.
     pub fn check_parent(&self, parent: &Usage, cause: Cause) {

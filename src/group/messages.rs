@@ -121,6 +121,24 @@ impl<S: Store> Group<S> {
         self.change(queue, |cursor| cursor.requeue(sequence))
     }
 
+    /// Requeues each message of a queue that is in flight. Unlike after `consumers_left`, the queue still has consumers.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn requeue_all(&mut self, queue: QueueId) -> Result<()> {
+        self.change(queue, |cursor| Ok(cursor.requeue_all()))
+    }
+
+    /// Returns a pulled message that no consumer has seen to its place in the queue. Its `redeliveries` stays as it is, and its body
+    /// is the group's again.
+    ///
+    /// # Errors
+    /// - [`Error::NotFound`] if the message is not in flight.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn put_back(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.change(queue, |cursor| cursor.put_back(sequence))
+    }
+
     /// Forgets a message that the host has deleted from the store; an unknown one is no error. A cached body goes to
     /// [`Store::discard`], and one in flight stays the caller's. An uncommitted write still needs `committed` or `aborted`.
     ///

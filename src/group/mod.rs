@@ -99,6 +99,7 @@ mod slots;
 mod tests;
 mod timer;
 
+pub(crate) use inbox::Inbox;
 pub use ledger::Stats;
 pub use options::QueueOptions;
 pub use slots::QueueId;
@@ -112,14 +113,14 @@ use crate::usage::{Usage, Watch};
 use allocator_api2::boxed::Box;
 use allocator_api2::vec::Vec;
 use call::{Checks, Evictions};
-use inbox::Inbox;
 use ledger::Ledger;
 use parent::Parent;
 use queue::Queue;
 use slots::Slots;
 use timer::{Deadline, Timer};
 
-/// Owns the queues of one dispatcher. One thread at a time may use it.
+/// Owns the queues of one dispatcher. One thread at a time may use it. The host frees the bodies of its messages by hand: prefer
+/// [`owning::Group`](crate::owning::Group), which does that.
 ///
 /// The host calls [`next_ready`](Group::next_ready) until there is none before it sleeps, and [`tick`](Group::tick) from a timer.
 ///
@@ -388,7 +389,21 @@ impl<S: Store> Group<S> {
     }
 }
 
+/// What the C functions and the owning group need besides.
 impl<S: Store> Group<S> {
+    pub(crate) fn inbox(&self) -> &Shared<Inbox> {
+        &self.inbox
+    }
+
+    /// Takes back all messages in flight, so that dropping the group discards their bodies too. No other call may follow.
+    pub(crate) fn reclaim_before_drop(&mut self) {
+        for slot in 0..self.queues.count() {
+            if let Some(queue) = self.queues.at(slot as lists::Slot) {
+                queue.cursor.reclaim_before_drop();
+            }
+        }
+    }
+
     pub(crate) fn set_signal(&mut self, signal: Option<cursor::Callback>) {
         self.inbox.set_signal(signal);
         self.disarm_signal();

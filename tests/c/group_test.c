@@ -182,7 +182,52 @@ static void test_each_allocation_may_fail(void) {
     }
 }
 
+static void test_take_put_back_and_requeue_all(void) {
+    qc_usage *broker = new_broker();
+    queue only = {0};
+    qc_message messages[3];
+    size_t count = 0;
+    uint64_t user = 0;
+    CHECK_EQUAL(qc_group_create(broker, NULL, &group), QC_OK);
+    CHECK_EQUAL(add(&only, NULL), QC_OK);
+    CHECK_EQUAL(qc_group_open(group, only.id, 1, 3), QC_OK);
+    CHECK_EQUAL(qc_group_pull(group, only.id, 3, messages, &count), QC_OK);
+    CHECK_EQUAL(qc_group_take(group, only.id, 1, NULL), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_take(group, only.id, 1, &user), QC_OK);
+    CHECK_EQUAL(user, messages[0].user);
+    free_body(&messages[0]);
+    CHECK_EQUAL(qc_group_put_back(group, only.id, 1), QC_ERR_NOT_FOUND);
+    CHECK_EQUAL(qc_group_put_back(group, only.id, 3), QC_OK);
+    CHECK_EQUAL(qc_group_requeue_all(group, only.id), QC_OK);
+    CHECK_EQUAL(qc_group_pull(group, only.id, 3, messages, &count), QC_OK);
+    CHECK_EQUAL(count, 2);
+    CHECK_EQUAL(messages[0].redeliveries, 1);
+    CHECK_EQUAL(messages[1].redeliveries, 0);
+    CHECK_EQUAL(qc_group_requeue_all(group, only.id), QC_OK);
+    finish(broker);
+}
+
+static void count_signal(void *signals) { *(int *)signals += 1; }
+
+static void test_wake_signals_a_sleeping_thread_once(void) {
+    qc_usage *broker = new_broker();
+    qc_queue_id next = 0;
+    int signals = 0;
+    CHECK_EQUAL(qc_group_wake(NULL), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_create(broker, NULL, &group), QC_OK);
+    CHECK_EQUAL(qc_group_on_signal(group, count_signal, &signals), QC_OK);
+    CHECK_EQUAL(qc_group_wake(group), QC_OK);
+    CHECK_EQUAL(signals, 0);
+    CHECK_EQUAL(qc_group_next_ready(group, &next, NULL), QC_OK);
+    CHECK_EQUAL(qc_group_wake(group), QC_OK);
+    CHECK_EQUAL(qc_group_wake(group), QC_OK);
+    CHECK_EQUAL(signals, 1);
+    finish(broker);
+}
+
 int main(void) {
+    test_take_put_back_and_requeue_all();
+    test_wake_signals_a_sleeping_thread_once();
     test_the_loop_and_calls_from_a_store();
     test_a_queue_that_is_removed_during_a_read();
     test_bad_arguments();

@@ -1,0 +1,327 @@
+// queuecore::owning::Group. Programs include <queuecore.hpp>.
+
+#ifndef QUEUECORE_OWNING_GROUP_HPP
+#define QUEUECORE_OWNING_GROUP_HPP
+
+#include "owning_page.hpp"
+#include "owning_pulls.hpp"
+
+#include <map>
+
+namespace queuecore::owning {
+
+// Whether the store has a new message already. After `uncommitted`, Group::committed() or aborted() must follow.
+enum class Write : std::uint8_t { committed, uncommitted };
+// Where a new message is. In the `backlog`, its body was destroyed, and a later read brings it back.
+enum class Pushed : std::uint8_t { cached, backlog };
+// What an acknowledgement or a requeue has done.
+enum class Settled : std::uint8_t { done, not_in_flight };
+// What a consumer may return: whether it takes another message of this pull.
+enum class Flow : std::uint8_t { go_on, stop };
+
+// A message that a pull lends to a consumer. The body lives until the consumer returns, whatever that does with the group.
+template <typename Body>
+struct Delivery {
+    std::uint64_t sequence;
+    std::uint32_t size_bytes;
+    std::uint32_t redeliveries;
+    const Body& body;
+};
+
+// The stored queues of one dispatcher thread, which share memory without tuning. It owns the bodies of their messages, and destroys
+// each once. One thread at a time. docs/cursor.md has the loop that you write.
+//
+// `Body` is any type that can be moved. `Store` is your class for one queue, with this method:
+//
+//     void read(queuecore::owning::Page<Body>& page);
+//
+// Neither read() nor the destructor of a body or a store may use the group. A call throws an Error with QC_ERR_MISUSE for a queue that
+// was removed or is of another group, from inside read(), and after the group was moved from.
+template <typename Body, typename Store>
+class Group {
+  public:
+    // `parent` counts the memory of all queues. Several groups may have the same one, and it may be destroyed first.
+    explicit Group(const Usage& parent, qc_group_options options = {}) : state_(std::make_unique<State>(parent, options)) {}
+
+    // ---- Queues
+
+    // Adds an empty queue without consumers, and creates its tracker. The group keeps the store until the queue is removed.
+    qc_queue_id add_queue(std::shared_ptr<Store> store, qc_queue_options options = {}) {
+        if (!store) throw Error(QC_ERR_MISUSE, "store is NULL");
+        // All that can throw comes before the library has the queue.
+        std::list<Queue> added;
+        Queue& queue = added.emplace_back(state(), std::move(store));
+        queue.place = added.begin();
+        queue.id = raw().add_queue(queue, options);
+        state_->queues.splice(state_->queues.end(), added);
+        return queue.id;
+    }
+    // Removes a queue, and destroys its bodies, those in flight too. Producers that wait at its tracker get QC_ERR_STOPPED.
+    void remove_queue(qc_queue_id queue) {
+        const Queue& removed = find(queue);
+        raw().requeue_all(queue);
+        state_->pulls.note_removal(queue, removed.store);
+        raw().remove_queue(queue);
+        Writes& writes = state_->uncached_writes;
+        Writes ended;
+        for (auto write = writes.lower_bound({queue, 0}); write != writes.end() && write->first.first == queue;) {
+            ended.insert(writes.extract(write++));
+        }
+        state_->queues.erase(removed.place);
+    }
+    // Whether the queue is of this group, and has not been removed.
+    bool contains(qc_queue_id queue) const noexcept { return state_ && state_->raw.contains(queue); }
+    // The store that add_queue() has got.
+    std::shared_ptr<Store> store(qc_queue_id queue) const { return find(queue).store; }
+    // The tracker of a queue. Producers on any thread may reserve there. The pointer and each Reservation keep it alive.
+    std::shared_ptr<Usage> usage(qc_queue_id queue) const { return raw().usage(queue); }
+    // After a restart, and before the first push: the store has messages from first to last.
+    void open(qc_queue_id queue, std::uint64_t first, std::uint64_t last) { raw().open(queue, first, last); }
+
+    // ---- The loop
+
+    // A queue that can go on, and its store. False if there is none.
+    struct Ready {
+        qc_queue_id queue = 0;
+        std::shared_ptr<Store> store{};
+        explicit operator bool() const noexcept { return queue != 0; }
+    };
+    // Pull at the returned queue with the credit of its consumers. Call it until there is none before you sleep. It also takes in
+    // the deferred pages that have ended.
+    Ready next_ready() {
+        for (;;) {
+            // The raw group comes first: it refuses a call from inside read(), and arms the signal if it finds nothing.
+            const auto found = raw().next_ready();
+            if (!found && !state_->mailbox->has_results()) return {};
+            while (state_->mailbox->has_results()) finish_oldest_read();
+            if (found) return {found.queue, static_cast<Queue*>(found.store)->store};
+        }
+    }
+    // Any thread calls `signal` once after next_ready() has found nothing, when there is something to do. It only wakes your thread.
+    // Each call that changes the group cancels it, so ask next_ready() again before you sleep.
+    void on_signal(std::function<void()> signal) { raw().on_signal(std::move(signal)); }
+    // Call it every 10 to 100 ms, and next_ready() afterwards.
+    void tick() { raw().tick(); }
+
+    // ---- Producers
+
+    // Adds a message that you also write to the store. Sequences begin at 1 and rise. `size_bytes` is what it takes in memory.
+    // If this throws, the queue does not have the message: push it again, or delete it from the store.
+    Pushed push(qc_queue_id queue, std::uint64_t sequence, std::uint64_t size_bytes, Body body, Write write = Write::committed) {
+        auto owned = std::make_unique<Body>(std::move(body));
+        if (!raw().push(queue, detail::message_for(sequence, size_bytes, owned), write == Write::uncommitted)) return Pushed::backlog;
+        std::ignore = owned.release();
+        return Pushed::cached;
+    }
+    // Adds a message whose size a producer has reserved at usage(queue), so that it counts once. The bytes stay counted while the
+    // message is in memory or its write is uncommitted.
+    Pushed push_reserved(qc_queue_id queue, std::uint64_t sequence, Reservation memory, Body body, Write write = Write::committed) {
+        if (!memory) throw Error(QC_ERR_MISUSE, "the reservation was refused, or is empty");
+        auto owned = std::make_unique<Body>(std::move(body));
+        const bool is_uncommitted = write == Write::uncommitted;
+        Writes::node_type& spare = state().spare_write;
+        if (is_uncommitted && !spare) spare = new_write();
+        if (raw().push_reserved(queue, detail::message_for(sequence, memory.bytes(), owned), memory, is_uncommitted)) {
+            std::ignore = owned.release();
+            return Pushed::cached;
+        }
+        if (is_uncommitted) {
+            spare.key() = {queue, sequence};
+            spare.mapped() = std::move(memory);
+            state_->uncached_writes.insert(std::exchange(spare, {}));
+        }
+        return Pushed::backlog;
+    }
+    // An uncommitted write is complete, so that its message can be delivered. Writes may end in any order.
+    void committed(qc_queue_id queue, std::uint64_t sequence) {
+        raw().committed(queue, sequence);
+        end_write(queue, sequence);
+    }
+    // An uncommitted write has failed. The queue forgets its message.
+    void aborted(qc_queue_id queue, std::uint64_t sequence) {
+        raw().aborted(queue, sequence);
+        end_write(queue, sequence);
+    }
+
+    // ---- Consumers
+
+    // Calls `consumer(const Delivery<Body>&)` for up to `max` messages, in order, and returns how many; they are in flight now. With
+    // max = 0 it does nothing. Otherwise next_ready() returns the queue when it can go on, so it is no fault if you get fewer.
+    //
+    // The consumer returns nothing, or a Flow. It may make any call of the group. If it throws, its message is requeued, unless it has
+    // acknowledged that. Messages that it has not seen stay in the queue, without a redelivery.
+    // If a read has failed, this throws the store's exception. No message is lost, and the queue is ready again within two ticks.
+    template <typename Consumer>
+    std::size_t pull(qc_queue_id queue, std::size_t max, Consumer&& consumer) {
+        if (max == 0) return raw().pull(queue, nullptr, 0);
+        state().pulls.interrupt(queue);
+        typename Pulls::Pull running(state_->pulls, queue);
+        try {
+            running.get_messages(max);
+        } catch (const Error& error) {
+            if (error.status() == QC_ERR_STORE && find(queue).error) std::rethrow_exception(std::exchange(find(queue).error, nullptr));
+            throw;
+        }
+        // From here on, the consumer may have moved or destroyed this object.
+        std::size_t count = 0;
+        for (Flow flow = Flow::go_on; flow == Flow::go_on && running.has_next(); ++count) {
+            flow = deliver(running.lend_next(), consumer);
+            running.end_loan();
+        }
+        return count;
+    }
+    // A consumer is done with a message: destroys its body. Delete the message from the store.
+    Settled ack(qc_queue_id queue, std::uint64_t sequence) { return acknowledge(queue, sequence) ? Settled::done : Settled::not_in_flight; }
+    // Acknowledges a message, and returns its body; nothing if it is not in flight. A Delivery of it then has a body that was moved from.
+    std::optional<Body> take(qc_queue_id queue, std::uint64_t sequence) {
+        const auto body = acknowledge(queue, sequence);
+        if (!body) return std::nullopt;
+        return std::optional<Body>(std::in_place, std::move(*body));
+    }
+    // A consumer returns a message. It goes back to its place, with one more redelivery.
+    Settled requeue(qc_queue_id queue, std::uint64_t sequence) {
+        state().pulls.before_settling(queue, sequence);
+        return raw().requeue(queue, sequence) ? Settled::done : Settled::not_in_flight;
+    }
+    // Requeues all messages in flight. The queue still has consumers.
+    void requeue_all(qc_queue_id queue) {
+        state().pulls.before_settling_all(queue);
+        raw().requeue_all(queue);
+    }
+    // The last consumer has left, or a poll is over. Requeues all messages in flight.
+    void consumers_left(qc_queue_id queue) {
+        state().pulls.before_settling_all(queue);
+        raw().consumers_left(queue);
+    }
+
+    // ---- Expiry and purge
+
+    // You have deleted a message from the store. Destroys its body, also if it is in flight. An unknown message is no error, and an
+    // uncommitted write still needs committed() or aborted().
+    void remove_message(qc_queue_id queue, std::uint64_t sequence) {
+        const auto in_flight = acknowledge(queue, sequence);
+        raw().remove_message(queue, sequence);
+    }
+    // You have deleted all messages from the store that are neither in flight nor uncommitted. Destroys their bodies.
+    void clear(qc_queue_id queue) {
+        state().pulls.interrupt(queue);
+        raw().clear(queue);
+    }
+
+    // ---- Statistics
+
+    // The statistics of the group. Any thread may call it.
+    qc_group_stats stats() const { return raw().stats(); }
+    // One queue's statistics, including what its last pull waits for.
+    qc_cursor_stats queue_stats(qc_queue_id queue) const { return raw().queue_stats(queue); }
+
+  private:
+    using HostStore = Store; // in Queue, `Store` names the base class
+    using Mailbox = detail::ReadMailbox<Body>;
+    using Pulls = detail::RunningPulls<Body>;
+    using Writes = std::map<std::pair<qc_queue_id, std::uint64_t>, Reservation>;
+    struct State;
+
+    // The store that the raw group sees.
+    struct Queue final : queuecore::Store {
+        Queue(State& of_group, std::shared_ptr<HostStore> of_host) noexcept : state(of_group), store(std::move(of_host)) {}
+
+        std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
+                          qc_message* out) override {
+            error = nullptr;
+            Page<Body> page({first, last, max_messages, max_bytes}, {id, ++reads}, state.mailbox);
+            static_assert(std::is_void_v<decltype(store->read(page))>, "read() must return void, and throw if it fails");
+            store->read(page);
+            if (!page.is_open()) {
+                deferred_read = reads;
+                return QC_FETCH_STARTED;
+            }
+            if (page.result_.error) std::rethrow_exception(page.result_.error);
+            const std::vector<qc_message> messages = std::move(page.result_.messages);
+            std::copy(messages.begin(), messages.end(), out);
+            return messages.size();
+        }
+        void discard(const qc_message& message) noexcept override { state.pulls.dispose(detail::body_at<Body>(message.user)); }
+
+        State& state;
+        std::shared_ptr<HostStore> store;
+        typename std::list<Queue>::iterator place{};
+        qc_queue_id id = 0;
+        std::uint64_t reads = 0;
+        std::uint64_t deferred_read = 0; // a store that defers a page and then throws leaves one that nobody waits for
+        std::exception_ptr error{};      // of a deferred read, until a pull throws it
+    };
+
+    // Keeps its address when the group is moved. The raw group is destroyed before the queues and pulls that get its bodies.
+    struct State {
+        State(const Usage& parent, qc_group_options options) : raw(parent, options) {}
+        ~State() {
+            mailbox->close();
+            for (const Queue& queue : queues) {
+                qc_group_requeue_all(raw.c_ptr(), queue.id);
+                pulls.note_removal(queue.id, queue.store);
+            }
+        }
+
+        Writes uncached_writes{};        // the reservations of uncommitted messages in the backlog
+        Writes::node_type spare_write{}; // is allocated ahead, since a push cannot be undone
+        std::list<Queue> queues{};
+        Pulls pulls{raw};
+        queuecore::Group raw;
+        std::shared_ptr<Mailbox> mailbox = std::make_shared<Mailbox>(raw.c_ptr());
+    };
+
+    struct Dispose {
+        Pulls* pulls;
+        void operator()(Body* body) const noexcept { pulls->dispose(body); }
+    };
+
+    State& state() const {
+        if (!state_) throw_moved();
+        return *state_;
+    }
+    [[noreturn]] static void throw_moved() { throw Error(QC_ERR_MISUSE, "the group was moved from"); }
+    queuecore::Group& raw() const { return state().raw; }
+    Queue& find(qc_queue_id queue) const { return static_cast<Queue&>(raw().store(queue)); }
+
+    // Returns nullptr if the message is not in flight.
+    std::unique_ptr<Body, Dispose> acknowledge(qc_queue_id queue, std::uint64_t sequence) {
+        state().pulls.before_settling(queue, sequence);
+        return {detail::body_at<Body>(state_->raw.take(queue, sequence).value_or(0)), Dispose{&state_->pulls}};
+    }
+    template <typename Consumer>
+    static Flow deliver(const qc_message& message, Consumer& consumer) {
+        const Delivery<Body> delivery{message.sequence, message.size_bytes, message.redeliveries, *detail::body_at<Body>(message.user)};
+        if constexpr (std::is_void_v<decltype(consumer(delivery))>) {
+            consumer(delivery);
+            return Flow::go_on;
+        } else {
+            return consumer(delivery);
+        }
+    }
+    void finish_oldest_read() {
+        typename Mailbox::Results oldest = state_->mailbox->take_oldest();
+        detail::ReadResult<Body>& result = oldest.front();
+        if (!contains(result.queue)) return;
+        Queue& queue = find(result.queue);
+        if (result.number != queue.deferred_read) return;
+        queue.error = result.error;
+        if (result.error) return raw().fetch_failed(queue.id);
+        raw().fetched(queue.id, result.messages.data(), result.messages.size());
+        result.messages.clear();
+    }
+    static Writes::node_type new_write() {
+        Writes writes;
+        return writes.extract(writes.emplace().first);
+    }
+    // The reservation leaves the map before it is released, which runs the callbacks of producers.
+    void end_write(qc_queue_id queue, std::uint64_t sequence) {
+        if (!state_->uncached_writes.empty()) state_->uncached_writes.extract({queue, sequence});
+    }
+
+    std::unique_ptr<State> state_;
+};
+
+} // namespace queuecore::owning
+
+#endif

@@ -1,0 +1,147 @@
+// The pulls of an owning::Group that are calling their consumers. Nothing here is for programs.
+
+#ifndef QUEUECORE_OWNING_PULLS_HPP
+#define QUEUECORE_OWNING_PULLS_HPP
+
+#include "group.hpp"
+#include "owning_reads.hpp"
+
+#include <iterator>
+#include <new>
+
+namespace queuecore::detail {
+
+// A pull gets all its messages at once, and then lends them to the consumer one by one. That may call the group, even pull again, so
+// the running pulls form a stack. Two invariants keep their pointers valid:
+// 1. The messages that a pull has not lent yet are in flight. Before a call could change that, they are put back, and the pull ends.
+// 2. A body is destroyed only when no pull lends it.
+template <typename Body>
+class RunningPulls {
+    struct Buffer {
+        std::unique_ptr<qc_message[]> messages{};
+        std::size_t size = 0;
+    };
+
+  public:
+    static constexpr std::size_t max_messages = 4096;
+
+    class Pull {
+      public:
+        Pull(RunningPulls& pulls, qc_queue_id queue) noexcept
+            : pulls_(&pulls), outer_(std::exchange(pulls.innermost_, this)), queue_(queue), buffer_(std::exchange(pulls.spare_, {})) {}
+        Pull(const Pull&) = delete;
+        Pull& operator=(const Pull&) = delete;
+        // Neither call of the library can fail: the messages are in flight, and need no memory.
+        ~Pull() {
+            if (pulls_ == nullptr) return;
+            for (; next_ != end_; ++next_) qc_group_put_back(pulls_->group_.c_ptr(), queue_, next_->sequence);
+            if (unsettled_ != 0) qc_group_requeue(pulls_->group_.c_ptr(), queue_, unsettled_);
+            pulls_->innermost_ = outer_;
+            pulls_->spare_ = std::move(buffer_);
+        }
+
+        void get_messages(std::size_t max) {
+            max = std::min(max, max_messages);
+            if (max > buffer_.size) {
+                buffer_.messages.reset(new (std::nothrow) qc_message[max]);
+                buffer_.size = buffer_.messages ? max : 0;
+            }
+            // Without memory, it takes one message. If it threw instead of pulling, the queue would not become ready again.
+            qc_message* const out = buffer_.messages ? buffer_.messages.get() : &single_;
+            end_ = out + pulls_->group_.pull(queue_, out, buffer_.messages ? max : 1);
+            next_ = out;
+        }
+        bool has_next() const noexcept { return next_ != end_; }
+        const qc_message& lend_next() noexcept {
+            lent_ = body_at<Body>(next_->user);
+            unsettled_ = next_->sequence;
+            return *next_++;
+        }
+        // The consumer has returned.
+        void end_loan() noexcept {
+            lent_ = nullptr;
+            unsettled_ = 0;
+            orphan_.reset();
+        }
+
+      private:
+        friend class RunningPulls;
+
+        RunningPulls* pulls_; // nullptr after the consumer has destroyed the group
+        Pull* outer_;
+        qc_queue_id queue_;
+        Buffer buffer_;
+        qc_message single_{};
+        const qc_message* next_ = nullptr;
+        const qc_message* end_ = nullptr;
+        const Body* lent_ = nullptr;
+        std::uint64_t unsettled_ = 0;           // the lent message, until the consumer acknowledges, requeues or removes it
+        std::shared_ptr<void> removed_store_{}; // the consumer may be one of its methods
+        std::unique_ptr<Body> orphan_{};        // the lent body, once the group has given it up
+    };
+
+    explicit RunningPulls(Group& group) noexcept : group_(group) {}
+    RunningPulls(const RunningPulls&) = delete;
+    RunningPulls& operator=(const RunningPulls&) = delete;
+    ~RunningPulls() {
+        for (Pull* pull = innermost_; pull != nullptr; pull = pull->outer_) pull->pulls_ = nullptr;
+    }
+
+    // A call is about to pull or purge the messages that no consumer has.
+    void interrupt(qc_queue_id queue) {
+        for_each_at(queue, [&](Pull& pull) { put_back_rest(pull); });
+    }
+    // A call is about to acknowledge, requeue or remove a message. One after the lent message may change what comes next.
+    void before_settling(qc_queue_id queue, std::uint64_t sequence) {
+        for_each_at(queue, [&](Pull& pull) {
+            if (pull.has_next() && sequence > std::prev(pull.next_)->sequence) put_back_rest(pull);
+            if (sequence == pull.unsettled_) pull.unsettled_ = 0;
+        });
+    }
+    // A call is about to requeue all messages of a queue.
+    void before_settling_all(qc_queue_id queue) {
+        for_each_at(queue, [&](Pull& pull) {
+            put_back_rest(pull);
+            pull.unsettled_ = 0;
+        });
+    }
+    // A queue is gone, with all its messages.
+    void note_removal(qc_queue_id queue, const std::shared_ptr<void>& store) noexcept {
+        for_each_at(queue, [&](Pull& pull) {
+            pull.next_ = pull.end_;
+            pull.unsettled_ = 0;
+            pull.removed_store_ = store;
+        });
+    }
+    // Destroys a body, or leaves that to the outermost pull that lends it.
+    void dispose(Body* body) noexcept {
+        Pull* lender = nullptr;
+        for (Pull* pull = innermost_; pull != nullptr; pull = pull->outer_) {
+            if (pull->lent_ == body) lender = pull;
+        }
+        if (lender != nullptr) {
+            lender->orphan_.reset(body);
+        } else {
+            delete body;
+        }
+    }
+
+  private:
+    template <typename Visit>
+    void for_each_at(qc_queue_id queue, const Visit& visit) {
+        for (Pull* pull = innermost_; pull != nullptr; pull = pull->outer_) {
+            if (pull->queue_ == queue) visit(*pull);
+        }
+    }
+    void put_back_rest(Pull& pull) {
+        for (; pull.has_next(); ++pull.next_) group_.put_back(pull.queue_, pull.next_->sequence);
+    }
+
+    Group& group_;
+    Pull* innermost_ = nullptr;
+    Buffer spare_{};
+};
+
+} // namespace queuecore::detail
+
+#endif

@@ -1,0 +1,88 @@
+// How a finished read gets to the thread of an owning::Group. Nothing here is for programs.
+
+#ifndef QUEUECORE_OWNING_READS_HPP
+#define QUEUECORE_OWNING_READS_HPP
+
+#include "common.hpp"
+
+#include <atomic>
+#include <list>
+#include <mutex>
+
+namespace queuecore::detail {
+
+// Each body has a block of its own, whose address is in qc_message.user.
+template <typename Body>
+Body* body_at(std::uint64_t user) noexcept {
+    return reinterpret_cast<Body*>(static_cast<std::uintptr_t>(user));
+}
+
+template <typename Body>
+qc_message message_for(std::uint64_t sequence, std::uint64_t size_bytes, const std::unique_ptr<Body>& body) {
+    if (size_bytes > UINT32_MAX) throw Error(QC_ERR_INVALID, "size_bytes must be below 2^32");
+    return {sequence, reinterpret_cast<std::uintptr_t>(body.get()), static_cast<std::uint32_t>(size_bytes), 0};
+}
+
+// What a store has read. It owns the bodies of its messages.
+template <typename Body>
+struct ReadResult {
+    ReadResult(qc_queue_id of_queue, std::uint64_t with_number) noexcept : queue(of_queue), number(with_number) {}
+    ReadResult(ReadResult&&) noexcept = default;
+    ~ReadResult() {
+        for (const qc_message& message : messages) delete body_at<Body>(message.user);
+    }
+
+    qc_queue_id queue;
+    std::uint64_t number; // among the reads of that queue, from 1
+    std::vector<qc_message> messages{};
+    std::exception_ptr error{};
+};
+
+// The deferred reads that have ended. Any thread posts, and the group's thread takes. Neither allocates.
+//
+// The posting thread sets has_results_ and then wakes the group. The group's thread looks at has_results_ after it has armed its
+// signal. In any other order, it could sleep on a result. src/owning/mailbox.rs has the same steps, and their loom model.
+template <typename Body>
+class ReadMailbox {
+  public:
+    using Results = std::list<ReadResult<Body>>;
+
+    explicit ReadMailbox(qc_group* group) noexcept : group_(group) {}
+
+    // Drops the results if the group is gone.
+    void post(Results results) noexcept {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        if (group_ == nullptr) return;
+        results_.splice(results_.end(), results);
+        has_results_ = true;
+        // Under the lock: otherwise the group's thread could destroy the group while this one wakes it.
+        qc_group_wake(group_);
+    }
+    bool has_results() const noexcept { return has_results_; }
+    // There must be one.
+    Results take_oldest() noexcept {
+        Results oldest;
+        const std::lock_guard<std::mutex> lock(mutex_);
+        oldest.splice(oldest.end(), results_, results_.begin());
+        has_results_ = !results_.empty();
+        return oldest;
+    }
+    // The group is about to be destroyed.
+    void close() noexcept {
+        Results destroyed_after_the_lock;
+        const std::lock_guard<std::mutex> lock(mutex_);
+        group_ = nullptr;
+        destroyed_after_the_lock.swap(results_);
+        has_results_ = false;
+    }
+
+  private:
+    std::mutex mutex_{};
+    qc_group* group_;
+    Results results_{};
+    std::atomic<bool> has_results_{false};
+};
+
+} // namespace queuecore::detail
+
+#endif

@@ -1,0 +1,44 @@
+//! Moves bodies into blocks of their own and out again. The raw group keeps a block's address in `Message::user`.
+//!
+//! # Invariant
+//! Each address has one owner. The raw group has it from the push that caches it, or the read that returns it, until it passes it
+//! to `Store::discard` or returns it from `ack`. It forgets a message in flight without either, so the owning group acknowledges or
+//! requeues such a message before it removes that, its queue or the whole group.
+
+use crate::error::{Error, Result};
+use crate::memory::Heap;
+use allocator_api2::boxed::Box;
+use std::ptr::with_exposed_provenance_mut;
+
+/// Returns the address, or the body if there is no memory.
+#[inline(always)]
+pub fn allocate<B>(body: B, heap: &Heap) -> std::result::Result<u64, B> {
+    let Ok(block) = Box::<B, _>::try_new_uninit_in(heap) else { return Err(body) };
+    Ok(Box::into_raw(Box::write(block, body)).expose_provenance() as u64)
+}
+
+/// Returns the body, and frees its block.
+///
+/// # Safety
+/// `allocate::<B>` has returned the address for this heap or a clone. The caller owns it, and does not use it again.
+#[inline(always)]
+pub unsafe fn take<B>(address: u64, heap: &Heap) -> B {
+    // SAFETY: as the caller promises.
+    Box::into_inner(unsafe { Box::from_raw_in(with_exposed_provenance_mut(address as usize), heap) })
+}
+
+/// # Safety
+/// `allocate::<B>` has returned the address, and nobody takes it during `'a`.
+#[inline(always)]
+pub unsafe fn borrow<'a, B>(address: u64) -> &'a B {
+    // SAFETY: as the caller promises.
+    unsafe { &*with_exposed_provenance_mut(address as usize) }
+}
+
+/// The size of a message, as the raw group takes it.
+#[inline(always)]
+pub fn checked_size(bytes: u64) -> Result<u32> {
+    let too_large =
+        |_| Error::Invalid { argument: "size_bytes", value: bytes.into(), expected: "below 2^32" };
+    bytes.try_into().map_err(too_large)
+}

@@ -1,0 +1,136 @@
+//! Lends the messages of one pull.
+//!
+//! # Invariant
+//! The messages of `Group::pulled` are in flight from that of the current `Delivery` on. Both types borrow the whole group, and
+//! only a method that consumes a delivery acknowledges or requeues its message.
+
+use super::{Group, Store, bodies};
+use crate::cursor::Message;
+use crate::group::QueueId;
+use std::fmt;
+
+/// The messages of one pull. Take them with `while let Some(delivery) = deliveries.next()`.
+///
+/// When this is dropped, also by `?` or a panic, the messages that you have not taken go back to the queue without a redelivery.
+#[must_use = "the messages go back to the queue unless you take them"]
+pub struct Deliveries<'a, S: Store> {
+    group: &'a mut Group<S>,
+    queue: QueueId,
+    taken: usize,
+}
+
+impl<'a, S: Store> Deliveries<'a, S> {
+    pub(super) fn new(group: &'a mut Group<S>, queue: QueueId) -> Self {
+        Deliveries { group, queue, taken: 0 }
+    }
+
+    /// Returns the next message. It stays in flight until you acknowledge or requeue it, now or later.
+    #[allow(clippy::should_implement_trait, reason = "the items of an `Iterator` cannot borrow from it")]
+    #[inline]
+    pub fn next(&mut self) -> Option<Delivery<'_, S>> {
+        let message = *self.group.pulled.get(self.taken)?;
+        self.taken += 1;
+        Some(Delivery { group: self.group, queue: self.queue, message })
+    }
+
+    /// How many messages are left to take.
+    pub fn len(&self) -> usize {
+        self.group.pulled.len() - self.taken
+    }
+
+    /// Whether no message is left to take.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The store of the queue.
+    pub fn store_mut(&mut self) -> &mut S {
+        by_invariant(self.group.store_mut(self.queue))
+    }
+
+    /// The queue's last consumer has left during this pull. Ends the pull, and calls [`Group::consumers_left`].
+    pub fn consumers_left(mut self) {
+        self.put_back_rest();
+        by_invariant(self.group.consumers_left(self.queue));
+    }
+
+    #[cold]
+    fn put_back_rest(&mut self) {
+        for message in self.group.pulled.drain(self.taken..) {
+            by_invariant(self.group.raw.put_back(self.queue, message.sequence));
+        }
+    }
+}
+
+impl<S: Store> Drop for Deliveries<'_, S> {
+    #[inline]
+    fn drop(&mut self) {
+        if !self.is_empty() {
+            self.put_back_rest();
+        }
+    }
+}
+
+/// A message in flight, which lends its body. If you only drop this, call [`Group::ack`] or [`Group::requeue`] later.
+pub struct Delivery<'a, S: Store> {
+    group: &'a mut Group<S>,
+    queue: QueueId,
+    message: Message,
+}
+
+impl<S: Store> Delivery<'_, S> {
+    /// The message's place in its queue.
+    pub fn sequence(&self) -> u64 {
+        self.message.sequence
+    }
+
+    /// The size that the push or the read has given the message.
+    pub fn size_bytes(&self) -> usize {
+        self.message.size_bytes as usize
+    }
+
+    /// How often the message was requeued.
+    pub fn redeliveries(&self) -> u32 {
+        self.message.redeliveries
+    }
+
+    /// The body of the message.
+    pub fn body(&self) -> &S::Body {
+        // SAFETY: the message is in flight while `self` is borrowed, so the raw group keeps the address.
+        unsafe { bodies::borrow(self.message.user) }
+    }
+
+    /// The body together with the queue's store, which may have the consumer to send it to.
+    pub fn body_and_store(&mut self) -> (&S::Body, &mut S) {
+        // SAFETY: as in `body`. The host's store cannot reach the raw group.
+        (unsafe { bodies::borrow(self.message.user) }, by_invariant(self.group.store_mut(self.queue)))
+    }
+
+    /// The consumer is done with the message. Returns its body. Delete the message from the store.
+    #[inline]
+    pub fn ack(self) -> S::Body {
+        by_invariant(self.group.ack(self.queue, self.message.sequence))
+    }
+
+    /// Returns the message to its place in the queue, with one more redelivery. A later pull gets it again.
+    pub fn requeue(self) {
+        by_invariant(self.group.requeue(self.queue, self.message.sequence));
+    }
+}
+
+#[inline(always)]
+fn by_invariant<T>(result: crate::Result<T>) -> T {
+    result.unwrap_or_else(|error| unreachable!("the queue exists, and has the message in flight: {error}"))
+}
+
+impl<S: Store> fmt::Debug for Deliveries<'_, S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Deliveries").field("queue", &self.queue).field("len", &self.len()).finish()
+    }
+}
+
+impl<S: Store> fmt::Debug for Delivery<'_, S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Delivery").field("sequence", &self.sequence()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,74 @@
+//! A read that ends while the group's thread falls asleep or drops the group, in every order of the two threads.
+#![allow(clippy::expect_used, reason = "these are tests")]
+
+use super::page::ReadId;
+use super::{Group, Page, QueueId, Store};
+use crate::cursor::Fetch;
+use crate::memory::Heap;
+use crate::sync::Ordering::SeqCst;
+use crate::usage::{Options, Usage};
+use loom::sync::Arc;
+use loom::sync::atomic::AtomicBool;
+use loom::thread;
+use std::task::{Context, Waker};
+
+struct Empty;
+
+impl Store for Empty {
+    type Body = Arc<()>;
+    type Error = ();
+
+    fn read(&mut self, _: &mut Page<Arc<()>, ()>) -> Result<(), ()> {
+        Ok(())
+    }
+}
+
+fn group() -> Group<Empty> {
+    let heap = Heap::default();
+    Group::new(Usage::new(Options::default(), &heap).expect("memory"), &heap).expect("memory")
+}
+
+/// The page is for a removed queue, which keeps the model small.
+fn finish_on_another_thread(group: &Group<Empty>, body: Arc<()>) -> thread::JoinHandle<()> {
+    let id = ReadId { queue: QueueId::from_bits(1).expect("not 0"), number: 1 };
+    let mut page =
+        Page::new(id, Fetch { first: 1, last: 1, max_bytes: 1 }, 1, &group.mailbox).expect("memory");
+    page.add(1, 1, body);
+    thread::spawn(move || page.finish(Ok(())))
+}
+
+#[test]
+fn a_thread_that_falls_asleep_takes_the_page_or_gets_the_signal() {
+    loom::model(|| {
+        let (mut group, is_signalled) = (group(), Arc::new(AtomicBool::new(false)));
+        let flag = is_signalled.clone();
+        group.on_signal(move || flag.store(true, SeqCst)).expect("memory");
+        let reader = finish_on_another_thread(&group, Arc::new(()));
+        assert_eq!(group.next_ready(), None);
+        reader.join().expect("no panic");
+        assert!(!group.mailbox.has_results() || is_signalled.load(SeqCst));
+    });
+}
+
+#[test]
+fn the_future_completes_for_a_page() {
+    loom::model(|| {
+        let mut group = group();
+        let reader = finish_on_another_thread(&group, Arc::new(()));
+        let future = std::pin::pin!(group.ready());
+        reader.join().expect("no panic");
+        assert!(future.poll(&mut Context::from_waker(Waker::noop())).is_ready());
+    });
+}
+
+#[test]
+fn no_body_stays_in_the_mailbox_of_a_dropped_group() {
+    loom::model(|| {
+        let (group, body) = (group(), Arc::new(()));
+        let _of_another_page = group.mailbox.clone();
+        let reader = finish_on_another_thread(&group, body.clone());
+        drop(group);
+        reader.join().expect("no panic");
+        assert_eq!(Arc::strong_count(&body), 1);
+    });
+}

@@ -1,0 +1,199 @@
+//! The public calls for the messages of one queue.
+
+use super::{Deliveries, Group, PullError, PushError, Pushed, RawGroup, Store, Write, bodies};
+use crate::cursor::Message;
+use crate::error::{Error, Result};
+use crate::group::QueueId;
+use crate::memory::reserve;
+use crate::usage::Reservation;
+
+/// The most messages of one pull. It bounds `Group::pulled` for consumers with unlimited credit.
+const MAX_PULLED: usize = 4096;
+
+/// Producers.
+impl<S: Store> Group<S> {
+    /// Adds a new message, which the host also writes to its store. `size_bytes` is what it takes in memory.
+    ///
+    /// # Errors
+    /// Each error comes with the body.
+    /// - [`Error::Invalid`] if the sequence is 0, is not above all earlier ones, or is `u64::MAX`, or if the size is 2^32 or more.
+    /// - [`Error::NoMemory`] if an allocation fails.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    #[inline]
+    pub fn push(
+        &mut self,
+        queue: QueueId,
+        sequence: u64,
+        size_bytes: usize,
+        body: S::Body,
+        write: Write,
+    ) -> std::result::Result<Pushed, PushError<S::Body>> {
+        self.hand_over(sequence, size_bytes as u64, body, |raw, message| {
+            raw.push(queue, message, write == Write::Uncommitted)
+        })
+    }
+
+    /// Adds a new message whose size a producer has reserved at the queue's [tracker](Group::usage), so that it counts once. The bytes
+    /// stay counted while the message is in memory or its write is uncommitted.
+    ///
+    /// # Errors
+    /// It fails as [`push`](Group::push) does, and with [`Error::Misuse`] if the reservation is from another tracker. The
+    /// reservation is released then.
+    #[inline]
+    pub fn push_reserved(
+        &mut self,
+        queue: QueueId,
+        sequence: u64,
+        memory: Reservation<'_>,
+        body: S::Body,
+        write: Write,
+    ) -> std::result::Result<Pushed, PushError<S::Body>> {
+        self.hand_over(sequence, memory.bytes(), body, |raw, message| {
+            let is_uncommitted = write == Write::Uncommitted;
+            if is_uncommitted {
+                // Ahead, since a push cannot be undone.
+                raw.store_mut(queue)?.uncached_writes.try_reserve(1).map_err(|_| Error::NoMemory)?;
+            }
+            let mut memory = Some(memory);
+            let is_cached = raw.push_reserved(queue, message, &mut memory, is_uncommitted)?;
+            if is_uncommitted && let Some(memory) = memory {
+                raw.store_mut(queue)?.uncached_writes.insert(sequence, memory.into_owned());
+            }
+            Ok(is_cached)
+        })
+    }
+
+    /// Reports that an uncommitted write is complete, so that its message can be delivered. Writes may end in any order.
+    ///
+    /// # Errors
+    /// - [`Error::NotFound`] if the message has no uncommitted write.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    #[inline]
+    pub fn committed(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.raw.committed(queue, sequence)?;
+        Ok(self.raw.store_mut(queue)?.end_write(sequence))
+    }
+
+    /// Reports that an uncommitted write has failed. The queue forgets its message.
+    ///
+    /// # Errors
+    /// - [`Error::NotFound`] if the message has no uncommitted write.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn aborted(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.raw.aborted(queue, sequence)?;
+        Ok(self.raw.store_mut(queue)?.end_write(sequence))
+    }
+
+    /// `push` returns true exactly if the raw group has cached the message.
+    #[inline(always)]
+    fn hand_over(
+        &mut self,
+        sequence: u64,
+        size_bytes: u64,
+        body: S::Body,
+        push: impl FnOnce(&mut RawGroup<S>, Message) -> Result<bool>,
+    ) -> std::result::Result<Pushed, PushError<S::Body>> {
+        let user =
+            bodies::allocate(body, &self.heap).map_err(|body| PushError { error: Error::NoMemory, body })?;
+        let is_cached = bodies::checked_size(size_bytes).and_then(|size_bytes| {
+            push(&mut self.raw, Message { sequence, user, size_bytes, redeliveries: 0 })
+        });
+        if let Ok(true) = is_cached {
+            return Ok(Pushed::Cached);
+        }
+        // SAFETY: the raw group has not kept the address.
+        let body = unsafe { bodies::take(user, &self.heap) };
+        is_cached.map(|_| Pushed::Backlog).map_err(|error| PushError { error, body })
+    }
+}
+
+/// Consumers.
+impl<S: Store> Group<S> {
+    /// Lends the next messages, at most `max`. With a `max` of 0, it does nothing.
+    ///
+    /// The queue has consumers from now on, and `next_ready` returns it when it can go on. So it is no fault if you get fewer
+    /// messages than the queue has, or none.
+    ///
+    /// # Errors
+    /// - [`PullError::Store`] or [`PullError::PageDropped`] if the read has failed.
+    /// - [`PullError::Group`] with the other errors of [the raw group's pull](crate::group::Group::pull).
+    ///
+    /// # Panics
+    /// If the store panics. That counts as a failed read, and the group stays usable.
+    #[inline]
+    pub fn pull(
+        &mut self,
+        queue: QueueId,
+        max: usize,
+    ) -> std::result::Result<Deliveries<'_, S>, PullError<S::Error>> {
+        self.pulled.clear();
+        // Without memory, it takes fewer messages. If it failed instead of pulling, the queue would not become ready again.
+        let max = max.min(MAX_PULLED);
+        let max = reserve(&mut self.pulled, max).map_or(self.pulled.capacity(), |()| max);
+        match self.raw.pull(queue, max, |message| self.pulled.push(message)) {
+            Ok(_) => Ok(Deliveries::new(self, queue)),
+            Err(Error::Store(_)) => {
+                Err(self.raw.store_mut(queue)?.failure.take().ok_or(Error::Internal)?.into_error())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Reports that a consumer is done with a message, and returns its body. Delete the message from the store.
+    ///
+    /// # Errors
+    /// - [`Error::NotFound`] if the message is not in flight.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    #[inline]
+    pub fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<S::Body> {
+        let message = self.raw.ack(queue, sequence)?;
+        // SAFETY: the raw group has given up the address.
+        Ok(unsafe { bodies::take(message.user, &self.heap) })
+    }
+
+    /// Returns a message in flight to its place in the queue, with one more redelivery.
+    ///
+    /// # Errors
+    /// - [`Error::NotFound`] if the message is not in flight.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn requeue(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.raw.requeue(queue, sequence)
+    }
+
+    /// Requeues all messages in flight. The queue still has consumers.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn requeue_all(&mut self, queue: QueueId) -> Result<()> {
+        self.raw.requeue_all(queue)
+    }
+
+    /// The last consumer of a queue has left, or a poll is over. Requeues all messages in flight.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn consumers_left(&mut self, queue: QueueId) -> Result<()> {
+        self.raw.consumers_left(queue)
+    }
+}
+
+/// Expiry and purge.
+impl<S: Store> Group<S> {
+    /// Forgets a message that the host has deleted from the store, and drops its body, also if it is in flight. An unknown message is
+    /// no error, and an uncommitted write still needs `committed` or `aborted`.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn remove_message(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        let _body_in_flight = self.ack(queue, sequence);
+        self.raw.remove_message(queue, sequence)
+    }
+
+    /// Forgets all messages of a queue that are neither in flight nor uncommitted, after the host has deleted them from the store.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn clear(&mut self, queue: QueueId) -> Result<()> {
+        self.raw.clear(queue)
+    }
+}

@@ -1,0 +1,283 @@
+//! A [group](crate::group) of stored queues that owns the bodies of their messages: no order of calls leaks one, or drops it twice.
+//!
+//! ```
+//! use queuecore::owning::{Group, MESSAGE_OVERHEAD_BYTES, Page, QueueOptions, Store, Write};
+//! use queuecore::{Heap, usage::{self, Usage}};
+//! use std::collections::BTreeMap;
+//!
+//! /// Stands in for your database.
+//! struct Journal(BTreeMap<u64, String>);
+//!
+//! fn size(body: &str) -> usize {
+//!     body.len() + size_of::<String>() + MESSAGE_OVERHEAD_BYTES
+//! }
+//!
+//! impl Store for Journal {
+//!     type Body = String;
+//!     type Error = std::io::Error;
+//!
+//!     fn read(&mut self, page: &mut Page<String, Self::Error>) -> std::io::Result<()> {
+//!         for (sequence, body) in self.0.range(page.range()) {
+//!             if !page.add(*sequence, size(body), body.clone()) {
+//!                 break;
+//!             }
+//!         }
+//!         Ok(())
+//!     }
+//! }
+//!
+//! let broker = Usage::new(usage::Options { limit: 100_000, ..Default::default() }, &Heap::default())?;
+//! let mut group = Group::new(broker, &Heap::default())?;
+//! let queue = group.add_queue(Journal(BTreeMap::new()), QueueOptions::default())?;
+//! for sequence in 1..=10_000 {
+//!     let body = format!("order {sequence}");
+//!     group.store_mut(queue)?.0.insert(sequence, body.clone());
+//!     group.push(queue, sequence, size(&body), body, Write::Committed)?;
+//! }
+//!
+//! let mut ready = Some(queue); // a consumer arrives
+//! while let Some(queue) = ready.take().or_else(|| group.next_ready()) {
+//!     let mut deliveries = group.pull(queue, 50)?;
+//!     while let Some(delivery) = deliveries.next() {
+//!         let sequence = delivery.sequence();
+//!         assert_eq!(delivery.ack(), format!("order {sequence}"));
+//!         deliveries.store_mut().0.remove(&sequence);
+//!     }
+//! }
+//! assert!(group.store(queue)?.0.is_empty());
+//! # assert!(group.queue_stats(queue)?.totals.fetches > 0);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+// # For those who change it
+// This layer has no rule of its own: the *raw* group, `crate::group`, decides what is in memory. `include/queuecore/owning_*.hpp` is
+// the same layer for C++.
+//
+// | file                       | job                                             |
+// |----------------------------|-------------------------------------------------|
+// | this file, `messages.rs`   | the group's calls; `outcomes.rs` has their results |
+// | `bodies.rs`                | a body's block, and who owns its address        |
+// | `deliveries.rs`            | lends the messages of a pull                    |
+// | `page.rs`                  | what a store fills                              |
+// | `queue.rs`                 | the store that the raw group sees               |
+// | `mailbox.rs`               | all that other threads touch                    |
+
+mod bodies;
+mod deliveries;
+#[cfg(all(test, loom))]
+mod loom_models;
+mod mailbox;
+mod messages;
+mod outcomes;
+mod page;
+mod queue;
+
+pub use crate::cursor::MESSAGE_OVERHEAD_BYTES;
+pub use crate::group::{QueueId, QueueOptions, Stats};
+pub use deliveries::{Deliveries, Delivery};
+pub use outcomes::{PullError, PushError, Pushed, Write};
+pub use page::Page;
+
+use crate::cursor::{DetailedStats, Message};
+#[cfg(doc)]
+use crate::error::Error;
+use crate::error::Result;
+use crate::memory::{Heap, Shared, reserve};
+use crate::usage::Usage;
+use allocator_api2::vec::Vec;
+use mailbox::Mailbox;
+use page::PageMailbox;
+use queue::Queue;
+use std::marker::PhantomData;
+
+/// Where the host keeps the messages of one queue. Keep the queue's other state there too, such as the credit of its consumers:
+/// [`Group::store_mut`] finds it.
+pub trait Store {
+    /// The content of a message.
+    type Body;
+    /// Why a read has failed. [`Group::pull`] returns it.
+    type Error;
+
+    /// Fills a page. A store that must not block calls [`Page::defer`], and returns `Ok(())` at once.
+    fn read(&mut self, page: &mut Page<Self::Body, Self::Error>) -> std::result::Result<(), Self::Error>;
+}
+
+type RawGroup<S> = crate::group::Group<Queue<S>>;
+
+/// Owns the queues of one dispatcher, with their stores and their bodies. One thread at a time may use it.
+///
+/// The host calls [`next_ready`](Group::next_ready) until there is none before it sleeps, and [`tick`](Group::tick) from a timer.
+pub struct Group<S: Store> {
+    raw: RawGroup<S>,
+    /// The messages of the last pull. It always has room for one.
+    pulled: Vec<Message, Heap>,
+    mailbox: PageMailbox<S::Body, S::Error>,
+    heap: Heap,
+    /// The raw group has only their addresses. A `Delivery` must not be `Sync` unless they are.
+    bodies: PhantomData<Box<S::Body>>,
+}
+
+/// The group and its queues.
+impl<S: Store> Group<S> {
+    /// Creates a group without queues. `parent` counts their memory: the tracker of the broker, or of a tenant. Several groups may
+    /// have the same one. Each body in memory gets a block from `heap`.
+    ///
+    /// # Errors
+    /// [`Error::NoMemory`] if an allocation fails.
+    pub fn new(parent: Shared<Usage>, heap: &Heap) -> Result<Group<S>> {
+        let raw = RawGroup::new(parent, heap)?;
+        let mut pulled = Vec::new_in(heap.clone());
+        reserve(&mut pulled, 1)?;
+        let mailbox = Mailbox::new(raw.inbox().clone())?;
+        Ok(Group { raw, pulled, mailbox, heap: heap.clone(), bodies: PhantomData })
+    }
+
+    /// Adds an empty queue without consumers, and creates its tracker.
+    ///
+    /// # Errors
+    /// - [`Error::Invalid`] if an option is out of range.
+    /// - [`Error::Full`] if the group has 2^24 queues.
+    /// - [`Error::NoMemory`] if an allocation fails.
+    pub fn add_queue(&mut self, store: S, options: QueueOptions) -> Result<QueueId> {
+        let id = self.raw.add_queue(Queue::new(store, self.mailbox.clone(), self.heap.clone()), options)?;
+        self.raw.store_mut(id)?.id = Some(id);
+        Ok(id)
+    }
+
+    /// After a restart, tells a queue that its store has messages from `first` to `last`. Call it before the first `push`.
+    /// Nothing is read until a consumer pulls. A `last` of 0 means that the store is empty.
+    ///
+    /// # Errors
+    /// - [`Error::Invalid`] if `first` is 0, above `last` or not above all earlier sequences, or `last` is `u64::MAX`.
+    /// - [`Error::NoMemory`] if an allocation fails.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn open(&mut self, queue: QueueId, first: u64, last: u64) -> Result<()> {
+        self.raw.open(queue, first, last)
+    }
+
+    /// Removes a queue, and drops its store and its bodies, those in flight too. Reservations that wait at its tracker end with
+    /// [`Error::Stopped`].
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn remove_queue(&mut self, queue: QueueId) -> Result<()> {
+        self.raw.requeue_all(queue)?;
+        self.raw.remove_queue(queue)
+    }
+
+    /// Whether the queue is of this group, and has not been removed.
+    pub fn contains(&self, queue: QueueId) -> bool {
+        self.raw.contains(queue)
+    }
+
+    /// The tracker of a queue. Producers on any thread may reserve there, and it can change the queue's limit.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn usage(&self, queue: QueueId) -> Result<&Shared<Usage>> {
+        self.raw.usage(queue)
+    }
+
+    /// The store that a queue reads from.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn store(&self, queue: QueueId) -> Result<&S> {
+        Ok(&self.raw.store(queue)?.store)
+    }
+
+    /// The store of a queue, to write and delete messages.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn store_mut(&mut self, queue: QueueId) -> Result<&mut S> {
+        Ok(&mut self.raw.store_mut(queue)?.store)
+    }
+
+    /// Returns the statistics of the group.
+    pub fn stats(&self) -> Stats {
+        self.raw.stats()
+    }
+
+    /// Returns one queue's statistics, including what its last pull waits for.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn queue_stats(&self, queue: QueueId) -> Result<DetailedStats> {
+        self.raw.queue_stats(queue)
+    }
+}
+
+/// The loop.
+impl<S: Store> Group<S> {
+    /// Returns the next queue that can go on: pull there with its consumers' credit. Queues take turns in FIFO order. This also takes
+    /// in the deferred pages that have ended, and evicts what others need.
+    ///
+    /// After `None` the thread may sleep, until the signal or [`ready`](Group::ready).
+    #[inline]
+    pub fn next_ready(&mut self) -> Option<QueueId> {
+        loop {
+            if self.mailbox.has_results() {
+                self.finish_reads();
+            }
+            let ready = self.raw.next_ready();
+            if ready.is_some() || !self.mailbox.has_results() {
+                return ready;
+            }
+        }
+    }
+
+    /// Replaces the signal for a thread that sleeps. Any thread calls it once after `next_ready` has returned `None`, when there is
+    /// something to do. It only wakes the thread, as a channel or an eventfd does.
+    ///
+    /// Each call that changes the group cancels it, so ask `next_ready` again before you sleep.
+    ///
+    /// # Errors
+    /// [`Error::NoMemory`] if an allocation fails.
+    pub fn on_signal(&mut self, signal: impl Fn() + Send + Sync + 'static) -> Result<()> {
+        self.raw.on_signal(signal)
+    }
+
+    /// Completes when `next_ready` has something to do, or after the next call that changes the group. The future does not borrow the
+    /// group, and may be dropped at any moment.
+    pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
+        let future = self.raw.ready();
+        if self.mailbox.has_results() {
+            self.raw.disarm_signal();
+        }
+        future
+    }
+
+    /// Advances the group's clock. Call it every 10 to 100 ms, and `next_ready` afterwards. Without it, producers and queues can wait
+    /// for ever.
+    pub fn tick(&mut self) {
+        self.raw.tick();
+    }
+
+    #[inline(never)]
+    fn finish_reads(&mut self) {
+        while let Some((read, rows)) = self.mailbox.take_oldest() {
+            if let Ok(queue) = self.raw.store_mut(read.queue)
+                && queue.waits_for(read)
+            {
+                let messages = queue.unpack_deferred(rows);
+                let finished = self.raw.fetched(read.queue, messages.as_deref().map_err(|code| *code));
+                debug_assert_eq!(finished, Ok(()), "the raw group waits for the same read");
+            }
+        }
+    }
+}
+
+impl<S: Store> std::fmt::Debug for Group<S> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.raw.fmt(f)
+    }
+}
+
+impl<S: Store> Drop for Group<S> {
+    fn drop(&mut self) {
+        self.raw.set_signal(None);
+        self.raw.reclaim_before_drop();
+        self.mailbox.close();
+    }
+}

@@ -1,0 +1,88 @@
+//! The names of what calls take and return.
+
+use crate::error::Error;
+use std::fmt;
+
+/// Whether the store has a new message already.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Write {
+    /// The store has the message.
+    Committed,
+    /// The write is in progress: `committed` or `aborted` must follow.
+    Uncommitted,
+}
+
+/// Where a new message is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Pushed {
+    /// The group has its body.
+    Cached,
+    /// Its body was dropped. A later read brings it back.
+    Backlog,
+}
+
+/// A push has failed, so the queue does not have the message. Push it again, or delete it from the store.
+#[non_exhaustive]
+pub struct PushError<B> {
+    /// Why it has failed.
+    pub error: Error,
+    /// The body that the push has got.
+    pub body: B,
+}
+
+impl<B> fmt::Debug for PushError<B> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PushError").field("error", &self.error).finish_non_exhaustive()
+    }
+}
+
+impl<B> fmt::Display for PushError<B> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.error.fmt(f)
+    }
+}
+
+impl<B> std::error::Error for PushError<B> {}
+
+impl<B> From<PushError<B>> for Error {
+    fn from(failed: PushError<B>) -> Error {
+        failed.error
+    }
+}
+
+/// Why a pull has failed. No message is lost, and the queue, if it exists, is ready again within two ticks.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum PullError<E> {
+    /// The store could not read, and has returned this error.
+    Store(E),
+    /// A deferred page was dropped without [`finish`](super::Page::finish).
+    PageDropped,
+    /// An error of the library, such as [`Error::BadPage`] or [`Error::NoMemory`].
+    Group(Error),
+}
+
+impl<E: fmt::Display> fmt::Display for PullError<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PullError::Store(error) => error.fmt(f),
+            PullError::PageDropped => f.write_str("a deferred page was dropped without `finish`"),
+            PullError::Group(error) => error.fmt(f),
+        }
+    }
+}
+
+impl<E: std::error::Error> std::error::Error for PullError<E> {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            PullError::Store(error) => error.source(),
+            PullError::PageDropped | PullError::Group(_) => None,
+        }
+    }
+}
+
+impl<E> From<Error> for PullError<E> {
+    fn from(error: Error) -> PullError<E> {
+        PullError::Group(error)
+    }
+}

@@ -1,0 +1,131 @@
+//! The store that the raw group sees for a queue: it turns pages into messages, and drops the bodies that the group gives up.
+
+use super::page::{Page, PageMailbox, ReadId, Rows};
+use super::{PullError, Store, bodies};
+use crate::cursor::{self, FETCH_STARTED, Fetch, Message};
+use crate::error::Error;
+use crate::group::QueueId;
+use crate::memory::Heap;
+use crate::usage::{Reservation, call_host};
+use foldhash::fast::FixedState;
+use std::any::Any;
+use std::collections::HashMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// The raw group gets this code for each failed read. `Queue::failure` has the cause.
+const READ_FAILED: i32 = -1;
+
+pub enum Failure<E> {
+    Error(PullError<E>),
+    /// It goes on when the raw group has ended its pull. Otherwise the queue would never become ready again.
+    Panic(Payload),
+}
+
+/// What a store has panicked with.
+pub struct Payload(Box<dyn Any + Send>);
+
+// SAFETY: a shared reference gives no access to the value.
+unsafe impl Sync for Payload {}
+
+impl<E> Failure<E> {
+    pub fn into_error(self) -> PullError<E> {
+        match self {
+            Failure::Error(error) => error,
+            Failure::Panic(Payload(payload)) => std::panic::resume_unwind(payload),
+        }
+    }
+}
+
+pub struct Queue<S: Store> {
+    pub store: S,
+    /// It is set as soon as the raw group has chosen it.
+    pub id: Option<QueueId>,
+    /// Why the last read has failed, until a pull reports it.
+    pub failure: Option<Failure<S::Error>>,
+    /// The reservations of uncommitted messages in the backlog, by sequence.
+    pub uncached_writes: HashMap<u64, Reservation<'static>, FixedState>,
+    reads: u64,
+    /// The number of the last read that was deferred. A store that defers a page and then fails leaves one that nobody waits for.
+    deferred_read: u64,
+    mailbox: PageMailbox<S::Body, S::Error>,
+    heap: Heap,
+}
+
+impl<S: Store> Queue<S> {
+    pub fn new(store: S, mailbox: PageMailbox<S::Body, S::Error>, heap: Heap) -> Queue<S> {
+        let uncached_writes = HashMap::default();
+        Queue { store, id: None, failure: None, uncached_writes, reads: 0, deferred_read: 0, mailbox, heap }
+    }
+
+    pub fn waits_for(&self, read: ReadId) -> bool {
+        read.number == self.deferred_read
+    }
+
+    /// Returns the result of a deferred read for the raw group. The caller owns the bodies.
+    pub fn unpack_deferred(&mut self, rows: Rows<S::Body, S::Error>) -> Result<Vec<Message>, i32> {
+        let count = rows.as_ref().map_or(0, Vec::len);
+        let mut messages = Vec::new();
+        messages.try_reserve_exact(count).map_err(|_| self.fail(Error::NoMemory.into()))?;
+        messages.resize(count, Message::default());
+        self.unpack(rows, &mut messages)?;
+        Ok(messages)
+    }
+
+    /// Releases the reservation of a write, if the queue has it. An idle queue keeps no large table.
+    #[inline]
+    pub fn end_write(&mut self, sequence: u64) {
+        let writes = &mut self.uncached_writes;
+        if !writes.is_empty() && writes.remove(&sequence).is_some() && writes.is_empty() {
+            *writes = HashMap::default();
+        }
+    }
+
+    /// Writes a message for each row to `out`, and returns their number. The caller owns the bodies.
+    fn unpack(&mut self, rows: Rows<S::Body, S::Error>, out: &mut [Message]) -> Result<usize, i32> {
+        let rows = rows.map_err(|error| self.fail(error))?;
+        let count = rows.len();
+        for (place, (message, body)) in rows.into_iter().enumerate() {
+            let Ok(user) = bodies::allocate(body, &self.heap) else {
+                out[..place].iter().for_each(|message| cursor::Store::discard(self, message));
+                return Err(self.fail(Error::NoMemory.into()));
+            };
+            out[place] = Message { user, ..message };
+        }
+        Ok(count)
+    }
+
+    fn read(&mut self, fetch: &Fetch, out: &mut [Message]) -> Result<usize, i32> {
+        self.reads += 1;
+        let id = ReadId { queue: self.id.ok_or(READ_FAILED)?, number: self.reads };
+        let mut page =
+            Page::new(id, *fetch, out.len(), &self.mailbox).map_err(|error| self.fail(error.into()))?;
+        match (self.store.read(&mut page), page.into_rows(id)) {
+            (Err(error), _) => Err(self.fail(PullError::Store(error))),
+            (Ok(()), Some(rows)) => self.unpack(rows, out),
+            (Ok(()), None) => {
+                self.deferred_read = id.number;
+                Ok(FETCH_STARTED)
+            }
+        }
+    }
+
+    fn fail(&mut self, error: PullError<S::Error>) -> i32 {
+        self.failure = Some(Failure::Error(error));
+        READ_FAILED
+    }
+}
+
+impl<S: Store> cursor::Store for Queue<S> {
+    fn fetch(&mut self, fetch: &Fetch, out: &mut [Message]) -> Result<usize, i32> {
+        catch_unwind(AssertUnwindSafe(|| self.read(fetch, out))).unwrap_or_else(|payload| {
+            self.failure = Some(Failure::Panic(Payload(payload)));
+            Err(READ_FAILED)
+        })
+    }
+
+    fn discard(&mut self, message: &Message) {
+        // SAFETY: the caller gives up the address, and all bodies of a group are in one heap.
+        let body: S::Body = unsafe { bodies::take(message.user, &self.heap) };
+        call_host(|| drop(body));
+    }
+}

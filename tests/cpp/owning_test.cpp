@@ -1,0 +1,200 @@
+// queuecore::owning::Group: each promise of its headers.
+#include "../owning/host.hpp"
+
+namespace {
+
+struct Broker {
+    ~Broker() {
+        group.reset();
+        deferred.reset();
+        CHECK_EQUAL(Body::alive, 0);
+        CHECK_EQUAL(usage.bytes(), 0);
+    }
+    void push(std::uint64_t count) {
+        for (std::uint64_t sequence = 1; sequence <= count; ++sequence) {
+            journal->rows.insert(sequence);
+            CHECK(group->push(queue, sequence, message_bytes, Body(sequence)) == Pushed::cached);
+        }
+    }
+    void open(std::uint64_t count) {
+        for (std::uint64_t sequence = 1; sequence <= count; ++sequence) journal->rows.insert(sequence);
+        group->open(queue, 1, count);
+    }
+    void start_deferred_read() {
+        open(3);
+        journal->on_read = [this](Page& page) { deferred = page.defer(); };
+        expect("");
+        CHECK(!group->next_ready());
+        journal->fill(*deferred);
+    }
+    // Pulls all. Each delivery is a digit, with a mark for each redelivery.
+    void expect(const std::string& want) {
+        std::string got;
+        group->pull(queue, SIZE_MAX, [&](const Delivery& delivery) {
+            got += std::to_string(delivery.body.sequence) + std::string(delivery.redeliveries, '\'');
+        });
+        if (got != want) fprintf(stderr, "got \"%s\", want \"%s\"\n", got.c_str(), want.c_str());
+        CHECK(got == want);
+    }
+
+    queuecore::Usage usage{100'000};
+    std::unique_ptr<Group> group = std::make_unique<Group>(usage);
+    std::shared_ptr<Journal> journal = std::make_shared<Journal>();
+    qc_queue_id queue = group->add_queue(journal);
+    DeferredPage deferred;
+};
+
+void ack_destroys_a_body_and_take_returns_it() {
+    Broker broker;
+    broker.push(3);
+    CHECK(broker.group->ack(broker.queue, 1) == Settled::not_in_flight);
+    broker.expect("123");
+    CHECK(broker.group->ack(broker.queue, 1) == Settled::done);
+    CHECK_EQUAL(Body::alive, 2);
+    CHECK_EQUAL(broker.group->take(broker.queue, 2).value_or(Body(0)).sequence, 2);
+    CHECK(!broker.group->take(broker.queue, 2));
+    broker.group->remove_message(broker.queue, 3);
+    CHECK_EQUAL(Body::alive, 0);
+}
+
+void only_the_message_of_a_consumer_that_throws_is_redelivered() {
+    Broker broker;
+    broker.push(4);
+    const auto consumer = [](const Delivery& delivery) {
+        if (delivery.sequence == 2) throw DiskError();
+    };
+    CHECK(throws<DiskError>([&] { broker.group->pull(broker.queue, 4, consumer); }));
+    CHECK(broker.group->next_ready().store == broker.journal);
+    broker.expect("2'34");
+}
+
+void a_consumer_may_stop_or_leave() {
+    Broker broker;
+    broker.push(4);
+    CHECK_EQUAL(broker.group->pull(broker.queue, 4, [](const Delivery&) { return Flow::stop; }), 1);
+    CHECK_EQUAL(broker.group->pull(broker.queue, 4, [&](const Delivery&) { broker.group->consumers_left(broker.queue); }), 1);
+    broker.expect("1'2'34");
+}
+
+void a_lent_body_and_its_store_outlive_the_group() {
+    Broker broker;
+    broker.push(4);
+    const std::weak_ptr<Journal> journal = std::exchange(broker.journal, nullptr);
+    const std::size_t count = broker.group->pull(broker.queue, 4, [&](const Delivery& delivery) {
+        broker.group.reset();
+        CHECK_EQUAL(Body::alive, 1);
+        CHECK_EQUAL(delivery.body.sequence, 1);
+        CHECK(!journal.expired());
+    });
+    CHECK_EQUAL(count, 1);
+    CHECK(journal.expired());
+}
+
+void a_page_takes_nothing_after_a_message_that_did_not_fit() {
+    Broker broker;
+    broker.open(3);
+    broker.journal->on_read = [](Page& page) {
+        CHECK(page.add(1, 1, Body(1)));
+        CHECK(!page.add(2, page.max_bytes(), Body(2)));
+        CHECK(!page.add(3, 1, Body(3)));
+    };
+    broker.expect("1");
+    broker.journal->on_read = [](Page& page) { CHECK(!page.add(2, page.max_bytes() + 1, Body(2))); };
+    broker.expect("2");
+}
+
+void a_wrong_page_fails_even_if_the_store_goes_on() {
+    Broker broker;
+    broker.open(3);
+    broker.journal->on_read = [&](Page& page) {
+        CHECK_EQUAL(status_of([&] { broker.group->next_ready(); }), QC_ERR_MISUSE);
+        page.add(2, 1, Body(2));
+        CHECK_EQUAL(status_of([&] { page.add(1, 1, Body(1)); }), QC_ERR_STORE);
+    };
+    CHECK_EQUAL(status_of([&] { broker.expect(""); }), QC_ERR_STORE);
+    CHECK_EQUAL(Body::alive, 0);
+}
+
+void a_finished_page_gives_the_signal() {
+    int signals = 0;
+    Broker broker;
+    broker.group->on_signal([&] { signals += 1; });
+    broker.start_deferred_read();
+    broker.deferred->finish();
+    CHECK_EQUAL(signals, 1);
+    CHECK_EQUAL(status_of([&] { broker.deferred->add(4, 1, Body(4)); }), QC_ERR_MISUSE);
+    CHECK_EQUAL(broker.group->next_ready().queue, broker.queue);
+    broker.expect("123");
+}
+
+void a_failed_or_dropped_page_reaches_the_next_pull() {
+    Broker broker;
+    broker.start_deferred_read();
+    broker.deferred->fail(std::make_exception_ptr(DiskError()));
+    CHECK(broker.group->next_ready());
+    CHECK(throws<DiskError>([&] { broker.expect(""); }));
+    broker.expect("");
+    broker.deferred.reset();
+    CHECK(broker.group->next_ready());
+    CHECK_EQUAL(status_of([&] { broker.expect(""); }), QC_ERR_STORE);
+}
+
+void a_page_may_outlive_its_group() {
+    Broker broker;
+    broker.start_deferred_read();
+    broker.group.reset();
+    broker.deferred->finish();
+    CHECK_EQUAL(Body::alive, 0);
+}
+
+void a_write_in_the_backlog_counts_until_it_ends() {
+    Broker broker;
+    broker.open(1000);
+    for (const std::uint64_t sequence : {1001, 1002, 1003}) {
+        auto memory = broker.group->usage(broker.queue)->acquire(10);
+        CHECK(broker.group->push_reserved(broker.queue, sequence, std::move(memory), Body(sequence), Write::uncommitted) == Pushed::backlog);
+    }
+    CHECK_EQUAL(broker.usage.bytes(), 30);
+    broker.group->committed(broker.queue, 1002);
+    broker.group->aborted(broker.queue, 1001);
+    CHECK_EQUAL(broker.usage.bytes(), 10);
+    broker.group->remove_queue(broker.queue);
+    CHECK_EQUAL(broker.usage.bytes(), 0);
+}
+
+void bad_input_gets_an_error() {
+    Broker broker;
+    CHECK_EQUAL(status_of([&] { broker.group->push(broker.queue, 0, 1, Body(1)); }), QC_ERR_INVALID);
+    CHECK_EQUAL(status_of([&] { broker.group->push(broker.queue, 1, 1ULL << 32, Body(1)); }), QC_ERR_INVALID);
+    CHECK_EQUAL(status_of([&] { broker.group->push_reserved(broker.queue, 1, {}, Body(1)); }), QC_ERR_MISUSE);
+    CHECK_EQUAL(status_of([&] { broker.group->add_queue(nullptr); }), QC_ERR_MISUSE);
+    const Group moved = std::move(*broker.group);
+    CHECK_EQUAL(status_of([&] { broker.group->tick(); }), QC_ERR_MISUSE);
+}
+
+void a_reservation_keeps_a_shared_tracker() {
+    Broker broker;
+    queuecore::Reservation of_queue = broker.group->usage(broker.queue)->acquire(1000);
+    const queuecore::Reservation of_own = queuecore::Usage::shared(0, &broker.usage)->try_acquire(1);
+    broker.group->remove_queue(broker.queue);
+    CHECK_EQUAL(broker.usage.bytes(), 1001);
+    of_queue.release();
+    CHECK_EQUAL(broker.usage.bytes(), 1);
+}
+
+} // namespace
+
+int main() {
+    ack_destroys_a_body_and_take_returns_it();
+    only_the_message_of_a_consumer_that_throws_is_redelivered();
+    a_consumer_may_stop_or_leave();
+    a_lent_body_and_its_store_outlive_the_group();
+    a_page_takes_nothing_after_a_message_that_did_not_fit();
+    a_wrong_page_fails_even_if_the_store_goes_on();
+    a_finished_page_gives_the_signal();
+    a_failed_or_dropped_page_reaches_the_next_pull();
+    a_page_may_outlive_its_group();
+    a_write_in_the_backlog_counts_until_it_ends();
+    bad_input_gets_an_error();
+    a_reservation_keeps_a_shared_tracker();
+}

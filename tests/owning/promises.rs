@@ -1,0 +1,125 @@
+//! The promises that the seeded calls do not check.
+
+use crate::host::{DiskError, Group, Journal, Lives, Page, Read, tracker};
+use queuecore::owning::{PullError, Pushed, QueueId, QueueOptions, Write};
+use queuecore::{Error, Heap};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::mpsc;
+use std::task::{Context, Waker};
+use std::thread;
+
+struct Broker {
+    group: Group,
+    queue: QueueId,
+    lives: Lives,
+}
+
+impl Broker {
+    fn with_backlog(count: u64, on_read: Read) -> Broker {
+        let lives = Lives::default();
+        let mut group = Group::new(tracker(100_000), &Heap::default()).unwrap();
+        let journal = Journal { rows: (1..=count).collect(), on_read, ..Journal::new(&lives) };
+        let queue = group.add_queue(journal, QueueOptions::default()).unwrap();
+        group.open(queue, 1, count).unwrap();
+        Broker { group, queue, lives }
+    }
+
+    fn consume(&mut self) -> Result<Vec<u64>, PullError<DiskError>> {
+        let mut deliveries = self.group.pull(self.queue, usize::MAX)?;
+        Ok(std::iter::from_fn(|| Some(deliveries.next()?.ack().sequence)).collect())
+    }
+
+    fn start_read(&mut self) -> Page {
+        assert_eq!(self.consume(), Ok(vec![]));
+        assert_eq!(self.group.next_ready(), None);
+        self.group.store_mut(self.queue).unwrap().deferred.pop().unwrap()
+    }
+}
+
+#[test]
+fn a_page_comes_back_from_another_thread_with_the_signal() {
+    let mut broker = Broker::with_backlog(3, Journal::defer);
+    let (signal, signals) = mpsc::channel();
+    broker.group.on_signal(move || signal.send(()).unwrap()).unwrap();
+    let page = broker.start_read();
+    thread::spawn(move || page.finish(Ok(()))).join().unwrap();
+    assert_eq!(signals.try_iter().count(), 1);
+    let future = std::pin::pin!(broker.group.ready());
+    assert!(future.poll(&mut Context::from_waker(Waker::noop())).is_ready());
+    assert_eq!(broker.group.next_ready(), Some(broker.queue));
+    assert_eq!(thread::spawn(move || broker.consume()).join().unwrap(), Ok(vec![1, 2, 3]));
+}
+
+#[test]
+fn a_failed_or_dropped_page_reaches_the_next_pull() {
+    let mut broker = Broker::with_backlog(3, Journal::defer);
+    broker.start_read().finish(Err(DiskError));
+    assert_eq!(broker.group.next_ready(), Some(broker.queue));
+    assert_eq!(broker.consume(), Err(PullError::Store(DiskError)));
+    drop(broker.start_read());
+    assert_eq!(broker.group.next_ready(), Some(broker.queue));
+    assert_eq!(broker.consume(), Err(PullError::PageDropped));
+}
+
+#[test]
+fn a_page_takes_nothing_after_a_message_that_did_not_fit() {
+    let mut broker = Broker::with_backlog(3, |journal, page| {
+        assert!(page.add(1, 1, journal.lives.body(1)));
+        assert!(!page.add(2, page.max_bytes() as usize, journal.lives.body(2)));
+        assert!(!page.add(3, 1, journal.lives.body(3)));
+        Ok(())
+    });
+    assert_eq!(broker.consume(), Ok(vec![1]));
+}
+
+#[test]
+fn a_page_out_of_order_fails() {
+    let mut broker = Broker::with_backlog(3, |journal, page| {
+        page.add(2, 1, journal.lives.body(2));
+        journal.fill(page)
+    });
+    assert!(matches!(broker.consume(), Err(PullError::Group(Error::BadPage(_)))));
+    assert_eq!(broker.lives.count(), 0);
+}
+
+#[test]
+fn a_queue_is_ready_again_after_its_store_has_panicked() {
+    let mut broker = Broker::with_backlog(1, |journal, page| {
+        journal.on_read = Journal::fill;
+        journal.fill(page)?;
+        panic!("a bug in the store");
+    });
+    assert!(catch_unwind(AssertUnwindSafe(|| broker.consume())).is_err());
+    assert_eq!(broker.lives.count(), 0);
+    broker.group.tick();
+    broker.group.tick();
+    assert_eq!(broker.group.next_ready(), Some(broker.queue));
+    assert_eq!(broker.consume(), Ok(vec![1]));
+}
+
+#[test]
+fn a_write_in_the_backlog_counts_until_it_ends() {
+    let Broker { mut group, queue, lives } = Broker::with_backlog(1000, Journal::fill);
+    let usage = group.usage(queue).unwrap().clone();
+    for sequence in 1001..=1003 {
+        let memory = usage.try_acquire(10).unwrap();
+        let pushed = group.push_reserved(queue, sequence, memory, lives.body(sequence), Write::Uncommitted);
+        assert_eq!(pushed.unwrap(), Pushed::Backlog);
+    }
+    assert_eq!(usage.bytes(), 30);
+    group.committed(queue, 1002).unwrap();
+    group.aborted(queue, 1001).unwrap();
+    assert_eq!(usage.bytes(), 10);
+    group.remove_queue(queue).unwrap();
+    assert_eq!(usage.bytes(), 0);
+}
+
+#[test]
+fn a_failed_push_returns_its_body() {
+    let Broker { mut group, queue, lives } = Broker::with_backlog(3, Journal::fill);
+    for (sequence, size_bytes) in [(3, 1), (4, 1 << 32)] {
+        let failed = group.push(queue, sequence, size_bytes, lives.body(7), Write::Committed).unwrap_err();
+        assert!(matches!(failed.error, Error::Invalid { .. }), "{failed}");
+        assert_eq!(failed.body.sequence, 7);
+    }
+}

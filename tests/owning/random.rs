@@ -1,0 +1,280 @@
+//! Seeded calls against a simple model, with stores and allocations that fail.
+
+use crate::common::{Random, rounds};
+use crate::host::{DiskError, Group, Journal, Lives, MESSAGE_BYTES, Page, Read, tracker};
+use queuecore::owning::{PullError, QueueId, QueueOptions, Write};
+use queuecore::{Error, Heap, HostAllocator};
+use std::alloc::{self, Layout};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::c_void;
+use std::mem::take;
+
+thread_local! {
+    static FAILURES: RefCell<Random<'static>> = RefCell::new(Random::new(0));
+}
+
+unsafe extern "C" fn allocate(_: *mut c_void, size: usize, align: usize) -> *mut c_void {
+    if FAILURES.with_borrow_mut(|random| random.one_in(50)) {
+        return std::ptr::null_mut();
+    }
+    // SAFETY: the library asks for no empty block.
+    unsafe { alloc::alloc(Layout::from_size_align(size, align).unwrap()).cast() }
+}
+
+unsafe extern "C" fn free(_: *mut c_void, block: *mut c_void, size: usize, align: usize) {
+    // SAFETY: `allocate` has returned the block for this layout.
+    unsafe { alloc::dealloc(block.cast(), Layout::from_size_align(size, align).unwrap()) }
+}
+
+fn retry<T>(mut call: impl FnMut() -> queuecore::Result<T>) -> T {
+    loop {
+        match call() {
+            Ok(value) => return value,
+            Err(error) => assert_eq!(error, Error::NoMemory),
+        }
+    }
+}
+
+#[derive(Default)]
+struct Message {
+    is_in_flight: bool,
+    redeliveries: u32,
+}
+
+impl Message {
+    fn requeue(&mut self) {
+        self.redeliveries += u32::from(take(&mut self.is_in_flight));
+    }
+}
+
+#[derive(Default)]
+struct Model {
+    messages: BTreeMap<u64, Message>,
+    uncommitted: BTreeSet<u64>,
+    last: u64,
+    has_consumers: bool,
+}
+
+impl Model {
+    fn leave(&mut self) {
+        self.messages.values_mut().for_each(Message::requeue);
+        self.has_consumers = false;
+    }
+}
+
+struct Run {
+    random: Random<'static>,
+    group: Group,
+    /// They are dropped after the group.
+    pages: Vec<Page>,
+    queues: BTreeMap<QueueId, Model>,
+    lives: Lives,
+    is_draining: bool,
+    errors: Vec<PullError<DiskError>>,
+}
+
+impl Run {
+    fn add_queue(&mut self) {
+        let queue = retry(|| self.group.add_queue(Journal::new(&self.lives), QueueOptions::default()));
+        self.queues.insert(queue, Model::default());
+    }
+
+    fn step(&mut self) {
+        let (&queue, model) = self.queues.iter_mut().nth(self.random.below(3) as usize).unwrap();
+        let sequence = model.messages.keys().next().unwrap_or(&1) + self.random.below(4);
+        let is_in_flight = model.messages.get(&sequence).is_some_and(|message| message.is_in_flight);
+        match self.random.below(200) {
+            0..60 => self.push(queue),
+            60..85 => self.end_write(queue),
+            85..110 => self.pull(queue),
+            110..145 => {
+                let body = self.group.ack(queue, sequence).ok();
+                assert_eq!(body.map(|body| body.sequence), is_in_flight.then_some(sequence));
+                model.messages.retain(|other, _| !is_in_flight || *other != sequence);
+            }
+            145..155 => {
+                assert_eq!(self.group.requeue(queue, sequence).is_ok(), is_in_flight);
+                model.messages.entry(sequence).and_modify(Message::requeue);
+            }
+            155..160 => {
+                model.messages.remove(&sequence);
+                self.group.remove_message(queue, sequence).unwrap();
+            }
+            160..175 => self.end_read(),
+            175..192 => self.dispatch(),
+            192..198 => {
+                model.leave();
+                self.group.consumers_left(queue).unwrap();
+            }
+            198 => {
+                model
+                    .messages
+                    .retain(|sequence, message| message.is_in_flight || model.uncommitted.contains(sequence));
+                self.group.clear(queue).unwrap();
+            }
+            _ => {
+                self.queues.remove(&queue);
+                self.group.remove_queue(queue).unwrap();
+                self.add_queue();
+            }
+        }
+    }
+
+    fn push(&mut self, queue: QueueId) {
+        let model = self.queues.get_mut(&queue).unwrap();
+        model.last += 1 + self.random.below(2);
+        let (sequence, body) = (model.last, self.lives.body(model.last));
+        let write = if self.random.one_in(4) { Write::Uncommitted } else { Write::Committed };
+        let pushed = if self.random.one_in(2)
+            && let Ok(memory) = self.group.usage(queue).unwrap().try_acquire_owned(MESSAGE_BYTES as u64)
+        {
+            self.group.push_reserved(queue, sequence, memory, body, write)
+        } else {
+            self.group.push(queue, sequence, MESSAGE_BYTES, body, write)
+        };
+        if let Err(failed) = pushed {
+            return assert_eq!((failed.error, failed.body.sequence), (Error::NoMemory, sequence));
+        }
+        model.messages.insert(sequence, Message::default());
+        if write == Write::Uncommitted {
+            model.uncommitted.insert(sequence);
+        }
+    }
+
+    fn end_write(&mut self, queue: QueueId) {
+        let Model { messages, uncommitted, .. } = self.queues.get_mut(&queue).unwrap();
+        let ended = if self.random.one_in(2) { uncommitted.pop_first() } else { uncommitted.pop_last() };
+        let Some(sequence) = ended else { return };
+        if self.random.one_in(5) {
+            messages.remove(&sequence);
+            self.group.aborted(queue, sequence).unwrap();
+        } else {
+            self.group.committed(queue, sequence).unwrap();
+        }
+    }
+
+    fn pull(&mut self, queue: QueueId) {
+        let journal = self.group.store_mut(queue).unwrap();
+        journal.rows = self.queues[&queue].messages.keys().copied().collect();
+        let on_read: Read = match self.random.below(20) {
+            0 => |journal, page| journal.fill(page).and(Err(DiskError)),
+            1 => |journal, page| journal.defer(page).and(Err(DiskError)),
+            2..10 => Journal::defer,
+            _ => Journal::fill,
+        };
+        journal.on_read = on_read;
+        if let Err(error) = self.consume(queue) {
+            self.errors.push(error);
+        }
+        self.pages.append(&mut self.group.store_mut(queue).unwrap().deferred);
+    }
+
+    fn consume(&mut self, queue: QueueId) -> Result<(), PullError<DiskError>> {
+        let model = self.queues.get_mut(&queue).unwrap();
+        model.has_consumers = true;
+        let mut deliveries = self.group.pull(queue, 1 + self.random.below(20) as usize)?;
+        let mut after = 0;
+        while let Some(delivery) = deliveries.next() {
+            let mut later = model.messages.range_mut(after + 1..);
+            let (&sequence, message) = later.find(|(_, message)| !message.is_in_flight).unwrap();
+            assert_eq!(delivery.sequence(), sequence);
+            assert_eq!(delivery.body().sequence, sequence);
+            assert_eq!(delivery.redeliveries(), message.redeliveries);
+            message.is_in_flight = true;
+            after = sequence;
+            match if self.is_draining { 0 } else { self.random.below(20) } {
+                0..5 => _ = model.messages.remove(&delivery.ack().sequence),
+                5 => {
+                    delivery.requeue();
+                    message.requeue();
+                }
+                6 => {
+                    model.leave();
+                    return Ok(deliveries.consumers_left());
+                }
+                7 => break,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn end_read(&mut self) {
+        if self.pages.is_empty() {
+            return;
+        }
+        let page = self.pages.swap_remove(self.random.below(self.pages.len() as u64) as usize);
+        match self.random.below(10) {
+            0 => drop(page),
+            1 => page.finish(Err(DiskError)),
+            _ => page.finish(Ok(())),
+        }
+    }
+
+    fn dispatch(&mut self) {
+        self.group.tick();
+        let ready = self.group.next_ready();
+        if self.pages.is_empty() {
+            let bytes = self.queues.keys().map(|queue| self.group.queue_stats(*queue).unwrap().totals.bytes);
+            assert_eq!(self.lives.count(), bytes.sum::<u64>() as usize / MESSAGE_BYTES);
+        }
+        if let Some(queue) = ready {
+            self.pull(queue);
+        }
+    }
+
+    /// Queues with consumers are pulled only when they are ready, so a lost wake-up leaves messages behind.
+    fn drain(&mut self) {
+        self.is_draining = true;
+        for queue in Vec::from_iter(self.queues.keys().copied()) {
+            while !self.queues[&queue].uncommitted.is_empty() {
+                self.end_write(queue);
+            }
+            self.queues.get_mut(&queue).unwrap().messages.values_mut().for_each(Message::requeue);
+            self.group.requeue_all(queue).unwrap();
+            if !self.queues[&queue].has_consumers {
+                self.pull(queue);
+            }
+        }
+        for _ in 0..2000 {
+            self.end_read();
+            self.dispatch();
+        }
+        self.queues.values().for_each(|model| assert_eq!(model.messages.len(), 0));
+    }
+}
+
+#[test]
+fn no_order_of_calls_loses_a_message_or_leaks_a_body() {
+    let mut errors = Vec::new();
+    for seed in 0..200 * rounds() {
+        FAILURES.set(Random::new(!seed));
+        // SAFETY: any thread may call both functions at any time.
+        let heap = retry(|| unsafe {
+            Heap::with_host(HostAllocator { alloc: allocate, free, ctx: std::ptr::null_mut() })
+        });
+        let (broker, lives) = (tracker([1_000, 5_000, 100_000][seed as usize % 3]), Lives::default());
+        let mut run = Run {
+            random: Random::new(seed),
+            group: retry(|| Group::new(broker.clone(), &heap)),
+            pages: Vec::new(),
+            queues: BTreeMap::new(),
+            lives: lives.clone(),
+            is_draining: false,
+            errors: Vec::new(),
+        };
+        (0..3).for_each(|_| run.add_queue());
+        (0..2000).for_each(|_| run.step());
+        // The other runs end with messages in each state.
+        if seed % 2 == 0 {
+            run.drain();
+        }
+        errors.append(&mut run.errors);
+        drop(run);
+        assert_eq!((lives.count(), broker.bytes(), heap.bytes()), (0, 0, 0), "seed {seed}");
+    }
+    let expected = [PullError::Store(DiskError), PullError::PageDropped, PullError::Group(Error::NoMemory)];
+    expected.iter().for_each(|error| assert!(errors.contains(error), "no pull has returned {error:?}"));
+    assert_eq!(errors.iter().find(|error| !expected.contains(error)), None);
+}
