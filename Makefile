@@ -64,7 +64,7 @@ test-platforms: ## What Linux can check of macOS and Windows: the crate compiles
 	@scripts/install-deps.sh cpp java
 	@scripts/test-platforms.sh
 
-test-loom: ## Models of src/usage, src/cursor and src/group, in every order of their threads with few preemptions
+test-loom: ## Models of src/usage, src/cursor, src/group and src/owning, in every order of their threads with few preemptions
 	@RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR=$(target)/loom cargo test --lib --locked --quiet loom
 
 test-cpp: build ## C and C++: the promises of the headers, through the shared library
@@ -155,11 +155,11 @@ test-tsan: nightly ## ThreadSanitizer: usage
 	@RUSTFLAGS=-Zsanitizer=thread cargo +nightly test --locked --quiet -Zbuild-std --target $(host) \
 		--target-dir $(target)/tsan --lib --test usage -- usage:: field_cases::
 
-test-asan: nightly ## AddressSanitizer and leaks: history, cursor, and the C and C++ tests
+test-asan: nightly ## AddressSanitizer and leaks: history, cursor, the owning group, and the C and C++ tests
 	@scripts/install-deps.sh cpp
 	@cargo +nightly build $(asan)
 	@# The skipped test measures the memory of the process.
-	@cargo +nightly test $(asan) --test history --test history_field_cases --test cursor -- --skip drained_memory_goes_back
+	@cargo +nightly test $(asan) --test history --test history_field_cases --test cursor --test owning -- --skip drained_memory_goes_back
 	@$(call cmake,tests,asan/tests,-DQUEUECORE_TARGET_DIR=$(target)/asan/$(host) \
 		-DCMAKE_C_FLAGS=-fsanitize=address -DCMAKE_CXX_FLAGS=-fsanitize=address)
 	@ctest --test-dir $(target)/asan/tests --output-on-failure --stop-on-failure $(jobs)
@@ -181,8 +181,8 @@ nightly:
 		{ echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
 
 ##@ Benchmarks: results go to target/bench
-.PHONY: bench bench-history bench-usage bench-cursor bench-blazingmq bench-java
-bench: bench-history bench-usage bench-cursor bench-blazingmq ## All of these except Java, 10 minutes
+.PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-fan-out bench-blazingmq bench-java
+bench: bench-history bench-usage bench-cursor bench-owning bench-fan-out bench-blazingmq ## All of these except Java, 15 minutes
 
 bench-history: bench-deps ## Against BlazingMQ's map, std, boost and hashbrown
 	@benches/history/run.sh
@@ -199,6 +199,16 @@ bench-usage: build bench-deps ## Against an atomic number and a lock; the limit,
 bench-cursor: build bench-deps ## Whole pages against one message at a time, from SQLite and a slow store
 	@$(call cmake,benches/cursor,bench-build/cursor)
 	@$(target)/bench-build/cursor/bench-cursor $(target)/bench/cursor.json
+
+bench-owning: build bench-deps ## The owning group against a host that frees its bodies by hand, in C++ and Rust
+	@scripts/install-deps.sh python valgrind
+	@$(call cmake,benches/owning,bench-build/owning)
+	@cargo build --release --locked --quiet --example owning_hosts
+	@benches/owning/run.py $(target)/bench-build/owning/owning-hosts $(target)/release/examples/owning_hosts | tee $(target)/bench/owning.txt
+
+bench-fan-out: build bench-deps ## Three ways to count a body that several queues share
+	@$(call cmake,benches/fan_out,bench-build/fan-out)
+	@$(target)/bench-build/fan-out/bench-fan-out | tee $(target)/bench/fan-out.txt
 
 bench-blazingmq: build bench-deps ## The drop-in for BlazingMQ against our reimplementation of the original
 	@$(call cmake,benches/blazingmq,bench-build/blazingmq)

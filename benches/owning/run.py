@@ -1,0 +1,55 @@
+#!/usr/bin/env python3
+"""run.py CPP_PROGRAM RUST_PROGRAM: the cost of the owning group, against a host that allocates and frees each body by hand."""
+
+import re
+import statistics
+import subprocess
+import sys
+
+ENGINES = ("by-hand", "owning")
+SIZES = (100_000, 1_000_000)
+ROUNDS = 7
+LOADS = {
+    "single": "push, pull, ack",
+    "reserved": "reserve, push, commit, pull, ack",
+    "cache": "cache all, then deliver",
+    "backlog": "read and deliver a backlog",
+}
+
+
+def instructions(program: str, engine: str, load: str, messages: int) -> int:
+    valgrind = ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=/dev/null"]
+    log = subprocess.run([*valgrind, program, engine, load, str(messages)], capture_output=True, text=True, check=True).stderr
+    return int(re.findall(r"I +refs: +([\d,]+)", log)[0].replace(",", ""))
+
+
+def print_instructions(program: str, messages: int) -> None:
+    for load, name in LOADS.items():
+        by_hand, owning = ((instructions(program, engine, load, messages) - instructions(program, engine, load, 0)) / messages for engine in ENGINES)
+        print(f"  {name:34} {by_hand:5.0f} instructions by hand, {owning:5.0f} owning: {owning / by_hand:.2f}", flush=True)
+
+
+def print_pauses(program: str, messages: int) -> None:
+    """A step is a push, or a pull with its acknowledgements. A pause of the program is in the same step of each round; one of the machine is not."""
+    longest: dict[str, list[float]] = {engine: [] for engine in ENGINES}
+    fastest: dict[str, list[float]] = {}
+    for _ in range(ROUNDS):
+        for engine in ENGINES:
+            steps = [int(line) / 1000 for line in subprocess.check_output([program, engine, "cache", str(messages), "times"]).split()]
+            longest[engine].append(max(steps))
+            fastest[engine] = [min(pair) for pair in zip(steps, fastest.get(engine, steps))]
+    for engine, rounds in longest.items():
+        spread = f"{statistics.median(rounds):.0f} ({min(rounds):.0f} to {max(rounds):.0f})"
+        print(f"  longest step in microseconds, {engine}: {spread}; with each step's fastest round: {max(fastest[engine]):.0f}", flush=True)
+
+
+def main() -> None:
+    for language, program in zip(("C++", "Rust"), sys.argv[1:]):
+        for messages in SIZES:
+            print(f"{language}, {messages:,} messages")
+            print_instructions(program, messages)
+            print_pauses(program, messages)
+
+
+if __name__ == "__main__":
+    main()
