@@ -1,53 +1,28 @@
-// 100 queues with a backlog share 1 MB.
+#include <iostream>
+#include <map>
 #include <queuecore.hpp>
 
-#include <algorithm>
-#include <deque>
-#include <iostream>
+std::size_t size_of(const std::string& body) { return sizeof body + body.size() + QC_MESSAGE_OVERHEAD_BYTES; }
 
-// Your queue. Its store stands in for a database that has a message of 1,000 bytes for each sequence.
-struct Queue : queuecore::Store {
-    qc_queue_id id = 0;
-    std::size_t credit = 0; // how many more messages its consumers can take
-
-    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
-                      qc_message* out) override {
-        const auto count = std::min<std::uint64_t>({last - first + 1, max_messages, std::max<std::uint64_t>(max_bytes / 1000, 1)});
-        for (std::uint64_t i = 0; i < count; ++i) out[i] = {first + i, /*user=*/0, /*size_bytes=*/1000, 0};
-        return count;
+struct Journal { // stands in for your database
+    std::map<std::uint64_t, std::string> rows;
+    void read(queuecore::owning::Page<std::string>& page) {
+        for (auto row = rows.lower_bound(page.first()); row != rows.end(); ++row)
+            if (!page.add(row->first, size_of(row->second), row->second)) break;
     }
 };
 
 int main() {
-    std::deque<Queue> queues(100); // they outlive the group
-    const queuecore::Usage broker(1'000'000);
-    queuecore::Group group(broker);
-
-    std::deque<std::pair<Queue*, std::uint64_t>> network; // messages on their way to a consumer
-    const auto dispatch = [&](Queue& queue) {
-        qc_message messages[50];
-        const std::size_t count = group.pull(queue.id, messages, std::min<std::size_t>(queue.credit, 50));
-        queue.credit -= count;
-        for (std::size_t i = 0; i < count; ++i) network.emplace_back(&queue, messages[i].sequence);
-    };
-
-    for (Queue& queue : queues) {
-        queue.id = group.add_queue(queue);
-        group.open(queue.id, 1, 1000); // what the store has from before a restart
-        queue.credit = 5;              // a consumer arrives
-        dispatch(queue);
+    queuecore::owning::Group<std::string, Journal> group(queuecore::Usage(100'000)); // bytes for all queues
+    const auto journal = std::make_shared<Journal>();
+    const auto queue = group.add_queue(journal);
+    for (std::uint64_t sequence = 1; sequence <= 10'000; ++sequence) {
+        const std::string& body = journal->rows[sequence] = "order " + std::to_string(sequence);
+        group.push(queue, sequence, size_of(body), body);
     }
-
-    // The loop. A real one also calls group.tick() from a timer, and sleeps until an event or the group's signal.
-    int acknowledged = 0;
-    for (; !network.empty(); network.pop_front()) {
-        const auto [queue, sequence] = network.front();
-        group.ack(queue->id, sequence);
-        acknowledged += 1;
-        queue->credit += 1;
-        dispatch(*queue);
-        while (const auto ready = group.next_ready()) dispatch(static_cast<Queue&>(*ready.store));
-    }
-    std::cout << acknowledged << " messages were delivered\n";
+    const auto consumer = [&](const auto& message) { group.ack(queue, message.sequence); };
+    std::size_t delivered = group.pull(queue, 50, consumer);
+    while (const auto ready = group.next_ready()) delivered += group.pull(ready.queue, 50, consumer);
+    std::cout << delivered << " messages, " << group.queue_stats(queue).fetches << " reads\n";
 }
-// prints: 100000 messages were delivered
+// prints: 10000 messages, 46 reads

@@ -1,0 +1,161 @@
+// The steps of docs/recipes.md.
+#include <queuecore.hpp>
+
+#include <deque>
+#include <iostream>
+#include <map>
+
+using Body = std::string;
+using Delivery = queuecore::owning::Delivery<Body>;
+
+std::size_t size_of(const Body& body) { return sizeof body + body.size() + QC_MESSAGE_OVERHEAD_BYTES; }
+
+struct Queue {
+    void read(queuecore::owning::Page<Body>& page) {
+        for (auto row = rows.lower_bound(page.first()); row != rows.end(); ++row) {
+            if (!page.add(row->first, size_of(row->second), row->second)) break;
+        }
+    }
+    std::size_t depth() const { return rows.size(); } // the map counts for us
+
+    qc_queue_id id = 0;                 // 0 while its subscriber is offline
+    std::map<std::uint64_t, Body> rows; // stands in for your database
+    std::uint64_t last = 0;
+    std::deque<std::uint64_t> in_flight;
+};
+
+struct Broker {
+    static constexpr std::size_t limit = 600'000;
+
+    Queue& connect(const std::shared_ptr<Queue>& queue = std::make_shared<Queue>()) {
+        queue->id = group.add_queue(queue);
+        if (!queue->rows.empty()) group.open(queue->id, queue->rows.begin()->first, queue->last);
+        return *queue;
+    }
+    void disconnect(Queue& queue) { group.remove_queue(std::exchange(queue.id, 0)); }
+    void publish(Queue& queue, const Body& body) {
+        queue.rows[++queue.last] = body;
+        if (queue.id != 0) group.push(queue.id, queue.last, size_of(body), body);
+    }
+    void ack(Queue& queue, std::uint64_t sequence) {
+        queue.rows.erase(sequence);
+        group.ack(queue.id, sequence);
+    }
+    // Prints and acknowledges messages until the credit is used up or a pull returns nothing. Returns the rest of the credit.
+    std::size_t print(Queue& queue, std::size_t credit) {
+        const auto consumer = [&](const Delivery& delivery) {
+            std::cout << ' ' << delivery.body;
+            ack(queue, delivery.sequence);
+        };
+        while (const std::size_t count = group.pull(queue.id, credit, consumer)) credit -= count;
+        return credit;
+    }
+
+    queuecore::owning::Group<Body, Queue> group{queuecore::Usage(limit)};
+};
+
+void drop_the_oldest_and_browse() {
+    Broker broker;
+    Queue& queue = broker.connect();
+    for (int number = 1; number <= 50'000; ++number) {
+        broker.publish(queue, std::to_string(number));
+        if (queue.depth() > 10'000) {
+            const std::uint64_t oldest = queue.rows.begin()->first;
+            queue.rows.erase(oldest);
+            broker.group.remove_message(queue.id, oldest);
+        }
+    }
+    std::cout << "depth " << queue.depth() << ", browsed " << queue.rows.begin()->second << ", delivered";
+    broker.print(queue, 2);
+}
+
+void priorities() {
+    Broker broker;
+    Queue& high = broker.connect();
+    Queue& low = broker.connect();
+    for (const char* body : {"newsletter", "survey"}) broker.publish(low, body);
+    broker.publish(high, "alarm");
+
+    std::cout << "by priority:";
+    std::size_t credit = 2;
+    for (Queue* level : {&high, &low}) {
+        credit = broker.print(*level, credit);
+        if (credit == 0 || broker.group.queue_stats(level->id).last_wait != QC_WAIT_MESSAGES) break;
+    }
+}
+
+void delayed_redelivery() {
+    Broker broker;
+    Queue& queue = broker.connect();
+    for (const char* body : {"rejected", "good"}) broker.publish(queue, body);
+
+    std::multimap<int, Body> delayed; // a table of your database, by due time
+    broker.group.pull(queue.id, 1, [&](const Delivery& delivery) {
+        delayed.emplace(30, delivery.body);
+        broker.ack(queue, delivery.sequence);
+    });
+    std::cout << "with a delay:";
+    for (const int now : {0, 30}) {
+        for (auto due = delayed.begin(); due != delayed.end() && due->first <= now; due = delayed.erase(due)) broker.publish(queue, due->second);
+        broker.print(queue, 10);
+    }
+}
+
+// 100 consumers take turns to acknowledge one message of their backlogs. Each pulls while it has at most `refill_at` in flight.
+std::uint64_t reads_with_window(const Body& body, std::size_t window, std::size_t refill_at) {
+    Broker broker;
+    std::vector<Queue*> queues(100);
+    for (Queue*& queue : queues) {
+        queue = &broker.connect();
+        while (queue->depth() < 300) broker.publish(*queue, body);
+    }
+    const auto refill = [&](Queue& queue) {
+        if (queue.in_flight.size() > refill_at) return;
+        broker.group.pull(queue.id, window - queue.in_flight.size(), [&](const Delivery& delivery) { queue.in_flight.push_back(delivery.sequence); });
+    };
+    for (std::size_t left = 300 * queues.size(); left > 0; broker.group.tick()) {
+        for (Queue* queue : queues) {
+            if (!queue->in_flight.empty()) {
+                broker.ack(*queue, queue->in_flight.front());
+                queue->in_flight.pop_front();
+                left -= 1;
+            }
+            refill(*queue);
+            while (const auto ready = broker.group.next_ready()) refill(*ready.store);
+        }
+    }
+    std::uint64_t reads = 0;
+    for (const Queue* queue : queues) reads += broker.group.queue_stats(queue->id).fetches;
+    return reads;
+}
+
+void windows_that_do_not_fit() {
+    const Body body(1000 - size_of({}), 'x');
+    const std::size_t fitting = Broker::limit / 100 / size_of(body);
+    std::cout << "reads: " << reads_with_window(body, 20, 20) << " with windows of 20, " << reads_with_window(body, fitting, fitting / 2)
+              << " with " << fitting;
+}
+
+void offline_subscriber() {
+    Broker broker;
+    const auto subscriber = std::make_shared<Queue>();
+    broker.connect(subscriber);
+    broker.publish(*subscriber, "unacknowledged");
+    broker.group.pull(subscriber->id, 1, [](const Delivery&) {});
+    broker.disconnect(*subscriber);
+    broker.publish(*subscriber, "missed");
+    std::cout << broker.group.stats().queues << " queues while offline, then:";
+    broker.print(broker.connect(subscriber), 10);
+}
+
+int main() {
+    for (const auto recipe : {drop_the_oldest_and_browse, priorities, delayed_redelivery, windows_that_do_not_fit, offline_subscriber}) {
+        recipe();
+        std::cout << '\n';
+    }
+}
+// prints: depth 10000, browsed 40001, delivered 40001 40002
+// prints: by priority: alarm newsletter
+// prints: with a delay: good rejected
+// prints: reads: 21272 with windows of 20, 6982 with 6
+// prints: 0 queues while offline, then: unacknowledged missed
