@@ -8,7 +8,7 @@
 using Body = std::string;
 using Delivery = queuecore::owning::Delivery<Body>;
 
-std::size_t size_of(const Body& body) { return sizeof body + body.size() + QC_MESSAGE_OVERHEAD_BYTES; }
+std::size_t size_of(const Body& body) { return sizeof(Body) + body.size() + QC_MESSAGE_OVERHEAD_BYTES; }
 
 struct Queue {
     void read(queuecore::owning::Page<Body>& page) {

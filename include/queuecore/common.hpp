@@ -36,6 +36,9 @@ class Error : public std::runtime_error {
 
 namespace detail {
 
+// A function of its own, so that its callers stay small enough to be inlined.
+[[noreturn]] inline void throw_error(qc_status status, const char* reason) { throw Error(status, reason); }
+
 inline void check(qc_status status) {
     if (status != QC_OK) throw Error(status);
 }

@@ -47,7 +47,7 @@ class Group {
 
     // Adds an empty queue without consumers, and creates its tracker. The group keeps the store until the queue is removed.
     qc_queue_id add_queue(std::shared_ptr<Store> store, qc_queue_options options = {}) {
-        if (!store) throw Error(QC_ERR_MISUSE, "store is NULL");
+        if (!store) detail::throw_error(QC_ERR_MISUSE, "store is NULL");
         // All that can throw comes before the library has the queue.
         std::list<Queue> added;
         Queue& queue = added.emplace_back(state(), std::move(store));
@@ -116,7 +116,7 @@ class Group {
     // Adds a message whose size a producer has reserved at usage(queue), so that it counts once. The bytes stay counted while the
     // message is in memory or its write is uncommitted.
     Pushed push_reserved(qc_queue_id queue, std::uint64_t sequence, Reservation memory, Body body, Write write = Write::committed) {
-        if (!memory) throw Error(QC_ERR_MISUSE, "the reservation was refused, or is empty");
+        if (!memory) detail::throw_error(QC_ERR_MISUSE, "the reservation was refused, or is empty");
         auto owned = std::make_unique<Body>(std::move(body));
         const bool is_uncommitted = write == Write::uncommitted;
         Writes::node_type& spare = state().spare_write;
@@ -230,6 +230,7 @@ class Group {
                           qc_message* out) override {
             error = nullptr;
             Page<Body> page({first, last, max_messages, max_bytes}, {id, ++reads}, state.mailbox);
+            page.result_.messages.reserve(max_messages);
             static_assert(std::is_void_v<decltype(store->read(page))>, "read() must return void, and throw if it fails");
             store->read(page);
             if (!page.is_open()) {
@@ -277,10 +278,9 @@ class Group {
     };
 
     State& state() const {
-        if (!state_) throw_moved();
+        if (!state_) detail::throw_error(QC_ERR_MISUSE, "the group was moved from");
         return *state_;
     }
-    [[noreturn]] static void throw_moved() { throw Error(QC_ERR_MISUSE, "the group was moved from"); }
     queuecore::Group& raw() const { return state().raw; }
     Queue& find(qc_queue_id queue) const { return static_cast<Queue&>(raw().store(queue)); }
 

@@ -74,14 +74,15 @@ class Page {
 
     bool is_open() const noexcept { return mailbox_ != nullptr; }
     void require_open() const {
-        if (!is_open()) throw Error(QC_ERR_MISUSE, "the page was deferred, or has ended");
+        if (!is_open()) detail::throw_error(QC_ERR_MISUSE, "the page was deferred, or has ended");
+    }
+    [[noreturn]] static void throw_out_of_order(std::uint64_t sequence, std::uint64_t lowest) {
+        throw Error(QC_ERR_STORE, "the page got sequence " + std::to_string(sequence) + "; it must be at least " + std::to_string(lowest));
     }
     bool append(std::uint64_t sequence, std::uint64_t size_bytes, Body&& body) {
         std::vector<qc_message>& messages = result_.messages;
         const std::uint64_t lowest = messages.empty() ? first() : messages.back().sequence + 1;
-        if (sequence < lowest) {
-            throw Error(QC_ERR_STORE, "the page got sequence " + std::to_string(sequence) + "; it must be at least " + std::to_string(lowest));
-        }
+        if (sequence < lowest) throw_out_of_order(sequence, lowest);
         if (sequence > last() || (!messages.empty() && bytes_ + size_bytes > max_bytes())) return false;
 
         auto owned = std::make_unique<Body>(std::move(body));

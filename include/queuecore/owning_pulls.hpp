@@ -94,8 +94,11 @@ class RunningPulls {
     // A call is about to acknowledge, requeue or remove a message. One after the lent message may change what comes next.
     void before_settling(qc_queue_id queue, std::uint64_t sequence) {
         for_each_at(queue, [&](Pull& pull) {
-            if (pull.has_next() && sequence > std::prev(pull.next_)->sequence) put_back_rest(pull);
-            if (sequence == pull.unsettled_) pull.unsettled_ = 0;
+            if (sequence == pull.unsettled_) {
+                pull.unsettled_ = 0;
+            } else if (pull.has_next() && sequence > std::prev(pull.next_)->sequence) {
+                put_back_rest(pull);
+            }
         });
     }
     // A call is about to requeue all messages of a queue.

@@ -19,7 +19,7 @@ Body* body_at(std::uint64_t user) noexcept {
 
 template <typename Body>
 qc_message message_for(std::uint64_t sequence, std::uint64_t size_bytes, const std::unique_ptr<Body>& body) {
-    if (size_bytes > UINT32_MAX) throw Error(QC_ERR_INVALID, "size_bytes must be below 2^32");
+    if (size_bytes > UINT32_MAX) throw_error(QC_ERR_INVALID, "size_bytes must be below 2^32");
     return {sequence, reinterpret_cast<std::uintptr_t>(body.get()), static_cast<std::uint32_t>(size_bytes), 0};
 }
 
