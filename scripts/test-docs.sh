@@ -3,6 +3,7 @@
 #
 # A page shows a program after a line `<!-- docs/examples/NAME -->`. What the program prints stands in its last comment,
 # after "prints:". The programs need `make build`, those in Java `scripts/build-java.sh`.
+# Those in C and C++ run with AddressSanitizer, which also finds leaks.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
@@ -10,6 +11,9 @@ version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 programs=$target/docs-test
 mkdir -p "$programs"
 passed=0 failed=0
+# The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
+fixed_addresses=()
+if setarch -R true 2>/dev/null; then fixed_addresses=(setarch -R); fi
 
 # check NAME COMMAND...: counts the command as a test.
 check() {
@@ -25,7 +29,8 @@ check() {
 
 build_and_run() {
     local source=$1 program=$programs/${1##*/}.out
-    local flags=(-O1 -Wall -Wextra -Wpedantic -Werror -Iinclude -o "$program" -L"$target/release" -lqueuecore -pthread)
+    local flags=(-O1 -g1 -fsanitize=address -Wall -Wextra -Wpedantic -Werror
+        -Iinclude -o "$program" -L"$target/release" -lqueuecore -pthread)
     if grep -q sqlite3 "$source"; then flags+=(-lsqlite3); fi
     case $source in
     *.c) gcc -std=c99 "$source" "${flags[@]}" ;;
@@ -38,7 +43,7 @@ build_and_run() {
         java -cp "java/queuecore/target/queuecore-$version.jar" "$source"
         return
         ;;
-    esac && LD_LIBRARY_PATH=$target/release "$program"
+    esac && LD_LIBRARY_PATH=$target/release "${fixed_addresses[@]}" "$program"
 }
 
 runs() {
