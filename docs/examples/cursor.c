@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { MESSAGES = 1000, BODY = 1000 };
+enum { MESSAGES = 1000, BODY = 1000, SIZE = BODY + QC_MESSAGE_OVERHEAD_BYTES };
 
 typedef struct journal {
     uint64_t last; /* messages 1 to last are stored */
@@ -19,7 +19,7 @@ static qc_message load(uint64_t sequence) {
     qc_message message = {0};
     message.sequence = sequence;
     message.user = (uintptr_t)malloc(BODY);
-    message.size_bytes = BODY;
+    message.size_bytes = SIZE;
     return message;
 }
 
@@ -32,7 +32,7 @@ static int fetch(void *ctx, uint64_t first, uint64_t last, size_t max_messages, 
                  size_t *count) {
     const journal *from = ctx;
     for (uint64_t next = first; next <= last && next <= from->last && *count < max_messages; ++next) {
-        if (*count > 0 && (*count + 1) * BODY > max_bytes) break;
+        if (*count > 0 && (*count + 1) * SIZE > max_bytes) break;
         out[(*count)++] = load(next);
     }
     return 0; /* or a code of yours, if the store cannot be read */
@@ -78,5 +78,5 @@ int main(void) {
     qc_usage_destroy(memory);
     return 0;
 }
-// prints: 70 messages are in memory
-// prints: 930 more were loaded in 10 pages
+// prints: 68 messages are in memory
+// prints: 932 more were loaded in 10 pages

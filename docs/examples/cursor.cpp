@@ -5,6 +5,8 @@
 #include <map>
 #include <string>
 
+std::size_t size_of(const std::string& body) { return sizeof(std::string) + body.size() + QC_MESSAGE_OVERHEAD_BYTES; }
+
 // Your database or journal.
 struct Journal : queuecore::Store {
     std::map<std::uint64_t, std::string> messages;
@@ -14,7 +16,7 @@ struct Journal : queuecore::Store {
         std::size_t count = 0;
         std::uint64_t bytes = 0;
         for (auto next = messages.lower_bound(first); next != messages.end() && next->first <= last; ++next) {
-            bytes += next->second.size();
+            bytes += size_of(next->second);
             if (count == max_messages || (count > 0 && bytes > max_bytes)) break;
             out[count++] = load(next->first, next->second);
         }
@@ -24,7 +26,7 @@ struct Journal : queuecore::Store {
 
     static qc_message load(std::uint64_t sequence, const std::string& text) {
         auto* body = new std::string(text);
-        return {sequence, reinterpret_cast<std::uintptr_t>(body), static_cast<std::uint32_t>(text.size()), 0};
+        return {sequence, reinterpret_cast<std::uintptr_t>(body), static_cast<std::uint32_t>(size_of(text)), 0};
     }
 };
 
@@ -54,5 +56,5 @@ int main() {
     }
     std::cout << queue.stats().loaded << " more were loaded in " << queue.stats().fetches << " pages\n";
 }
-// prints: 70 messages are in memory
-// prints: 930 more were loaded in 10 pages
+// prints: 66 messages are in memory
+// prints: 934 more were loaded in 11 pages
