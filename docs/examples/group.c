@@ -1,82 +1,155 @@
 // 1,000 queues in SQLite share 16 MiB, with a group. Link it with -lsqlite3.
+// Another connection locks the database for a while, so reads, writes and deletes fail. No message is lost.
 #include <queuecore.h>
 #include <sqlite3.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { QUEUES = 1000, WINDOW = 20, BODY_BYTES = 300 };
+enum { QUEUES = 1000, WINDOW = 20 };
 
 typedef struct {
     qc_queue_id id;
     uint64_t last; // the sequence of its newest message
-    size_t credit; // of its consumers
+    size_t credit; // of its consumer
     int number;
 } queue;
 
-// ---- Your store. The address of a message's body is in qc_message.user.
+// The address of a body is in qc_message.user.
+typedef struct {
+    size_t length;
+    char bytes[];
+} body;
+
+static long failed_reads, failed_writes, failed_deletes; // a broker also logs them
+
+static void die(const char *why) {
+    fprintf(stderr, "%s\n", why);
+    exit(1);
+}
+static void *allocate(size_t size) {
+    void *block = malloc(size);
+    if (block == NULL) die("out of memory");
+    return block;
+}
+
+static body *body_at(uint64_t user) { return (body *)(uintptr_t)user; }
+static uint32_t size_in_memory(size_t length) { return (uint32_t)(sizeof(body) + length + QC_MESSAGE_OVERHEAD_BYTES); }
+static qc_message new_message(uint64_t sequence, const void *bytes, size_t length) {
+    body *copy = allocate(sizeof(body) + length);
+    copy->length = length;
+    if (length > 0) memcpy(copy->bytes, bytes, length);
+    return (qc_message){.sequence = sequence, .user = (uintptr_t)copy, .size_bytes = size_in_memory(length)};
+}
+
+// ---- The store
 
 static sqlite3 *database;
 static sqlite3_stmt *select_page, *insert_message, *delete_message;
-static long reads;
 
-static void run(sqlite3_stmt *statement, const queue *q, uint64_t sequence) {
-    sqlite3_bind_int(statement, 1, q->number);
-    sqlite3_bind_int64(statement, 2, (sqlite3_int64)sequence);
-    if (sqlite3_step(statement) != SQLITE_DONE || sqlite3_reset(statement) != SQLITE_OK) abort();
+// In a broker: a file. This database is in memory, and its connections lock each other out too.
+static sqlite3 *open_connection(void) {
+    const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI;
+    sqlite3 *connection = NULL;
+    if (sqlite3_open_v2("file:/queues?vfs=memdb", &connection, flags, NULL) != SQLITE_OK) die(sqlite3_errmsg(connection));
+    return connection;
+}
+static void execute(sqlite3 *connection, const char *sql) {
+    if (sqlite3_exec(connection, sql, NULL, NULL, NULL) != SQLITE_OK) die(sqlite3_errmsg(connection));
+}
+static sqlite3_stmt *prepare(const char *sql) {
+    sqlite3_stmt *statement = NULL;
+    if (sqlite3_prepare_v2(database, sql, -1, &statement, NULL) != SQLITE_OK) die(sqlite3_errmsg(database));
+    return statement;
+}
+static void open_database(void) {
+    database = open_connection();
+    execute(database, "CREATE TABLE messages (queue, sequence, body, PRIMARY KEY (queue, sequence)) WITHOUT ROWID");
+    select_page = prepare("SELECT sequence, body FROM messages WHERE queue = ? AND sequence BETWEEN ? AND ? ORDER BY sequence");
+    insert_message = prepare("INSERT INTO messages VALUES (?, ?, ?)");
+    delete_message = prepare("DELETE FROM messages WHERE queue = ? AND sequence = ?");
+}
+static void close_database(void) {
+    sqlite3_finalize(select_page);
+    sqlite3_finalize(insert_message);
+    sqlite3_finalize(delete_message);
+    sqlite3_close(database);
 }
 
-static qc_message load(uint64_t sequence, const void *body, int size) {
-    void *copy = malloc(size);
-    if (copy == NULL) abort();
-    return (qc_message){.sequence = sequence, .user = (uintptr_t)memcpy(copy, body, size), .size_bytes = size};
+// Runs an insert or a delete, and returns whether it has succeeded.
+static bool change_row(sqlite3_stmt *statement, int queue_number, uint64_t sequence) {
+    sqlite3_bind_int(statement, 1, queue_number);
+    sqlite3_bind_int64(statement, 2, (sqlite3_int64)sequence);
+    const int status = sqlite3_step(statement);
+    sqlite3_reset(statement); // also after a failure
+    sqlite3_clear_bindings(statement);
+    return status == SQLITE_DONE;
+}
+static bool insert_row(int queue_number, uint64_t sequence, const void *bytes, size_t length) {
+    if (sqlite3_bind_blob64(insert_message, 3, bytes, length, SQLITE_STATIC) != SQLITE_OK) return false;
+    return change_row(insert_message, queue_number, sequence);
+}
+
+// The row of an acknowledged message whose delete has failed. The timer tries again. Only a restart before that would deliver
+// the message once more.
+typedef struct stale_row {
+    struct stale_row *next;
+    uint64_t sequence;
+    int queue_number;
+} stale_row;
+static stale_row *stale_rows;
+
+static void delete_row(int queue_number, uint64_t sequence) {
+    if (change_row(delete_message, queue_number, sequence)) return;
+    failed_deletes += 1;
+    stale_row *row = allocate(sizeof *row);
+    *row = (stale_row){.next = stale_rows, .sequence = sequence, .queue_number = queue_number};
+    stale_rows = row;
+}
+static void retry_deletes(void) {
+    for (int i = 0; i < 1000 && stale_rows != NULL; ++i) { // not all at once, which would stall the loop
+        stale_row *row = stale_rows;
+        if (!change_row(delete_message, row->queue_number, row->sequence)) return;
+        stale_rows = row->next;
+        free(row);
+    }
 }
 
 static void discard(void *ctx, const qc_message *message) {
     (void)ctx;
-    free((void *)(uintptr_t)message->user);
+    free(body_at(message->user));
 }
-
 static int fetch(void *ctx, uint64_t first, uint64_t last, size_t max_messages, uint64_t max_bytes, qc_message *out, size_t *count) {
-    uint64_t bytes = 0;
-    reads += 1;
-    sqlite3_bind_int(select_page, 1, ((queue *)ctx)->number);
+    const queue *q = ctx;
+    uint64_t page_bytes = 0;
+    sqlite3_bind_int(select_page, 1, q->number);
     sqlite3_bind_int64(select_page, 2, (sqlite3_int64)first);
     sqlite3_bind_int64(select_page, 3, (sqlite3_int64)last);
     while (*count < max_messages && sqlite3_step(select_page) == SQLITE_ROW) {
-        const void *body = sqlite3_column_blob(select_page, 1);
-        const int size = sqlite3_column_bytes(select_page, 1);
-        bytes += size;
-        if (*count > 0 && bytes > max_bytes) break;
-        out[(*count)++] = load(sqlite3_column_int64(select_page, 0), body, size);
+        const void *bytes = sqlite3_column_blob(select_page, 1);
+        const size_t length = sqlite3_column_bytes(select_page, 1);
+        page_bytes += size_in_memory(length);
+        if (*count > 0 && page_bytes > max_bytes) break;
+        out[(*count)++] = new_message(sqlite3_column_int64(select_page, 0), bytes, length);
     }
+    // Return the error of the last step. An empty page without one would say that the range has no messages.
     const int status = sqlite3_reset(select_page);
     while (status != SQLITE_OK && *count > 0) discard(ctx, &out[--*count]);
     return status;
 }
 
-static void open_database(void) {
-    const char *table = "CREATE TABLE messages (queue, sequence, body, PRIMARY KEY (queue, sequence)) WITHOUT ROWID";
-    const char *page = "SELECT sequence, body FROM messages WHERE queue = ? AND sequence BETWEEN ? AND ? ORDER BY sequence";
-    if (sqlite3_open("", &database) || sqlite3_exec(database, table, NULL, NULL, NULL) || // a temporary file
-        sqlite3_prepare_v2(database, page, -1, &select_page, NULL) ||
-        sqlite3_prepare_v2(database, "INSERT INTO messages VALUES (?, ?, ?)", -1, &insert_message, NULL) ||
-        sqlite3_prepare_v2(database, "DELETE FROM messages WHERE queue = ? AND sequence = ?", -1, &delete_message, NULL)) {
-        abort();
-    }
-}
-
-static void send_to_consumer(queue *q, qc_message message);
-
-// ---- All that queuecore needs.
+// ---- The broker
 
 static qc_usage *memory;
 static qc_group *group;
 
+// Borrows the body, and must not call the broker: acknowledgements and a closed socket are later events.
+static void send_to_consumer(const queue *q, const qc_message *message);
+
+// For calls that fail only through a bug, or for lack of memory.
 static void check(qc_status status) {
-    if (status == QC_OK) return;
-    fprintf(stderr, "%s\n", qc_last_error());
-    exit(1);
+    if (status != QC_OK) die(qc_last_error());
 }
 static void start(uint64_t limit) {
     check(qc_usage_create(&(qc_usage_options){.struct_size = sizeof(qc_usage_options), .limit_bytes = limit}, &memory));
@@ -85,59 +158,133 @@ static void start(uint64_t limit) {
 static void add_queue(queue *q) { // after a restart, qc_group_open() follows
     check(qc_group_add_queue(group, &(qc_store){sizeof(qc_store), q, fetch, discard}, NULL, &q->id, NULL));
 }
-static void on_stored(queue *q, qc_message message) {
+
+// Returns whether the message is stored. If it is not, the group never hears of it, and the producer may send it again.
+static bool on_publish(queue *q, const void *bytes, size_t length) {
+    if (!insert_row(q->number, q->last + 1, bytes, length)) {
+        failed_writes += 1;
+        return false;
+    }
+    const qc_message message = new_message(++q->last, bytes, length);
     int kept = 0;
-    check(qc_group_push(group, q->id, &message, 0, &kept));
+    check(qc_group_push(group, q->id, &message, /*open=*/0, &kept));
     if (!kept) discard(q, &message);
+    return true;
 }
-static void on_credit(queue *q, size_t more) {
+
+static void dispatch(queue *q) {
     qc_message messages[WINDOW];
     size_t count = 0;
-    q->credit += more;
-    check(qc_group_pull(group, q->id, q->credit < WINDOW ? q->credit : WINDOW, messages, &count));
+    const qc_status status = qc_group_pull(group, q->id, q->credit < WINDOW ? q->credit : WINDOW, messages, &count);
+    if (status == QC_ERR_STORE) { // no message is lost, and a later tick makes the queue ready again
+        failed_reads += 1;
+        return;
+    }
+    check(status);
     q->credit -= count;
-    for (size_t i = 0; i < count; ++i) send_to_consumer(q, messages[i]);
+    for (size_t i = 0; i < count; ++i) send_to_consumer(q, &messages[i]);
 }
-static void on_ack(queue *q, uint64_t sequence) { check(qc_group_ack(group, q->id, sequence)); }
+static void on_credit(queue *q, size_t more) {
+    q->credit += more;
+    dispatch(q);
+}
+static void on_ack(queue *q, uint64_t sequence) {
+    uint64_t user = 0;
+    const qc_status status = qc_group_take(group, q->id, sequence, &user);
+    if (status == QC_ERR_NOT_FOUND) return; // a late or repeated acknowledgement
+    check(status);
+    free(body_at(user));
+    delete_row(q->number, sequence);
+}
+// The bodies in flight become the group's again, so do not free them.
 static void on_last_consumer_gone(queue *q) {
     q->credit = 0;
     check(qc_group_consumers_left(group, q->id));
 }
-static void on_timer(void) { check(qc_group_tick(group)); }
+
+static void on_timer(void) { // every 10 to 100 ms
+    check(qc_group_tick(group));
+    retry_deletes();
+}
 static void before_sleep(void) {
-    qc_queue_id id = 0;
-    void *q = NULL;
-    for (check(qc_group_next_ready(group, &id, &q)); id != 0; check(qc_group_next_ready(group, &id, &q))) on_credit(q, 0);
+    for (;;) {
+        qc_queue_id id = 0;
+        void *q = NULL;
+        check(qc_group_next_ready(group, &id, &q));
+        if (id == 0) return;
+        dispatch(q);
+    }
 }
 
-// ---- This stands in for the network. Each consumer has a window of 20, and acknowledges its messages in order.
+// ---- The clients, with a simulated clock. Each queue has a producer and a consumer.
+
+enum { BACKLOG = 180, MESSAGES = 200, BODY_BYTES = 300 }; // for each queue
+enum { DISCONNECT_AT = 1, LOCK_AT = 3, UNLOCK_AT = 8, END_AT = 1000 };
+
+typedef struct {
+    int published, acknowledged, in_flight;
+    uint64_t sequences[WINDOW]; // of the messages in flight
+} client;
 
 static queue queues[QUEUES];
-static struct {
-    queue *from;
-    qc_message message;
-} in_flight[QUEUES * WINDOW];
-static size_t sent, acknowledged;
+static client clients[QUEUES];
+static long acknowledged, redelivered;
 
-static void send_to_consumer(queue *q, qc_message message) {
-    in_flight[sent % (QUEUES * WINDOW)].from = q;
-    in_flight[sent++ % (QUEUES * WINDOW)].message = message;
+static void expect(bool is_true, const char *what) {
+    if (is_true) return;
+    fprintf(stderr, "expected: %s\n", what);
+    exit(1);
+}
+static void expect_equal(long actual, long expected, const char *what) {
+    if (actual == expected) return;
+    fprintf(stderr, "%s: %ld, expected %ld\n", what, actual, expected);
+    exit(1);
 }
 
-static void receive_message(queue *q) {
-    static const char body[BODY_BYTES];
-    sqlite3_bind_blob(insert_message, 3, body, sizeof body, SQLITE_STATIC);
-    run(insert_message, q, ++q->last);
-    on_stored(q, load(q->last, body, sizeof body));
+static void write_order(char text[BODY_BYTES], const queue *q, int number) {
+    memset(text, '.', BODY_BYTES);
+    snprintf(text, BODY_BYTES, "order %d of queue %d", number, q->number);
+}
+// Sends the next order. One that is refused comes again at the next call.
+static void produce(queue *q) {
+    client *c = &clients[q->number];
+    char text[BODY_BYTES];
+    if (c->published == MESSAGES) return;
+    write_order(text, q, c->published);
+    if (on_publish(q, text, sizeof text)) c->published += 1;
+}
+static void send_to_consumer(const queue *q, const qc_message *message) {
+    client *c = &clients[q->number];
+    const body *received = body_at(message->user);
+    char text[BODY_BYTES];
+    write_order(text, q, c->acknowledged + c->in_flight);
+    expect(received->length == sizeof text && memcmp(received->bytes, text, sizeof text) == 0, "the next order, intact");
+    c->sequences[c->in_flight++] = message->sequence;
+    if (message->redeliveries > 0) redelivered += 1;
+}
+// Acknowledges all that has arrived, and asks for as much again.
+static void consume(queue *q) {
+    client *c = &clients[q->number];
+    const int count = c->in_flight;
+    for (int i = 0; i < count; ++i) on_ack(q, c->sequences[i]);
+    c->in_flight = 0;
+    c->acknowledged += count;
+    acknowledged += count;
+    if (count > 0) on_credit(q, count);
+}
+// The consumer disconnects with messages in flight, and another one takes its place.
+static void replace_consumer(queue *q) {
+    clients[q->number].in_flight = 0;
+    on_last_consumer_gone(q);
+    on_credit(q, WINDOW);
 }
 
-static void receive_ack(void) {
-    queue *q = in_flight[acknowledged % (QUEUES * WINDOW)].from;
-    const qc_message message = in_flight[acknowledged++ % (QUEUES * WINDOW)].message;
-    on_ack(q, message.sequence);
-    run(delete_message, q, message.sequence);
-    discard(q, &message);
-    on_credit(q, 1);
+static long count_rows(void) {
+    sqlite3_stmt *count = prepare("SELECT count(*) FROM messages");
+    if (sqlite3_step(count) != SQLITE_ROW) die(sqlite3_errmsg(database));
+    const long rows = sqlite3_column_int(count, 0);
+    sqlite3_finalize(count);
+    return rows;
 }
 
 int main(void) {
@@ -146,18 +293,40 @@ int main(void) {
     for (int i = 0; i < QUEUES; ++i) {
         queues[i].number = i;
         add_queue(&queues[i]);
-        while (queues[i].last < 200) receive_message(&queues[i]);
+        for (int sent = 0; sent < BACKLOG; ++sent) produce(&queues[i]);
     }
     for (int i = 0; i < QUEUES; ++i) on_credit(&queues[i], WINDOW);
-    for (before_sleep(); acknowledged < sent; before_sleep()) {
-        receive_ack();
-        if (acknowledged % 1000 == 0) on_timer();
-    }
-    for (int i = 0; i < QUEUES; ++i) on_last_consumer_gone(&queues[i]);
-    printf("%zu messages, %ld reads\n", acknowledged, reads);
 
+    sqlite3 *maintenance = open_connection();
+    for (int tick = 0; tick < END_AT; ++tick) {
+        if (tick == DISCONNECT_AT) replace_consumer(&queues[0]);
+        if (tick == LOCK_AT) execute(maintenance, "BEGIN EXCLUSIVE"); // the broker's statements get SQLITE_BUSY
+        if (tick == UNLOCK_AT) execute(maintenance, "COMMIT");
+        for (int i = 0; i < QUEUES; ++i) {
+            produce(&queues[i]);
+            consume(&queues[i]);
+        }
+        on_timer();
+        before_sleep();
+    }
+    sqlite3_close(maintenance);
+
+    qc_cursor_stats stats = {.struct_size = sizeof stats};
+    check(qc_group_get_queue_stats(group, queues[QUEUES - 1].id, &stats));
+    expect(stats.loaded > 0, "messages from the backlog");
+    expect(failed_reads > 0, "a failed read");
+    expect(failed_writes > 0, "a failed write");
+    expect(failed_deletes > 0, "a failed delete");
+    expect_equal(redelivered, WINDOW, "redelivered messages");
+    expect_equal(acknowledged, (long)QUEUES * MESSAGES, "acknowledged messages");
+    expect_equal(count_rows(), 0, "rows left");
+    expect_equal(qc_usage_bytes(memory), 0, "bytes in use");
+    printf("%ld messages, %ld redelivered\n", acknowledged, redelivered);
+
+    for (int i = 0; i < QUEUES; ++i) on_last_consumer_gone(&queues[i]); // qc_group_destroy() frees no body in flight
     qc_group_destroy(group);
     qc_usage_destroy(memory);
+    close_database();
     return 0;
 }
-// prints: 200000 messages, 6752 reads
+// prints: 200000 messages, 20 redelivered
