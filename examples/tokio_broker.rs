@@ -8,7 +8,7 @@ use queuecore::owning::{
     Group, MESSAGE_OVERHEAD_BYTES, Page, PullError, QueueId, QueueOptions, Store, Write,
 };
 use queuecore::usage::{self, Reservation, Usage};
-use queuecore::{Error, Heap, Shared};
+use queuecore::{Heap, Shared};
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
@@ -186,10 +186,8 @@ impl Dispatcher {
     }
 
     async fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
-        let body = match self.group.ack(queue, sequence) {
-            Ok(body) => body,
-            Err(Error::NotFound { .. }) => return Ok(()), // a late or repeated acknowledgement
-            Err(error) => return Err(error.into()),
+        let Some(body) = self.group.ack(queue, sequence)? else {
+            return Ok(()); // a late or repeated acknowledgement
         };
         if let Some(entry) = self.history.find(&body.key(), self.now()).entry {
             self.history.erase(entry)?;

@@ -262,7 +262,7 @@ class Queue : public std::enable_shared_from_this<Queue> {
         const auto page = request.defer();
         const auto on_row = [page](const Database::Row& row) {
             Body body{row[1], row[2]};
-            const std::size_t size = size_of(body); // before the body is moved
+            const std::size_t size = size_of(body);
             return page->add(std::stoull(row[0]), size, std::move(body));
         };
         const auto on_end = [page](const std::exception_ptr& error) {
@@ -332,7 +332,7 @@ class Queue : public std::enable_shared_from_this<Queue> {
         }
         return consumer_ == consumer ? owning::Flow::go_on : owning::Flow::stop;
     }
-    // Pulls from the loop: a consumer that acknowledges inside its callback would otherwise recurse for each message.
+    // Pulls from the loop, so that no consumer runs inside ack() or attach_consumer().
     void dispatch_soon() {
         loop_.post([self = shared_from_this()] { self->dispatch(); });
     }

@@ -54,16 +54,20 @@ struct Broker {
     queuecore::owning::Group<Body, Queue> group{queuecore::Usage(limit)};
 };
 
+void trim(Broker& broker, Queue& queue, std::size_t max_depth) {
+    while (queue.depth() > max_depth && broker.group.queue_stats(queue.id).pending_read == 0) {
+        const std::uint64_t oldest = queue.rows.begin()->first;
+        queue.rows.erase(oldest);
+        broker.group.remove_message(queue.id, oldest);
+    }
+}
+
 void drop_the_oldest_and_browse() {
     Broker broker;
     Queue& queue = broker.connect();
     for (int number = 1; number <= 50'000; ++number) {
         broker.publish(queue, std::to_string(number));
-        if (queue.depth() > 10'000) {
-            const std::uint64_t oldest = queue.rows.begin()->first;
-            queue.rows.erase(oldest);
-            broker.group.remove_message(queue.id, oldest);
-        }
+        trim(broker, queue, 10'000);
     }
     std::cout << "depth " << queue.depth() << ", browsed " << queue.rows.begin()->second << ", delivered";
     broker.print(queue, 2);
@@ -75,13 +79,21 @@ void priorities() {
     Queue& low = broker.connect();
     for (const char* body : {"newsletter", "survey"}) broker.publish(low, body);
     broker.publish(high, "alarm");
+    broker.group.push(high.id, ++high.last, size_of("unwritten"), "unwritten", queuecore::owning::Write::uncommitted);
 
-    std::cout << "by priority:";
     std::size_t credit = 2;
-    for (Queue* level : {&high, &low}) {
-        credit = broker.print(*level, credit);
-        if (credit == 0 || broker.group.queue_stats(level->id).last_wait != QC_WAIT_MESSAGES) break;
-    }
+    const auto dispatch = [&] {
+        for (Queue* level : {&high, &low}) {
+            credit = broker.print(*level, credit);
+            if (credit == 0 || broker.group.queue_stats(level->id).last_wait != QC_WAIT_MESSAGES) break;
+        }
+    };
+    std::cout << "by priority:";
+    dispatch();
+    broker.group.aborted(high.id, high.last);
+    std::cout << "; at the next tick:";
+    broker.group.tick();
+    dispatch();
 }
 
 void delayed_redelivery() {
@@ -131,7 +143,7 @@ std::uint64_t reads_with_window(const Body& body, std::size_t window, std::size_
 
 void windows_that_do_not_fit() {
     const Body body(1000 - size_of({}), 'x');
-    const std::size_t fitting = Broker::limit / 100 / size_of(body);
+    const std::size_t fitting = std::max<std::size_t>(Broker::limit / 100 / size_of(body), 1);
     std::cout << "reads: " << reads_with_window(body, 20, 20) << " with windows of 20, " << reads_with_window(body, fitting, fitting / 2)
               << " with " << fitting;
 }
@@ -155,7 +167,7 @@ int main() {
     }
 }
 // prints: depth 10000, browsed 40001, delivered 40001 40002
-// prints: by priority: alarm newsletter
+// prints: by priority: alarm; at the next tick: newsletter
 // prints: with a delay: good rejected
 // prints: reads: 21272 with windows of 20, 6982 with 6
 // prints: 0 queues while offline, then: unacknowledged missed

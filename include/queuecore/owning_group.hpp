@@ -19,7 +19,8 @@ enum class Settled : std::uint8_t { done, not_in_flight };
 // What a consumer may return: whether it takes another message of this pull.
 enum class Flow : std::uint8_t { go_on, stop };
 
-// A message that a pull lends to a consumer. The body lives until the consumer returns, whatever that does with the group.
+// A message that a pull lends to a consumer. The body lives until the consumer returns, also after ack() or
+// remove_queue(). Only take() moves its value away.
 template <typename Body>
 struct Delivery {
     std::uint64_t sequence;
@@ -36,7 +37,7 @@ struct Delivery {
 //     void read(queuecore::owning::Page<Body>& page);
 //
 // Neither read() nor the destructor of a body or a store may use the group. A call throws an Error with QC_ERR_MISUSE for a queue that
-// was removed or is of another group, from inside read(), and after the group was moved from.
+// was removed or is of another group, and after the group was moved from. So does one that changes it from inside read().
 template <typename Body, typename Store>
 class Group {
   public:
@@ -75,7 +76,7 @@ class Group {
     std::shared_ptr<Store> store(qc_queue_id queue) const { return find(queue).store; }
     // The tracker of a queue. Producers on any thread may reserve there. The pointer and each Reservation keep it alive.
     std::shared_ptr<Usage> usage(qc_queue_id queue) const { return raw().usage(queue); }
-    // After a restart, and before the first push: the store has messages from first to last.
+    // After a restart, and before the first push: the store has messages from first to last. last = 0: it is empty.
     void open(qc_queue_id queue, std::uint64_t first, std::uint64_t last) { raw().open(queue, first, last); }
 
     // ---- The loop
@@ -86,11 +87,12 @@ class Group {
         std::shared_ptr<Store> store{};
         explicit operator bool() const noexcept { return queue != 0; }
     };
-    // Pull at the returned queue with the credit of its consumers. Call it until there is none before you sleep. It also takes in
+    // Pull at the returned queue with the credit of its consumers. Call it until there is none before you sleep. Only this call takes in
     // the deferred pages that have ended.
     Ready next_ready() {
+        if (state().pulls.is_any_running()) detail::throw_error(QC_ERR_MISUSE, "next_ready() was called during a pull; call it from your loop");
         for (;;) {
-            // The raw group comes first: it refuses a call from inside read(), and arms the signal if it finds nothing.
+            // The raw group comes first: it refuses a call from inside a callback, and arms the signal if it finds nothing.
             const auto found = raw().next_ready();
             if (!found && !state_->mailbox->has_results()) return {};
             while (state_->mailbox->has_results()) finish_oldest_read();
@@ -105,32 +107,32 @@ class Group {
 
     // ---- Producers
 
-    // Adds a message that you also write to the store. Sequences begin at 1 and rise. `size_bytes` is what it takes in memory.
-    // If this throws, the queue does not have the message: push it again, or delete it from the store.
-    Pushed push(qc_queue_id queue, std::uint64_t sequence, std::uint64_t size_bytes, Body body, Write write = Write::committed) {
-        auto owned = std::make_unique<Body>(std::move(body));
-        if (!raw().push(queue, detail::message_for(sequence, size_bytes, owned), write == Write::uncommitted)) return Pushed::backlog;
-        std::ignore = owned.release();
-        return Pushed::cached;
+    // Adds a message that you also write to the store, and moves or copies its body. Sequences begin at 1 and rise. `size_bytes` is
+    // what it takes in memory: sizeof(Body), all that the body owns, and QC_MESSAGE_OVERHEAD_BYTES.
+    // If this throws, the queue does not have the message: push it again, or delete it from the store. A Body that you have moved in
+    // is yours again then, if it can be assigned.
+    template <typename From = Body>
+    Pushed push(qc_queue_id queue, std::uint64_t sequence, std::uint64_t size_bytes, From&& body, Write write = Write::committed) {
+        return hand_over(sequence, size_bytes, std::forward<From>(body),
+                         [&](const qc_message& message) { return raw().push(queue, message, write == Write::uncommitted); });
     }
     // Adds a message whose size a producer has reserved at usage(queue), so that it counts once. The bytes stay counted while the
-    // message is in memory or its write is uncommitted.
-    Pushed push_reserved(qc_queue_id queue, std::uint64_t sequence, Reservation memory, Body body, Write write = Write::committed) {
+    // message is in memory or its write is uncommitted. It fails as push() does, and releases them then.
+    template <typename From = Body>
+    Pushed push_reserved(qc_queue_id queue, std::uint64_t sequence, Reservation memory, From&& body, Write write = Write::committed) {
         if (!memory) detail::throw_error(QC_ERR_MISUSE, "the reservation was refused, or is empty");
-        auto owned = std::make_unique<Body>(std::move(body));
         const bool is_uncommitted = write == Write::uncommitted;
         Writes::node_type& spare = state().spare_write;
         if (is_uncommitted && !spare) spare = new_write();
-        if (raw().push_reserved(queue, detail::message_for(sequence, memory.bytes(), owned), memory, is_uncommitted)) {
-            std::ignore = owned.release();
-            return Pushed::cached;
-        }
-        if (is_uncommitted) {
-            spare.key() = {queue, sequence};
-            spare.mapped() = std::move(memory);
-            state_->uncached_writes.insert(std::exchange(spare, {}));
-        }
-        return Pushed::backlog;
+        return hand_over(sequence, memory.bytes(), std::forward<From>(body), [&](const qc_message& message) {
+            const bool is_cached = raw().push_reserved(queue, message, memory, is_uncommitted);
+            if (is_uncommitted && !is_cached) {
+                spare.key() = {queue, sequence};
+                spare.mapped() = std::move(memory);
+                state_->uncached_writes.insert(std::exchange(spare, {}));
+            }
+            return is_cached;
+        });
     }
     // An uncommitted write is complete, so that its message can be delivered. Writes may end in any order.
     void committed(qc_queue_id queue, std::uint64_t sequence) {
@@ -147,14 +149,16 @@ class Group {
 
     // Calls `consumer(const Delivery<Body>&)` for up to `max` messages, in order, and returns how many; they are in flight now. With
     // max = 0 it does nothing. Otherwise next_ready() returns the queue when it can go on, so it is no fault if you get fewer.
+    // One pull has 4,096 messages at most.
     //
-    // The consumer returns nothing, or a Flow. It may make any call of the group. If it throws, its message is requeued, unless it has
-    // acknowledged that. Messages that it has not seen stay in the queue, without a redelivery.
+    // The consumer returns nothing, or a Flow. It may make any call of the group but next_ready(). A pull at the same queue returns 0
+    // there, unless consumers_left() came before it. If the consumer throws, its message is requeued, unless it has settled that.
+    // Messages that it has not seen stay in the queue, without a redelivery. They cost time, so ask for no more than it takes.
+    //
     // If a read has failed, this throws the store's exception. No message is lost, and the queue is ready again within two ticks.
     template <typename Consumer>
     std::size_t pull(qc_queue_id queue, std::size_t max, Consumer&& consumer) {
-        if (max == 0) return raw().pull(queue, nullptr, 0);
-        state().pulls.interrupt(queue);
+        if (max == 0 || state().pulls.is_delivering_at(queue)) return raw().pull(queue, nullptr, 0);
         typename Pulls::Pull running(state_->pulls, queue);
         try {
             running.get_messages(max);
@@ -173,6 +177,7 @@ class Group {
     // A consumer is done with a message: destroys its body. Delete the message from the store.
     Settled ack(qc_queue_id queue, std::uint64_t sequence) { return acknowledge(queue, sequence) ? Settled::done : Settled::not_in_flight; }
     // Acknowledges a message, and returns its body; nothing if it is not in flight. A Delivery of it then has a body that was moved from.
+    // If moving the body throws, the message is acknowledged all the same.
     std::optional<Body> take(qc_queue_id queue, std::uint64_t sequence) {
         const auto body = acknowledge(queue, sequence);
         if (!body) return std::nullopt;
@@ -192,6 +197,7 @@ class Group {
     void consumers_left(qc_queue_id queue) {
         state().pulls.before_settling_all(queue);
         raw().consumers_left(queue);
+        state_->pulls.note_departure(queue);
     }
 
     // ---- Expiry and purge
@@ -204,7 +210,7 @@ class Group {
     }
     // You have deleted all messages from the store that are neither in flight nor uncommitted. Destroys their bodies.
     void clear(qc_queue_id queue) {
-        state().pulls.interrupt(queue);
+        state().pulls.before_purge(queue);
         raw().clear(queue);
     }
 
@@ -284,6 +290,19 @@ class Group {
     queuecore::Group& raw() const { return state().raw; }
     Queue& find(qc_queue_id queue) const { return static_cast<Queue&>(raw().store(queue)); }
 
+    // `push_raw` returns whether the raw group has cached the message.
+    template <typename From, typename Push>
+    static Pushed hand_over(std::uint64_t sequence, std::uint64_t size_bytes, From&& body, const Push& push_raw) {
+        auto owned = detail::make_body<Body>(std::forward<From>(body));
+        try {
+            if (!push_raw(detail::message_for(sequence, size_bytes, owned))) return Pushed::backlog;
+        } catch (...) {
+            if constexpr (std::is_same_v<From, Body> && std::is_move_assignable_v<Body>) body = std::move(*owned);
+            throw;
+        }
+        std::ignore = owned.release();
+        return Pushed::cached;
+    }
     // Returns nullptr if the message is not in flight.
     std::unique_ptr<Body, Dispose> acknowledge(qc_queue_id queue, std::uint64_t sequence) {
         state().pulls.before_settling(queue, sequence);

@@ -30,13 +30,14 @@ class Page {
     std::size_t max_messages() const noexcept { return bounds_.max_messages; }
     std::uint64_t max_bytes() const noexcept { return bounds_.max_bytes; }
 
-    // Adds the next message, and returns whether the page wants more. A message that does not fit or is beyond last() is dropped, and
-    // so is each later one: another read will ask for them.
+    // Adds the next message, and returns whether the page wants more. A message that does not fit or is beyond last() is left out, and
+    // so is each later one: another read will ask for them. `size_bytes` is what it takes in memory, as for Group::push().
     // Throws an Error with QC_ERR_STORE if the sequence is below first() or out of order. After any exception, the read has failed.
-    bool add(std::uint64_t sequence, std::uint64_t size_bytes, Body body) {
+    template <typename From = Body>
+    bool add(std::uint64_t sequence, std::uint64_t size_bytes, From&& body) {
         require_open();
         try {
-            wants_more_ = wants_more_ && append(sequence, size_bytes, std::move(body));
+            wants_more_ = wants_more_ && append(sequence, size_bytes, std::forward<From>(body));
         } catch (...) {
             // A store that went on would skip this message.
             wants_more_ = false;
@@ -79,13 +80,14 @@ class Page {
     [[noreturn]] static void throw_out_of_order(std::uint64_t sequence, std::uint64_t lowest) {
         throw Error(QC_ERR_STORE, "the page got sequence " + std::to_string(sequence) + "; it must be at least " + std::to_string(lowest));
     }
-    bool append(std::uint64_t sequence, std::uint64_t size_bytes, Body&& body) {
+    template <typename From>
+    bool append(std::uint64_t sequence, std::uint64_t size_bytes, From&& body) {
         std::vector<qc_message>& messages = result_.messages;
         const std::uint64_t lowest = messages.empty() ? first() : messages.back().sequence + 1;
         if (sequence < lowest) throw_out_of_order(sequence, lowest);
         if (sequence > last() || (!messages.empty() && bytes_ + size_bytes > max_bytes())) return false;
 
-        auto owned = std::make_unique<Body>(std::move(body));
+        auto owned = detail::make_body<Body>(std::forward<From>(body));
         messages.push_back(detail::message_for(sequence, size_bytes, owned));
         std::ignore = owned.release();
         bytes_ += size_bytes;

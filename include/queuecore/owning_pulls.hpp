@@ -12,7 +12,7 @@
 namespace queuecore::detail {
 
 // A pull gets all its messages at once, and then lends them to the consumer one by one. That may call the group, even pull again, so
-// the running pulls form a stack. Two invariants keep their pointers valid:
+// the running pulls form a list. Two invariants keep their pointers valid:
 // 1. The messages that a pull has not lent yet are in flight. Before a call could change that, they are put back, and the pull ends.
 // 2. A body is destroyed only when no pull lends it.
 template <typename Body>
@@ -36,7 +36,11 @@ class RunningPulls {
             if (pulls_ == nullptr) return;
             for (; next_ != end_; ++next_) qc_group_put_back(pulls_->group_.c_ptr(), queue_, next_->sequence);
             if (unsettled_ != 0) qc_group_requeue(pulls_->group_.c_ptr(), queue_, unsettled_);
-            pulls_->innermost_ = outer_;
+            end_loan();
+            // It is the innermost, unless a consumer has switched to another fiber.
+            Pull** link = &pulls_->innermost_;
+            while (*link != this) link = &(*link)->outer_;
+            *link = outer_;
             pulls_->spare_ = std::move(buffer_);
         }
 
@@ -61,7 +65,7 @@ class RunningPulls {
         void end_loan() noexcept {
             lent_ = nullptr;
             unsettled_ = 0;
-            orphan_.reset();
+            if (orphan_ && pulls_ != nullptr) pulls_->dispose(orphan_.release());
         }
 
       private:
@@ -74,6 +78,7 @@ class RunningPulls {
         qc_message single_{};
         const qc_message* next_ = nullptr;
         const qc_message* end_ = nullptr;
+        bool has_consumers_ = true;
         const Body* lent_ = nullptr;
         std::uint64_t unsettled_ = 0;           // the lent message, until the consumer acknowledges, requeues or removes it
         std::shared_ptr<void> removed_store_{}; // the consumer may be one of its methods
@@ -87,8 +92,20 @@ class RunningPulls {
         for (Pull* pull = innermost_; pull != nullptr; pull = pull->outer_) pull->pulls_ = nullptr;
     }
 
-    // A call is about to pull or purge the messages that no consumer has.
-    void interrupt(qc_queue_id queue) {
+    bool is_any_running() const noexcept { return innermost_ != nullptr; }
+    // Whether a running pull stands in for another one at this queue: next_ready() will return the queue after it. Otherwise a consumer
+    // that pulls after each acknowledgement would recurse once for each message.
+    bool is_delivering_at(qc_queue_id queue) noexcept {
+        bool is_delivering = false;
+        for_each_at(queue, [&](const Pull& pull) { is_delivering = is_delivering || pull.has_consumers_; });
+        return is_delivering;
+    }
+    // The consumers of a queue have left, so it becomes ready only after a new pull.
+    void note_departure(qc_queue_id queue) noexcept {
+        for_each_at(queue, [](Pull& pull) { pull.has_consumers_ = false; });
+    }
+    // A call is about to purge the messages that no consumer has.
+    void before_purge(qc_queue_id queue) {
         for_each_at(queue, [&](Pull& pull) { put_back_rest(pull); });
     }
     // A call is about to acknowledge, requeue or remove a message. One after the lent message may change what comes next.

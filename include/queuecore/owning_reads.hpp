@@ -17,6 +17,14 @@ Body* body_at(std::uint64_t user) noexcept {
     return reinterpret_cast<Body*>(static_cast<std::uintptr_t>(user));
 }
 
+// Calls take a body by reference, and move it only here. With a parameter by value, the compiler could move it first in
+// `push(queue, sequence, body.size(), std::move(body))`, and the size would be 0.
+template <typename Body, typename From>
+std::unique_ptr<Body> make_body(From&& from) {
+    static_assert(std::is_convertible_v<From, Body>, "pass a Body, with std::move() if it cannot be copied");
+    return std::make_unique<Body>(std::forward<From>(from));
+}
+
 template <typename Body>
 qc_message message_for(std::uint64_t sequence, std::uint64_t size_bytes, const std::unique_ptr<Body>& body) {
     if (size_bytes > UINT32_MAX) throw_error(QC_ERR_INVALID, "size_bytes must be below 2^32");

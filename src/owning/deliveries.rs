@@ -12,6 +12,7 @@ use std::fmt;
 /// The messages of one pull. Take them with `while let Some(delivery) = deliveries.next()`.
 ///
 /// When this is dropped, also by `?` or a panic, the messages that you have not taken go back to the queue without a redelivery.
+/// They cost time, so ask for no more than you take.
 #[must_use = "the messages go back to the queue unless you take them"]
 pub struct Deliveries<'a, S: Store> {
     group: &'a mut Group<S>,
@@ -109,7 +110,11 @@ impl<S: Store> Delivery<'_, S> {
     /// The consumer is done with the message. Returns its body. Delete the message from the store.
     #[inline]
     pub fn ack(self) -> S::Body {
-        by_invariant(self.group.ack(self.queue, self.message.sequence))
+        by_invariant(
+            self.group
+                .ack(self.queue, self.message.sequence)
+                .and_then(|body| body.ok_or(crate::Error::Internal)),
+        )
     }
 
     /// Returns the message to its place in the queue, with one more redelivery. A later pull gets it again.

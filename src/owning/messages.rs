@@ -1,6 +1,6 @@
 //! The public calls for the messages of one queue.
 
-use super::{Deliveries, Group, PullError, PushError, Pushed, RawGroup, Store, Write, bodies};
+use super::{Deliveries, Group, PullError, PushError, Pushed, RawGroup, Settled, Store, Write, bodies};
 use crate::cursor::Message;
 use crate::error::{Error, Result};
 use crate::group::QueueId;
@@ -12,7 +12,8 @@ const MAX_PULLED: usize = 4096;
 
 /// Producers.
 impl<S: Store> Group<S> {
-    /// Adds a new message, which the host also writes to its store. `size_bytes` is what it takes in memory.
+    /// Adds a new message, which the host also writes to its store. `size_bytes` is what it takes in memory: the size of
+    /// the type, all that the body owns, and [`MESSAGE_OVERHEAD_BYTES`](super::MESSAGE_OVERHEAD_BYTES).
     ///
     /// # Errors
     /// Each error comes with the body.
@@ -109,7 +110,7 @@ impl<S: Store> Group<S> {
 
 /// Consumers.
 impl<S: Store> Group<S> {
-    /// Lends the next messages, at most `max`. With a `max` of 0, it does nothing.
+    /// Lends the next messages, at most `max` and at most 4,096. With a `max` of 0, it does nothing.
     ///
     /// The queue has consumers from now on, and `next_ready` returns it when it can go on. So it is no fault if you get fewer
     /// messages than the queue has, or none.
@@ -140,24 +141,30 @@ impl<S: Store> Group<S> {
     }
 
     /// Reports that a consumer is done with a message, and returns its body. Delete the message from the store.
+    /// `None`: it is not in flight, as after its expiry or a second acknowledgement.
     ///
     /// # Errors
-    /// - [`Error::NotFound`] if the message is not in flight.
-    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
     #[inline]
-    pub fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<S::Body> {
-        let message = self.raw.ack(queue, sequence)?;
-        // SAFETY: the raw group has given up the address.
-        Ok(unsafe { bodies::take(message.user, &self.heap) })
+    pub fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<Option<S::Body>> {
+        match self.raw.ack(queue, sequence) {
+            // SAFETY: the raw group has given up the address.
+            Ok(message) => Ok(Some(unsafe { bodies::take(message.user, &self.heap) })),
+            Err(Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns a message in flight to its place in the queue, with one more redelivery.
     ///
     /// # Errors
-    /// - [`Error::NotFound`] if the message is not in flight.
-    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
-    pub fn requeue(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
-        self.raw.requeue(queue, sequence)
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn requeue(&mut self, queue: QueueId, sequence: u64) -> Result<Settled> {
+        match self.raw.requeue(queue, sequence) {
+            Ok(()) => Ok(Settled::Done),
+            Err(Error::NotFound { .. }) => Ok(Settled::NotInFlight),
+            Err(error) => Err(error),
+        }
     }
 
     /// Requeues all messages in flight. The queue still has consumers.
@@ -185,7 +192,7 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn remove_message(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
-        let _body_in_flight = self.ack(queue, sequence);
+        let _body_in_flight = self.ack(queue, sequence)?;
         self.raw.remove_message(queue, sequence)
     }
 

@@ -75,13 +75,11 @@ mod queue;
 pub use crate::cursor::MESSAGE_OVERHEAD_BYTES;
 pub use crate::group::{QueueId, QueueOptions, Stats};
 pub use deliveries::{Deliveries, Delivery};
-pub use outcomes::{PullError, PushError, Pushed, Write};
+pub use outcomes::{PullError, PushError, Pushed, Settled, Write};
 pub use page::Page;
 
 use crate::cursor::{DetailedStats, Message};
-#[cfg(doc)]
-use crate::error::Error;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared, reserve};
 use crate::usage::Usage;
 use allocator_api2::vec::Vec;
@@ -93,7 +91,7 @@ use std::marker::PhantomData;
 /// Where the host keeps the messages of one queue. Keep the queue's other state there too, such as the credit of its consumers:
 /// [`Group::store_mut`] finds it.
 pub trait Store {
-    /// The content of a message.
+    /// The content of a message. If its `drop` panics during an eviction or a purge, the panic hook reports that, and the call goes on.
     type Body;
     /// Why a read has failed. [`Group::pull`] returns it.
     type Error;
@@ -155,14 +153,16 @@ impl<S: Store> Group<S> {
         self.raw.open(queue, first, last)
     }
 
-    /// Removes a queue, and drops its store and its bodies, those in flight too. Reservations that wait at its tracker end with
+    /// Removes a queue, drops its bodies, those in flight too, and returns its store. Reservations that wait at its tracker end with
     /// [`Error::Stopped`].
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
-    pub fn remove_queue(&mut self, queue: QueueId) -> Result<()> {
+    pub fn remove_queue(&mut self, queue: QueueId) -> Result<S> {
         self.raw.requeue_all(queue)?;
-        self.raw.remove_queue(queue)
+        let store = self.raw.store_mut(queue)?.store.take();
+        self.raw.remove_queue(queue)?;
+        store.ok_or(Error::Internal)
     }
 
     /// Whether the queue is of this group, and has not been removed.
@@ -183,7 +183,7 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn store(&self, queue: QueueId) -> Result<&S> {
-        Ok(&self.raw.store(queue)?.store)
+        self.raw.store(queue)?.store.as_ref().ok_or(Error::Internal)
     }
 
     /// The store of a queue, to write and delete messages.
@@ -191,7 +191,7 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn store_mut(&mut self, queue: QueueId) -> Result<&mut S> {
-        Ok(&mut self.raw.store_mut(queue)?.store)
+        self.raw.store_mut(queue)?.store.as_mut().ok_or(Error::Internal)
     }
 
     /// Returns the statistics of the group.
@@ -210,8 +210,8 @@ impl<S: Store> Group<S> {
 
 /// The loop.
 impl<S: Store> Group<S> {
-    /// Returns the next queue that can go on: pull there with its consumers' credit. Queues take turns in FIFO order. This also takes
-    /// in the deferred pages that have ended, and evicts what others need.
+    /// Returns the next queue that can go on: pull there with its consumers' credit. Queues take turns in FIFO order. Only this call takes
+    /// in the deferred pages that have ended. It also evicts what others need.
     ///
     /// After `None` the thread may sleep, until the signal or [`ready`](Group::ready).
     #[inline]

@@ -21,6 +21,15 @@ pub enum Pushed {
     Backlog,
 }
 
+/// What a requeue has done.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Settled {
+    /// The message is back in its place.
+    Done,
+    /// Nothing: the message was not in flight, as after its expiry.
+    NotInFlight,
+}
+
 /// A push has failed, so the queue does not have the message. Push it again, or delete it from the store.
 #[non_exhaustive]
 pub struct PushError<B> {

@@ -37,7 +37,8 @@ impl<E> Failure<E> {
 }
 
 pub struct Queue<S: Store> {
-    pub store: S,
+    /// `None` while the queue is being removed.
+    pub store: Option<S>,
     /// It is set as soon as the raw group has chosen it.
     pub id: Option<QueueId>,
     /// Why the last read has failed, until a pull reports it.
@@ -54,7 +55,16 @@ pub struct Queue<S: Store> {
 impl<S: Store> Queue<S> {
     pub fn new(store: S, mailbox: PageMailbox<S::Body, S::Error>, heap: Heap) -> Queue<S> {
         let uncached_writes = HashMap::default();
-        Queue { store, id: None, failure: None, uncached_writes, reads: 0, deferred_read: 0, mailbox, heap }
+        Queue {
+            store: Some(store),
+            id: None,
+            failure: None,
+            uncached_writes,
+            reads: 0,
+            deferred_read: 0,
+            mailbox,
+            heap,
+        }
     }
 
     pub fn waits_for(&self, read: ReadId) -> bool {
@@ -99,7 +109,7 @@ impl<S: Store> Queue<S> {
         let id = ReadId { queue: self.id.ok_or(READ_FAILED)?, number: self.reads };
         let mut page =
             Page::new(id, *fetch, out.len(), &self.mailbox).map_err(|error| self.fail(error.into()))?;
-        match (self.store.read(&mut page), page.into_rows(id)) {
+        match (self.store.as_mut().ok_or(READ_FAILED)?.read(&mut page), page.into_rows(id)) {
             (Err(error), _) => Err(self.fail(PullError::Store(error))),
             (Ok(()), Some(rows)) => self.unpack(rows, out),
             (Ok(()), None) => {

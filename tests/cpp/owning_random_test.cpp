@@ -178,7 +178,7 @@ class Run {
 
         totals.nested_deliveries += depth_ > 0 ? 1 : 0;
         depth_ += 1;
-        while (!is_draining_ && depth_ < 4 && dice_.one_in(3)) step(queue);
+        while (!is_draining_ && depth_ < 4 && dice_.one_in(3)) step(dice_.one_in(4) ? queues_.front() : queue);
         depth_ -= 1;
         if (is_draining_ || dice_.one_in(4)) ack(queue, sequence);
         CHECK_EQUAL(delivery.body.sequence, sequence);
@@ -222,6 +222,7 @@ class Run {
     }
     void dispatch() {
         group_.tick();
+        if (depth_ > 0) return;
         Group::Ready ready;
         CHECK(attempt([&] { ready = group_.next_ready(); }));
         for (Queue& queue : queues_) {

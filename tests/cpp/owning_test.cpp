@@ -76,6 +76,43 @@ void a_consumer_may_stop_or_leave() {
     broker.expect("1'2'34");
 }
 
+void a_consumer_that_pulls_again_does_not_recurse() {
+    Broker broker;
+    broker.open(1000);
+    std::uint64_t delivered = 0;
+    const std::function<void(const Delivery&)> consumer = [&](const Delivery& delivery) {
+        CHECK_EQUAL(delivery.sequence, ++delivered);
+        broker.group->ack(broker.queue, delivery.sequence);
+        CHECK_EQUAL(broker.group->pull(broker.queue, 10, consumer), 0);
+        CHECK_EQUAL(status_of([&] { broker.group->next_ready(); }), QC_ERR_MISUSE);
+    };
+    broker.group->pull(broker.queue, 10, consumer);
+    while (broker.group->next_ready()) broker.group->pull(broker.queue, 10, consumer);
+    CHECK_EQUAL(delivered, 1000);
+}
+
+// NOLINTBEGIN(bugprone-use-after-move,clang-analyzer-cplusplus.Move): that is the promise
+void a_body_is_moved_only_after_its_size_was_taken() {
+    struct Texts {
+        void read(queuecore::owning::Page<std::string>& page) {
+            std::string text(300, 'x');
+            page.add(page.first(), text.size(), std::move(text));
+        }
+    };
+    const queuecore::Usage usage;
+    queuecore::owning::Group<std::string, Texts> group(usage);
+    const qc_queue_id queue = group.add_queue(std::make_shared<Texts>());
+    group.open(queue, 1, 1);
+    group.pull(queue, 1, [](const auto&) {});
+    CHECK_EQUAL(usage.bytes(), 300);
+
+    std::string text(1000, 'x');
+    CHECK_EQUAL(status_of([&] { group.push(queue, 1, text.size(), std::move(text)); }), QC_ERR_INVALID);
+    group.push(queue, 2, text.size(), std::move(text));
+    CHECK_EQUAL(usage.bytes(), 1300);
+}
+// NOLINTEND(bugprone-use-after-move,clang-analyzer-cplusplus.Move)
+
 void a_lent_body_and_its_store_outlive_the_group() {
     Broker broker;
     broker.push(4);
@@ -188,6 +225,8 @@ int main() {
     ack_destroys_a_body_and_take_returns_it();
     only_the_message_of_a_consumer_that_throws_is_redelivered();
     a_consumer_may_stop_or_leave();
+    a_consumer_that_pulls_again_does_not_recurse();
+    a_body_is_moved_only_after_its_size_was_taken();
     a_lent_body_and_its_store_outlive_the_group();
     a_page_takes_nothing_after_a_message_that_did_not_fit();
     a_wrong_page_fails_even_if_the_store_goes_on();

@@ -1,7 +1,7 @@
 //! The promises that the seeded calls do not check.
 
 use crate::host::{DiskError, Group, Journal, Lives, Page, Read, tracker};
-use queuecore::owning::{PullError, Pushed, QueueId, QueueOptions, Write};
+use queuecore::owning::{self, PullError, Pushed, QueueId, QueueOptions, Write};
 use queuecore::{Error, Heap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc;
@@ -110,7 +110,7 @@ fn a_write_in_the_backlog_counts_until_it_ends() {
     group.committed(queue, 1002).unwrap();
     group.aborted(queue, 1001).unwrap();
     assert_eq!(usage.bytes(), 10);
-    group.remove_queue(queue).unwrap();
+    assert_eq!(group.remove_queue(queue).unwrap().rows.len(), 1000);
     assert_eq!(usage.bytes(), 0);
 }
 
@@ -122,4 +122,38 @@ fn a_failed_push_returns_its_body() {
         assert!(matches!(failed.error, Error::Invalid { .. }), "{failed}");
         assert_eq!(failed.body.sequence, 7);
     }
+}
+
+#[test]
+fn a_purge_goes_on_after_bodies_that_panic() {
+    /// Its drop panics with a payload that does the same, so many times.
+    struct Bomb(u32);
+
+    impl Drop for Bomb {
+        fn drop(&mut self) {
+            if self.0 > 0 {
+                std::panic::panic_any(Bomb(self.0 - 1));
+            }
+        }
+    }
+
+    struct Empty;
+
+    impl owning::Store for Empty {
+        type Body = Bomb;
+        type Error = ();
+
+        fn read(&mut self, _: &mut owning::Page<Bomb, ()>) -> Result<(), ()> {
+            Ok(())
+        }
+    }
+
+    let broker = tracker(1000);
+    let mut group = owning::Group::new(broker.clone(), &Heap::default()).unwrap();
+    let queue = group.add_queue(Empty, QueueOptions::default()).unwrap();
+    for (sequence, panics) in [(1, 1), (2, 2), (3, 0)] {
+        assert_eq!(group.push(queue, sequence, 1, Bomb(panics), Write::Committed).unwrap(), Pushed::Cached);
+    }
+    group.clear(queue).unwrap();
+    assert_eq!(broker.bytes(), 0);
 }

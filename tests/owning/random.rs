@@ -2,7 +2,7 @@
 
 use crate::common::{Random, rounds};
 use crate::host::{DiskError, Group, Journal, Lives, MESSAGE_BYTES, Page, Read, tracker};
-use queuecore::owning::{PullError, QueueId, QueueOptions, Write};
+use queuecore::owning::{PullError, QueueId, QueueOptions, Settled, Write};
 use queuecore::{Error, Heap, HostAllocator};
 use std::alloc::{self, Layout};
 use std::cell::RefCell;
@@ -89,12 +89,12 @@ impl Run {
             60..85 => self.end_write(queue),
             85..110 => self.pull(queue),
             110..145 => {
-                let body = self.group.ack(queue, sequence).ok();
+                let body = self.group.ack(queue, sequence).unwrap();
                 assert_eq!(body.map(|body| body.sequence), is_in_flight.then_some(sequence));
                 model.messages.retain(|other, _| !is_in_flight || *other != sequence);
             }
             145..155 => {
-                assert_eq!(self.group.requeue(queue, sequence).is_ok(), is_in_flight);
+                assert_eq!(self.group.requeue(queue, sequence).unwrap() == Settled::Done, is_in_flight);
                 model.messages.entry(sequence).and_modify(Message::requeue);
             }
             155..160 => {

@@ -8,5 +8,13 @@ pub(crate) fn call_host(callback: impl FnOnce()) {
     if cfg!(loom) {
         return callback();
     }
-    _ = catch_unwind(AssertUnwindSafe(callback));
+    if let Err(payload) = catch_unwind(AssertUnwindSafe(callback)) {
+        drop_payload(payload);
+    }
+}
+
+/// A payload is a value of the host, so dropping it may panic too.
+#[cold]
+fn drop_payload(payload: Box<dyn std::any::Any + Send>) {
+    std::mem::forget(catch_unwind(AssertUnwindSafe(|| drop(payload))));
 }
