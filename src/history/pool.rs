@@ -1,13 +1,20 @@
 //! Elements with numbers, in segments that are freed when they are empty. Free numbers are used again.
+//!
+//! A segment is larger than all the rest of a small history. So a pool begins with a short list, and moves that into
+//! its first segment when it is full. An element gets the same number either way: the lowest free one.
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, reserve};
 use allocator_api2::{boxed::Box, vec::Vec};
-use std::mem::replace;
+use std::mem::{replace, take};
 use std::ops::{Index, IndexMut};
 
 /// The end of the list of segments with free numbers.
 const END: u32 = u32::MAX;
+/// A pool without segments has room for this many elements at first.
+const MIN_FEW: u32 = 2;
+/// The most elements of a pool without segments.
+const MAX_FEW: u32 = u8::BITS;
 
 #[inline(always)]
 fn count_step() {
@@ -17,10 +24,10 @@ fn count_step() {
 
 pub(super) trait Element: Sized {
     /// What a free number stands for.
-    const FREE: Self;
+    fn free() -> Self;
 }
 
-/// A segment has `N` elements: 256, or a power of 2 below 64.
+/// A segment has `N` elements: 16, 32 or 256.
 pub(super) struct Pool<T, const N: usize> {
     segments: Vec<Segment<T, N>, Heap>,
     /// The first segment with a free number.
@@ -28,6 +35,10 @@ pub(super) struct Pool<T, const N: usize> {
     len: u32,
     /// An empty segment, so that an element that comes and goes allocates nothing.
     spare: Option<Box<Elements<T, N>, Heap>>,
+    /// The elements while there is no segment. Empty otherwise.
+    few: Vec<T, Heap>,
+    /// One bit per number in use in `few`.
+    few_used: u8,
 }
 
 /// Two words, since a large history has many of them.
@@ -50,30 +61,45 @@ impl<T: Element, const N: usize> Pool<T, N> {
     const ALL_FREE: [u64; 4] = if N == 256 { [u64::MAX; 4] } else { [(1 << N) - 1, 0, 0, 0] };
 
     pub(super) fn new(heap: Heap) -> Self {
-        Pool { segments: Vec::new_in(heap), first_free: END, len: 0, spare: None }
+        let few = Vec::new_in(heap.clone());
+        Pool { segments: Vec::new_in(heap), first_free: END, len: 0, spare: None, few, few_used: 0 }
     }
 
     /// The element with a number that is or was in use. `None` if its segment has no memory.
     #[inline(always)]
     pub(super) fn get(&self, number: u32) -> Option<&T> {
         count_step();
-        match self.segments.get(number as usize / N)? {
-            Segment::Used(segment) => Some(&segment.elements[number as usize % N]),
-            Segment::Empty { .. } => None,
+        match self.segments.get(number as usize / N) {
+            Some(Segment::Used(segment)) => Some(&segment.elements[number as usize % N]),
+            Some(Segment::Empty { .. }) => None,
+            None => {
+                std::hint::cold_path();
+                self.few.get(number as usize)
+            }
         }
     }
 
     #[inline(always)]
     pub(super) fn get_mut(&mut self, number: u32) -> Option<&mut T> {
         count_step();
-        match self.segments.get_mut(number as usize / N)? {
-            Segment::Used(segment) => Some(&mut segment.elements[number as usize % N]),
-            Segment::Empty { .. } => None,
+        match self.segments.get_mut(number as usize / N) {
+            Some(Segment::Used(segment)) => Some(&mut segment.elements[number as usize % N]),
+            Some(Segment::Empty { .. }) => None,
+            None => {
+                std::hint::cold_path();
+                self.few.get_mut(number as usize)
+            }
         }
     }
 
     /// Stores an element, and returns its number, which is less than `limit`.
     pub(super) fn add(&mut self, element: T, limit: u32) -> Result<u32> {
+        if self.segments.is_empty() {
+            if self.len < MAX_FEW {
+                return self.add_to_few(element);
+            }
+            self.move_few_to_segment()?;
+        }
         if self.first_free == END {
             let number = self.segments.len() as u32;
             if (number + 1) * N as u32 > limit {
@@ -102,23 +128,55 @@ impl<T: Element, const N: usize> Pool<T, N> {
         Ok(number)
     }
 
+    fn add_to_few(&mut self, element: T) -> Result<u32> {
+        let number = self.few_used.trailing_ones();
+        if number as usize == self.few.len() {
+            let len = if self.few.is_empty() { MIN_FEW } else { MAX_FEW };
+            self.few.try_reserve_exact((len - number) as usize).map_err(|_| Error::NoMemory)?;
+            self.few.resize_with(len as usize, T::free);
+        }
+        self.few[number as usize] = element;
+        self.few_used |= 1 << number;
+        self.len += 1;
+        Ok(number)
+    }
+
+    /// Makes the first segment from `few`. Without memory, the elements stay where they are.
+    #[cold]
+    fn move_few_to_segment(&mut self) -> Result<()> {
+        reserve(&mut self.segments, 1)?;
+        let mut segment = self.new_segment()?;
+        let mut few = replace(&mut self.few, Vec::new_in(self.segments.allocator().clone()));
+        segment.elements[..few.len()].swap_with_slice(&mut few);
+        segment.free[0] &= !u64::from(take(&mut self.few_used));
+        self.segments.push(Segment::Used(segment));
+        self.first_free = 0;
+        Ok(())
+    }
+
     /// Not inlined, since it takes much of the stack.
     #[inline(never)]
     fn new_segment(&self) -> Result<Box<Elements<T, N>, Heap>> {
-        let elements = Elements { elements: [const { T::FREE }; N], free: Self::ALL_FREE, next_free: END };
+        let elements =
+            Elements { elements: std::array::from_fn(|_| T::free()), free: Self::ALL_FREE, next_free: END };
         Box::try_new_in(elements, self.segments.allocator().clone()).map_err(|_| Error::NoMemory)
     }
 
     /// Takes an element out. Its number can be used again.
     pub(super) fn remove(&mut self, number: u32) -> T {
+        if let Some(element) = self.few.get_mut(number as usize) {
+            self.few_used &= !(1 << number);
+            self.len -= 1;
+            return replace(element, T::free());
+        }
         let (index, place) = (number / N as u32, number as usize % N);
-        let Segment::Used(segment) = &mut self.segments[index as usize] else { return T::FREE };
+        let Segment::Used(segment) = &mut self.segments[index as usize] else { return T::free() };
         if segment.free == [0; 4] {
             segment.next_free = self.first_free;
             self.first_free = index;
         }
         segment.free[place / 64] |= 1 << (place % 64);
-        let element = replace(&mut segment.elements[place], T::FREE);
+        let element = replace(&mut segment.elements[place], T::free());
         self.len -= 1;
         if segment.free == Self::ALL_FREE {
             let empty = Segment::Empty { next_free: segment.next_free };
@@ -132,7 +190,7 @@ impl<T: Element, const N: usize> Pool<T, N> {
     /// Frees the memory that is kept for more elements.
     pub(super) fn trim(&mut self) {
         self.spare = None;
-        if self.len == 0 && !self.segments.is_empty() {
+        if self.len == 0 && self.segments.capacity() + self.few.capacity() > 0 {
             *self = Pool::new(self.segments.allocator().clone());
         }
     }
@@ -156,5 +214,49 @@ impl<T: Element, const N: usize> IndexMut<u32> for Pool<T, N> {
     #[inline(always)]
     fn index_mut(&mut self, number: u32) -> &mut T {
         self.get_mut(number).unwrap_or_else(|| unreachable!("the number is not in use"))
+    }
+}
+
+#[cfg(all(test, not(loom)))]
+#[allow(clippy::unwrap_used, reason = "these are tests")]
+mod tests {
+    use super::*;
+
+    impl Element for u32 {
+        fn free() -> u32 {
+            0
+        }
+    }
+
+    /// Handles contain these numbers.
+    #[test]
+    fn the_lowest_free_number_is_next_with_and_without_a_segment() {
+        for len in 3..32 {
+            let mut pool = Pool::<u32, 32>::new(Heap::default());
+            for number in 0..len {
+                assert_eq!(pool.add(100 + number, END), Ok(number));
+            }
+            for number in [0, len - 1, 1] {
+                assert_eq!(pool.remove(number), 100 + number);
+            }
+            for number in [0, 1, len - 1, len] {
+                assert_eq!(pool.add(100 + number, END), Ok(number));
+            }
+            for number in 0..=len {
+                assert_eq!(pool[number], 100 + number);
+            }
+        }
+    }
+
+    #[test]
+    fn trim_frees_all_memory_of_an_empty_pool() {
+        let heap = Heap::system().unwrap();
+        let mut pool = Pool::<u32, 32>::new(heap.clone());
+        for len in 1..40 {
+            (0..len).for_each(|_| _ = pool.add(1, END).unwrap());
+            (0..len).for_each(|number| _ = pool.remove(number));
+            pool.trim();
+            assert_eq!(heap.bytes(), 0, "after {len} elements");
+        }
     }
 }

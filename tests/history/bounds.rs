@@ -151,3 +151,29 @@ fn histories_that_grow_together_need_few_mappings() {
     // It has 1,000 chunks. The threads of other tests have mappings too.
     assert!(mappings() < before + 200, "{before} mappings have become {}", mappings());
 }
+
+/// The mean bytes of histories with `keys` remembered keys. The seed decides which of them need overflow buckets.
+fn mean_bytes(keys: u128) -> u64 {
+    const SEEDS: u64 = 500;
+    let bytes_with = |hash_seed| {
+        let options = Options { hash_seed, ..Options::default() };
+        let mut history = History::new(SECOND, &options, &Heap::system().unwrap()).unwrap();
+        remember(&mut history, 0..keys, 0);
+        size_of::<History>() as u64 + history.bytes()
+    };
+    (1..=SEEDS).map(bytes_with).sum::<u64>() / SEEDS
+}
+
+/// The bound leaves room for `malloc`'s overhead within the manual's 3,500 bytes.
+#[test]
+fn ten_keys_take_little_memory() {
+    let bytes = mean_bytes(10);
+    assert!(bytes <= 3200, "{bytes} bytes");
+}
+
+/// The bound leaves room for `malloc`'s overhead within the manual's 7,500 bytes.
+#[test]
+fn a_hundred_keys_take_little_memory() {
+    let bytes = mean_bytes(100);
+    assert!(bytes <= 6500, "{bytes} bytes");
+}

@@ -12,7 +12,9 @@ use crate::history::pool::{Element, Pool};
 pub(super) type Overflow = Pool<Bucket, 256>;
 
 impl Element for Bucket {
-    const FREE: Bucket = Bucket::EMPTY;
+    fn free() -> Bucket {
+        Bucket::EMPTY
+    }
 }
 
 /// The chain of a bucket.

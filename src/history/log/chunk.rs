@@ -9,7 +9,6 @@ use allocator_api2::{boxed::Box, vec::Vec};
 
 /// The methods take only places that have a record, unless they say otherwise.
 pub(super) enum Chunk {
-    Free,
     Dense(Box<Dense, Heap>),
     /// The last few records. The newest comes first, so that the oldest leaves without moving the others.
     Sparse(Vec<SparseRow, Heap>),
@@ -29,22 +28,25 @@ fn position(rows: &[SparseRow], place: u32) -> usize {
 }
 
 impl Chunk {
+    /// A chunk without records or memory. A third variant for it would make each chunk a word larger.
+    pub(super) fn empty() -> Chunk {
+        Chunk::Sparse(Vec::new_in(Heap::default()))
+    }
+
     #[inline(always)]
     pub(super) fn key(&self, place: u32) -> Option<&Key> {
         match self {
-            Chunk::Free => None,
             Chunk::Dense(dense) => Some(dense.key(place)),
-            Chunk::Sparse(rows) => Some(&rows[position(rows, place)].key),
+            Chunk::Sparse(rows) => rows.get(position(rows, place)).map(|row| &row.key),
         }
     }
 
     #[inline]
     pub(super) fn row(&self, place: u32) -> Option<Row> {
         match self {
-            Chunk::Free => None,
             Chunk::Dense(dense) => Some(dense.row(place)),
             Chunk::Sparse(rows) => {
-                let SparseRow { key, value, inserted_at, is_live, .. } = rows[position(rows, place)];
+                let SparseRow { key, value, inserted_at, is_live, .. } = *rows.get(position(rows, place))?;
                 Some(Row { key, value, inserted_at, is_live })
             }
         }
@@ -54,7 +56,6 @@ impl Chunk {
     #[inline]
     pub(super) fn next(&self, place: u32, wanted: Wanted) -> Option<u32> {
         match self {
-            Chunk::Free => None,
             Chunk::Dense(dense) => dense.next(place, wanted),
             Chunk::Sparse(rows) => {
                 let is_wanted =
@@ -70,7 +71,6 @@ impl Chunk {
     /// The time of the first remembered record, or `NEVER`.
     pub(super) fn oldest(&self) -> i64 {
         match self {
-            Chunk::Free => NEVER,
             Chunk::Dense(dense) => dense.time(dense.first_remembered),
             Chunk::Sparse(rows) => rows.iter().rfind(|row| !row.is_live).map_or(NEVER, |row| row.inserted_at),
         }
@@ -79,7 +79,6 @@ impl Chunk {
     /// Whether it has any records, and whether it has live ones.
     pub(super) fn contents(&self) -> (bool, bool) {
         match self {
-            Chunk::Free => (false, false),
             Chunk::Dense(dense) => (dense.len > 0, dense.live_len > 0),
             Chunk::Sparse(rows) => (!rows.is_empty(), rows.iter().any(|row| row.is_live)),
         }
@@ -88,7 +87,6 @@ impl Chunk {
     /// A live record becomes a remembered one.
     pub(super) fn erase(&mut self, place: u32) {
         match self {
-            Chunk::Free => {}
             Chunk::Dense(dense) => dense.erase(place),
             Chunk::Sparse(rows) => {
                 let at = position(rows, place);
@@ -99,7 +97,6 @@ impl Chunk {
 
     pub(super) fn remove(&mut self, place: u32, moves: &mut Moves) {
         match self {
-            Chunk::Free => {}
             Chunk::Dense(dense) if dense.is_live(place) => dense.remove_live(place),
             Chunk::Dense(dense) => dense.remove_remembered(place),
             Chunk::Sparse(rows) => {
@@ -117,7 +114,6 @@ impl Chunk {
     /// stay.
     pub(super) fn compact(&mut self, moves: &mut Moves) -> Option<Chunk> {
         let (len, heap) = match self {
-            Chunk::Free => return None,
             Chunk::Dense(dense) => (dense.len as usize, Box::allocator(dense)),
             Chunk::Sparse(rows) => (rows.len(), rows.allocator()),
         };

@@ -150,7 +150,7 @@ impl Log {
     fn dense(&self, number: u32) -> Option<&Dense> {
         match &self.tree.nodes.get(number)?.chunk {
             Chunk::Dense(dense) => Some(dense),
-            _ => None,
+            Chunk::Sparse(_) => None,
         }
     }
 
@@ -158,7 +158,7 @@ impl Log {
     fn dense_mut(&mut self, number: u32) -> Option<&mut Dense> {
         match &mut self.tree.nodes.get_mut(number)?.chunk {
             Chunk::Dense(dense) => Some(dense),
-            _ => None,
+            Chunk::Sparse(_) => None,
         }
     }
 

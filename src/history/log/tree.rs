@@ -45,15 +45,17 @@ pub(super) struct Node {
 }
 
 impl Element for Node {
-    const FREE: Node = Node {
-        generation: 0,
-        chunk: Chunk::Free,
-        parent: NONE,
-        children: [NONE; 2],
-        own: Summary::EMPTY,
-        subtree: Summary::EMPTY,
-        height: 1,
-    };
+    fn free() -> Node {
+        Node {
+            generation: 0,
+            chunk: Chunk::empty(),
+            parent: NONE,
+            children: [NONE; 2],
+            own: Summary::EMPTY,
+            subtree: Summary::EMPTY,
+            height: 1,
+        }
+    }
 }
 
 pub(super) struct Tree {
@@ -95,7 +97,7 @@ impl Tree {
     pub(super) fn push(&mut self, generation: u64, chunk: Chunk) -> Result<u32> {
         let own = Summary { oldest: NEVER, has_live: true };
         let number =
-            self.nodes.add(Node { generation, chunk, own, subtree: own, ..Node::FREE }, MAX_CHUNKS)?;
+            self.nodes.add(Node { generation, chunk, own, subtree: own, ..Node::free() }, MAX_CHUNKS)?;
         let last = std::mem::replace(&mut self.last, number);
         self.link(last, NEWER, number);
         self.repair(last);
