@@ -32,13 +32,14 @@ constexpr Scale pauses{" ms", 1, noise_of_times, "shorter than", "about as long 
 constexpr Scale percent{" %", 0, 0, "less than", "about as much as", "more than"};
 constexpr Scale count{"", 0, 0, "fewer than", "as many as", "more than"};
 constexpr Scale rate{"", 1, noise_of_times, "slower than", "about as fast as", "faster than"};
+constexpr Scale throughput{"", 0, noise_of_times, "slower than", "about as fast as", "faster than"};
 
 // "fewer than the incident (9) and more than the report's fix (1)"
 std::string against_both(const Outcome& outcome, const Scale& scale) {
     const auto against = [&](const std::string& rival, double theirs) {
         return scale.words(scale.order(outcome.queuecore, theirs)) + " " + rival + " (" + scale.text(theirs) + ")";
     };
-    return against("the incident", outcome.incident) + " and " + against("the report's fix", outcome.fix);
+    return against(the_incident, outcome.incident) + " and " + against(the_fix, outcome.fix);
 }
 
 double largest(const Outcome& outcome) { return std::max({outcome.incident, outcome.fix, outcome.queuecore}); }
@@ -58,7 +59,7 @@ std::string ratio_or_order(double ours, double theirs) {
 std::vector<std::string> losses_and_ties(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit) {
     std::vector<std::string> clauses;
     for (const Order order : {Order::less, Order::same}) {
-        for (const auto& [name, rival] : {std::pair{"the lock", &Outcome::incident}, std::pair{"the atomic number", &Outcome::fix}}) {
+        for (const auto& [name, rival] : {std::pair{the_incident, &Outcome::incident}, std::pair{the_fix, &Outcome::fix}}) {
             std::vector<std::string> runs;
             for (const auto& [threads, rates] : below_the_limit) {
                 if (rate.order(rates.queuecore, rates.*rival) == order) runs.push_back("with " + count_of(threads, "thread"));
@@ -99,9 +100,12 @@ std::string conclude_usage(const std::vector<CounterRates>& below_the_limit, con
                                : "Where it does not win, it is " + listed(exceptions, ", and ") + ".");
 }
 
-std::string conclude_cursor(const Outcome& reads, const Outcome& most_percent, const Outcome& delivered_beside_idle_queue) {
+std::string conclude_cursor(const Outcome& reads, const Outcome& most_percent, const Outcome& messages_per_second,
+                            const Outcome& delivered_beside_idle_queue) {
     return "queuecore loads the backlog in " + count_of(reads.queuecore, "read") + ": " + against_both(reads, count) +
            ". For that, it takes up to " + percent.text(most_percent.queuecore) + " of the limit: " + against_both(most_percent, percent) +
+           ". Its throughput is " + throughput.text(messages_per_second.queuecore) + " messages a second: " +
+           against_both(messages_per_second, throughput) +
            ". Beside an idle queue it delivers " + count_of(delivered_beside_idle_queue.queuecore, "message") + ": " +
            against_both(delivered_beside_idle_queue, count) + ".";
 }

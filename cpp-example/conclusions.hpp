@@ -27,5 +27,6 @@ struct Drain {
 std::string conclude_history(const Outcome& megabytes, const Outcome& pause_milliseconds);
 // It names figures for the most threads, and each run that queuecore has not won. After a disturbance it compares nothing.
 std::string conclude_usage(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit, bool is_disturbed);
-std::string conclude_cursor(const Outcome& reads, const Outcome& most_percent, const Outcome& delivered_beside_idle_queue);
+std::string conclude_cursor(const Outcome& reads, const Outcome& most_percent, const Outcome& messages_per_second,
+                            const Outcome& delivered_beside_idle_queue);
 std::string conclude_group(double queues, const Drain& fix, const Drain& group);

@@ -6,6 +6,10 @@
 #include <utility>
 #include <vector>
 
+// Charts and conclusions name the two main rivals by their roles. Tables and JSON name them by what they do.
+inline constexpr const char* the_incident = "the incident";
+inline constexpr const char* the_fix = "the report's fix";
+
 struct Column {
     std::string key; // in JSON
     std::string title;
@@ -66,11 +70,12 @@ struct Report {
 inline constexpr const char* about_the_rivals =
     "The rivals are our reimplementations, written from the reports. No code of BlazingMQ or ActiveMQ runs here.";
 
-// One column of a table, as a group of bars.
-inline std::vector<Bar> bars_of(const Table& table, std::size_t column) {
+// One column of a table, as a group of bars. `names` has one for each row.
+inline std::vector<Bar> bars_of(const Table& table, std::size_t column,
+                                const std::vector<std::string>& names = {the_incident, the_fix, "queuecore"}) {
     std::vector<Bar> bars;
-    for (const Row& row : table.rows) {
-        if (const auto value = row.values[column]) bars.push_back({row.name, *value});
+    for (std::size_t row = 0; row < table.rows.size(); ++row) {
+        if (const auto value = table.rows[row].values[column]) bars.push_back({names.at(row), *value});
     }
     return bars;
 }

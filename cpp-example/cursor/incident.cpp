@@ -87,22 +87,27 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
 
     const auto queues = static_cast<double>(settings.queues), limit = static_cast<double>(settings.limit);
     const auto message_size = static_cast<double>(settings.message_size);
+    const auto many_queues = static_cast<double>(settings.with_many_queues().queues);
     Report report;
     report.name = "cursor";
     report.title = "A stored queue loads one message at a time, or starves";
     report.url = "https://issues.apache.org/jira/browse/AMQ-4495";
-    report.conclusion = conclude_cursor(outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(beside, 0)) + " " +
-                        conclude_group(static_cast<double>(settings.with_many_queues().queues), drain_of(many.rows.front()),
-                                       drain_of(many.rows.back()));
+    report.conclusion = conclude_cursor(outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(alone, 2), outcome_of(beside, 0)) + " " +
+                        conclude_group(many_queues, drain_of(many.rows.front()), drain_of(many.rows.back()));
     report.setup = "A backlog of " + count_of(static_cast<double>(messages), "message") + " of " + size_text(message_size) + " in " +
                    count_of(queues, "queue") + " is read in pages of up to " + with_commas(settings.page) + ", within a limit of " +
                    size_text(limit) + ". No queue has a limit of its own. Consumers hold all that they get, and "
                    "acknowledge one message after the other.";
     report.simulated = "the broker, on one thread, and its consumers, which take no time. The store is SQLite, and its reads and "
-                       "times are real. queuecore may use 110 % of the limit, and one message for each queue.";
+                       "times are real, from one run each. queuecore may use 110 % of the limit, and one message for each queue.";
     report.settings = {{"queues", queues}, {"limit", limit}, {"page", settings.page}, {"message_size", message_size}};
     report.tables = {alone, beside, many};
+    const std::string with_many = "With " + count_of(many_queues, "queue");
+    const std::vector<std::string> names_with_many{the_fix, many.rows[1].name, many.rows[2].name};
     report.bar_charts = {{"Reads from the store", {bars_of(alone, 1)}},
-                         {"Beside an idle queue that holds 70 %: messages a second", {bars_of(beside, 2)}}};
+                         {"Throughput: messages a second", {bars_of(alone, 2)}},
+                         {"Beside an idle queue that holds 70 %: messages a second", {bars_of(beside, 2)}},
+                         {with_many + ": round trips to deliver the backlog (fewer is faster)", {bars_of(many, 3, names_with_many)}},
+                         {with_many + ": reads from the store", {bars_of(many, 1, names_with_many)}}};
     return report;
 }

@@ -142,7 +142,8 @@ Row drain(const std::string& name, Database& database, const CursorSettings& set
 Table compare_many_queues(Database& database, const CursorSettings& settings) {
     const std::string caption = count_of(static_cast<double>(settings.queues), "queue") + " within " +
                                 size_text(static_cast<double>(settings.limit)) + ". Each has a consumer with a window of " +
-                                with_commas(CursorSettings::window) + " messages, so fewer round trips mean a higher rate.";
+                                with_commas(CursorSettings::window) + " messages, so fewer round trips mean a higher throughput. "
+                                "The first row is the report's fix.";
     return {"many_queues",
             caption,
             {{"delivered", "delivered"},

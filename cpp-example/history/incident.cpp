@@ -84,7 +84,7 @@ void replay(const std::string& name, Map map, const HistorySettings& settings, T
 
 Report replay_history(const HistorySettings& settings) {
     Table table{"maps",
-                "The rivals clean up as BlazingMQ did in the incident, and by the report's alternatives 1 and 2. "
+                "In the incident, BlazingMQ cleaned up in batches of 1,000. The other rivals are the report's alternatives 1 and 2. "
                 "Cleanup on insert is the report's fix.",
                 {{"most_ids", "most IDs"}, {"megabytes", "memory, MB", 1}, {"longest_pause_ms", "longest pause, ms", 1}},
                 {}};
@@ -96,6 +96,9 @@ Report replay_history(const HistorySettings& settings) {
     replay("queuecore", QueuecoreMap(window), settings, table, chart);
     constexpr std::size_t incident = 0, fix = 2;
     const std::string conclusion = conclude_history(outcome_of(table, 1, incident, fix), outcome_of(table, 2, incident, fix));
+    const std::vector<std::string> names{the_incident, table.rows[1].name, the_fix, "queuecore"};
+    for (std::size_t i = 0; i < names.size(); ++i) chart.lines[i].name = names[i];
+    const std::vector<Bar> pauses = bars_of(table, 2, names);
     if (settings.rate == 80'000 && settings.duration == 300) {
         table.rows.insert(table.rows.begin(), {"the report's broker", {20e6, 3060, std::nullopt}});
     }
@@ -110,10 +113,11 @@ Report replay_history(const HistorySettings& settings) {
                    " s, as many as it can just handle, and remembers their IDs for " + short_decimal(settings.window) + " s. After " +
                    short_decimal(stall_begin(settings)) + " s, its dispatcher stalls for " + short_decimal(settings.stall) + " s.";
     report.simulated = "the clock, the producers and the dispatcher's FIFO. The maps, their memory and their pauses are real, but a "
-                       "pause does not delay the simulated clock. The report names no window.";
+                       "pause does not delay the simulated clock. Time in which other programs had the processor does not count "
+                       "as a pause. The report names no window.";
     report.settings = {{"rate", rate}, {"stall", settings.stall}, {"duration", settings.duration}, {"window", settings.window}};
     report.tables = {table};
     report.line_chart = chart;
-    report.bar_charts = {{"The longest pause of the dispatcher, in milliseconds", {bars_of(table, 2)}}};
+    report.bar_charts = {{"The longest pause of the dispatcher, in milliseconds", {pauses}}};
     return report;
 }

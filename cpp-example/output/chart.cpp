@@ -15,15 +15,20 @@ constexpr std::size_t letters_of_a_caption_line = 44;
 const char* const style = R"(<style>
 text { font: 14px system-ui, sans-serif; fill: #444 } path { fill: none }
 .grid { stroke: #ddd } .event { stroke: #888; stroke-dasharray: 4 }
-.rival0 { stroke: #c2570c } .rival1 { stroke: #aaa } .rival2 { stroke: #555 } .own { stroke: #0969da }
+.incident { stroke: #c2570c } .other { stroke: #aaa } .fix { stroke: #555 } .own { stroke: #0969da }
 @media (prefers-color-scheme: dark) {
   text { fill: #bbb } .grid { stroke: #444 }
-  .rival0 { stroke: #f0883e } .rival1 { stroke: #666 } .rival2 { stroke: #ccc } .own { stroke: #58a6ff }
+  .incident { stroke: #f0883e } .other { stroke: #666 } .fix { stroke: #ccc } .own { stroke: #58a6ff }
 }
 </style>
 )";
 
-std::string colour(std::size_t index, std::size_t count) { return index + 1 == count ? "own" : "rival" + std::to_string(index); }
+// A rival has the same colour in all charts.
+std::string colour(const std::string& name, bool is_own) {
+    if (is_own) return "own";
+    if (name.find(the_incident) != std::string::npos) return "incident";
+    return name.find(the_fix) != std::string::npos ? "fix" : "other";
+}
 
 class Svg {
   public:
@@ -101,16 +106,17 @@ std::string to_svg(const LineChart& chart) {
         const double thickness = 1.5 * static_cast<double>(count - i) + 0.5;
         std::vector<std::pair<double, double>> points;
         for (const auto& [second, value] : chart.lines[i].points) points.emplace_back(to_x(second), to_y(value));
-        svg.line(colour(i, count), thickness, points);
+        const std::string kind = colour(chart.lines[i].name, i + 1 == count);
+        svg.line(kind, thickness, points);
         const double x = i % 2 == 0 ? 0 : width / 2, y = i < 2 ? 38 : 58;
-        svg.line(colour(i, count), thickness, {{x, y}, {x + 20, y}});
+        svg.line(kind, thickness, {{x, y}, {x + 20, y}});
         svg.text(x + 26, y + 5, chart.lines[i].name);
     }
     return svg.finish();
 }
 
 std::string to_svg(const BarChart& chart) {
-    constexpr double left = 190, longest_bar = width - left - 60, bar_step = 24, group_gap = 10;
+    constexpr double left = 205, longest_bar = width - left - 60, bar_step = 24, group_gap = 10;
     const double top = 22 + line_height * static_cast<double>(wrapped(chart.caption, letters_of_a_caption_line).size());
     double highest = 0, height = top;
     for (const auto& group : chart.groups) {
@@ -123,7 +129,7 @@ std::string to_svg(const BarChart& chart) {
         for (std::size_t i = 0; i < group.size(); ++i, y += bar_step) {
             const double end = group[i].value > 0 ? left + std::max(longest_bar * group[i].value / highest, 1.0) : left;
             svg.text(0, y + 5, group[i].name);
-            svg.line(colour(i, group.size()), 18, {{left, y}, {end, y}});
+            svg.line(colour(group[i].name, i + 1 == group.size()), 18, {{left, y}, {end, y}});
             svg.text(end + 6, y + 5, short_number(group[i].value));
         }
         y += group_gap;

@@ -53,7 +53,7 @@ Report replay_usage(const UsageSettings& settings) {
             rates.push_back({threads, {lock, atomic, ours}});
             const std::string name = count_of(threads, "thread");
             table.rows.push_back({name, {lock, atomic, ours, ours / lock, ours / atomic}});
-            chart.groups.push_back({{name + ", lock", lock}, {name + ", atomic", atomic}, {name + ", queuecore", ours}});
+            chart.groups.push_back({{name + ", " + the_incident, lock}, {name + ", " + the_fix, atomic}, {name + ", queuecore", ours}});
         }
     }
     const Table at_limit = watched(run_at_limit);
@@ -64,7 +64,7 @@ Report replay_usage(const UsageSettings& settings) {
     report.url = "https://github.com/apache/activemq/pull/2671";
     report.conclusion = conclude_usage(rates, outcome_of(at_limit, 0), !disturbance.warning().empty());
     report.setup = "16 destinations share a limit of 123 GB, which is 48 % used. For each message, a thread counts 1 KiB, asks for "
-                   "the state of both levels, and frees it. The rivals are ActiveMQ's lock and the pull request's atomic number.";
+                   "the state of both levels, and frees it. The incident has ActiveMQ's lock; the report's fix is an atomic number.";
     report.simulated = "the broker. Threads, counters and times are real; each figure is the median of " + with_commas(rounds) +
                        " rounds. The threads share " + count_of(processors, "processor") + ", and only so many contend at once.";
     report.settings = {{"processors", processors}};

@@ -1,7 +1,8 @@
 // Feeds made-up measurements to the parts of the demo that judge them, and prints the result for test_demo.py.
 //   decisions warning ROOT...: each ROOT is a moment, with files as in /proc and /sys. Only processor 1 is permitted.
-//   decisions history|usage|disturbed NUMBER...: three numbers are the incident's, the fix's and queuecore's. history has memory and
-//   pauses. The others have the rates at the limit, then those with 1, 2, ... threads.
+//   decisions history|cursor|usage|disturbed NUMBER...: three numbers are the incident's, the fix's and queuecore's. history has memory and
+//   pauses. cursor has reads, memory, throughput and messages beside an idle queue.
+//   The others have the rates at the limit, then those with 1, 2, ... threads.
 #include "../../cpp-example/conclusions.hpp"
 #include "../../cpp-example/usage/disturbance.hpp"
 
@@ -29,6 +30,7 @@ std::string conclusion(const std::string& kind, const std::vector<std::string>& 
         outcomes.push_back({std::stod(numbers[i]), std::stod(numbers[i + 1]), std::stod(numbers[i + 2])});
     }
     if (kind == "history") return conclude_history(outcomes.at(0), outcomes.at(1));
+    if (kind == "cursor") return conclude_cursor(outcomes.at(0), outcomes.at(1), outcomes.at(2), outcomes.at(3));
     std::vector<CounterRates> rows;
     for (std::size_t i = 1; i < outcomes.size(); ++i) rows.push_back({static_cast<int>(i), outcomes[i]});
     return conclude_usage(rows, outcomes.at(0), kind == "disturbed");

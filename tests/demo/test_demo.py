@@ -1,4 +1,4 @@
-"""Runs the demo as a user would. The argument is the program. No test looks at a time or a rate."""
+"""Runs the demo as a user would. The argument is the program. No test depends on a time or a rate."""
 
 import contextlib
 import json
@@ -24,6 +24,12 @@ def is_writing_database(process: int) -> bool:
     with contextlib.suppress(FileNotFoundError):
         return any("backlog.db" in str(file.readlink()) and file.stat().st_size > 0 for file in Path(f"/proc/{process}/fd").iterdir())
     return False
+
+
+def charts_of(page: Path) -> dict[str, list[str]]:
+    """The labels of each chart, by its caption. In a bar chart, names and values alternate."""
+    charts = map(xml.etree.ElementTree.fromstring, re.findall(r"(?s)<svg.*?</svg>", page.read_text()))
+    return {chart.findtext("{*}title", ""): [label.text for label in chart.findall("{*}text") if label.text] for chart in charts}
 
 
 class DemoTest(unittest.TestCase):
@@ -189,6 +195,29 @@ class DemoTest(unittest.TestCase):
         group = cursor["tables"]["many_queues"]["a group"]
         self.assertIn(f"a group needs {group['round_trips']} round trips", cursor["conclusion"])
 
+    def test_the_cursors_conclusion_has_the_throughput_of_its_first_table(self) -> None:
+        cursor = self.results("cursor --limit 1MiB")["cursor"]
+        incident, fix, ours = (f"{row['messages_per_second']:,.0f}" for row in cursor["tables"]["backlog"].values())
+        self.assertRegex(cursor["conclusion"], rf"throughput is {ours} messages a second: \D+ the incident \({incident}\) and \D+ fix \({fix}\)")
+
+    def test_the_group_has_charts_of_its_round_trips_and_reads(self) -> None:
+        rows = self.results("out cursor --limit 160KiB")["cursor"]["tables"]["many_queues"].values()
+        charts = charts_of(self.folder / "out/index.html")
+        for column, caption in [("round_trips", "round trips to deliver the backlog (fewer is faster)"), ("reads", "reads from the store")]:
+            labels = charts[f"With 10 queues: {caption}"]
+            self.assertEqual(labels[::2], ["the report's fix", "bare cursors", "a group"])
+            self.assertEqual(labels[1::2], [str(row[column]) for row in rows])
+
+    def test_charts_name_the_rivals_as_conclusions_do_and_json_keeps_its_keys(self) -> None:
+        results = self.results(f"out {SHORT_RUN} usage --threads 1 cursor --limit 160KiB")
+        charts = charts_of(self.folder / "out/index.html")
+        names = [[label for label in labels if re.search("the |batches|queuecore", label)] for labels in charts.values()]
+        three = ["the incident", "the report's fix", "queuecore"]
+        four = ["the incident", "batches of 1,000,000", "the report's fix", "queuecore"]
+        self.assertEqual(names[:7], [four, four, [f"1 thread, {name}" for name in three], three, three, three, three])
+        self.assertEqual(list(results["cursor"]["tables"]["backlog"]), ["what an ack has freed", "whole pages below 70 %", "queuecore"])
+        self.assertEqual(list(results["cursor"]["tables"]["many_queues"]), ["whole pages below 70 %", "bare cursors", "a group"])
+
     def test_each_cell_has_its_columns_title_for_narrow_screens(self) -> None:
         self.results(f"out {SHORT_RUN}")
         titles = re.findall(r'<td data-title="(.*?)">', (self.folder / "out/index.html").read_text())
@@ -266,7 +295,12 @@ class DecisionsTest(unittest.TestCase):
                          "the report's fix, an atomic number. It is faster than both in every run, also at the limit.")
         self.assertIn("lock and 0.7 times as fast as the report's fix", self.decide("usage", *wins, *loses))
         self.assertRegex(self.decide("usage", *loses, *loses, *ties, *wins),
-                         "^With 3 threads .* slower than the atomic number with 1 thread and at the limit, and about as fast as the lock with 2 threads.$")
+                         "^With 3 threads .* slower than the report's fix with 1 thread and at the limit, and about as fast as the incident with 2 threads.$")
+
+    def test_the_cursors_conclusion_admits_a_lower_throughput(self) -> None:
+        for ours, to_fix in [(600, "slower than"), (950, "about as fast as"), (1200, "faster than")]:
+            self.assertIn(f"Its throughput is {ours:,} messages a second: faster than the incident (100) and {to_fix} the report's fix (1,000).",
+                          self.decide("cursor", 9, 1, 2, 100, 70, 100, 100, 1000, ours, 9, 0, 9))
 
     def test_a_disturbed_run_claims_no_figure(self) -> None:
         self.assertRegex(self.decide("disturbed", 5, 20, 60, 5, 20, 60), r"^This run does not show\D*$")
