@@ -32,7 +32,7 @@ class Queuecore {
 
     explicit Queuecore(std::int64_t window) {
         auto options = queuecore::detail::sized<qc_history_options>();
-        options.hash_seed = 1;  // equal histories for `insert_p9999`
+        options.hash_seed = 1;  // equal histories for `time_inserts`
         queuecore::detail::check(qc_history_create(window, &options, &history_));
     }
     Queuecore(const Queuecore&) = delete;

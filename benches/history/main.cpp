@@ -351,19 +351,40 @@ std::uint64_t resident_bytes() {
     return resident * 4096;
 }
 
-// The 99.99th percentile of single inserts. Three equal histories do the same work, and the fastest counts:
-// interrupts, which take longer than an insert, do not hit all three.
-double insert_p9999(std::uint64_t entries, std::uint64_t count, const Calibration& calibration) {
+// The times of single inserts, in ticks. Three equal histories do each insert in turn.
+struct InsertTimes {
+    // The fastest of the three. That filters out interrupts, which take longer than an insert but do not hit all three. It can also
+    // favour the library, since the first history trains the branch predictor for the others.
+    std::vector<std::uint64_t> fastest;
+    // The first history's time, whatever has happened meanwhile.
+    std::vector<std::uint64_t> unfiltered;
+};
+
+// Times `count` inserts after `untimed` messages, and sorts the times.
+InsertTimes time_inserts(std::uint64_t entries, std::uint64_t untimed, std::uint64_t count, const Calibration& calibration) {
     std::array<Stream<Queuecore>, 3> streams{Stream<Queuecore>(entries), Stream<Queuecore>(entries), Stream<Queuecore>(entries)};
-    for (auto& stream : streams) stream.send(entries + settle);
+    for (auto& stream : streams) stream.send(untimed);
     get_huge_pages();
-    std::vector<std::uint64_t> spent(count);
-    for (std::uint64_t& insert : spent) {
-        insert = UINT64_MAX;
-        for (auto& stream : streams) insert = std::min(insert, stream.time_insert(calibration));
+    InsertTimes times{std::vector<std::uint64_t>(count), std::vector<std::uint64_t>(count)};
+    for (std::uint64_t i = 0; i < count; ++i) {
+        times.unfiltered[i] = streams[0].time_insert(calibration);
+        times.fastest[i] = std::min({times.unfiltered[i], streams[1].time_insert(calibration), streams[2].time_insert(calibration)});
     }
-    std::sort(spent.begin(), spent.end());
-    return static_cast<double>(spent[count - count / 10'000 - 1]) * calibration.ns_per_tick;
+    std::sort(times.fastest.begin(), times.fastest.end());
+    std::sort(times.unfiltered.begin(), times.unfiltered.end());
+    return times;
+}
+
+// The 99.99th percentile of inserts at a steady size, and the slowest insert while a history grows to that size.
+void measure_pauses(const std::string& size, std::uint64_t entries, const Calibration& calibration) {
+    const auto add_both = [&](const std::string& name, const InsertTimes& times, std::size_t slower_inserts) {
+        const std::size_t rank = times.fastest.size() - slower_inserts - 1;
+        add(name + "_ns", static_cast<double>(times.fastest[rank]) * calibration.ns_per_tick, "ns");
+        add(name + "_unfiltered_ns", static_cast<double>(times.unfiltered[rank]) * calibration.ns_per_tick, "ns");
+    };
+    constexpr std::uint64_t count = 1'000'000;
+    add_both("insert_p9999_" + size, time_inserts(entries, entries + settle, count, calibration), count / 10'000);
+    add_both("insert_slowest_" + size, time_inserts(entries, live_messages, entries, calibration), 0);
 }
 
 // One history from empty to its largest size and back.
@@ -396,11 +417,12 @@ void live_and_die(const Plan& plan, const Calibration& calibration) {
     const double resident_left = static_cast<double>(resident_bytes()) - static_cast<double>(resident_before);
     const double resident_fraction = std::max(0.0, resident_left) / static_cast<double>(resident_peak - resident_before);
 
+    add("message_" + size + "_ns", median(singles), "ns");
     add("batch64_" + size + "_vs_single", median(batches) / median(singles), "ratio");
     add("bytes_per_entry_worst", worst_bytes, "B");
     add("entries_moved_worst", static_cast<double>(stream.engine().stats().max_moved), "entries");
     add("drained_fraction", std::max(left, resident_fraction), "ratio");
-    add("insert_p9999_" + size + "_ns", insert_p9999(entries, 1'000'000, calibration), "ns");
+    measure_pauses(size, entries, calibration);
 }
 
 // The median, and the distance between the quartiles.
@@ -451,20 +473,7 @@ double restore_ratio(std::uint64_t entries) {
     return static_cast<double>(restoring) / static_cast<double>(inserting);
 }
 
-}  // namespace
-
-int main(int argc, char** argv) {
-    const bool is_quick = argc > 2 && std::string(argv[2]) == "--quick";
-    if (argc < 2) {
-        std::fprintf(stderr, "usage: bench-history RESULT.json [--quick]\n");
-        return 2;
-    }
-    Plan plan{{{"100k", 100'000}, {"1m", 1'000'000}}, 40'000, 8'000, 9};
-    if (!is_quick) plan = {{{"100k", 100'000}, {"1m", 1'000'000}, {"6m", 6'000'000}, {"20m", 20'000'000}}, 40'000, 10'000, 9};
-
-    const Calibration calibration;
-    // First, while the process has no memory to reuse.
-    live_and_die(plan, calibration);
+void compare_all(const Plan& plan, const Calibration& calibration) {
     OtherWork work;
     std::printf("ns per message, 1,000 live messages     tight                 with other work between messages\n");
     for (const auto& [size, entries] : plan.sizes) {
@@ -481,8 +490,27 @@ int main(int argc, char** argv) {
     std::printf("boost::unordered_flat_map is left out: it needs Boost 1.81 (Debian: libboost1.81-dev)\n");
 #endif
     std::printf("\n");
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+    const auto has_option = [&](const std::string& option) { return std::find(argv, argv + argc, option) != argv + argc; };
+    const bool is_quick = has_option("--quick");
+    if (argc < 2) {
+        std::fprintf(stderr, "usage: bench-history RESULT.json [--quick] [--alone]\n");
+        return 2;
+    }
+    Plan plan{{{"100k", 100'000}, {"1m", 1'000'000}}, 40'000, 8'000, 9};
+    if (!is_quick) plan = {{{"100k", 100'000}, {"1m", 1'000'000}, {"6m", 6'000'000}, {"20m", 20'000'000}}, 40'000, 10'000, 9};
+
+    const Calibration calibration;
+    // First, while the process has no memory to reuse.
+    live_and_die(plan, calibration);
+    if (!has_option("--alone")) compare_all(plan, calibration);
+    std::printf("insert_*: each insert counts with the fastest of three equal histories, unless the row is unfiltered\n");
     for (const Row& row : rows) {
-        if (row.name.rfind("ns_", 0) != 0) std::printf("%-26s %10.3f %s\n", row.name.c_str(), row.value, row.unit);
+        if (row.name.rfind("ns_", 0) != 0) std::printf("%-34s %12.3f %s\n", row.name.c_str(), row.value, row.unit);
     }
     write_rows(argv[1]);
 }

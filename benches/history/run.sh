@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Builds and runs the benchmark of history. Writes target/bench/history.json. --quick: small sizes only, below a minute.
+# --alone: only the time, the pauses and the memory of the largest history, without other maps.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=${CARGO_TARGET_DIR:-$PWD/target}
