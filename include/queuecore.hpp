@@ -2,6 +2,8 @@
 //
 // Errors are exceptions of type queuecore::Error. What a caller must expect (full, not found, timeout, stopped) is a return
 // value instead. Objects can be moved, not copied. Options are those of queuecore.h; struct_size is set here.
+//
+// For stored queues, include <queuecore/owning.hpp>. It adds the group that owns its bodies.
 
 #ifndef QUEUECORE_HPP
 #define QUEUECORE_HPP
@@ -14,7 +16,6 @@
 #include "queuecore/cursor.hpp"
 #include "queuecore/group.hpp"
 #include "queuecore/history.hpp"
-#include "queuecore/owning_group.hpp"
 #include "queuecore/usage.hpp"
 
 #endif

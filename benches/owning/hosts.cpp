@@ -1,6 +1,6 @@
 // hosts ENGINE LOAD MESSAGES [times]: one load with a host that frees its bodies by hand, or with the owning group. run.py calls it.
 // With `times`, it prints the nanoseconds of each step.
-#include <queuecore.hpp>
+#include <queuecore/owning.hpp>
 
 #include <array>
 #include <iostream>

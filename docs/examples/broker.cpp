@@ -1,6 +1,6 @@
 // All three parts in an event loop, with an owning group, and SQLite on a worker thread. Link it with -lsqlite3.
 // The first part is the broker. The second plays its clients, and checks what they get.
-#include <queuecore.hpp>
+#include <queuecore/owning.hpp>
 #include <sqlite3.h>
 
 #include <condition_variable>

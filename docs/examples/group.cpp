@@ -1,6 +1,6 @@
 #include <iostream>
 #include <map>
-#include <queuecore.hpp>
+#include <queuecore/owning.hpp>
 
 std::size_t size_of(const std::string& body) { return sizeof(std::string) + body.size() + QC_MESSAGE_OVERHEAD_BYTES; }
 

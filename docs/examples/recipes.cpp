@@ -1,5 +1,5 @@
 // The steps of docs/recipes.md.
-#include <queuecore.hpp>
+#include <queuecore/owning.hpp>
 
 #include <deque>
 #include <iostream>
@@ -12,6 +12,10 @@ std::size_t size_of(const Body& body) { return sizeof(Body) + body.size() + QC_M
 
 struct Queue {
     void read(queuecore::owning::Page<Body>& page) {
+        fill(page);
+        if (is_slow) deferred = page.defer();
+    }
+    void fill(queuecore::owning::Page<Body>& page) const {
         for (auto row = rows.lower_bound(page.first()); row != rows.end(); ++row) {
             if (!page.add(row->first, size_of(row->second), row->second)) break;
         }
@@ -22,6 +26,8 @@ struct Queue {
     std::map<std::uint64_t, Body> rows; // stands in for your database
     std::uint64_t last = 0;
     std::deque<std::uint64_t> in_flight;
+    bool is_slow = false; // its reads end later
+    std::shared_ptr<queuecore::owning::DeferredPage<Body>> deferred;
 };
 
 struct Broker {
@@ -54,23 +60,36 @@ struct Broker {
     queuecore::owning::Group<Body, Queue> group{queuecore::Usage(limit)};
 };
 
-void trim(Broker& broker, Queue& queue, std::size_t max_depth) {
-    while (queue.depth() > max_depth && broker.group.queue_stats(queue.id).pending_read == 0) {
-        const std::uint64_t oldest = queue.rows.begin()->first;
-        queue.rows.erase(oldest);
-        broker.group.remove_message(queue.id, oldest);
-    }
-}
-
 void drop_the_oldest_and_browse() {
     Broker broker;
     Queue& queue = broker.connect();
-    for (int number = 1; number <= 50'000; ++number) {
-        broker.publish(queue, std::to_string(number));
-        trim(broker, queue, 10'000);
-    }
-    std::cout << "depth " << queue.depth() << ", browsed " << queue.rows.begin()->second << ", delivered";
-    broker.print(queue, 2);
+    queue.is_slow = true;
+    std::size_t credit = 0;
+    const auto trim = [&] {
+        while (queue.depth() > 10'000) {
+            const std::uint64_t oldest = queue.rows.begin()->first;
+            queue.rows.erase(oldest);
+            broker.group.remove_message(queue.id, oldest);
+        }
+    };
+    const auto publish = [&](int count) {
+        for (; count > 0; --count) {
+            broker.publish(queue, std::to_string(queue.last + 1));
+            if (credit == 0) trim();
+        }
+    };
+    const auto dispatch = [&] {
+        const std::size_t credit_before = std::exchange(credit, broker.print(queue, credit));
+        if (credit < credit_before) trim();
+    };
+    publish(50'000);
+    std::cout << "browsed " << queue.rows.begin()->second << ", delivered";
+    credit = 2;
+    dispatch();
+    publish(1000); // more than a page comes in during the read
+    queue.deferred->finish();
+    while (broker.group.next_ready()) dispatch();
+    std::cout << ", depth " << queue.depth();
 }
 
 void priorities() {
@@ -166,7 +185,7 @@ int main() {
         std::cout << '\n';
     }
 }
-// prints: depth 10000, browsed 40001, delivered 40001 40002
+// prints: browsed 40001, delivered 40001 40002, depth 10000
 // prints: by priority: alarm; at the next tick: newsletter
 // prints: with a delay: good rejected
 // prints: reads: 21272 with windows of 20, 6982 with 6

@@ -1,4 +1,4 @@
-// queuecore::owning::Page and DeferredPage. Programs include <queuecore.hpp>.
+// queuecore::owning::Page and DeferredPage. Programs include <queuecore/owning.hpp>.
 
 #ifndef QUEUECORE_OWNING_PAGE_HPP
 #define QUEUECORE_OWNING_PAGE_HPP

@@ -3,7 +3,7 @@
 #define QUEUECORE_TESTS_OWNING_HOST_HPP
 
 #include "../check.h"
-#include <queuecore.hpp>
+#include <queuecore/owning.hpp>
 
 #include <set>
 

@@ -1,8 +1,9 @@
-// queuecore::owning::Group. Programs include <queuecore.hpp>.
+// queuecore::owning::Group, and all of <queuecore.hpp>.
 
-#ifndef QUEUECORE_OWNING_GROUP_HPP
-#define QUEUECORE_OWNING_GROUP_HPP
+#ifndef QUEUECORE_OWNING_HPP
+#define QUEUECORE_OWNING_HPP
 
+#include "../queuecore.hpp"
 #include "owning_page.hpp"
 #include "owning_pulls.hpp"
 
@@ -110,7 +111,7 @@ class Group {
     // Adds a message that you also write to the store, and moves or copies its body. Sequences begin at 1 and rise. `size_bytes` is
     // what it takes in memory: sizeof(Body), all that the body owns, and QC_MESSAGE_OVERHEAD_BYTES.
     // If this throws, the queue does not have the message: push it again, or delete it from the store. A Body that you have moved in
-    // is yours again then, if it can be assigned.
+    // is yours again then, if it can be assigned. A value of another type is not.
     template <typename From = Body>
     Pushed push(qc_queue_id queue, std::uint64_t sequence, std::uint64_t size_bytes, From&& body, Write write = Write::committed) {
         return hand_over(sequence, size_bytes, std::forward<From>(body),
