@@ -6,5 +6,6 @@ add_compile_options(-Wall -Wextra -Werror)
 find_package(queuecore REQUIRED)
 find_package(SQLite3 REQUIRED)
 
-add_executable(bench-cursor main.cpp scaling.cpp stores.cpp)
+set(demo ../../cpp-example)
+add_executable(bench-cursor full_broker.cpp main.cpp scaling.cpp stores.cpp ${demo}/cursor/database.cpp ${demo}/progress.cpp)
 target_link_libraries(bench-cursor PRIVATE queuecore::queuecore SQLite::SQLite3)

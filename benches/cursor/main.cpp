@@ -3,9 +3,11 @@
 //   whole pages   consumers read a backlog, once in pages and once one message at a time, as ActiveMQ's cursor did
 //   idle queue    the same backlog, alone and beside an idle queue that holds 70 % of the broker's memory
 //   cached        push, pull and acknowledgement of messages that stay in memory, through the C functions
+//   full broker   a consumer holds all that fits and acknowledges one message at a time, against the report's fix
 //   scaling       calls with ten times the queues, or held messages
 //
 // The variants take turns. The results are medians, or ratios of medians.
+#include "full_broker.hpp"
 #include "samples.hpp"
 #include "scaling.hpp"
 #include "stores.hpp"
@@ -134,6 +136,9 @@ void run(const std::string& file) {
     std::printf("A message that stays in memory\n  push, pull and ack %.1f ns (%.1f to %.1f)\n\n", cached.median(), cached.at(0.1),
                 cached.at(0.9));
 
+    const FullBroker full = measure_full_broker(file + ".full.db");
+    std::puts("");
+
     const double scaling = measure_scaling();
     std::puts("");
 
@@ -150,6 +155,8 @@ void run(const std::string& file) {
     results.add("rate_beside_idle_queue", beside_idle.rate.median() / alone.rate.median(), "ratio",
                 "messages per second beside an idle queue relative to alone");
     results.add("cached_message_ns", cached.median(), "ns", "push, pull and acknowledgement of a message in memory, ns");
+    results.add("full_broker_cursor_vs_fix", full.cursor, "ratio", "throughput at a full broker, a cursor relative to the fix");
+    results.add("full_broker_group_vs_fix", full.group, "ratio", "throughput at a full broker, a group relative to the fix");
     results.add("worst_scaling", scaling, "ratio", "cost with ten times the queues or held messages, at most");
 }
 

@@ -1,0 +1,122 @@
+// The load of the demo's first cursor table, with its store and its version of the fix for AMQ-4495. The consumer takes all that it
+// can get, and acknowledges one message whenever a pull returns nothing. So nearly each call finds the queue waiting for memory.
+#include "full_broker.hpp"
+
+#include "../../cpp-example/cursor/bare_queue.hpp"
+#include "../../cpp-example/cursor/database.hpp"
+#include "../../cpp-example/cursor/rivals.hpp"
+#include "samples.hpp"
+#include "setups.hpp"
+
+#include <cstdio>
+#include <limits>
+
+namespace {
+
+using Fix = RivalQueue<Reads::whole_pages>;
+
+// Repeats the rows of one table, so that a longer backlog needs no larger file.
+class RepeatingStore : public queuecore::Store {
+  public:
+    RepeatingStore(const std::string& file, const CursorSettings& settings)
+        : rows_(settings.messages_per_queue()), database_(file, rows_, settings.message_size) {}
+
+    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
+                      qc_message* out) override {
+        const std::uint64_t offset = (first - 1) / rows_ * rows_;
+        const std::size_t count = database_.fetch(first - offset, last - offset, max_messages, max_bytes, out);
+        for (std::size_t i = 0; i < count; ++i) out[i].sequence += offset;
+        return count;
+    }
+    void discard(const qc_message& message) noexcept override { database_.discard(message); }
+
+  private:
+    std::uint64_t rows_;
+    Database database_;
+};
+
+// A group with one queue, and the calls of a cursor.
+class GroupOfOne {
+  public:
+    using Memory = queuecore::Usage;
+
+    GroupOfOne(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
+        : group_(broker), id_(group_.add_queue(store, options(settings))) {}
+
+    void open(std::uint64_t first, std::uint64_t last) { group_.open(id_, first, last); }
+    std::size_t pull(qc_message* out, std::size_t max) { return group_.pull(id_, out, max); }
+    void ack(std::uint64_t sequence) { require(group_.ack(id_, sequence)); }
+
+  private:
+    static qc_queue_options options(const CursorSettings& settings) {
+        qc_queue_options options{};
+        options.page_messages = settings.page;
+        options.page_bytes = settings.page * settings.message_size;
+        return options;
+    }
+
+    queuecore::Group group_;
+    qc_queue_id id_;
+};
+
+// Returns the messages per second.
+template <typename Engine>
+double drain(queuecore::Store& store, const CursorSettings& settings) {
+    const std::uint64_t messages = settings.messages_per_queue();
+    typename Engine::Memory broker(settings.limit);
+    Engine queue(broker, store, settings);
+    queue.open(1, messages);
+    std::deque<qc_message> in_flight;
+    std::vector<qc_message> page(settings.page);
+    const auto begin = Clock::now();
+    for (std::uint64_t acknowledged = 0; acknowledged < messages; ++acknowledged) {
+        while (const std::size_t count = queue.pull(page.data(), page.size())) {
+            in_flight.insert(in_flight.end(), page.data(), page.data() + count);
+        }
+        require(!in_flight.empty());
+        queue.ack(in_flight.front().sequence);
+        store.discard(in_flight.front());
+        in_flight.pop_front();
+    }
+    return static_cast<double>(messages) / Seconds(Clock::now() - begin).count();
+}
+
+struct Rounds {
+    Samples throughput;
+    Samples relative; // to the fix in the same round
+
+    void add(double own, double of_fix) {
+        throughput.values.push_back(own);
+        relative.values.push_back(own / of_fix);
+    }
+    void print(const char* name) {
+        std::printf("  %-24s %9.0f messages/s (%.0f to %.0f)   ratio %.2f (%.2f to %.2f)\n", name, throughput.median(),
+                    throughput.at(0.1), throughput.at(0.9), relative.median(), relative.at(0.1), relative.at(0.9));
+    }
+};
+
+} // namespace
+
+FullBroker measure_full_broker(const std::string& file) {
+    constexpr int rounds = 11;
+    constexpr double unmeasured = std::numeric_limits<double>::infinity();
+    RepeatingStore store(file, CursorSettings{});
+    FullBroker lowest{unmeasured, unmeasured};
+    for (const std::uint64_t factor : {1, 10}) {
+        CursorSettings settings;
+        settings.limit *= factor;
+        Rounds fix, cursor, group;
+        for (int round = 0; round < rounds; ++round) {
+            const double of_fix = drain<Fix>(store, settings);
+            fix.add(of_fix, of_fix);
+            cursor.add(drain<QueuecoreQueue>(store, settings), of_fix);
+            group.add(drain<GroupOfOne>(store, settings), of_fix);
+        }
+        std::printf("A full broker of %u MiB, with six times that in SQLite\n", static_cast<unsigned>(settings.limit >> 20));
+        fix.print("the report's fix");
+        cursor.print("bare cursor");
+        group.print("group");
+        lowest = {std::min(lowest.cursor, cursor.relative.median()), std::min(lowest.group, group.relative.median())};
+    }
+    return lowest;
+}

@@ -1,0 +1,12 @@
+#pragma once
+
+#include <string>
+
+// Throughput relative to the report's fix: the lower median of the two sizes.
+struct FullBroker {
+    double cursor;
+    double group;
+};
+
+// Prints how fast one queue drains a backlog while its consumer keeps the broker full. `file` is a name for the store.
+FullBroker measure_full_broker(const std::string& file);
