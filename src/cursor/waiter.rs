@@ -64,7 +64,8 @@ impl Waiter {
     /// Begins a wait, as the last step of a pull. Returns false if a request has its answer already: that has called nobody, so
     /// the pull has to try again.
     pub fn try_begin(&mut self, reason: Wait) -> bool {
-        // The flag first. A thread that answers after the check below then finds it, and calls `on_ready`.
+        // The flag first. A thread that answers after the check below then finds it, and calls `on_ready`. Both threads swap
+        // the flag, so if the other one was first, this one sees its answer.
         self.notifier.set_waiting(true);
         if self.has_answer() {
             self.notifier.set_waiting(false);
@@ -114,9 +115,9 @@ impl Waiter {
         self.requests.free.is_some() || self.requests.pool.is_some() || self.requests.turn.is_some()
     }
 
+    #[inline]
     pub fn has_answer(&self) -> bool {
-        let is_answered =
-            |request: &Option<Pending>| request.as_ref().is_some_and(|it| it.outcome().is_some());
+        let is_answered = |request: &Option<Pending>| request.as_ref().is_some_and(Pending::has_outcome);
         is_answered(&self.requests.free)
             || is_answered(&self.requests.pool)
             || is_answered(&self.requests.turn)
@@ -134,7 +135,7 @@ impl Waiter {
         loop {
             // Another thread's `set_limit` ends the requests, but not one that this thread is still computing from the old limit.
             let limit_changes = account.usage().limit_changes();
-            self.end_requests(account, |_, request| request.outcome().is_some());
+            self.end_requests(account, |_, request| request.has_outcome());
 
             let usage = account.usage();
             let start;

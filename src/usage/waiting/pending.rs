@@ -37,6 +37,12 @@ impl Pending {
         self.request.goal
     }
 
+    /// Whether the request has ended. This takes no lock.
+    #[inline]
+    pub fn has_outcome(&self) -> bool {
+        self.request.has_outcome()
+    }
+
     pub fn outcome(&self) -> Option<Outcome> {
         self.request.outcome()
     }
