@@ -143,7 +143,7 @@ impl Account {
 
     #[inline]
     fn limited_parents(&self) -> impl Iterator<Item = &Shared<Usage>> {
-        self.usage.path().skip(1).filter(|usage| usage.limit() > 0)
+        std::iter::successors(self.usage.parent(), |usage| usage.parent()).filter(|usage| usage.limit() > 0)
     }
 
     /// The smallest fair share at any parent, with what resting queues lend. `None`: no parent has a limit.
@@ -195,6 +195,7 @@ impl Account {
 /// Stage 1: reserved bytes.
 impl Account {
     /// Reaches a goal at once, or changes nothing. A queue without a parent gets all that it asks for.
+    #[inline(always)]
     pub fn try_reserve(&mut self, source: Source, goal: Goal) -> bool {
         if let Some(lender) = &self.lender
             && !lender.tracker(source).try_goal(goal)

@@ -237,6 +237,7 @@ fn idle_bytes(account: &Account) -> u64 {
 }
 
 /// Raises the reserved bytes to so many. All that is missing comes from the free bytes, or else from the pool.
+#[inline(always)]
 fn reserve_all(account: &mut Account, parent: Parent, queue: &Demand, bytes: u64) -> Attempt {
     let missing = bytes.saturating_sub(account.reserved().bytes());
     if missing == 0 {
@@ -257,6 +258,7 @@ fn reserve_all(account: &mut Account, parent: Parent, queue: &Demand, bytes: u64
 }
 
 /// Reserves bytes in the pool: on a turn if the queue has one or gets one at once, and otherwise out of turn.
+#[inline(always)]
 fn try_borrow(account: &mut Account, parent: Parent, queue: &Demand, shortfall: Shortfall) -> Attempt {
     let turn = rules::turn_goal(shortfall);
     let has_turn = account.reserved().turn > 0 || account.try_reserve(Source::Turn, turn);

@@ -29,6 +29,7 @@ enum Step {
 /// From the cache to the consumers.
 impl<S: Store> Cursor<S> {
     /// Whether the cache's first ready message is the next one of the queue, and committed.
+    #[inline(always)]
     pub(super) fn has_next(&self) -> bool {
         self.cache.first_ready() < self.end_of_deliverable()
     }
@@ -136,6 +137,7 @@ impl<S: Store> Cursor<S> {
 /// From the store to the cache.
 impl<S: Store> Cursor<S> {
     /// The caller has found that the cache lacks the next message.
+    #[inline(always)]
     pub(super) fn next_range(&self) -> NextRange {
         let (first_evicted, first_of_backlog) = (self.cache.first_evicted(), self.backlog.first_sequence());
         let range = if first_evicted < first_of_backlog {

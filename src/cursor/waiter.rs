@@ -166,7 +166,9 @@ impl Waiter {
                 }
                 account.give_back_up_to(surplus(account));
             }
-            self.make_requests(account, wait, &goals)?;
+            self.ensure_request(account, wait, Source::Free, goals.free)?;
+            self.ensure_request(account, wait, Source::Pool, goals.pool)?;
+            self.ensure_request(account, wait, Source::Turn, goals.turn)?;
             if account.usage().limit_changes() == limit_changes && !self.has_answer() {
                 return Ok(Memory::Requested(wait));
             }
@@ -179,28 +181,48 @@ impl Waiter {
         self.end_requests(account, |_, _| true);
     }
 
-    #[inline]
+    #[inline(always)]
     fn end_requests(&mut self, account: &mut Account, is_chosen: impl Fn(Source, &Pending) -> bool) {
-        for source in Source::ALL {
-            if let Some(mut ended) = self.requests[source].take_if(|request| is_chosen(source, request)) {
-                account.add_granted(source, ended.take());
-            }
+        Source::for_each(
+            #[inline(always)]
+            |source| {
+                if self.requests[source].as_ref().is_some_and(|request| is_chosen(source, request)) {
+                    self.end_request(account, source);
+                }
+            },
+        );
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn end_request(&mut self, account: &mut Account, source: Source) {
+        if let Some(mut ended) = self.requests[source].take() {
+            account.add_granted(source, ended.take());
         }
     }
 
-    /// Makes a request for each goal that has none.
-    fn make_requests(&mut self, account: &Account, wait: Wait, goals: &Goals) -> Result<()> {
-        for source in Source::ALL {
-            if let Some(goal) = goals[source]
-                && self.requests[source].is_none()
-            {
-                let asker = Asker::Cursor { is_for_parent: wait == Wait::Parent && source == Source::Free };
-                let notifier = self.notifier.clone();
-                let request =
-                    Pending::new(account.tracker_to_ask(source), goal, asker, move || notifier.notify())?;
-                self.requests[source] = Some(request);
-            }
+    /// Makes a request for a goal, unless its source has one.
+    #[inline(always)]
+    fn ensure_request(
+        &mut self,
+        account: &Account,
+        wait: Wait,
+        source: Source,
+        goal: Option<Goal>,
+    ) -> Result<()> {
+        match goal {
+            Some(goal) if self.requests[source].is_none() => self.make_request(account, wait, source, goal),
+            _ => Ok(()),
         }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn make_request(&mut self, account: &Account, wait: Wait, source: Source, goal: Goal) -> Result<()> {
+        let asker = Asker::Cursor { is_for_parent: wait == Wait::Parent && source == Source::Free };
+        let notifier = self.notifier.clone();
+        let request = Pending::new(account.tracker_to_ask(source), goal, asker, move || notifier.notify())?;
+        self.requests[source] = Some(request);
         Ok(())
     }
 }

@@ -78,6 +78,14 @@ pub(crate) enum Source {
 
 impl Source {
     pub const ALL: [Source; 3] = [Source::Free, Source::Pool, Source::Turn];
+
+    /// Visits the sources in the order of `ALL`. The compiler does not unroll a loop over those, and picks each field at run time.
+    #[inline(always)]
+    pub fn for_each(mut visit: impl FnMut(Source)) {
+        visit(Source::Free);
+        visit(Source::Pool);
+        visit(Source::Turn);
+    }
 }
 
 /// One value for each [`Source`].
@@ -206,11 +214,14 @@ impl Lender {
     /// Gives bytes back, and runs the callbacks of those who get them.
     #[inline(never)]
     pub fn give_back(&self, reserved: Reservations) {
-        for source in Source::ALL {
-            if reserved[source] > 0 {
-                self.tracker(source).change(-(reserved[source] as i64));
-            }
-        }
+        Source::for_each(
+            #[inline(always)]
+            |source| {
+                if reserved[source] > 0 {
+                    self.tracker(source).change(-(reserved[source] as i64));
+                }
+            },
+        );
     }
 
     #[inline]
@@ -329,9 +340,14 @@ impl Shared<Usage> {
     }
 
     /// Reaches a goal at once, or changes nothing. Makes no attempt at a tracker that is above the goal's mark.
+    #[inline(always)]
     pub(crate) fn try_goal(&self, goal: Goal) -> bool {
-        self.counters().all(|counter| counter.is_below(goal.start_mark()))
-            && self.reserve_exactly(goal).is_ok()
+        for counter in self.counters() {
+            if !counter.is_below(goal.start_mark()) {
+                return false;
+            }
+        }
+        self.reserve_exactly(goal).is_ok()
     }
 
     /// Reserves the bytes, or at least half of what is there below a mark. Returns their number. It makes no attempt that is
