@@ -125,6 +125,7 @@ impl Waiter {
 
     /// Reserves the least memory that a read needs, or makes requests for it. No read may be in progress. A request that is still
     /// exactly right keeps its place in line.
+    #[inline]
     pub fn reserve_or_request(
         &mut self,
         account: &mut Account,
@@ -133,46 +134,60 @@ impl Waiter {
         need: &Need,
     ) -> Result<Memory> {
         loop {
-            // Another thread's `set_limit` ends the requests, but not one that this thread is still computing from the old limit.
-            let limit_changes = account.usage().limit_changes();
-            self.end_requests(account, |_, request| request.has_outcome());
-
-            let usage = account.usage();
-            let start;
-            (start, *fill) =
-                reading::may_start(options, need, *fill, usage.limit(), |percent| usage.is_below(percent));
-            let (wait, goals) = match start {
-                Start::WhenBelow { percent } => {
-                    (Wait::Memory, Goals { free: Some(Goal::Below(percent as i32)), pool: None, turn: None })
-                }
-                Start::Now => match borrowing::reserve_least(account, need)? {
-                    Attempt::Refused(goals) => (Wait::Parent, goals),
-                    Attempt::Reserved => {
-                        self.end_all_requests(account);
-                        return Ok(Memory::Reserved);
-                    }
-                },
-            };
-
-            self.end_requests(account, |source, request| goals[source] != Some(request.goal()));
-            if wait == Wait::Parent {
-                let surplus =
-                    |account: &Account| surplus_before_wait(need, account.reserved(), goals.pool.is_some());
-                // The goals are for the rest of these bytes, so without them the queue needs new goals.
-                if surplus(account).bytes() > 0 {
-                    self.end_all_requests(account);
-                    account.give_back_up_to(surplus(account));
-                    continue;
-                }
-                account.give_back_up_to(surplus(account));
-            }
-            self.ensure_request(account, wait, Source::Free, goals.free)?;
-            self.ensure_request(account, wait, Source::Pool, goals.pool)?;
-            self.ensure_request(account, wait, Source::Turn, goals.turn)?;
-            if account.usage().limit_changes() == limit_changes && !self.has_answer() {
-                return Ok(Memory::Requested(wait));
+            if let Some(memory) = self.try_reserve_or_request(account, fill, options, need)? {
+                return Ok(memory);
             }
         }
+    }
+
+    /// One round of `reserve_or_request`. `None`: the goals are outdated already.
+    // Never inlined: the compiler would prepare all branches ahead of a loop that seldom repeats.
+    #[inline(never)]
+    fn try_reserve_or_request(
+        &mut self,
+        account: &mut Account,
+        fill: &mut Fill,
+        options: &Options,
+        need: &Need,
+    ) -> Result<Option<Memory>> {
+        // Another thread's `set_limit` ends the requests, but not one that this thread is still computing from the old limit.
+        let limit_changes = account.usage().limit_changes();
+        self.end_requests(account, |_, request| request.has_outcome());
+
+        let usage = account.usage();
+        let start;
+        (start, *fill) =
+            reading::may_start(options, need, *fill, usage.limit(), |percent| usage.is_below(percent));
+        let (wait, goals) = match start {
+            Start::WhenBelow { percent } => {
+                (Wait::Memory, Goals { free: Some(Goal::Below(percent as i32)), pool: None, turn: None })
+            }
+            Start::Now => match borrowing::reserve_least(account, need)? {
+                Attempt::Refused(goals) => (Wait::Parent, goals),
+                Attempt::Reserved => {
+                    self.end_all_requests(account);
+                    return Ok(Some(Memory::Reserved));
+                }
+            },
+        };
+
+        self.end_requests(account, |source, request| goals[source] != Some(request.goal()));
+        if wait == Wait::Parent {
+            let surplus =
+                |account: &Account| surplus_before_wait(need, account.reserved(), goals.pool.is_some());
+            // The goals are for the rest of these bytes, so without them the queue needs new goals.
+            if surplus(account).bytes() > 0 {
+                self.end_all_requests(account);
+                account.give_back_up_to(surplus(account));
+                return Ok(None);
+            }
+            account.give_back_up_to(surplus(account));
+        }
+        self.ensure_request(account, wait, Source::Free, goals.free)?;
+        self.ensure_request(account, wait, Source::Pool, goals.pool)?;
+        self.ensure_request(account, wait, Source::Turn, goals.turn)?;
+        let are_current = account.usage().limit_changes() == limit_changes && !self.has_answer();
+        Ok(are_current.then_some(Memory::Requested(wait)))
     }
 
     /// What the requests were granted goes to the account.
