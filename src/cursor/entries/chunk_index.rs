@@ -6,6 +6,7 @@
 use crate::error::Result;
 use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
+use std::slice::from_ref;
 
 pub(super) const STATES: usize = 3;
 /// The index treats this as one more state: ready, and not pinned.
@@ -15,17 +16,26 @@ pub(super) const UNPINNED: usize = STATES;
 type Words = [u64; STATES + 1];
 
 pub(super) struct ChunkIndex {
+    /// Stands in for `chunks[0]`, and has no bit in `words`. Most queues have no further chunks, and so allocate nothing here.
+    front: Words,
     chunks: Vec<Words, Heap>,
     words: Vec<Words, Heap>,
 }
 
 impl ChunkIndex {
     pub fn new(heap: &Heap) -> ChunkIndex {
-        ChunkIndex { chunks: Vec::new_in(heap.clone()), words: Vec::new_in(heap.clone()) }
+        ChunkIndex {
+            front: [0; STATES + 1],
+            chunks: Vec::new_in(heap.clone()),
+            words: Vec::new_in(heap.clone()),
+        }
     }
 
     /// Makes room for so many chunks in all.
     pub fn reserve(&mut self, chunks: usize) -> Result<()> {
+        if chunks <= 64 {
+            return Ok(());
+        }
         for (bits, per_word) in [(&mut self.words, 64 * 64), (&mut self.chunks, 64)] {
             let len = chunks.div_ceil(per_word).max(bits.len());
             reserve(bits, len - bits.len())?;
@@ -36,13 +46,16 @@ impl ChunkIndex {
 
     #[inline]
     pub fn set(&mut self, chunk: usize, state: usize, has_item: bool) {
-        let set = |bits: &mut [Words], at: usize, bit: bool| {
-            let word = &mut bits[at / 64][state];
+        let set = |word: &mut u64, at: usize, bit: bool| {
             *word = *word & !(1 << (at % 64)) | u64::from(bit) << (at % 64);
             *word != 0
         };
-        let is_used = set(&mut self.chunks, chunk, has_item);
-        set(&mut self.words, chunk / 64, is_used);
+        if chunk < 64 {
+            set(&mut self.front[state], chunk, has_item);
+        } else {
+            let is_used = set(&mut self.chunks[chunk / 64][state], chunk, has_item);
+            set(&mut self.words[chunk / 64 / 64][state], chunk / 64, is_used);
+        }
     }
 
     /// The first chunk from `start` on that has an item in the state.
@@ -51,10 +64,12 @@ impl ChunkIndex {
             let found = bits.get(word)?[state] & !below(start.saturating_sub(word * 64));
             (found != 0).then(|| word * 64 + found.trailing_zeros() as usize)
         };
-        first(&self.chunks, start / 64, start).or_else(|| {
-            let word = (0..self.words.len()).find_map(|at| first(&self.words, at, start / 64 + 1))?;
-            first(&self.chunks, word, start)
-        })
+        first(from_ref(&self.front), 0, start).or_else(|| first(&self.chunks, start / 64, start)).or_else(
+            || {
+                let word = (0..self.words.len()).find_map(|at| first(&self.words, at, start / 64 + 1))?;
+                first(&self.chunks, word, start)
+            },
+        )
     }
 
     /// The last such chunk before `end`.
@@ -63,10 +78,11 @@ impl ChunkIndex {
             let found = bits.get(word)?[state] & below(end.saturating_sub(word * 64));
             Some(word * 64 + found.checked_ilog2()? as usize)
         };
-        last(&self.chunks, end / 64, end).or_else(|| {
+        let behind_front = last(&self.chunks, end / 64, end).or_else(|| {
             let word = (0..self.words.len()).rev().find_map(|at| last(&self.words, at, end / 64))?;
             last(&self.chunks, word, end)
-        })
+        });
+        behind_front.or_else(|| last(from_ref(&self.front), 0, end))
     }
 }
 
