@@ -9,7 +9,7 @@
 
 use super::store::END;
 use crate::error::{Error, Result};
-use crate::memory::{Heap, reserve};
+use crate::memory::{Heap, reserve, set_capacity};
 use allocator_api2::vec::Vec;
 
 /// All messages that the store has from the first to the last sequence.
@@ -200,6 +200,14 @@ impl Backlog {
             range.first = range.first.max(end);
             range.first <= range.last
         });
+    }
+
+    /// Frees the room for further ranges. Without memory, that stays.
+    pub fn trim(&mut self) {
+        let count = self.ranges.len();
+        if self.ranges.capacity() > count {
+            _ = set_capacity(&mut self.ranges, count);
+        }
     }
 
     pub fn check_invariants(&self) {

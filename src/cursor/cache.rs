@@ -9,10 +9,10 @@ use super::entries::State::{Evicted, InFlight, Ready};
 use super::store::{END, Message};
 use super::uncommitted::Uncommitted;
 use crate::error::Result;
-use crate::memory::Heap;
+use crate::memory::{Heap, OnDemand};
 
 pub(super) struct Cache {
-    entries: Entries,
+    entries: OnDemand<Entries>,
     in_flight_bytes: u64,
     /// The highest sequence that a consumer has had.
     last_delivered: u64,
@@ -26,9 +26,9 @@ pub(super) struct Cache {
 
 /// What it has.
 impl Cache {
-    pub fn new(heap: &Heap) -> Cache {
+    pub fn new() -> Cache {
         Cache {
-            entries: Entries::new(heap),
+            entries: OnDemand::default(),
             in_flight_bytes: 0,
             last_delivered: 0,
             last_pinned: 0,
@@ -94,7 +94,7 @@ impl Cache {
     }
 
     pub fn is_evicted(&mut self, sequence: u64) -> bool {
-        self.entries.contains(sequence, Evicted)
+        self.entries.get_mut().is_some_and(|entries| entries.contains(sequence, Evicted))
     }
 
     /// The evicted messages from `first` on that one read can bring back: up to the next one with a body, and before `end`.
@@ -121,24 +121,27 @@ impl Cache {
 impl Cache {
     /// Makes sure that the next `push` needs no memory.
     #[inline]
-    pub fn prepare_push(&mut self, backlog: &Backlog) -> Result<()> {
-        self.entries.reserve(backlog.last_sequence().unwrap_or(0))
+    pub fn prepare_push(&mut self, backlog: &Backlog, heap: &Heap) -> Result<()> {
+        self.entries.get_or_allocate(heap)?.reserve(backlog.last_sequence().unwrap_or(0))
     }
 
     #[inline(always)]
     pub fn push(&mut self, message: Message) {
-        self.entries.push(message);
+        debug_assert!(self.entries.is_allocated(), "`prepare_push` comes first");
+        if let Some(entries) = self.entries.get_mut() {
+            entries.push(message);
+        }
     }
 
     /// Adds messages that were in the backlog.
-    pub fn insert_page(&mut self, page: &[Message]) -> Result<()> {
-        self.entries.insert_page(page)
+    pub fn insert_page(&mut self, page: &[Message], heap: &Heap) -> Result<()> {
+        self.entries.get_or_allocate(heap)?.insert_page(page)
     }
 
     /// The first ready message is in flight now, if its sequence is below `end`.
     #[inline(always)]
     pub fn deliver(&mut self, end: u64) -> Option<Message> {
-        let message = self.entries.take(end)?;
+        let message = self.entries.get_mut()?.take(end)?;
         self.in_flight_bytes += u64::from(message.size_bytes);
         self.last_delivered = self.last_delivered.max(message.sequence);
         Some(message)
@@ -147,7 +150,8 @@ impl Cache {
     /// A message in flight is ready again.
     #[inline(always)]
     pub fn requeue(&mut self, sequence: u64) -> Result<()> {
-        let message = self.entries.set_state(sequence, InFlight, Ready).ok_or(super::not_found(sequence))?;
+        let entries = self.entries.get_mut().ok_or(super::not_found(sequence))?;
+        let message = entries.set_state(sequence, InFlight, Ready).ok_or(super::not_found(sequence))?;
         message.redeliveries = message.redeliveries.saturating_add(1);
         self.in_flight_bytes -= u64::from(message.size_bytes);
         Ok(())
@@ -155,7 +159,8 @@ impl Cache {
 
     /// A message in flight is ready again, and no consumer has seen it.
     pub fn put_back(&mut self, sequence: u64) -> Result<()> {
-        let message = self.entries.set_state(sequence, InFlight, Ready).ok_or(super::not_found(sequence))?;
+        let entries = self.entries.get_mut().ok_or(super::not_found(sequence))?;
+        let message = entries.set_state(sequence, InFlight, Ready).ok_or(super::not_found(sequence))?;
         self.in_flight_bytes -= u64::from(message.size_bytes);
         Ok(())
     }
@@ -169,14 +174,14 @@ impl Cache {
 
     #[inline(always)]
     pub fn remove_in_flight(&mut self, sequence: u64) -> Option<Message> {
-        let message = self.entries.remove(sequence, InFlight)?;
+        let message = self.entries.get_mut()?.remove(sequence, InFlight)?;
         self.in_flight_bytes -= u64::from(message.size_bytes);
         Some(message)
     }
 
     #[inline(always)]
     pub fn remove_ready(&mut self, sequence: u64) -> Option<Message> {
-        self.entries.remove(sequence, Ready)
+        self.entries.get_mut()?.remove(sequence, Ready)
     }
 
     /// Removes the ready messages that are committed, the oldest first. Returns their size.
@@ -189,7 +194,7 @@ impl Cache {
         let mut sequence = self.first_ready();
         while sequence < END {
             if !uncommitted.contains(sequence)
-                && let Some(message) = self.entries.remove(sequence, Ready)
+                && let Some(message) = self.remove_ready(sequence)
             {
                 bytes += u64::from(message.size_bytes);
                 discard(&message);
@@ -204,7 +209,7 @@ impl Cache {
 impl Cache {
     /// Evicts a message if it is ready. It must be committed.
     pub fn evict(&mut self, sequence: u64) -> Option<Message> {
-        let message = *self.evicted_entries_mut().set_state(sequence, Ready, Evicted)?;
+        let message = *self.evicted_entries_mut()?.set_state(sequence, Ready, Evicted)?;
         self.evictions += 1;
         Some(message)
     }
@@ -216,7 +221,7 @@ impl Cache {
         end: u64,
         uncommitted: &mut Uncommitted,
     ) -> Option<Message> {
-        let newest = self.entries.last_unpinned_before(end, |sequence| {
+        let newest = self.entries.get_mut()?.last_unpinned_before(end, |sequence| {
             let is_uncommitted = uncommitted.contains(sequence);
             if is_uncommitted {
                 self.last_pinned = self.last_pinned.max(sequence);
@@ -229,8 +234,10 @@ impl Cache {
     /// A message is committed, and so may be evicted from now on.
     #[inline(always)]
     pub fn note_commit(&mut self, sequence: u64) {
-        if sequence <= self.last_pinned {
-            self.entries.unpin(sequence);
+        if sequence <= self.last_pinned
+            && let Some(entries) = self.entries.get_mut()
+        {
+            entries.unpin(sequence);
         }
     }
 
@@ -250,15 +257,18 @@ impl Cache {
         }
         if messages > 0
             && let Ok(start) = backlog.take_over_end(first, messages, last_entry)
+            && let Some(entries) = self.evicted_entries_mut()
         {
-            self.evicted_entries_mut().truncate(start);
+            entries.truncate(start);
         }
     }
 
     /// Gives evicted messages the bodies that a read has brought.
     pub fn restore(&mut self, page: &[Message]) {
         for message in page {
-            if let Some(entry) = self.evicted_entries_mut().set_state(message.sequence, Evicted, Ready) {
+            if let Some(entries) = self.evicted_entries_mut()
+                && let Some(entry) = entries.set_state(message.sequence, Evicted, Ready)
+            {
                 *entry = Message { redeliveries: entry.redeliveries.max(message.redeliveries), ..*message };
             }
         }
@@ -269,13 +279,19 @@ impl Cache {
     pub fn forget_evicted(&mut self, first: u64, end: u64) {
         while let sequence = self.entries.first_from(first, Evicted)
             && sequence < end
+            && let Some(entries) = self.evicted_entries_mut()
         {
-            self.evicted_entries_mut().remove(sequence, Evicted);
+            entries.remove(sequence, Evicted);
         }
     }
 
-    fn evicted_entries_mut(&mut self) -> &mut Entries {
+    /// Frees the list of entries if it is empty.
+    pub fn trim(&mut self) {
+        self.entries.take_if_empty();
+    }
+
+    fn evicted_entries_mut(&mut self) -> Option<&mut Entries> {
         self.revision += 1;
-        &mut self.entries
+        self.entries.get_mut()
     }
 }

@@ -148,6 +148,16 @@ impl<S: Store> Cursor<S> {
         });
     }
 
+    /// Frees the bookkeeping that the queue does not use now. No message leaves memory.
+    pub(crate) fn trim(&mut self) {
+        self.call(Notify::Never, |cursor| {
+            cursor.cache.trim();
+            cursor.backlog.trim();
+            cursor.uncommitted.trim();
+            cursor.reader.trim();
+        });
+    }
+
     /// Like `evict`, but at least `keep_bytes` of the committed messages stay in the cache.
     pub(crate) fn evict_beyond(&mut self, keep_bytes: u64, bytes: u64) -> Evicted {
         self.call(Notify::IfReady, |cursor| {

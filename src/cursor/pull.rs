@@ -230,7 +230,7 @@ impl<S: Store> Cursor<S> {
         reserve(&mut page, plan.max_messages)?;
         page.resize(plan.max_messages, Message::default());
 
-        self.reader.note_fetch();
+        self.reader.begin_fetch(&self.heap)?;
         let count = self.store.fetch(&fetch, &mut page).map_err(Error::Store);
         if count == Ok(FETCH_STARTED) {
             self.reader.keep(read);
@@ -340,7 +340,7 @@ impl<S: Store> Cursor<S> {
             self.cache.forget_evicted(first, end);
             return Ok(messages);
         }
-        if let Err(error) = self.cache.insert_page(&messages) {
+        if let Err(error) = self.cache.insert_page(&messages, &self.heap) {
             self.account.release_to_reserved(fit.bytes);
             return Err(error);
         }

@@ -16,7 +16,7 @@ impl<S: Store> Cursor<S> {
         let sequence = message.sequence;
         self.backlog.check_new("sequence", sequence)?;
         if write == Write::Uncommitted {
-            self.uncommitted.prepare_push()?;
+            self.uncommitted.prepare_push(&self.heap)?;
         }
 
         let mut queue = self.demand();
@@ -31,7 +31,7 @@ impl<S: Store> Cursor<S> {
             self.uncommitted.note_beyond_thresholds(sequence);
         }
         if keep != Keep::No {
-            self.cache.prepare_push(&self.backlog)?;
+            self.cache.prepare_push(&self.backlog, &self.heap)?;
         }
         let stays = self.try_charge(keep, write, message.size_bytes.into());
         let position = self.backlog.end();

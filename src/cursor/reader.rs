@@ -5,7 +5,7 @@ use super::policy::reading::{self, Outcome};
 use super::policy::thresholds::MOST_REMOVED_DURING_READ;
 use super::store::{Fetch, Message};
 use crate::error::{Error, Result};
-use crate::memory::{Heap, reserve};
+use crate::memory::{Empty, Heap, OnDemand, reserve};
 use allocator_api2::vec::Vec;
 use std::mem::replace;
 
@@ -81,6 +81,18 @@ enum State {
     Failed(Error),
 }
 
+impl Empty for State {
+    const EMPTY: &State = &State::Idle;
+
+    fn empty_in(_: &Heap) -> State {
+        State::Idle
+    }
+
+    fn is_empty(&self) -> bool {
+        matches!(self, State::Idle)
+    }
+}
+
 /// The sizes of the last page's messages, and of those that have been left to the store since. The next ones are likely alike.
 #[derive(Clone, Copy)]
 struct Sizes {
@@ -97,14 +109,14 @@ pub(super) struct Totals {
 }
 
 pub(super) struct Reader {
-    state: State,
+    state: OnDemand<State>,
     sizes: Option<Sizes>,
     /// The next message of the queue, if a read has brought it and it did not fit. The next read waits for its exact size.
     refused: Option<Message>,
     /// See [`reading::most_messages_after`].
     most_messages: usize,
     totals: Totals,
-    /// See `Cursor::paging_revision`. A read begins with `note_fetch` and ends with `note_outcome`, which both count.
+    /// See `Cursor::paging_revision`. A read begins with `begin_fetch` and ends with `note_outcome`, which both count.
     revision: u64,
 }
 
@@ -112,7 +124,7 @@ pub(super) struct Reader {
 impl Reader {
     pub fn new() -> Reader {
         Reader {
-            state: State::Idle,
+            state: OnDemand::default(),
             sizes: None,
             refused: None,
             most_messages: usize::MAX,
@@ -124,7 +136,7 @@ impl Reader {
     /// What the read in progress has asked for.
     #[inline]
     pub fn current(&self) -> Option<&Fetch> {
-        match &self.state {
+        match &*self.state {
             State::Reading(read) => Some(&read.fetch),
             State::Idle | State::Failed(_) => None,
         }
@@ -132,11 +144,11 @@ impl Reader {
 
     #[inline]
     pub fn is_reading(&self) -> bool {
-        matches!(self.state, State::Reading(_))
+        matches!(*self.state, State::Reading(_))
     }
 
     pub fn has_failed(&self) -> bool {
-        matches!(self.state, State::Failed(_))
+        matches!(*self.state, State::Failed(_))
     }
 
     pub fn totals(&self) -> Totals {
@@ -149,23 +161,25 @@ impl Reader {
         self.revision
     }
 
-    /// The store is about to be called.
-    pub fn note_fetch(&mut self) {
+    /// The store is about to be called. Makes sure that `keep` and `keep_failure` need no memory.
+    pub fn begin_fetch(&mut self, heap: &Heap) -> Result<()> {
+        self.state.get_or_allocate(heap)?;
         self.totals.fetches += 1;
         self.revision += 1;
+        Ok(())
     }
 
     /// The store goes on with the read in the background.
     pub fn keep(&mut self, read: Read) {
-        self.state = State::Reading(read);
+        self.replace_state(State::Reading(read));
     }
 
     /// The store has finished that read.
     pub fn take_read(&mut self) -> Result<Read> {
-        match replace(&mut self.state, State::Idle) {
+        match self.replace_state(State::Idle) {
             State::Reading(read) => Ok(read),
             other => {
-                self.state = other;
+                self.replace_state(other);
                 Err(Error::Misuse("cursor", "has no read in progress"))
             }
         }
@@ -182,32 +196,44 @@ impl Reader {
 
     /// Keeps the error of a read in the background for a pull.
     pub fn keep_failure(&mut self, error: Error) {
-        self.state = State::Failed(error);
+        self.replace_state(State::Failed(error));
     }
 
     /// Returns that error, once.
     #[inline]
     pub fn report_failure(&mut self) -> Result<()> {
-        let State::Failed(error) = self.state else { return Ok(()) };
-        self.state = State::Idle;
+        let State::Failed(error) = *self.state else { return Ok(()) };
+        self.replace_state(State::Idle);
         Err(error)
     }
 
     /// The host has deleted a message.
     #[inline]
     pub fn note_deleted(&mut self, sequence: u64) {
-        if let State::Reading(read) = &mut self.state {
+        if let Some(State::Reading(read)) = self.state.get_mut() {
             read.note_deleted(sequence);
         }
     }
 
     /// The host has deleted all messages that a read could be for.
     pub fn note_all_deleted(&mut self) {
-        match &mut self.state {
+        let Some(state) = self.state.get_mut() else { return };
+        match state {
             State::Reading(read) => read.deleted = Deleted::Unknown,
-            State::Failed(_) => self.state = State::Idle,
+            State::Failed(_) => *state = State::Idle,
             State::Idle => {}
         }
+    }
+
+    /// Frees the room for a read, unless there is one, or its failure.
+    pub fn trim(&mut self) {
+        self.state.take_if_empty();
+    }
+
+    #[inline]
+    fn replace_state(&mut self, new: State) -> State {
+        debug_assert!(self.state.is_allocated() || new.is_empty(), "`begin_fetch` comes first");
+        self.state.get_mut().map_or(State::Idle, |state| replace(state, new))
     }
 }
 

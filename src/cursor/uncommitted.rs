@@ -7,11 +7,11 @@ use super::backlog::Position;
 use super::entries::{Entries, State::Ready};
 use super::store::{END, Message};
 use crate::error::Result;
-use crate::memory::Heap;
+use crate::memory::{Heap, OnDemand};
 
 pub(super) struct Uncommitted {
     /// All are `Ready`. A message that did not stay in memory has the size 0 here. `user` and `redeliveries` hold its [`Position`].
-    writes: Entries,
+    writes: OnDemand<Entries>,
     /// The sum of those sizes.
     cached_bytes: u64,
     /// The last message that stayed beyond the thresholds. The commit of each one up to it asks again whether it stays.
@@ -19,8 +19,8 @@ pub(super) struct Uncommitted {
 }
 
 impl Uncommitted {
-    pub fn new(heap: &Heap) -> Uncommitted {
-        Uncommitted { writes: Entries::new(heap), cached_bytes: 0, last_beyond_thresholds: 0 }
+    pub fn new() -> Uncommitted {
+        Uncommitted { writes: OnDemand::default(), cached_bytes: 0, last_beyond_thresholds: 0 }
     }
 
     /// [`END`] if there is none.
@@ -44,18 +44,20 @@ impl Uncommitted {
     }
 
     pub fn contains(&mut self, sequence: u64) -> bool {
-        self.writes.contains(sequence, Ready)
+        self.writes.get_mut().is_some_and(|writes| writes.contains(sequence, Ready))
     }
 
     /// Makes sure that the next `push` needs no memory.
     #[inline]
-    pub fn prepare_push(&mut self) -> Result<()> {
-        self.writes.reserve(0)
+    pub fn prepare_push(&mut self, heap: &Heap) -> Result<()> {
+        self.writes.get_or_allocate(heap)?.reserve(0)
     }
 
     #[inline]
     pub fn push(&mut self, sequence: u64, cached_bytes: u32, position: Position) {
-        self.writes.push(Message {
+        debug_assert!(self.writes.is_allocated(), "`prepare_push` comes first");
+        let Some(writes) = self.writes.get_mut() else { return };
+        writes.push(Message {
             sequence,
             size_bytes: cached_bytes,
             user: position.previous,
@@ -67,7 +69,8 @@ impl Uncommitted {
     /// A write is committed or aborted.
     #[inline]
     pub fn finish(&mut self, sequence: u64) -> Result<()> {
-        let write = self.writes.remove(sequence, Ready).ok_or(super::not_found(sequence))?;
+        let writes = self.writes.get_mut().ok_or(super::not_found(sequence))?;
+        let write = writes.remove(sequence, Ready).ok_or(super::not_found(sequence))?;
         self.cached_bytes -= u64::from(write.size_bytes);
         Ok(())
     }
@@ -79,6 +82,11 @@ impl Uncommitted {
     #[inline]
     pub fn may_be_beyond_thresholds(&self, sequence: u64) -> bool {
         sequence <= self.last_beyond_thresholds
+    }
+
+    /// Frees the list of writes if it is empty.
+    pub fn trim(&mut self) {
+        self.writes.take_if_empty();
     }
 
     pub fn check_invariants(&self) {

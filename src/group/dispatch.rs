@@ -121,6 +121,17 @@ impl<S: Store> Group<S> {
         self.repay_short_pools();
         self.recall_lent_shares();
         self.ask_other_groups();
+        self.trim_quiet_queues();
+    }
+
+    /// Only a tick trims. If each change did, a queue without consumers would allocate for each uncommitted write.
+    fn trim_quiet_queues(&mut self) {
+        for _ in 0..MAX_VISITS {
+            let Some(slot) = self.ledger.take_untrimmed() else { return };
+            if let Some(queue) = self.queues.at(slot).filter(|queue| queue.is_quiet) {
+                queue.cursor.trim();
+            }
+        }
     }
 
     fn handle_deadline(&mut self, deadline: Deadline, slot: Slot) {

@@ -30,6 +30,8 @@ pub struct Ledger {
     caches: Caches,
     with_lent_shares: Lists<1>,
     idle_debtors: Lists<1>,
+    /// The quiet queues that have changed since the group last trimmed them.
+    untrimmed: Lists<1>,
     stats: Stats,
     /// The sum of all surpluses.
     offer: Offer,
@@ -43,6 +45,7 @@ impl Ledger {
             caches: Caches::new(heap),
             with_lent_shares: Lists::new(heap),
             idle_debtors: Lists::new(heap),
+            untrimmed: Lists::new(heap),
             stats: Stats::default(),
             offer: Offer::default(),
             parent,
@@ -71,6 +74,10 @@ impl Ledger {
         self.idle_debtors.first(0)
     }
 
+    pub fn take_untrimmed(&mut self) -> Option<Slot> {
+        self.untrimmed.pop(0)
+    }
+
     #[inline]
     pub fn stats(&self) -> Stats {
         self.stats
@@ -79,6 +86,7 @@ impl Ledger {
     pub fn grow(&mut self, slots: usize) -> Result<()> {
         self.caches.grow(slots)?;
         self.with_lent_shares.grow(slots)?;
+        self.untrimmed.grow(slots)?;
         self.idle_debtors.grow(slots)
     }
 
@@ -89,13 +97,16 @@ impl Ledger {
     pub fn remove<S: Store>(&mut self, queue: &mut Queue<S>) {
         self.pass_over_cache(queue);
         self.enter_roles(queue, Roles::default());
+        self.untrimmed.remove(queue.id.slot());
         self.stats.queues -= 1;
     }
 
     /// Brings a queue's entry up to date, and the parents' counts of readers and of resting queues.
     #[inline(always)]
     pub fn update<S: Store>(&mut self, queue: &mut Queue<S>) {
-        queue.review_rest();
+        if queue.is_quiet {
+            self.update_quiet(queue);
+        }
         let rank = queue.rank();
         if rank > Rank::WITHIN_WINDOW || queue.standing.rank > Rank::WITHIN_WINDOW {
             let surplus = queue.surplus();
@@ -107,6 +118,13 @@ impl Ledger {
         if queue.roles() != queue.standing.roles {
             self.update_roles(queue);
         }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn update_quiet<S: Store>(&mut self, queue: &mut Queue<S>) {
+        queue.review_rest();
+        self.untrimmed.push(0, queue.id.slot());
     }
 
     #[cold]

@@ -59,6 +59,7 @@
 // | pass over   | to take a queue off a list of the ledger until its next update, since it cannot help now   |
 // | idle debtor | a queue that expects no consumers, and whose messages have bytes of the reserve pool       |
 // | recall      | the eviction of what queues could borrow only because others rested                        |
+// | trim        | to free the bookkeeping that a quiet queue does not use; no message leaves memory          |
 // | notice      | a `notify_below` of the host that waits                                                    |
 // | slot        | a queue's index in the group; a later queue may get the same                               |
 // | post        | an entry of the inbox                                                                      |

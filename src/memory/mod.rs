@@ -3,10 +3,12 @@
 //! All allocations here can fail, and a failure is [`Error::NoMemory`]. `std`'s `Arc` ends the process instead, which is
 //! why [`Shared`] exists.
 
+mod on_demand;
 #[cfg_attr(portable, path = "no_regions.rs")]
 mod regions;
 mod shared;
 
+pub(crate) use on_demand::{Empty, OnDemand};
 pub use regions::HUGE_PAGE;
 pub(crate) use shared::Keeper;
 pub use shared::Shared;
@@ -62,6 +64,9 @@ unsafe impl Send for Heap {}
 unsafe impl Sync for Heap {}
 
 impl Heap {
+    /// The default heap, for constants.
+    pub(crate) const DEFAULT: Heap = Heap(None);
+
     /// Creates a heap that counts its bytes, and gives large blocks back to the system when they are freed.
     ///
     /// ```
@@ -131,6 +136,17 @@ pub(crate) fn reserve<T>(items: &mut Vec<T, Heap>, count: usize) -> Result<()> {
         items.try_reserve(count).map_err(|_| Error::NoMemory)
     }
     if items.capacity() - items.len() >= count { Ok(()) } else { grow(items, count) }
+}
+
+/// Moves the items to a block for exactly `capacity` of them, which is at least their number. After an error, they are where they were.
+#[cold]
+pub(crate) fn set_capacity<T>(items: &mut Vec<T, Heap>, capacity: usize) -> Result<()> {
+    debug_assert!(capacity >= items.len(), "all items fit");
+    let mut moved = Vec::new_in(items.allocator().clone());
+    moved.try_reserve_exact(capacity).map_err(|_| Error::NoMemory)?;
+    moved.append(items);
+    *items = moved;
+    Ok(())
 }
 
 impl std::fmt::Debug for Heap {

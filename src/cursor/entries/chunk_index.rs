@@ -23,6 +23,12 @@ pub(super) struct ChunkIndex {
 }
 
 impl ChunkIndex {
+    pub const EMPTY: ChunkIndex = ChunkIndex {
+        front: [0; STATES + 1],
+        chunks: Vec::new_in(Heap::DEFAULT),
+        words: Vec::new_in(Heap::DEFAULT),
+    };
+
     pub fn new(heap: &Heap) -> ChunkIndex {
         ChunkIndex {
             front: [0; STATES + 1],

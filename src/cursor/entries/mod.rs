@@ -14,13 +14,15 @@ mod tests;
 
 use super::store::{END, Message};
 use crate::error::Result;
-use crate::memory::{Heap, reserve};
+use crate::memory::{Empty, Heap, reserve, set_capacity};
 use allocator_api2::vec::Vec;
 use chunk_index::{ChunkIndex, STATES, UNPINNED, below};
 use std::ops::Range;
 
 /// The most items of a chunk: one for each bit of a `u64`.
 const CHUNK: usize = 64;
+/// The list of chunks does not shrink below this capacity, so that pages come and go without a new list.
+const MIN_SHRUNK_CHUNKS: usize = 8;
 /// See `bytes_if_few`.
 const FEW_CHUNKS: usize = 2;
 
@@ -56,6 +58,25 @@ struct Chunk {
     bits: [u64; STATES],
     /// A bit for each item that evictions skip: see `pins.rs`.
     pinned: u64,
+}
+
+impl Empty for Entries {
+    const EMPTY: &Entries = &Entries {
+        chunks: Vec::new_in(Heap::DEFAULT),
+        index: ChunkIndex::EMPTY,
+        next: 0,
+        recent: 0,
+        empty: 0,
+        len: [0; STATES],
+    };
+
+    fn empty_in(heap: &Heap) -> Entries {
+        Entries::new(heap)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.len == [0; STATES]
+    }
 }
 
 impl Entries {
@@ -154,7 +175,10 @@ impl Entries {
     fn add_chunk(&mut self) -> Result<()> {
         // The first chunk grows step by step, since most queues are short.
         let chunk = Chunk::new(if self.chunks.is_empty() { 1 } else { CHUNK }, self.chunks.allocator())?;
-        reserve(&mut self.chunks, 1)?;
+        match self.chunks.capacity() {
+            0 => set_capacity(&mut self.chunks, 1)?,
+            _ => reserve(&mut self.chunks, 1)?,
+        }
         self.index.reserve(self.chunks.len() + 1)?;
         self.index.set(self.chunks.len(), UNPINNED, true);
         self.chunks.push(chunk);
@@ -273,7 +297,8 @@ impl Entries {
             chunk.pinned &= below(stay);
             chunk.items.truncate(stay);
             if chunk.len() > 0 {
-                return self.reindex(self.chunks.len() - 1..old_len);
+                self.reindex(self.chunks.len() - 1..old_len);
+                return self.shrink_list();
             }
             self.chunks.pop();
         }
@@ -335,6 +360,15 @@ impl Entries {
         self.chunks.retain(|chunk| chunk.bits != [0; STATES]);
         (self.empty, self.recent) = (0, 0);
         self.reindex(0..old_len);
+        self.shrink_list();
+    }
+
+    /// A queue must not keep the list of chunks of its longest burst. Without memory, it does.
+    fn shrink_list(&mut self) {
+        let enough = MIN_SHRUNK_CHUNKS.max(2 * self.chunks.len());
+        if self.chunks.capacity() > 2 * enough {
+            _ = set_capacity(&mut self.chunks, enough);
+        }
     }
 
     /// Merges two neighbours that are nearly empty: a consumer that keeps some messages for long must not keep a chunk for

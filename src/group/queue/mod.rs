@@ -150,12 +150,9 @@ impl<S: Store> Queue<S> {
     }
 
     /// Begins or ends the rest of a quiet queue, after a change.
-    #[inline(always)]
+    #[inline]
     pub fn review_rest(&mut self) {
-        if self.is_quiet {
-            std::hint::cold_path();
-            self.cursor.follow(Directive::Rest(self.should_rest()));
-        }
+        self.cursor.follow(Directive::Rest(self.should_rest()));
     }
 
     #[inline(never)]

@@ -85,6 +85,7 @@ fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
     let is_stale_after = |removed: u64| {
         let mut reader = Reader::new();
         let end = Position { previous: 1 << 40, not_cached: 0 };
+        reader.begin_fetch(&Heap::default()).unwrap();
         reader.keep(Read::new(Fetch { first: 1, last: 1 << 40, max_bytes: 1 }, 1, end, &Heap::default()));
         (1..=removed).for_each(|sequence| reader.note_deleted(sequence));
         reader.take_read().unwrap().is_stale()
