@@ -128,11 +128,11 @@ mod real {
     }
 
     /// A number that no other running thread has.
-    pub(crate) fn thread_number() -> usize {
+    pub(crate) fn thread_number() -> super::ThreadNumber {
         thread_local! {
             static HERE: u8 = const { 0 };
         }
-        HERE.with(|here| std::ptr::from_ref(here).addr())
+        HERE.with(|here| std::ptr::NonNull::from(here).addr())
     }
 }
 
@@ -253,11 +253,11 @@ mod real {
         2
     }
 
-    pub(crate) fn thread_number() -> usize {
+    pub(crate) fn thread_number() -> super::ThreadNumber {
         loom::thread_local! {
             static HERE: Box<u8> = Box::new(0);
         }
-        HERE.with(|here| std::ptr::from_ref(&**here).addr())
+        HERE.with(|here| std::ptr::NonNull::from(&**here).addr())
     }
 }
 
@@ -266,6 +266,9 @@ pub(crate) use loom::thread_local;
 pub(crate) use real::*;
 #[cfg(not(loom))]
 pub(crate) use std::thread_local;
+
+/// Names a running thread.
+pub(crate) type ThreadNumber = std::num::NonZeroUsize;
 
 /// For counts of references and bytes. They are the real ones under loom too, since the models would only take longer.
 pub(crate) type Tally = std::sync::atomic::AtomicUsize;

@@ -137,13 +137,21 @@ impl Account {
     #[inline]
     pub fn parents(&self) -> impl Iterator<Item = (&Shared<Usage>, Parent)> {
         let is_awake = self.membership == Membership::Awake;
-        self.limited_parents()
-            .map(move |usage| (usage, if is_awake { among_awake(usage) } else { among_all(usage) }))
+        self.ancestors().filter_map(move |usage| {
+            let limit = usage.limit();
+            let queues = if is_awake { &usage.cursors.awake } else { &usage.cursors.number };
+            (limit > 0).then(|| (usage, Parent::new(limit, queues.load(Relaxed).into())))
+        })
     }
 
     #[inline]
     fn limited_parents(&self) -> impl Iterator<Item = &Shared<Usage>> {
-        std::iter::successors(self.usage.parent(), |usage| usage.parent()).filter(|usage| usage.limit() > 0)
+        self.ancestors().filter(|usage| usage.limit() > 0)
+    }
+
+    #[inline]
+    fn ancestors(&self) -> impl Iterator<Item = &Shared<Usage>> {
+        std::iter::successors(self.usage.parent(), |usage| usage.parent())
     }
 
     /// The smallest fair share at any parent, with what resting queues lend. `None`: no parent has a limit.

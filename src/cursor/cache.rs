@@ -51,7 +51,7 @@ impl Cache {
     /// The entries without a body.
     #[inline]
     pub fn evicted_count(&self) -> usize {
-        self.entries.len(Evicted)
+        self.entries.if_allocated().map_or(0, |entries| entries.len(Evicted))
     }
 
     #[inline]

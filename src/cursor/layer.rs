@@ -22,8 +22,7 @@ pub(crate) enum Directive {
     /// The cursor belongs to a group, which can take memory back from it. So it caches again once a read has brought all that is
     /// committed, and gets a part of the shares of resting queues.
     Join,
-    /// Replaces the option `page_bytes`. A queue that waits for memory ignores it: its requests are for a page of the old size, and
-    /// would lose their places in line.
+    /// Replaces the option `page_bytes`, of a queue that `accepts_quota`.
     Quota { bytes: u64 },
     /// Whether the consumers that have left will poll again, so that new messages are cached for them.
     ExpectPoll(bool),
@@ -113,6 +112,11 @@ impl<S: Store> Cursor<S> {
         self.reader.is_reading() || self.has_next()
     }
 
+    /// False while the queue waits for memory: its requests are for a page of the old size, and would lose their places in line.
+    pub(crate) fn accepts_quota(&self) -> bool {
+        !self.waiter.has_request()
+    }
+
     pub(crate) fn page_bytes(&self) -> u64 {
         self.options.page_bytes
     }
@@ -142,7 +146,6 @@ impl<S: Store> Cursor<S> {
             Directive::Join | Directive::Rest(false) => cursor.account.set_membership(Membership::Awake),
             Directive::Rest(true) => cursor.account.set_membership(Membership::Resting),
             Directive::SlowStart => cursor.account.lent_shares.note_recall(),
-            Directive::Quota { .. } if cursor.waiter.has_request() => {}
             Directive::Quota { bytes } => cursor.options.page_bytes = bytes,
             Directive::ExpectPoll(is_expected) => cursor.consumers.expect_poll(is_expected),
         });
@@ -155,6 +158,7 @@ impl<S: Store> Cursor<S> {
             cursor.backlog.trim();
             cursor.uncommitted.trim();
             cursor.reader.trim();
+            cursor.usage().trim();
         });
     }
 

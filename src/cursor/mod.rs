@@ -457,7 +457,7 @@ impl<S: Store> Cursor<S> {
             self.cache.forget_evicted(sequence, sequence.saturating_add(1));
         }
         self.reader.note_deleted(sequence);
-        if self.reader.refused().is_some_and(|refused| refused.sequence == sequence) {
+        if self.reader.refused().is_some_and(|refused| refused.sequence.get() == sequence) {
             self.forget_sizes();
         }
     }

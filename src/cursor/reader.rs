@@ -8,6 +8,7 @@ use crate::error::{Error, Result};
 use crate::memory::{Empty, Heap, OnDemand, reserve};
 use allocator_api2::vec::Vec;
 use std::mem::replace;
+use std::num::NonZeroU64;
 
 /// What the store is asked for, and what has happened to that range since.
 pub(super) struct Read {
@@ -100,6 +101,20 @@ struct Sizes {
     largest: u32,
 }
 
+/// A message that a read has brought, and that did not fit.
+#[derive(Clone, Copy)]
+pub(super) struct Refused {
+    pub sequence: NonZeroU64,
+    pub size_bytes: u32,
+}
+
+impl Refused {
+    /// `None` for the sequence 0, which no valid page has.
+    fn of(message: Message) -> Option<Refused> {
+        Some(Refused { sequence: NonZeroU64::new(message.sequence)?, size_bytes: message.size_bytes })
+    }
+}
+
 /// What the reads have done since the cursor was created.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Totals {
@@ -112,7 +127,7 @@ pub(super) struct Reader {
     state: OnDemand<State>,
     sizes: Option<Sizes>,
     /// The next message of the queue, if a read has brought it and it did not fit. The next read waits for its exact size.
-    refused: Option<Message>,
+    refused: Option<Refused>,
     /// See [`reading::most_messages_after`].
     most_messages: usize,
     totals: Totals,
@@ -136,7 +151,7 @@ impl Reader {
     /// What the read in progress has asked for.
     #[inline]
     pub fn current(&self) -> Option<&Fetch> {
-        match &*self.state {
+        match self.state.if_allocated()? {
             State::Reading(read) => Some(&read.fetch),
             State::Idle | State::Failed(_) => None,
         }
@@ -144,7 +159,7 @@ impl Reader {
 
     #[inline]
     pub fn is_reading(&self) -> bool {
-        matches!(*self.state, State::Reading(_))
+        matches!(self.state.if_allocated(), Some(State::Reading(_)))
     }
 
     pub fn has_failed(&self) -> bool {
@@ -251,8 +266,8 @@ impl Reader {
         self.sizes.map(|sizes| sizes.largest.into())
     }
 
-    pub fn refused(&self) -> Option<&Message> {
-        self.refused.as_ref()
+    pub fn refused(&self) -> Option<Refused> {
+        self.refused
     }
 
     /// Whether the read in progress is likely to bring so many messages.
@@ -280,7 +295,7 @@ impl Reader {
 
     /// A page has arrived.
     pub fn note_page(&mut self, page: &[Message], refused: Option<Message>) {
-        self.refused = refused;
+        self.refused = refused.and_then(Refused::of);
         let sizes = page.iter().map(|message| message.size_bytes);
         if let (Some(smallest), Some(largest)) = (sizes.clone().min(), sizes.max()) {
             self.sizes = Some(Sizes { smallest, largest });

@@ -9,7 +9,8 @@
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{
-    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, lock, thread_local, thread_number, wait,
+    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, ThreadNumber, lock, thread_local, thread_number,
+    wait,
 };
 use crate::usage::call_host;
 use allocator_api2::boxed::Box;
@@ -36,7 +37,7 @@ struct Calls {
     futures: Vec<oneshot::Sender<()>>,
     must_call: bool,
     /// The thread that runs the callback.
-    running: Option<usize>,
+    running: Option<ThreadNumber>,
     /// Whether it is on the list of some thread, and the next one there.
     is_deferred: bool,
     next: Option<Shared<Notifier>>,

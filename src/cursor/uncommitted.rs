@@ -26,7 +26,7 @@ impl Uncommitted {
     /// [`END`] if there is none.
     #[inline]
     pub fn first_sequence(&self) -> u64 {
-        self.writes.front().map_or(END, |write| write.sequence)
+        self.writes.if_allocated().and_then(Entries::front).map_or(END, |write| write.sequence)
     }
 
     /// The position before the oldest write.

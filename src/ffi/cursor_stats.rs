@@ -10,7 +10,7 @@ pub(super) struct Published {
     bytes: AtomicU64,
     /// `u64::MAX`: none.
     oldest_open_write: AtomicU64,
-    /// 0: none.
+    /// `NO_WAIT`: none.
     last_wait: AtomicU64,
     /// Most calls leave the numbers below as they are. They are those of this revision of the cursor.
     paging_revision: AtomicU64,
@@ -32,7 +32,7 @@ impl Published {
         self.held.store(snapshot.held, Relaxed);
         self.bytes.store(snapshot.bytes, Relaxed);
         self.oldest_open_write.store(snapshot.oldest_open_write, Relaxed);
-        self.last_wait.store(snapshot.last_wait.map_or(0, number_of), Relaxed);
+        self.last_wait.store(snapshot.last_wait.map_or(NO_WAIT, number_of), Relaxed);
         if cursor.paging_revision() != self.paging_revision.load(Relaxed) {
             self.update_paging(cursor);
         }
@@ -92,8 +92,9 @@ impl Published {
 }
 
 const WAITS: [Wait; 4] = [Wait::Messages, Wait::Commit, Wait::Memory, Wait::Parent];
+const NO_WAIT: u64 = WAITS.len() as u64;
 
 #[inline(always)]
 fn number_of(wait: Wait) -> u64 {
-    wait as u64 + 1
+    wait as u64
 }

@@ -58,8 +58,10 @@ impl<S: Store> Group<S> {
 
         self.evict_above_threshold();
         self.ask_other_groups();
-        let base_quota = self.base_quota();
-        self.queues.get_mut(id)?.apply_quota(base_quota);
+        if self.queues.get(id)?.cursor.accepts_quota() {
+            let base_quota = self.base_quota();
+            self.queues.get_mut(id)?.apply_quota(base_quota);
+        }
         Ok(())
     }
 

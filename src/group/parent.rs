@@ -2,9 +2,10 @@
 
 use super::rules::{self, Backoff, EVICTION_PERCENT, Patience, QUOTA_PERCENT};
 use crate::memory::Shared;
-use crate::usage::{Usage, Watch};
+use crate::usage::{OwnOffer, Usage, Watch};
 
 pub struct Parent {
+    pub offer: OwnOffer,
     pub watch: Watch,
     /// Some reservation still lacked bytes here after the evictions of the last tick.
     pub was_short: bool,
@@ -17,6 +18,7 @@ pub struct Parent {
 impl Parent {
     pub fn new(watch: Watch) -> Parent {
         Parent {
+            offer: OwnOffer::new(&watch),
             watch,
             was_short: false,
             backoff: Backoff::default(),

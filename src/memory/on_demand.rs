@@ -32,6 +32,12 @@ impl<T: Empty> OnDemand<T> {
         self.0.is_some()
     }
 
+    /// `None`: the value is not allocated. Where that is usual, this is cheaper than a look into the empty value.
+    #[inline(always)]
+    pub fn if_allocated(&self) -> Option<&T> {
+        self.0.as_deref()
+    }
+
     /// `None`: the value is not allocated, so it has nothing to change or to remove.
     #[inline(always)]
     pub fn get_mut(&mut self) -> Option<&mut T> {
@@ -63,6 +69,6 @@ impl<T: Empty> Deref for OnDemand<T> {
 
     #[inline(always)]
     fn deref(&self) -> &T {
-        self.0.as_deref().unwrap_or(T::EMPTY)
+        self.if_allocated().unwrap_or(T::EMPTY)
     }
 }

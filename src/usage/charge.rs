@@ -260,7 +260,8 @@ impl Usage {
         {
             // Light children may be the only callers, so they watch the clock for the hold.
             let (settled, _) = self.refresh(&mut locked, None);
-            if counter.has_room(settled.usage, need, true) && locked.waiters.fairness.let_pass(sender, limit)
+            if counter.has_room(settled.usage, need, true)
+                && locked.waiters.get_mut().is_none_or(|waiters| waiters.fairness.let_pass(sender, limit))
             {
                 return counter.while_exact(|| attempt(counter, true));
             }
@@ -268,7 +269,8 @@ impl Usage {
         if request.is_none() && locked.waiters.first_bytes() > 0 {
             _ = self.refresh(&mut locked, Some(need));
         }
-        let is_entitled = request.is_some_and(|request| locked.waiters.is_entitled(request, counter.limit()));
+        let is_entitled = request
+            .is_some_and(|request| locked.waiters.is_entitled(request, counter.limit(), locked.timing()));
         counter.while_exact(|| attempt(counter, is_entitled))
     }
 

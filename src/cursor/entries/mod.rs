@@ -143,10 +143,13 @@ impl Entries {
     }
 
     /// The last item in this state whose sequence is below `end`.
+    #[inline]
     pub fn last_before(&self, end: u64, state: State) -> Option<Message> {
-        if self.len(state) == 0 {
-            return None;
-        }
+        if self.len(state) == 0 { None } else { self.search_before(end, state) }
+    }
+
+    #[inline(never)]
+    fn search_before(&self, end: u64, state: State) -> Option<Message> {
         let (at, before) = if end == END { (self.chunks.len() - 1, !0) } else { self.split(end) };
         let last = |at: usize, mask: u64| {
             let chunk = &self.chunks[at];
@@ -206,9 +209,7 @@ impl Entries {
         let mut chunks = Vec::new_in(self.chunks.allocator().clone());
         reserve(&mut chunks, page.len().div_ceil(CHUNK))?;
         for items in page.chunks(CHUNK) {
-            let mut chunk = Chunk::new(items.len(), self.chunks.allocator())?;
-            items.iter().for_each(|item| chunk.push(*item, Ready));
-            chunks.push(chunk);
+            chunks.push(Chunk::with_ready(items, self.chunks.allocator())?);
         }
         reserve(&mut self.chunks, chunks.len())?;
         self.index.reserve(self.chunks.len() + chunks.len())?;
@@ -222,13 +223,15 @@ impl Entries {
     /// Gives the first ready item to a consumer, if its sequence is below `end`.
     #[inline(always)]
     pub fn take(&mut self, end: u64) -> Option<Message> {
-        let item = *self.front()?;
+        let at = self.next;
+        let chunk = self.chunks.get(at)?;
+        let place = chunk.bits[Ready as usize].trailing_zeros() as usize;
+        let item = chunk.items[place];
         if item.sequence >= end {
             return None;
         }
-        let place = self.chunks[self.next].bits[Ready as usize].trailing_zeros();
-        self.enter(self.next, place as usize, InFlight);
-        self.leave(self.next, place as usize, Ready);
+        self.enter(at, place, InFlight);
+        self.leave(at, place, Ready);
         Some(item)
     }
 
@@ -309,9 +312,8 @@ impl Entries {
     #[inline(always)]
     fn find(&mut self, sequence: u64, state: State) -> Option<(usize, usize)> {
         let begins_before = |chunk: &Chunk| chunk.first <= sequence;
-        let [is_recent, is_later] =
-            [0, 1].map(|offset| self.chunks.get(self.recent + offset).is_some_and(begins_before));
-        if !is_recent || is_later {
+        let has_begun = |at: usize| self.chunks.get(at).is_some_and(begins_before);
+        if !has_begun(self.recent) || has_begun(self.recent + 1) {
             self.recent = self.chunks.partition_point(begins_before).checked_sub(1)?;
         }
         let chunk = &self.chunks[self.recent];
@@ -400,6 +402,15 @@ impl Chunk {
         let mut items = Vec::new_in(heap.clone());
         reserve(&mut items, capacity)?;
         Ok(Chunk { first: END, items, bits: [0; STATES], pinned: 0 })
+    }
+
+    /// There must be from 1 to `CHUNK` items.
+    fn with_ready(items: &[Message], heap: &Heap) -> Result<Chunk> {
+        let mut chunk = Chunk::new(items.len(), heap)?;
+        chunk.first = items[0].sequence;
+        chunk.bits[Ready as usize] = below(items.len());
+        chunk.items.extend_from_slice(items);
+        Ok(chunk)
     }
 
     /// Whether `push` may add an item. There must be no gap between two items of a chunk.

@@ -43,11 +43,11 @@ impl<S: Store> Group<S> {
     fn update_offer(&mut self, level: usize) -> Option<(Notice, Offer)> {
         let (parent, now) = (&mut self.parents[level], self.timer.now());
         let Some(notice) = parent.usage().notice() else {
-            parent.watch.withdraw_offer();
+            parent.offer.withdraw();
             return None;
         };
         parent.patience = parent.patience.after_look(notice, parent.is_calm(), now);
         let own = Offer { urgent_groups: parent.patience.is_over(now).into(), ..self.ledger.offer() };
-        Some((notice, parent.watch.offer(own)))
+        Some((notice, parent.offer.replace(own)))
     }
 }

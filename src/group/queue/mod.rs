@@ -73,7 +73,7 @@ impl<S: Store> Queue<S> {
         heap: &Heap,
     ) -> Result<Queue<S>> {
         let tracker = usage::Options { parent: Some(parent.clone()), limit: options.limit, percent_step: 0 };
-        let usage = Usage::new(tracker, heap)?;
+        let usage = Usage::new_trimmed(tracker, heap)?;
         let (slot, for_requests, for_ready) = (id.slot(), inbox.clone(), inbox.clone());
         let requests = Watch::new(&usage, move |usage, _| {
             if usage.limit() > 0 {

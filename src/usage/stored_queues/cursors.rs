@@ -232,8 +232,9 @@ impl Lender {
 
 fn add_pool(level: &Shared<Usage>) -> Result<()> {
     let (above, heap) = (level.parent.as_ref().and_then(|parent| parent.pool()), level.heap());
-    let tracker =
-        |parent: Option<&Shared<Usage>>| Shared::new(Usage::with(NEVER, 1, parent.cloned(), heap), heap);
+    let tracker = |parent: Option<&Shared<Usage>>| {
+        Shared::new(Usage::with(NEVER, 1, parent.cloned(), heap), heap)?.with_waiters()
+    };
     let pool = Pool {
         lent: tracker(above.map(|above| &above.lent))?,
         lent_in_turns: tracker(above.map(|above| &above.lent_in_turns))?,
@@ -253,12 +254,12 @@ impl Pool {
     /// Takes its limits and its stall timeout from its owner, also if other threads change those meanwhile.
     fn follow(&self, owner: &Usage) {
         loop {
-            let (limit, timeout) = (owner.counter.limit(), owner.lock().waiters.fairness.stall_timeout);
-            self.lent.lock().waiters.fairness.stall_timeout = timeout;
+            let (limit, timeout) = (owner.counter.limit(), owner.lock().stall_timeout);
+            self.lent.lock().stall_timeout = timeout;
             let part = |divisor: u64| if limit == NEVER { NEVER } else { (limit / divisor as i64).max(1) };
             self.lent.change_limit(part(POOL_DIVISOR));
             self.lent_in_turns.change_limit(part(POOL_DIVISOR * FIFO_HALF_DIVISOR));
-            if owner.counter.limit() == limit && owner.lock().waiters.fairness.stall_timeout == timeout {
+            if owner.counter.limit() == limit && owner.lock().stall_timeout == timeout {
                 return;
             }
         }

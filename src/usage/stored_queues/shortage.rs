@@ -94,7 +94,6 @@ pub(crate) struct Watch {
     usage: Shared<Usage>,
     watcher: Shared<Watcher>,
     place: usize,
-    offer: Offer,
 }
 
 impl Watch {
@@ -123,7 +122,7 @@ impl Watch {
         }
         places[place] = Some(watcher.clone());
         watchers.known_refusals.clear();
-        Ok(Watch { usage: usage.clone(), watcher, place, offer: Offer::default() })
+        Ok(Watch { usage: usage.clone(), watcher, place })
     }
 
     #[inline]
@@ -176,8 +175,34 @@ impl Watch {
         Some(self.watcher.success_of_others.swap(0, Relaxed)).filter(|bytes| *bytes > 0)
     }
 
-    /// Replaces this watcher's offer, and returns the sum of all.
-    pub fn offer(&mut self, new: Offer) -> Offer {
+    /// A producer that has given up must not cause evictions for ever. One that tries again calls the watchers again.
+    pub fn forget_refusals(&self) {
+        self.watcher.refusals.clear();
+        self.usage.pass_on_next_refusal();
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        if let Some(watchers) = self.usage.groups.watchers.get() {
+            sync::lock(&watchers.places)[self.place] = None;
+        }
+    }
+}
+
+/// One group's part of the offers at a tracker that it watches. Dropping it withdraws the offer.
+pub(crate) struct OwnOffer {
+    usage: Shared<Usage>,
+    offer: Offer,
+}
+
+impl OwnOffer {
+    pub fn new(watch: &Watch) -> OwnOffer {
+        OwnOffer { usage: watch.usage.clone(), offer: Offer::default() }
+    }
+
+    /// Replaces this group's offer, and returns the sum of all.
+    pub fn replace(&mut self, new: Offer) -> Offer {
         let Some(watchers) = self.usage.groups.watchers.get() else { return new };
         let old = std::mem::replace(&mut self.offer, new);
         let mut sum = sync::lock(&watchers.offers);
@@ -190,25 +215,16 @@ impl Watch {
         *sum
     }
 
-    pub fn withdraw_offer(&mut self) {
+    pub fn withdraw(&mut self) {
         if self.offer != Offer::default() {
-            self.offer(Offer::default());
+            self.replace(Offer::default());
         }
-    }
-
-    /// A producer that has given up must not cause evictions for ever. One that tries again calls the watchers again.
-    pub fn forget_refusals(&self) {
-        self.watcher.refusals.clear();
-        self.usage.pass_on_next_refusal();
     }
 }
 
-impl Drop for Watch {
+impl Drop for OwnOffer {
     fn drop(&mut self) {
-        self.withdraw_offer();
-        if let Some(watchers) = self.usage.groups.watchers.get() {
-            sync::lock(&watchers.places)[self.place] = None;
-        }
+        self.withdraw();
     }
 }
 

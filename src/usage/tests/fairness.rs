@@ -229,3 +229,22 @@ fn bytes_that_come_and_go_do_not_prolong_a_hold() {
     assert_eq!(small.load(Relaxed), 10);
     usage.close();
 }
+
+#[test]
+fn a_trim_keeps_the_cooldown_after_a_stall() {
+    let mut usage = using(LIMIT);
+    usage.tick();
+    let large = usage.reserve_async(MIB, |_| {}).unwrap().unwrap();
+    let small = usage.request(KIB);
+    usage.release(KIB);
+    pass_time(10);
+    usage.tick();
+    assert_eq!(small.load(Relaxed), now(), "the hold has stalled");
+    usage.cancel(large).unwrap();
+
+    usage.trim();
+    assert!(usage.lock().waiters.is_allocated());
+    pass_time(200);
+    usage.trim();
+    assert!(!usage.lock().waiters.is_allocated());
+}

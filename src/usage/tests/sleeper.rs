@@ -22,7 +22,7 @@ impl Sleeper {
     fn queued_after(milliseconds: u64, usage: &Shared<Usage>, goal: Goal) -> Sleeper {
         let request = OwnRequest::new(Request::new(usage, goal, Asker::Host, None)).unwrap();
         let node = Node::new(request.ticket, keys::Keys::NONE, request.share(), usage.heap()).unwrap();
-        usage.lock().waiters.requests.insert(node);
+        usage.lock().waiters.get_or_allocate(usage.heap()).unwrap().requests.insert(node);
         pass_time(milliseconds);
         usage.serve(request.access().attempt(None).1);
         Sleeper(request)
@@ -35,7 +35,8 @@ impl Sleeper {
 
 impl Drop for Sleeper {
     fn drop(&mut self) {
-        let waiters = &mut self.0.origin.lock().waiters;
+        let mut locked = self.0.origin.lock();
+        let waiters = locked.waiters.get_mut().unwrap();
         waiters.dequeue(self.0.ticket);
         waiters.requests.remove(self.0.ticket);
     }
@@ -89,7 +90,7 @@ fn threads_are_woken_one_at_a_time_but_callbacks_do_not_wait_for_that() {
 fn a_request_that_ends_while_it_is_being_woken_lets_the_next_one_go_on() {
     let usage = full_tracker();
     let ticket = usage.reserve_async(200, drop).unwrap().unwrap();
-    usage.lock().waiters.waking = Some(ticket);
+    usage.lock().waiters.get_mut().unwrap().waking = Some(ticket);
     let next = Sleeper::new(&usage, Goal::Reserve(100));
     usage.decrease(100).unwrap();
     assert!(!next.is_granted());

@@ -25,11 +25,15 @@ const LONGEST_TICK: Duration = Duration::from_millis(100);
 const LIGHT_CHILD: i64 = 256;
 const ALL_LIGHT_CHILDREN: i64 = 16;
 
-#[derive(Default)]
+/// What the host has told a tracker about time.
+#[derive(Clone, Copy)]
+pub(in crate::usage) struct Timing {
+    pub has_ticks: bool,
+    pub stall_timeout: Duration,
+}
+
 pub(in crate::usage) struct Fairness {
     pub first: Option<First>,
-    /// The host's setting: no hold stalls sooner.
-    pub stall_timeout: Duration,
     cooldown_until: Option<Instant>,
     /// That of the last hold. It outlasts a stall, so that late progress still teaches how slow the consumers are.
     progress: Option<Progress>,
@@ -94,6 +98,14 @@ impl Sender<'_> {
 }
 
 impl Fairness {
+    pub const IDLE: Fairness =
+        Fairness { first: None, cooldown_until: None, progress: None, longest_step: Duration::ZERO };
+
+    /// Whether nobody is in line, and earlier holds no longer matter.
+    pub fn is_idle(&self) -> bool {
+        self.first.is_none() && self.cooldown_until.is_none_or(|end| sync::now() >= end)
+    }
+
     /// The first request has stalled, or left the line. Returns false if there was none. A cooldown follows each hold that has
     /// kept others waiting in vain. Otherwise a host that cancels and asks again before each stall would stop them all the time.
     pub fn end_turn(&mut self) -> bool {
@@ -138,7 +150,14 @@ impl Fairness {
 
     /// Applies rules 1 to 3, while others want at least `wanted` bytes. Returns the ticket of a request that goes last.
     /// `holds_all`: rule 4 lets no callback pass. Otherwise their bytes, not the consumers, decide when there is progress.
-    pub fn update(&mut self, free: i64, wanted: i64, holds_all: bool, counter: &Counter) -> Option<u64> {
+    pub fn update(
+        &mut self,
+        free: i64,
+        wanted: i64,
+        holds_all: bool,
+        stall_timeout: Duration,
+        counter: &Counter,
+    ) -> Option<u64> {
         let Some(first) = &mut self.first else {
             (self.progress, self.longest_step) = (None, Duration::ZERO);
             return None;
@@ -171,7 +190,7 @@ impl Fairness {
         let waited = now - self.progress.get_or_insert(Progress { free, since: now }).since;
         let guess =
             (4 * self.longest_step.max(counter.pauses.longest())).clamp(SHORTEST_STALL, LONGEST_STALL);
-        let timeout = guess.max(self.stall_timeout);
+        let timeout = guess.max(stall_timeout);
         let keeps_others_waiting = wanted <= free;
         if keeps_others_waiting {
             first.in_vain = waited.min(timeout.saturating_add(LONGEST_TICK));
@@ -181,7 +200,7 @@ impl Fairness {
         }
         // Light children may have what the request lacks, or hide the progress for which the host has vouched.
         let blames_light_children =
-            free + first.quotas >= first.bytes || keeps_others_waiting && !self.stall_timeout.is_zero();
+            free + first.quotas >= first.bytes || keeps_others_waiting && !stall_timeout.is_zero();
         if first.quotas > 0 && blames_light_children && !first.is_strict {
             (first.is_strict, self.progress) = (true, Some(Progress { free, since: now }));
             return None;

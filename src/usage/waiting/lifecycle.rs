@@ -16,8 +16,9 @@ use super::request::{Asker, Doom, Outcome, Request, Stage};
 use super::timer;
 use super::treap::Node;
 use super::visit::{Access, OwnRequest};
+use super::waiters::Waiters;
 use crate::error::{Error, Result};
-use crate::memory::Shared;
+use crate::memory::{Heap, OnDemand, Shared};
 use crate::sync::{self, Ordering::*};
 use crate::usage::charge::Charge;
 use crate::usage::counter::Service;
@@ -60,8 +61,9 @@ impl Shared<Usage> {
             let mut service = Service::NotNeeded;
             for level in self.path() {
                 let sender = self.sender(level, goal);
-                let waiters = &mut level.lock().waiters;
-                if waiters.is_queued(request.ticket) {
+                if let Some(waiters) = level.lock().waiters.get_mut()
+                    && waiters.is_queued(request.ticket)
+                {
                     waiters.queue(&request, level.counter.limit(), false, sender);
                     service |= level.counter.request_service();
                 }
@@ -114,7 +116,7 @@ impl Shared<Usage> {
     fn submit(&self, request: Request) -> Result<OwnRequest> {
         let request = OwnRequest::new(request)?;
         for level in self.path() {
-            if let Err(error) = level.register(request.share()) {
+            if let Err(error) = level.register(request.share(), level.heap()) {
                 self.serve(self.unregister(&request, None));
                 return Err(error);
             }
@@ -242,12 +244,23 @@ impl Shared<Usage> {
 
 /// One level's side.
 impl Usage {
-    fn register(&self, request: Shared<Request>) -> Result<()> {
+    /// `own_heap` is that of this level, whose waiters may outlive the heap of the request.
+    fn register(&self, request: Shared<Request>, own_heap: &Heap) -> Result<()> {
         let keys = Keys { kinds: if request.is_for_space_at(self) { FOR_SPACE } else { 0 }, ..Keys::NONE };
         let heap = request.heap().clone();
-        // Declared before the lock, and so freed after it.
+        // Both are declared before the lock, and so freed after it.
+        let mut spare = OnDemand::<Waiters>::default();
         let node = Node::new(request.ticket, keys, request, &heap)?;
         let (mut locked, request) = (self.lock(), &node.value);
+        if !locked.waiters.is_allocated() {
+            drop(locked);
+            spare.get_or_allocate(own_heap)?;
+            locked = self.lock();
+            // Another thread may have been first.
+            if !locked.waiters.is_allocated() {
+                std::mem::swap(&mut locked.waiters, &mut spare);
+            }
+        }
         let is_for_host = !matches!(request.asker, Asker::Cursor { .. });
         if locked.is_stopped || is_for_host && request.origin.is_destroyed.load(Relaxed) {
             return Err(Error::Stopped);
@@ -258,9 +271,10 @@ impl Usage {
         if request.is_sleeper() && locked.worker == Some(sync::thread_number()) {
             return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
         }
-        locked.waiters.waiting += u64::from(request.is_for_space_at(self));
-        locked.waiters.timer.futures += u32::from(request.asker == Asker::Future);
-        locked.waiters.requests.insert(node);
+        let waiters = locked.waiters.get_mut().ok_or(Error::Internal)?;
+        waiters.waiting += u64::from(request.is_for_space_at(self));
+        waiters.timer.futures += u32::from(request.asker == Asker::Future);
+        waiters.requests.insert(node);
         Ok(())
     }
 
@@ -271,9 +285,10 @@ impl Usage {
         // Under the lock. Otherwise the asker's alarm could pass between this check and the queueing by a worker, and the
         // asker would stay drowsy for ever.
         let is_drowsy = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
-        locked.waiters.has_newcomer |=
-            self.concerns_watchers(request) && !locked.waiters.is_queued(request.ticket);
-        locked.waiters.queue(request, self.counter.limit(), is_drowsy, sender);
+        locked.has_newcomer |= self.concerns_watchers(request) && !locked.waiters.is_queued(request.ticket);
+        if let Some(waiters) = locked.waiters.get_mut() {
+            waiters.queue(request, self.counter.limit(), is_drowsy, sender);
+        }
         self.has_admits.store(locked.waiters.has(ADMIT), Relaxed);
         self.counter.request_service()
     }
@@ -281,19 +296,21 @@ impl Usage {
     /// Unregisters a request here and at all parents. `waited`: `None` if it has not begun to wait.
     fn unregister(&self, request: &Request, waited: Option<Duration>) -> Service {
         let mut locked = self.lock();
-        let (waiters, ticket) = (&mut locked.waiters, request.ticket);
+        // A request is registered from its origin upwards. So if this level lacks it, the parents do too.
+        let Some(waiters) = locked.waiters.get_mut() else { return Service::NotNeeded };
+        let ticket = request.ticket;
         let node = waiters.requests.remove(ticket);
         let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
         let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
         let mut service =
             if was_queued || was_waking { self.counter.request_service() } else { Service::NotNeeded };
-        if node.is_some() && request.is_for_space_at(self) {
-            waiters.waiting -= 1;
-            waiters.waits += u64::from(waited.is_some());
-            waiters.waited += waited.unwrap_or_default();
-        }
         let needs_no_timer =
             node.is_some() && request.asker == Asker::Future && waiters.timer.remove_future();
+        if node.is_some() && request.is_for_space_at(self) {
+            waiters.waiting -= 1;
+            locked.waits += u64::from(waited.is_some());
+            locked.waited += waited.unwrap_or_default();
+        }
         drop(locked);
         if needs_no_timer {
             timer::unsubscribe(self);
@@ -316,7 +333,9 @@ impl Access<'_> {
         if let Some(level) = queued_at
             && !matches!(charge, Charge::RefusedBy(refusing) if std::ptr::eq(refusing, level))
         {
-            level.lock().waiters.dequeue(self.ticket);
+            if let Some(waiters) = level.lock().waiters.get_mut() {
+                waiters.dequeue(self.ticket);
+            }
             self.moved_from.store(level.address(), Relaxed);
             level.forget_refusal_of(self.goal);
         }

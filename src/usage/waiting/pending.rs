@@ -12,8 +12,8 @@ use crate::usage::tracker::Usage;
 /// for a lock of the caller. The owner keeps a pointer to the tracker for longer than this.
 pub(crate) struct Pending {
     request: OwnRequest,
-    /// What a grant would leave to this value.
-    bytes: u64,
+    /// `take` has handed on the granted bytes.
+    is_taken: bool,
     service: Service,
 }
 
@@ -30,7 +30,7 @@ impl Pending {
 
     fn submit(usage: &Shared<Usage>, request: Request) -> Result<Pending> {
         let (request, _) = usage.ask(request, drop)?;
-        Ok(Pending { bytes: request.bytes() as u64, request, service: Service::NotNeeded })
+        Ok(Pending { request, is_taken: false, service: Service::NotNeeded })
     }
 
     pub fn goal(&self) -> Goal {
@@ -54,7 +54,11 @@ impl Pending {
     /// Ends the request. Returns the bytes that were granted, which are the caller's now.
     pub fn take(&mut self) -> u64 {
         self.service |= self.request.access().end(Outcome::Cancelled).1;
-        if self.is_granted() { std::mem::take(&mut self.bytes) } else { 0 }
+        if self.is_granted() && !std::mem::replace(&mut self.is_taken, true) {
+            self.request.bytes() as u64
+        } else {
+            0
+        }
     }
 }
 

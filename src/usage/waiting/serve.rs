@@ -11,6 +11,7 @@ use super::keys::ADMIT;
 use super::lifecycle::Ending;
 use super::listener::Listener;
 use super::timer;
+use super::waiters::Plan;
 use crate::memory::Shared;
 use crate::sync::{self, MutexGuard, Ordering::*, tsan};
 use crate::usage::counter::{Interest, Service};
@@ -56,7 +57,7 @@ impl Shared<Usage> {
         let mut locked = self.lock();
         loop {
             // Before this thread settles. The thread that has queued the request finds no need for service after that, and leaves.
-            while std::mem::take(&mut locked.waiters.has_newcomer) {
+            while std::mem::take(&mut locked.has_newcomer) {
                 drop(locked);
                 self.announce_request();
                 locked = self.lock();
@@ -111,15 +112,19 @@ impl Shared<Usage> {
         ticket: u64,
     ) -> (MutexGuard<'a, Locked>, Service) {
         let Some(request) = locked.waiters.get(ticket).cloned() else { return (locked, Service::NotNeeded) };
-        if request.is_sleeper() {
-            locked.waiters.waking = Some(ticket);
+        if request.is_sleeper()
+            && let Some(waiters) = locked.waiters.get_mut()
+        {
+            waiters.waking = Some(ticket);
         }
         let (ending, service) = self.visit(locked, request, |request| request.attempt(Some(self)));
         let mut locked = self.lock();
         // While `waking` is set, no other sleeper is woken here. It stays only for a thread that really slept, which clears it
         // at once. One that was running may be inside a callback of the host, and would hold up all sleepers.
-        if ending != Ending::WokeThread && locked.waiters.waking == Some(ticket) {
-            locked.waiters.waking = None;
+        if ending != Ending::WokeThread
+            && let Some(waiters) = locked.waiters.get_mut()
+        {
+            waiters.waking.take_if(|waking| *waking == ticket);
         }
         (locked, service)
     }
@@ -144,7 +149,7 @@ impl Shared<Usage> {
     /// Lets one level look at the clock, as the host will do regularly from now on.
     pub(in crate::usage) fn tick_level(&self) -> Service {
         let mut locked = self.lock();
-        locked.waiters.has_ticks = true;
+        locked.has_ticks = true;
         let service = if locked.waiters.first_bytes() > 0 {
             self.counter.request_service()
         } else {
@@ -181,7 +186,11 @@ impl Usage {
     fn settle(&self, locked: &mut Locked, refused: Option<i64>) -> Settled {
         let mut next = None;
         let usage = self.counter.settle(|usage| {
-            let plan = locked.waiters.update(usage, &self.counter, refused);
+            let timing = locked.timing();
+            let plan = match locked.waiters.get_mut() {
+                Some(waiters) => waiters.update(usage, &self.counter, refused, timing),
+                None => Plan::without_floor(usage, None),
+            };
             next = plan.next;
             Interest {
                 floor: plan.floor,

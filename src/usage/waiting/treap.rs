@@ -50,6 +50,10 @@ impl<T> Default for Treap<T> {
 impl<T> Treap<T> {
     pub const EMPTY: Treap<T> = Treap(None);
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// The merged keys of all nodes.
     pub fn merged(&self) -> Keys {
         self.0.as_ref().map_or(Keys::NONE, |node| node.merged)

@@ -8,13 +8,13 @@
 //!    falls below the floor or the hold stalls.
 //! 2. If a queued request waits for a stall, the newest thread that sleeps here has an alarm, and `wants_alarm` is set.
 
-use super::fairness::{Fairness, Sender};
+use super::fairness::{Fairness, Sender, Timing};
 use super::goal::Goal;
 use super::keys::{ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, NOTICE, QUEUED, SLEEPER};
 use super::request::{Asker, Request};
 use super::timer::Subscription;
 use super::treap::{Node, Treap};
-use crate::memory::Shared;
+use crate::memory::{Empty, Heap, Shared};
 use crate::sync;
 use crate::usage::counter::Counter;
 use crate::usage::counter::percent::{NEVER, first_of, percent_of};
@@ -31,23 +31,45 @@ pub(super) struct Plan {
     pub next: Option<u64>,
 }
 
-#[derive(Default)]
+impl Plan {
+    /// No fall of the usage needs another update.
+    pub fn without_floor(usage: i64, next: Option<u64>) -> Plan {
+        Plan { floor: (-NEVER).min(usage), next }
+    }
+}
+
 pub(in crate::usage) struct Waiters {
     pub requests: Treap<Shared<Request>>,
     pub fairness: Fairness,
     /// The ticket of a thread that has been woken and does not run yet. It wakes the next one, if it leaves room.
     pub waking: Option<u64>,
-    /// A request has begun to wait here, and the tracker's watchers have not been told yet.
-    pub has_newcomer: bool,
-    /// The host calls `tick`.
-    pub has_ticks: bool,
     /// A request fits and has to wait for the clock.
     pub wants_alarm: bool,
     pub timer: Subscription,
-    /// Requests for space: how many are registered, how many have ended, and how long these have waited.
+    /// How many requests for space are registered.
     pub waiting: u64,
-    pub waits: u64,
-    pub waited: Duration,
+}
+
+const NO_WAITERS: Waiters = Waiters {
+    requests: Treap::EMPTY,
+    fairness: Fairness::IDLE,
+    waking: None,
+    wants_alarm: false,
+    timer: Subscription::NONE,
+    waiting: 0,
+};
+
+impl Empty for Waiters {
+    const EMPTY: &Waiters = &NO_WAITERS;
+
+    fn empty_in(_: &Heap) -> Waiters {
+        NO_WAITERS
+    }
+
+    /// The thread that has ended the last request may have yet to settle, and to leave the timer.
+    fn is_empty(&self) -> bool {
+        self.requests.is_empty() && self.fairness.is_idle() && !self.timer.is_active()
+    }
 }
 
 impl Waiters {
@@ -124,26 +146,36 @@ impl Waiters {
     }
 
     /// Whether a request may take memory that is held.
-    pub fn is_entitled(&self, request: &Request, limit: i64) -> bool {
+    pub fn is_entitled(&self, request: &Request, limit: i64, timing: Timing) -> bool {
         self.fairness.first.as_ref().is_none_or(|first| request.ticket <= first.place)
-            || !request.is_sleeper() && !self.holds_callbacks(limit)
+            || !request.is_sleeper() && !self.holds_callbacks(limit, timing)
     }
 
     /// Whether a hold applies to requests with a callback. Only a clock would notice a stall for them.
-    fn holds_callbacks(&self, limit: i64) -> bool {
-        self.has_ticks
+    fn holds_callbacks(&self, limit: i64, timing: Timing) -> bool {
+        timing.has_ticks
             || self.has(SLEEPER | FUTURE)
             || self.fairness.first.as_ref().is_some_and(|first| first.holds_without_clock(limit))
     }
 
     /// Applies the rules at this usage. `refused`: the bytes of a reservation that has just failed.
-    pub(super) fn update(&mut self, usage: i64, counter: &Counter, refused: Option<i64>) -> Plan {
+    pub(super) fn update(
+        &mut self,
+        usage: i64,
+        counter: &Counter,
+        refused: Option<i64>,
+        timing: Timing,
+    ) -> Plan {
         let (limit, merged) = (counter.limit(), self.requests.merged());
         let free = limit - usage.max(0);
         self.find_first(counter);
-        while let Some(stalled) =
-            self.fairness.update(free, refused.unwrap_or(merged.need), self.holds_callbacks(limit), counter)
-        {
+        while let Some(stalled) = self.fairness.update(
+            free,
+            refused.unwrap_or(merged.need),
+            self.holds_callbacks(limit, timing),
+            timing.stall_timeout,
+            counter,
+        ) {
             self.requests.change_keys(stalled, |keys| keys.place = sync::next_number());
             self.find_first(counter);
         }
@@ -155,12 +187,13 @@ impl Waiters {
             Some(_) => 1,
             None => NO_NEED,
         };
-        let candidates = [below, admit.filter(|_| admit_needs <= free), self.next_in_line(free, counter)];
+        let candidates =
+            [below, admit.filter(|_| admit_needs <= free), self.next_in_line(free, counter, timing)];
         if let Some(next) = candidates.into_iter().flatten().min_by_key(|node| node.ticket) {
             let waits_for_thread = next.keys.has(SLEEPER) && self.waking.is_some();
             let next = (!waits_for_thread).then_some(next.ticket);
             self.wants_alarm = false;
-            return Plan { floor: (-NEVER).min(usage), next };
+            return Plan::without_floor(usage, next);
         }
         self.wants_alarm = merged.need <= free;
         if self.wants_alarm {
@@ -180,6 +213,7 @@ impl Waiters {
         }
     }
 
+    #[inline(always)]
     fn find_first(&mut self, counter: &Counter) {
         let place = self.requests.merged().place;
         if place == NO_PLACE {
@@ -199,12 +233,12 @@ impl Waiters {
     }
 
     /// The first request if it fits, or else the oldest one that may pass it.
-    fn next_in_line(&self, free: i64, counter: &Counter) -> Option<&Node<Shared<Request>>> {
+    fn next_in_line(&self, free: i64, counter: &Counter, timing: Timing) -> Option<&Node<Shared<Request>>> {
         if self.requests.merged().need > free {
             return None;
         }
         let first = self.fairness.first.as_ref().and_then(|first| self.requests.get(first.ticket));
-        let is_held = counter.is_holding() && self.holds_callbacks(counter.limit());
+        let is_held = counter.is_holding() && self.holds_callbacks(counter.limit(), timing);
         let not_held = free - if is_held { self.first_bytes() } else { 0 };
         let first = first.filter(|node| node.keys.need <= free);
         first.or_else(|| self.requests.oldest(|keys| keys.need <= not_held || keys.light_need <= free))

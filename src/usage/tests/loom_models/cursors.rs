@@ -92,3 +92,20 @@ fn abandoned_room_is_found_by_the_next_tick() {
         root.cancel(ticket).unwrap();
     });
 }
+
+/// Both threads may allocate the waiters, and one frees them if it finds them empty.
+#[test]
+fn a_trim_loses_no_request() {
+    model(2, || {
+        let usage = tracker(10, None);
+        usage.change(10);
+        usage.trim();
+        let other = spawn(1, &usage, |usage| _ = usage.reserve_async(4, |_| {}).unwrap());
+        let ticket = usage.reserve_async(5, |_| {}).unwrap().unwrap();
+        usage.cancel(ticket).unwrap();
+        usage.trim();
+        other.join().unwrap();
+        usage.change(-10);
+        usage.check(4);
+    });
+}

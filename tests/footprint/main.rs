@@ -1,0 +1,258 @@
+//! The library's own memory for the queues of a group. This is a program of its own, since it replaces the allocator.
+#![allow(clippy::unwrap_used, reason = "these are tests")]
+
+use queuecore::Heap;
+use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Store, Wait};
+use queuecore::group::{Group, QueueId, QueueOptions};
+use queuecore::usage::{Options, Usage};
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
+
+const SIZE: u32 = 10;
+const LIMIT: u64 = 1 << 30;
+/// The block for the one range of a backlog.
+const BACKLOG_BYTES: isize = 32;
+
+thread_local! {
+    static BYTES: Cell<isize> = const { Cell::new(0) };
+    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
+    static IS_EXHAUSTED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Counts the blocks of each thread, at the size that they have in glibc's `malloc`.
+struct Counting;
+
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
+
+fn with_overhead(layout: Layout) -> isize {
+    (layout.size() + 8).next_multiple_of(16).max(32) as isize
+}
+
+// SAFETY: all blocks are those of `System`.
+unsafe impl GlobalAlloc for Counting {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        if IS_EXHAUSTED.get() {
+            return std::ptr::null_mut();
+        }
+        BYTES.set(BYTES.get() + with_overhead(layout));
+        ALLOCATIONS.set(ALLOCATIONS.get() + 1);
+        // SAFETY: as the caller promises.
+        unsafe { System.alloc(layout) }
+    }
+
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        BYTES.set(BYTES.get() - with_overhead(layout));
+        // SAFETY: as the caller promises.
+        unsafe { System.dealloc(block, layout) }
+    }
+}
+
+fn without_memory<T>(work: impl FnOnce() -> T) -> T {
+    IS_EXHAUSTED.set(true);
+    let result = work();
+    IS_EXHAUSTED.set(false);
+    result
+}
+
+/// Has a message for each sequence, and the size of a `qc_store`.
+#[derive(Default)]
+struct Journal {
+    is_asynchronous: bool,
+    _padding: [usize; 3],
+}
+
+impl Store for Journal {
+    fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
+        if self.is_asynchronous {
+            return Ok(FETCH_STARTED);
+        }
+        let count = page.len().min((fetch.max_bytes / u64::from(SIZE)) as usize).max(1);
+        for (place, sequence) in page[..count].iter_mut().zip(fetch.first..) {
+            *place = message(sequence);
+        }
+        Ok(count)
+    }
+}
+
+fn message(sequence: u64) -> Message {
+    Message { sequence, size_bytes: SIZE, ..Message::default() }
+}
+
+/// A group with one queue.
+struct Host {
+    group: Group<Journal>,
+    queue: QueueId,
+    bytes_when_new: isize,
+}
+
+impl Host {
+    fn new() -> Host {
+        let broker = Usage::new(Options { limit: LIMIT, ..Options::default() }, &Heap::default()).unwrap();
+        let mut group = Group::new(broker, &Heap::default()).unwrap();
+        let queue = group.add_queue(Journal::default(), QueueOptions::default()).unwrap();
+        Host { group, queue, bytes_when_new: BYTES.get() }
+    }
+
+    fn after_burst(messages: u64) -> Host {
+        let mut host = Host::new();
+        (1..=messages).for_each(|sequence| assert!(host.write(sequence)));
+        host
+    }
+
+    /// The bytes beyond those of a new queue.
+    fn growth(&self) -> isize {
+        BYTES.get() - self.bytes_when_new
+    }
+
+    /// Returns whether the message is cached.
+    fn write(&mut self, sequence: u64) -> bool {
+        let is_cached = self.group.push(self.queue, message(sequence), true).unwrap();
+        self.group.committed(self.queue, sequence).unwrap();
+        is_cached
+    }
+
+    fn pull(&mut self) -> Option<u64> {
+        let mut sequence = None;
+        self.group.pull(self.queue, 1, |message| sequence = Some(message.sequence)).unwrap();
+        sequence
+    }
+
+    /// Returns the number of messages.
+    fn drain(&mut self) -> u64 {
+        let mut messages = 0;
+        while let Some(sequence) = self.pull() {
+            self.group.ack(self.queue, sequence).unwrap();
+            messages += 1;
+        }
+        messages
+    }
+
+    fn rest(&mut self) {
+        (0..100).for_each(|_| self.group.tick());
+    }
+}
+
+#[track_caller]
+fn assert_at_most(bytes: isize, max: isize) {
+    assert!(bytes <= max, "{bytes} bytes are more than {max}");
+}
+
+/// The group's lists grow by doubling, and this number of queues fills them.
+#[test]
+fn a_new_queue_takes_1800_bytes() {
+    const QUEUES: isize = 4096;
+    let mut host = Host::new();
+    for _ in 1..QUEUES {
+        host.group.add_queue(Journal::default(), QueueOptions::default()).unwrap();
+    }
+    assert_at_most(host.growth() / (QUEUES - 1), 1800);
+}
+
+#[test]
+fn a_cached_message_takes_27_bytes() {
+    assert_at_most(Host::after_burst(10_000).growth(), 27 * 10_000);
+}
+
+#[test]
+fn a_drained_burst_leaves_little_at_once_and_nothing_at_rest() {
+    for messages in [1, 100, 100_000] {
+        let mut host = Host::after_burst(messages);
+        assert_eq!(host.drain(), messages);
+        assert_at_most(host.growth(), 6000);
+        host.rest();
+        assert_eq!(host.growth(), 0, "after {messages} messages");
+    }
+}
+
+#[test]
+fn a_backlog_that_has_waited_for_memory_leaves_nothing() {
+    let mut host = Host::new();
+    host.group.usage(host.queue).unwrap().set_limit(SIZE.into()).unwrap();
+    host.group.open(host.queue, 1, 1000).unwrap();
+    assert_eq!(host.pull(), Some(1));
+    assert_eq!(host.pull(), None);
+    assert_eq!(host.group.queue_stats(host.queue).unwrap().last_wait, Some(Wait::Memory));
+    host.group.ack(host.queue, 1).unwrap();
+    assert_eq!(host.drain(), 999);
+    host.rest();
+    assert_eq!(host.growth(), 0);
+    assert_eq!(host.group.usage(host.queue).unwrap().stats().waits, 1);
+}
+
+#[test]
+fn a_purge_during_the_rest_leaves_nothing() {
+    let mut host = Host::after_burst(1000);
+    host.rest();
+    host.group.clear(host.queue).unwrap();
+    host.group.tick();
+    assert_eq!(host.growth(), 0);
+}
+
+#[test]
+fn expiry_during_the_rest_leaves_nothing() {
+    let mut host = Host::after_burst(1000);
+    host.rest();
+    (1..=1000).for_each(|sequence| host.group.remove_message(host.queue, sequence).unwrap());
+    host.group.tick();
+    assert_eq!(host.growth(), 0);
+}
+
+#[test]
+fn an_eviction_during_the_rest_leaves_only_the_backlog() {
+    let mut host = Host::after_burst(1000);
+    host.rest();
+    host.group.usage(host.queue).unwrap().parent().unwrap().increase(LIMIT).unwrap();
+    host.group.tick();
+    assert_eq!(host.group.stats().evicted, 1000);
+    assert_eq!(host.growth(), BACKLOG_BYTES);
+    assert_eq!(host.drain(), 1000);
+}
+
+#[test]
+fn writes_behind_a_resting_backlog_allocate_once_for_each_tick() {
+    let mut host = Host::new();
+    host.group.open(host.queue, 1, 1000).unwrap();
+    host.rest();
+    assert!(!host.write(1001));
+    let allocations = ALLOCATIONS.get();
+    (1002..2000).for_each(|sequence| assert!(!host.write(sequence)));
+    assert_eq!(ALLOCATIONS.get(), allocations);
+    host.group.tick();
+    assert_eq!(host.growth(), BACKLOG_BYTES);
+}
+
+#[test]
+fn a_resting_queue_keeps_its_read_and_then_its_failure() {
+    let mut host = Host::new();
+    host.group.store_mut(host.queue).unwrap().is_asynchronous = true;
+    host.group.open(host.queue, 1, 1000).unwrap();
+    assert_eq!(host.pull(), None);
+    host.group.consumers_left(host.queue).unwrap();
+    host.rest();
+    assert_eq!(without_memory(|| host.group.fetched(host.queue, Err(7))), Ok(()));
+    host.rest();
+    assert_eq!(host.group.pull(host.queue, 1, |_| {}), Err(queuecore::Error::Store(7)));
+}
+
+#[test]
+fn a_resting_queue_keeps_its_uncommitted_write_and_its_producer() {
+    let mut host = Host::new();
+    let usage = host.group.usage(host.queue).unwrap().clone();
+    assert_eq!(host.group.push(host.queue, message(1), true), Ok(true));
+    usage.set_limit(SIZE.into()).unwrap();
+    assert!(usage.reserve_async(3, |_| {}).unwrap().is_some());
+    host.rest();
+    assert_eq!(without_memory(|| host.group.aborted(host.queue, 1)), Ok(()));
+    assert_eq!(usage.bytes(), 3);
+    host.group.tick();
+    assert_eq!(host.growth(), 0);
+}
+
+#[test]
+fn a_queue_drains_and_rests_without_memory() {
+    let mut host = Host::after_burst(10_000);
+    assert_eq!(without_memory(|| host.drain()), 10_000);
+    without_memory(|| host.rest());
+    assert_eq!(host.growth(), 0);
+}
