@@ -155,11 +155,12 @@ fn a_cached_message_takes_27_bytes() {
 }
 
 #[test]
-fn a_drained_burst_leaves_little_at_once_and_nothing_at_rest() {
+fn a_burst_drains_without_an_allocation_and_leaves_nothing_at_rest() {
     for messages in [1, 100, 100_000] {
         let mut host = Host::after_burst(messages);
+        let allocations = ALLOCATIONS.get();
         assert_eq!(host.drain(), messages);
-        assert_at_most(host.growth(), 6000);
+        assert_eq!(ALLOCATIONS.get(), allocations);
         host.rest();
         assert_eq!(host.growth(), 0, "after {messages} messages");
     }

@@ -21,8 +21,6 @@ use std::ops::Range;
 
 /// The most items of a chunk: one for each bit of a `u64`.
 const CHUNK: usize = 64;
-/// The list of chunks does not shrink below this capacity, so that pages come and go without a new list.
-const MIN_SHRUNK_CHUNKS: usize = 8;
 /// See `bytes_if_few`.
 const FEW_CHUNKS: usize = 2;
 
@@ -300,8 +298,7 @@ impl Entries {
             chunk.pinned &= below(stay);
             chunk.items.truncate(stay);
             if chunk.len() > 0 {
-                self.reindex(self.chunks.len() - 1..old_len);
-                return self.shrink_list();
+                return self.reindex(self.chunks.len() - 1..old_len);
             }
             self.chunks.pop();
         }
@@ -356,21 +353,13 @@ impl Entries {
         }
     }
 
+    /// The list keeps its capacity. A new block here would make glibc merge all that the host has freed: 15 ms for a million bodies.
     #[cold]
     fn remove_empty(&mut self) {
         let old_len = self.chunks.len();
         self.chunks.retain(|chunk| chunk.bits != [0; STATES]);
         (self.empty, self.recent) = (0, 0);
         self.reindex(0..old_len);
-        self.shrink_list();
-    }
-
-    /// A queue must not keep the list of chunks of its longest burst. Without memory, it does.
-    fn shrink_list(&mut self) {
-        let enough = MIN_SHRUNK_CHUNKS.max(2 * self.chunks.len());
-        if self.chunks.capacity() > 2 * enough {
-            _ = set_capacity(&mut self.chunks, enough);
-        }
     }
 
     /// Merges two neighbours that are nearly empty: a consumer that keeps some messages for long must not keep a chunk for
