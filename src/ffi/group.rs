@@ -10,6 +10,7 @@ use crate::cursor::{Fetch, Message, Store};
 use crate::error::{Error, Result};
 use crate::group::{Group, QueueId, QueueOptions, Stats, unknown_queue};
 use std::ffi::{c_int, c_void};
+use std::mem::MaybeUninit;
 
 /// The stored queues of one dispatcher thread. They share the memory of a tracker with each other, and with those of other
 /// groups. You write a qc_store, and this loop:
@@ -410,7 +411,29 @@ pub unsafe extern "C" fn qc_group_fetched(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { change(group, queue, |group, queue| group.ack(queue, sequence).map(|_| ())) }
+    unsafe { acknowledge(group, queue, sequence, None) }
+}
+
+/// One function for both calls. With two callers the compiler would not inline the cursor's code, at 18 instructions for a message.
+///
+/// # Safety
+/// See `call_alone`.
+#[inline(never)]
+unsafe extern "C" fn acknowledge(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+    user: Option<&mut MaybeUninit<u64>>,
+) -> qc_status {
+    let ack = |group: &mut Group<QueueStore>, queue| {
+        let message = group.ack(queue, sequence)?;
+        if let Some(user) = user {
+            user.write(message.user);
+        }
+        Ok(())
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, ack) }
 }
 
 /// Acknowledges a message as qc_group_ack() does, and returns its qc_message.user, so that you need no map to find the body.
@@ -422,13 +445,12 @@ pub unsafe extern "C" fn qc_group_take(
     sequence: u64,
     user: *mut u64,
 ) -> qc_status {
-    let take = |group: &mut Group<QueueStore>, queue| {
-        // SAFETY: as the caller promises.
-        let user = unsafe { Output::new("user", user)? };
-        Ok(user.write(group.ack(queue, sequence)?.user))
-    };
     // SAFETY: as the caller promises.
-    unsafe { change(group, queue, take) }
+    match unsafe { user.cast::<MaybeUninit<u64>>().as_mut() } {
+        None => call(|| Err(Error::Misuse("user", "is NULL"))),
+        // SAFETY: as above.
+        user => unsafe { acknowledge(group, queue, sequence, user) },
+    }
 }
 
 /// A consumer returns a message. It goes back to its place with one more redelivery, and its body is the group's again.
