@@ -196,7 +196,7 @@ bench-usage: build bench-deps ## Against an atomic number and a lock; the limit,
 	@cargo bench --locked --quiet --bench semaphore --features async
 	@cargo bench --locked --quiet --package queuecore-usage-calls
 
-bench-cursor: build bench-deps ## Whole pages against one message at a time, from SQLite and a slow store
+bench-cursor: build bench-deps ## Whole pages against one message at a time, and against the report's fix at a full broker
 	@$(call cmake,benches/cursor,bench-build/cursor)
 	@$(target)/bench-build/cursor/bench-cursor $(target)/bench/cursor.json
 

@@ -338,7 +338,7 @@ impl<S: Store> Group<S> {
 
     /// Advances the group's clock. Call it every 10 to 100 ms, and `next_ready` afterwards.
     ///
-    /// It ticks the trackers, lets idle queues rest, makes a queue ready again whose pull has failed, and gives back memory that
+    /// It ticks the trackers, lets idle queues rest and frees their buffers, makes a queue ready again whose pull has failed, and gives back memory that
     /// was reserved for a pull which has not come. It evicts for producers, for `notify_below` and for queues that need the
     /// reserve pool, so it may call [`Store::discard`] of any queue.
     pub fn tick(&mut self) {
