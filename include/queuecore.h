@@ -822,7 +822,7 @@ qc_status qc_group_wake(const qc_group *group);
 
 // Call it every 10 to 100 ms, and qc_group_next_ready() afterwards. It does qc_usage_tick() for the parent and the queues, evicts
 // for producers that still wait and for queues that wait for the reserve pool, makes a queue ready again whose pull has failed,
-// and gives back memory that was reserved for a pull which has not come.
+// and gives back memory that was reserved for a pull which has not come. It also frees the empty buffers of quiet queues.
 // Without it, producers and queues can wait for ever.
 qc_status qc_group_tick(qc_group *group);
 

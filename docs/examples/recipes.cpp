@@ -47,13 +47,16 @@ struct Broker {
         queue.rows.erase(sequence);
         group.ack(queue.id, sequence);
     }
-    // Prints and acknowledges messages until the credit is used up or a pull returns nothing. Returns the rest of the credit.
-    std::size_t print(Queue& queue, std::size_t credit) {
-        const auto consumer = [&](const Delivery& delivery) {
+    // Prints and acknowledges the messages, and returns how many.
+    std::size_t print_one_pull(Queue& queue, std::size_t credit) {
+        return group.pull(queue.id, credit, [&](const Delivery& delivery) {
             std::cout << ' ' << delivery.body;
             ack(queue, delivery.sequence);
-        };
-        while (const std::size_t count = group.pull(queue.id, credit, consumer)) credit -= count;
+        });
+    }
+    // Pulls until the credit is used up or a pull returns nothing. Returns the rest of the credit.
+    std::size_t print(Queue& queue, std::size_t credit) {
+        while (const std::size_t count = print_one_pull(queue, credit)) credit -= count;
         return credit;
     }
 
@@ -65,8 +68,8 @@ void drop_the_oldest_and_browse() {
     Queue& queue = broker.connect();
     queue.is_slow = true;
     std::size_t credit = 0;
-    const auto trim = [&] {
-        while (queue.depth() > 10'000) {
+    const auto trim = [&](std::size_t slack) {
+        while (queue.depth() > 10'000 + slack) {
             const std::uint64_t oldest = queue.rows.begin()->first;
             queue.rows.erase(oldest);
             broker.group.remove_message(queue.id, oldest);
@@ -75,12 +78,13 @@ void drop_the_oldest_and_browse() {
     const auto publish = [&](int count) {
         for (; count > 0; --count) {
             broker.publish(queue, std::to_string(queue.last + 1));
-            if (credit == 0) trim();
+            trim(credit > 0 ? 3000 : 0);
         }
     };
     const auto dispatch = [&] {
-        const std::size_t credit_before = std::exchange(credit, broker.print(queue, credit));
-        if (credit < credit_before) trim();
+        const std::size_t count = broker.print_one_pull(queue, credit);
+        credit -= count;
+        if (count > 0) trim(0);
     };
     publish(50'000);
     std::cout << "browsed " << queue.rows.begin()->second << ", delivered";

@@ -202,7 +202,7 @@ impl Backlog {
         });
     }
 
-    /// Frees the room for further ranges. Without memory, that stays.
+    /// Moves the ranges to a block without spare room. If that cannot be allocated, they stay where they are.
     pub fn trim(&mut self) {
         let count = self.ranges.len();
         if self.ranges.capacity() > count {

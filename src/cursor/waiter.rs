@@ -65,7 +65,8 @@ impl Waiter {
     /// the pull has to try again.
     pub fn try_begin(&mut self, reason: Wait) -> bool {
         // The flag first. A thread that answers after the check below then finds it, and calls `on_ready`. Both threads swap
-        // the flag, so if the other one was first, this one sees its answer.
+        // the flag, so if the other one was first, this one sees its answer. Without a listener the other does not swap it; then
+        // `on_ready` and `ready` find the answer, after they have taken the notifier's lock.
         self.notifier.set_waiting(true);
         if self.has_answer() {
             self.notifier.set_waiting(false);

@@ -271,7 +271,7 @@ pub unsafe extern "C" fn qc_group_wake(group: *const qc_group) -> qc_status {
 
 /// Call it every 10 to 100 ms, and qc_group_next_ready() afterwards. It does qc_usage_tick() for the parent and the queues, evicts
 /// for producers that still wait and for queues that wait for the reserve pool, makes a queue ready again whose pull has failed,
-/// and gives back memory that was reserved for a pull which has not come.
+/// and gives back memory that was reserved for a pull which has not come. It also frees the empty buffers of quiet queues.
 /// Without it, producers and queues can wait for ever.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_tick(group: *mut qc_group) -> qc_status {

@@ -124,9 +124,10 @@ impl<S: Store> Group<S> {
         self.recall_lent_shares();
         self.ask_other_groups();
         self.trim_quiet_queues();
+        self.trim_trackers_in_turn();
     }
 
-    /// Only a tick trims. If each change did, a queue without consumers would allocate for each uncommitted write.
+    /// Only a tick trims. So a queue without consumers allocates for its uncommitted writes once in a tick at most.
     fn trim_quiet_queues(&mut self) {
         for _ in 0..MAX_VISITS {
             let Some(slot) = self.ledger.take_untrimmed() else { return };
@@ -134,6 +135,15 @@ impl<S: Store> Group<S> {
                 queue.cursor.trim();
             }
         }
+    }
+
+    /// A producer can wait at a quiet queue's tracker and give up, without a change that the group would see.
+    fn trim_trackers_in_turn(&mut self) {
+        let slots = rules::slots_to_trim(self.timer.now(), self.queues.count());
+        self.queues
+            .in_slots(slots)
+            .filter(|queue| queue.is_quiet)
+            .for_each(|queue| queue.cursor.usage().trim());
     }
 
     fn handle_deadline(&mut self, deadline: Deadline, slot: Slot) {

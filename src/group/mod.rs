@@ -338,9 +338,9 @@ impl<S: Store> Group<S> {
 
     /// Advances the group's clock. Call it every 10 to 100 ms, and `next_ready` afterwards.
     ///
-    /// It ticks the trackers, lets idle queues rest and frees their buffers, makes a queue ready again whose pull has failed, and gives back memory that
-    /// was reserved for a pull which has not come. It evicts for producers, for `notify_below` and for queues that need the
-    /// reserve pool, so it may call [`Store::discard`] of any queue.
+    /// It ticks the trackers, lets quiet queues rest and frees their empty buffers, makes a queue ready again whose pull has failed,
+    /// and gives back memory that was reserved for a pull which has not come. It evicts for producers, for `notify_below` and for
+    /// queues that need the reserve pool, so it may call [`Store::discard`] of any queue.
     pub fn tick(&mut self) {
         self.call(Evictions::Allowed, Group::run_tick);
     }

@@ -257,3 +257,20 @@ fn a_queue_drains_and_rests_without_memory() {
     without_memory(|| host.rest());
     assert_eq!(host.growth(), 0);
 }
+
+#[test]
+fn producers_that_give_up_at_resting_queues_leave_nothing() {
+    let mut host = Host::new();
+    let options = QueueOptions::default();
+    let queues = Vec::from_iter((0..100).map(|_| host.group.add_queue(Journal::default(), options).unwrap()));
+    host.group.usage(host.queue).unwrap().increase(LIMIT).unwrap();
+    host.rest();
+    let at_rest = host.growth();
+    for &queue in &queues {
+        let usage = host.group.usage(queue).unwrap();
+        usage.cancel(usage.reserve_async(1, |_| {}).unwrap().unwrap()).unwrap();
+    }
+    assert!(host.growth() > at_rest, "the requests have allocated nothing");
+    host.rest();
+    assert_eq!(host.growth(), at_rest);
+}

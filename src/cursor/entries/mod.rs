@@ -353,7 +353,7 @@ impl Entries {
         }
     }
 
-    /// The list keeps its capacity. A new block here would make glibc merge all that the host has freed: 15 ms for a million bodies.
+    /// The list keeps its capacity. Shrinking it would make glibc merge all that the host has freed: 15 ms for a million bodies.
     #[cold]
     fn remove_empty(&mut self) {
         let old_len = self.chunks.len();

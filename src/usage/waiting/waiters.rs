@@ -66,7 +66,7 @@ impl Empty for Waiters {
         NO_WAITERS
     }
 
-    /// The thread that has ended the last request may have yet to settle, and to leave the timer.
+    /// Having no request is not enough: the thread that has ended the last one may have yet to end its hold, and to leave the timer.
     fn is_empty(&self) -> bool {
         self.requests.is_empty() && self.fairness.is_idle() && !self.timer.is_active()
     }
