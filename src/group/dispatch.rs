@@ -124,10 +124,12 @@ impl<S: Store> Group<S> {
         self.recall_lent_shares();
         self.ask_other_groups();
         self.trim_quiet_queues();
-        self.trim_trackers_in_turn();
     }
 
     /// Only a tick trims. So a queue without consumers allocates for its uncommitted writes once in a tick at most.
+    ///
+    /// The group does not see a producer that waits at a quiet queue and gives up, so the tracker's waiters stay until the queue's
+    /// next change. A search for them would make each tick of an idle group miss the processor's cache.
     fn trim_quiet_queues(&mut self) {
         for _ in 0..MAX_VISITS {
             let Some(slot) = self.ledger.take_untrimmed() else { return };
@@ -135,15 +137,6 @@ impl<S: Store> Group<S> {
                 queue.cursor.trim();
             }
         }
-    }
-
-    /// A producer can wait at a quiet queue's tracker and give up, without a change that the group would see.
-    fn trim_trackers_in_turn(&mut self) {
-        let slots = rules::slots_to_trim(self.timer.now(), self.queues.count());
-        self.queues
-            .in_slots(slots)
-            .filter(|queue| queue.is_quiet)
-            .for_each(|queue| queue.cursor.usage().trim());
     }
 
     fn handle_deadline(&mut self, deadline: Deadline, slot: Slot) {

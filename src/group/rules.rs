@@ -22,16 +22,6 @@ pub const POLLING_TICKS: u64 = 1000;
 /// [`Reach::max_steps`] is the one exception.
 pub const MAX_VISITS: usize = 1024;
 
-/// Each tick trims the trackers of so many slots. Each costs a lock, also in an idle group, and frees 200 bytes at most.
-const TRIMS_PER_TICK: usize = 8;
-
-/// The slots whose turn it is in this tick.
-pub fn slots_to_trim(now: u64, slots: usize) -> std::ops::Range<usize> {
-    let turns = slots.div_ceil(TRIMS_PER_TICK).max(1) as u64;
-    let first = (now % turns) as usize * TRIMS_PER_TICK;
-    first..slots.min(first + TRIMS_PER_TICK)
-}
-
 /// Whether a queue is *stalled*: from the second tick after its last pull or finished read on. Pushes and
 /// acknowledgements do not count. Its cache may never be used up.
 pub fn is_stalled(used_at: u64, now: u64) -> bool {

@@ -259,18 +259,15 @@ fn a_queue_drains_and_rests_without_memory() {
 }
 
 #[test]
-fn producers_that_give_up_at_resting_queues_leave_nothing() {
+fn producers_that_give_up_at_a_resting_queue_leave_one_block_until_its_next_change() {
     let mut host = Host::new();
-    let options = QueueOptions::default();
-    let queues = Vec::from_iter((0..100).map(|_| host.group.add_queue(Journal::default(), options).unwrap()));
-    host.group.usage(host.queue).unwrap().increase(LIMIT).unwrap();
+    let usage = host.group.usage(host.queue).unwrap().clone();
+    usage.parent().unwrap().increase(LIMIT).unwrap();
     host.rest();
-    let at_rest = host.growth();
-    for &queue in &queues {
-        let usage = host.group.usage(queue).unwrap();
-        usage.cancel(usage.reserve_async(1, |_| {}).unwrap().unwrap()).unwrap();
-    }
-    assert!(host.growth() > at_rest, "the requests have allocated nothing");
-    host.rest();
-    assert_eq!(host.growth(), at_rest);
+    let tickets = Vec::from_iter((0..100).map(|_| usage.reserve_async(1, |_| {}).unwrap().unwrap()));
+    tickets.into_iter().for_each(|ticket| usage.cancel(ticket).unwrap());
+    assert_at_most(host.growth(), 208);
+    host.group.clear(host.queue).unwrap();
+    host.group.tick();
+    assert_eq!(host.growth(), 0);
 }
