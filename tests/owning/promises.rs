@@ -131,8 +131,11 @@ fn a_purge_goes_on_after_bodies_that_panic() {
 
     impl Drop for Bomb {
         fn drop(&mut self) {
-            if self.0 > 0 {
-                std::panic::panic_any(Bomb(self.0 - 1));
+            match self.0 {
+                0 => {}
+                // The library forgets the payload of a payload's panic. This one has no block for LeakSanitizer to report.
+                1 => std::panic::panic_any(()),
+                panics => std::panic::panic_any(Bomb(panics - 1)),
             }
         }
     }
