@@ -9,7 +9,7 @@
 
 use super::store::END;
 use crate::error::{Error, Result};
-use crate::memory::{Heap, reserve, set_capacity};
+use crate::memory::{Heap, reserve_one};
 use allocator_api2::vec::Vec;
 
 /// All messages that the store has from the first to the last sequence.
@@ -170,8 +170,10 @@ impl Backlog {
     pub fn take_over_end(&mut self, first: u64, messages: u64, last_entry: u64) -> Result<u64> {
         let mut joined = Range { first, last: self.newest, max_messages: messages };
         let ranges = self.ranges_mut();
-        reserve(ranges, 1)?;
         let staying = ranges.partition_point(|range| range.first <= last_entry);
+        if staying == ranges.len() {
+            reserve_one(ranges)?;
+        }
         for range in ranges.drain(staying..) {
             joined.first = joined.first.min(range.first);
             joined.max_messages += range.max_messages;
@@ -202,11 +204,10 @@ impl Backlog {
         });
     }
 
-    /// Moves the ranges to a block without spare room. If that cannot be allocated, they stay where they are.
+    /// Frees the list of ranges if it is empty.
     pub fn trim(&mut self) {
-        let count = self.ranges.len();
-        if self.ranges.capacity() > count {
-            _ = set_capacity(&mut self.ranges, count);
+        if self.ranges.is_empty() {
+            self.ranges = Vec::new_in(self.ranges.allocator().clone());
         }
     }
 
@@ -224,7 +225,7 @@ impl Backlog {
 
     fn append(&mut self, range: Range) -> Result<()> {
         let ranges = self.ranges_mut();
-        reserve(ranges, 1)?;
+        reserve_one(ranges)?;
         ranges.push(range);
         Ok(())
     }

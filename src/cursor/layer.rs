@@ -152,6 +152,8 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Frees the bookkeeping that the queue does not use now. No message leaves memory.
+    ///
+    /// It must not allocate, not even a smaller block. The host's allocator may reserve at a full broker, and groups evict for that.
     pub(crate) fn trim(&mut self) {
         self.call(Notify::Never, |cursor| {
             cursor.cache.trim();

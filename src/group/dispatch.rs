@@ -126,10 +126,10 @@ impl<S: Store> Group<S> {
         self.trim_quiet_queues();
     }
 
-    /// Only a tick trims. So a queue without consumers allocates for its uncommitted writes once in a tick at most.
+    /// Only a tick trims. So a queue without consumers rebuilds its list of uncommitted writes once in a tick at most.
     ///
-    /// The group does not see a producer that waits at a quiet queue and gives up, so the tracker's waiters stay until the queue's
-    /// next change. A search for them would make each tick of an idle group miss the processor's cache.
+    /// A failed call and a producer's wait are no changes of a queue, so the few blocks that they leave stay until a later change.
+    /// A search for them would make each tick of an idle group miss the processor's cache.
     fn trim_quiet_queues(&mut self) {
         for _ in 0..MAX_VISITS {
             let Some(slot) = self.ledger.take_untrimmed() else { return };

@@ -138,6 +138,11 @@ pub(crate) fn reserve<T>(items: &mut Vec<T, Heap>, count: usize) -> Result<()> {
     if items.capacity() - items.len() >= count { Ok(()) } else { grow(items, count) }
 }
 
+/// Makes room for one more item in a list that usually has only one. Its first block has no spare room.
+pub(crate) fn reserve_one<T>(items: &mut Vec<T, Heap>) -> Result<()> {
+    if items.capacity() == 0 { set_capacity(items, 1) } else { reserve(items, 1) }
+}
+
 /// Moves the items to a block for exactly `capacity` of them, which is at least their number. After an error, they are where they were.
 #[cold]
 pub(crate) fn set_capacity<T>(items: &mut Vec<T, Heap>, capacity: usize) -> Result<()> {

@@ -211,7 +211,7 @@ fn an_eviction_during_the_rest_leaves_only_the_backlog() {
 }
 
 #[test]
-fn writes_behind_a_resting_backlog_allocate_once_for_each_tick() {
+fn only_the_first_write_of_a_tick_allocates_behind_a_resting_backlog() {
     let mut host = Host::new();
     host.group.open(host.queue, 1, 1000).unwrap();
     host.rest();
@@ -270,4 +270,26 @@ fn producers_that_give_up_at_a_resting_queue_leave_one_block_until_its_next_chan
     host.group.clear(host.queue).unwrap();
     host.group.tick();
     assert_eq!(host.growth(), 0);
+}
+
+/// A host's allocator may reserve at the broker. If that is full, the group would evict for the refusal as for a producer.
+#[test]
+fn the_ticks_of_a_resting_backlog_allocate_nothing() {
+    for ranges in [1, 2, 5] {
+        let mut host = Host::new();
+        (1..=ranges).for_each(|range| host.group.open(host.queue, 10 * range, 10 * range + 5).unwrap());
+        let allocations = ALLOCATIONS.get();
+        host.rest();
+        assert_eq!(ALLOCATIONS.get(), allocations, "with {ranges} ranges");
+    }
+}
+
+#[test]
+fn an_eviction_in_front_of_a_backlog_leaves_only_the_backlog() {
+    let mut host = Host::after_burst(1000);
+    host.group.usage(host.queue).unwrap().parent().unwrap().increase(LIMIT).unwrap();
+    assert!(!host.write(1001));
+    host.rest();
+    assert_eq!(host.group.stats().evicted, 1000);
+    assert_eq!(host.growth(), BACKLOG_BYTES);
 }

@@ -14,7 +14,7 @@ mod tests;
 
 use super::store::{END, Message};
 use crate::error::Result;
-use crate::memory::{Empty, Heap, reserve, set_capacity};
+use crate::memory::{Empty, Heap, reserve, reserve_one};
 use allocator_api2::vec::Vec;
 use chunk_index::{ChunkIndex, STATES, UNPINNED, below};
 use std::ops::Range;
@@ -176,10 +176,7 @@ impl Entries {
     fn add_chunk(&mut self) -> Result<()> {
         // The first chunk grows step by step, since most queues are short.
         let chunk = Chunk::new(if self.chunks.is_empty() { 1 } else { CHUNK }, self.chunks.allocator())?;
-        match self.chunks.capacity() {
-            0 => set_capacity(&mut self.chunks, 1)?,
-            _ => reserve(&mut self.chunks, 1)?,
-        }
+        reserve_one(&mut self.chunks)?;
         self.index.reserve(self.chunks.len() + 1)?;
         self.index.set(self.chunks.len(), UNPINNED, true);
         self.chunks.push(chunk);
