@@ -22,7 +22,7 @@ struct Queue {
     }
     std::size_t depth() const { return rows.size(); } // the map counts for us
 
-    qc_queue_id id = 0;                 // 0 while its subscriber is offline
+    qc_queue_id id = 0;                 // 0 while it is not in the group
     std::map<std::uint64_t, Body> rows; // stands in for your database
     std::uint64_t last = 0;
     std::deque<std::uint64_t> in_flight;
@@ -38,7 +38,6 @@ struct Broker {
         if (!queue->rows.empty()) group.open(queue->id, queue->rows.begin()->first, queue->last);
         return *queue;
     }
-    void disconnect(Queue& queue) { group.remove_queue(std::exchange(queue.id, 0)); }
     void publish(Queue& queue, const Body& body) {
         queue.rows[++queue.last] = body;
         if (queue.id != 0) group.push(queue.id, queue.last, size_of(body), body);
@@ -82,17 +81,21 @@ void drop_the_oldest_and_browse() {
         }
     };
     const auto dispatch = [&] {
-        const std::size_t count = broker.print_one_pull(queue, credit);
-        credit -= count;
-        if (count > 0) trim(0);
+        const auto stats = broker.group.queue_stats(queue.id);
+        if (stats.in_memory == 0 && stats.pending_read == 0) trim(0);
+        credit -= broker.print_one_pull(queue, credit);
     };
     publish(50'000);
     std::cout << "browsed " << queue.rows.begin()->second << ", delivered";
     credit = 2;
     dispatch();
-    publish(1000); // more than a page comes in during the read
-    queue.deferred->finish();
-    while (broker.group.next_ready()) dispatch();
+    // More than a page comes in during each read, and more than the slack during the first.
+    for (const int count : {5000, 1000}) {
+        publish(count);
+        queue.deferred->finish();
+        while (broker.group.next_ready()) dispatch();
+    }
+    publish(1);
     std::cout << ", depth " << queue.depth();
 }
 
@@ -174,12 +177,23 @@ void windows_that_do_not_fit() {
 void offline_subscriber() {
     Broker broker;
     const auto subscriber = std::make_shared<Queue>();
-    broker.connect(subscriber);
-    broker.publish(*subscriber, "unacknowledged");
-    broker.group.pull(subscriber->id, 1, [](const Delivery&) {});
-    broker.disconnect(*subscriber);
+    const auto remove_unless_reading = [&] {
+        if (broker.group.queue_stats(subscriber->id).pending_read == 0) broker.group.remove_queue(std::exchange(subscriber->id, 0));
+    };
+    broker.publish(*subscriber, "unread");
+    subscriber->is_slow = true;
+    broker.print(broker.connect(subscriber), 10);
+
+    broker.group.consumers_left(subscriber->id);
+    remove_unless_reading();
+    std::cout << broker.group.stats().queues << " queue during its read, ";
+    subscriber->deferred->finish();
+    while (const auto ready = broker.group.next_ready()) broker.print(*ready.store, 10);
+    remove_unless_reading();
     broker.publish(*subscriber, "missed");
-    std::cout << broker.group.stats().queues << " queues while offline, then:";
+    std::cout << broker.group.stats().queues << " while offline, then:";
+
+    subscriber->is_slow = false;
     broker.print(broker.connect(subscriber), 10);
 }
 
@@ -189,8 +203,8 @@ int main() {
         std::cout << '\n';
     }
 }
-// prints: browsed 40001, delivered 40001 40002, depth 10000
+// prints: browsed 40001, delivered 45001 45002, depth 10000
 // prints: by priority: alarm; at the next tick: newsletter
 // prints: with a delay: good rejected
 // prints: reads: 21272 with windows of 20, 6982 with 6
-// prints: 0 queues while offline, then: unacknowledged missed
+// prints: 1 queue during its read, 0 while offline, then: unread missed
