@@ -46,16 +46,13 @@ struct Broker {
         queue.rows.erase(sequence);
         group.ack(queue.id, sequence);
     }
-    // Prints and acknowledges the messages, and returns how many.
-    std::size_t print_one_pull(Queue& queue, std::size_t credit) {
-        return group.pull(queue.id, credit, [&](const Delivery& delivery) {
+    // Prints and acknowledges messages until the credit is used up or a pull returns nothing. Returns the rest of the credit.
+    std::size_t print(Queue& queue, std::size_t credit) {
+        const auto consumer = [&](const Delivery& delivery) {
             std::cout << ' ' << delivery.body;
             ack(queue, delivery.sequence);
-        });
-    }
-    // Pulls until the credit is used up or a pull returns nothing. Returns the rest of the credit.
-    std::size_t print(Queue& queue, std::size_t credit) {
-        while (const std::size_t count = print_one_pull(queue, credit)) credit -= count;
+        };
+        while (const std::size_t count = group.pull(queue.id, credit, consumer)) credit -= count;
         return credit;
     }
 
@@ -66,9 +63,9 @@ void drop_the_oldest_and_browse() {
     Broker broker;
     Queue& queue = broker.connect();
     queue.is_slow = true;
-    std::size_t credit = 0;
-    const auto trim = [&](std::size_t slack) {
-        while (queue.depth() > 10'000 + slack) {
+    constexpr std::size_t keep = 10'000, slack = 3000;
+    const auto drop = [&] {
+        while (queue.depth() > keep) {
             const std::uint64_t oldest = queue.rows.begin()->first;
             queue.rows.erase(oldest);
             broker.group.remove_message(queue.id, oldest);
@@ -77,25 +74,20 @@ void drop_the_oldest_and_browse() {
     const auto publish = [&](int count) {
         for (; count > 0; --count) {
             broker.publish(queue, std::to_string(queue.last + 1));
-            trim(credit > 0 ? 3000 : 0);
+            if (queue.depth() > keep + slack) drop();
         }
     };
-    const auto dispatch = [&] {
-        const auto stats = broker.group.queue_stats(queue.id);
-        if (stats.in_memory == 0 && stats.pending_read == 0) trim(0);
-        credit -= broker.print_one_pull(queue, credit);
-    };
+    std::size_t credit = 2;
+    const auto dispatch = [&] { credit = broker.print(queue, credit); };
     publish(50'000);
     std::cout << "browsed " << queue.rows.begin()->second << ", delivered";
-    credit = 2;
     dispatch();
     // More than a page comes in during each read, and more than the slack during the first.
-    for (const int count : {5000, 1000}) {
+    for (const int count : {6000, 1000}) {
         publish(count);
         queue.deferred->finish();
         while (broker.group.next_ready()) dispatch();
     }
-    publish(1);
     std::cout << ", depth " << queue.depth();
 }
 
@@ -177,19 +169,20 @@ void windows_that_do_not_fit() {
 void offline_subscriber() {
     Broker broker;
     const auto subscriber = std::make_shared<Queue>();
-    const auto remove_unless_reading = [&] {
-        if (broker.group.queue_stats(subscriber->id).pending_read == 0) broker.group.remove_queue(std::exchange(subscriber->id, 0));
+    const auto remove_unless_busy = [&] {
+        const auto stats = broker.group.queue_stats(subscriber->id);
+        if (stats.pending_read == 0 && stats.oldest_open_write == 0) broker.group.remove_queue(std::exchange(subscriber->id, 0));
     };
     broker.publish(*subscriber, "unread");
     subscriber->is_slow = true;
     broker.print(broker.connect(subscriber), 10);
 
     broker.group.consumers_left(subscriber->id);
-    remove_unless_reading();
+    remove_unless_busy();
     std::cout << broker.group.stats().queues << " queue during its read, ";
     subscriber->deferred->finish();
     while (const auto ready = broker.group.next_ready()) broker.print(*ready.store, 10);
-    remove_unless_reading();
+    remove_unless_busy();
     broker.publish(*subscriber, "missed");
     std::cout << broker.group.stats().queues << " while offline, then:";
 
@@ -203,7 +196,7 @@ int main() {
         std::cout << '\n';
     }
 }
-// prints: browsed 40001, delivered 45001 45002, depth 10000
+// prints: browsed 39014, delivered 45016 45017, depth 11983
 // prints: by priority: alarm; at the next tick: newsletter
 // prints: with a delay: good rejected
 // prints: reads: 21272 with windows of 20, 6982 with 6
