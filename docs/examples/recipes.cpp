@@ -12,13 +12,10 @@ std::size_t size_of(const Body& body) { return sizeof(Body) + body.size() + QC_M
 
 struct Queue {
     void read(queuecore::owning::Page<Body>& page) {
-        fill(page);
-        if (is_slow) deferred = page.defer();
-    }
-    void fill(queuecore::owning::Page<Body>& page) const {
         for (auto row = rows.lower_bound(page.first()); row != rows.end(); ++row) {
             if (!page.add(row->first, size_of(row->second), row->second)) break;
         }
+        if (is_slow) deferred = page.defer();
     }
     std::size_t depth() const { return rows.size(); } // the map counts for us
 
@@ -173,10 +170,15 @@ void offline_subscriber() {
         const auto stats = broker.group.queue_stats(subscriber->id);
         if (stats.pending_read == 0 && stats.oldest_open_write == 0) broker.group.remove_queue(std::exchange(subscriber->id, 0));
     };
+    broker.publish(broker.connect(subscriber), "unacknowledged");
+    broker.group.pull(subscriber->id, 1, [](const Delivery&) {});
+    broker.group.consumers_left(subscriber->id);
+    remove_unless_busy();
+
+    // It returns, and leaves again during a read.
     broker.publish(*subscriber, "unread");
     subscriber->is_slow = true;
     broker.print(broker.connect(subscriber), 10);
-
     broker.group.consumers_left(subscriber->id);
     remove_unless_busy();
     std::cout << broker.group.stats().queues << " queue during its read, ";
@@ -200,4 +202,4 @@ int main() {
 // prints: by priority: alarm; at the next tick: newsletter
 // prints: with a delay: good rejected
 // prints: reads: 21272 with windows of 20, 6982 with 6
-// prints: 1 queue during its read, 0 while offline, then: unread missed
+// prints: 1 queue during its read, 0 while offline, then: unacknowledged unread missed

@@ -93,8 +93,8 @@ class RunningPulls {
     }
 
     bool is_any_running() const noexcept { return innermost_ != nullptr; }
-    // Whether a running pull stands in for another one at this queue: next_ready() will return the queue after it. Otherwise a consumer
-    // that pulls after each acknowledgement would recurse once for each message.
+    // Whether a pull is running at this queue, and its consumers have not left. A nested pull then returns 0, and next_ready() returns
+    // the queue later. Otherwise a consumer that pulls after each acknowledgement would recurse once for each message.
     bool is_delivering_at(qc_queue_id queue) noexcept {
         bool is_delivering = false;
         for_each_at(queue, [&](const Pull& pull) { is_delivering = is_delivering || pull.has_consumers_; });

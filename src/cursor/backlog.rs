@@ -171,6 +171,7 @@ impl Backlog {
         let mut joined = Range { first, last: self.newest, max_messages: messages };
         let ranges = self.ranges_mut();
         let staying = ranges.partition_point(|range| range.first <= last_entry);
+        // If any range is joined, its place is free for the result.
         if staying == ranges.len() {
             reserve_one(ranges)?;
         }

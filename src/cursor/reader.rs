@@ -240,7 +240,7 @@ impl Reader {
         }
     }
 
-    /// Frees the room for a read, unless there is one, or its failure.
+    /// Frees the state, unless a read is in progress or its failure has yet to be reported.
     pub fn trim(&mut self) {
         self.state.take_if_empty();
     }

@@ -32,7 +32,7 @@ impl Published {
         self.held.store(snapshot.held, Relaxed);
         self.bytes.store(snapshot.bytes, Relaxed);
         self.oldest_open_write.store(snapshot.oldest_open_write, Relaxed);
-        self.last_wait.store(snapshot.last_wait.map_or(NO_WAIT, number_of), Relaxed);
+        self.last_wait.store(snapshot.last_wait.map_or(NO_WAIT, |wait| wait as u64), Relaxed);
         if cursor.paging_revision() != self.paging_revision.load(Relaxed) {
             self.update_paging(cursor);
         }
@@ -86,15 +86,10 @@ impl Published {
             only_stored: sequence(&self.first_stored).map(|first| first..=self.last_stored.load(Relaxed)),
             pending_read: sequence(&self.pending_read),
             oldest_open_write: sequence(&self.oldest_open_write),
-            last_wait: WAITS.into_iter().find(|wait| number_of(*wait) == last_wait),
+            last_wait: WAITS.into_iter().find(|wait| *wait as u64 == last_wait),
         }
     }
 }
 
 const WAITS: [Wait; 4] = [Wait::Messages, Wait::Commit, Wait::Memory, Wait::Parent];
 const NO_WAIT: u64 = WAITS.len() as u64;
-
-#[inline(always)]
-fn number_of(wait: Wait) -> u64 {
-    wait as u64
-}

@@ -414,7 +414,7 @@ pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, 
     unsafe { acknowledge(group, queue, sequence, None) }
 }
 
-/// One function for both calls. With two callers the compiler would not inline the cursor's code, at 18 instructions for a message.
+/// Does the work of `qc_group_ack` and `qc_group_take`. If each called `Group::ack` itself, the compiler would not inline that.
 ///
 /// # Safety
 /// See `call_alone`.

@@ -128,8 +128,8 @@ impl<S: Store> Group<S> {
 
     /// Only a tick trims. So a queue without consumers rebuilds its list of uncommitted writes once in a tick at most.
     ///
-    /// A failed call and a producer's wait are no changes of a queue, so the few blocks that they leave stay until a later change.
-    /// A search for them would make each tick of an idle group miss the processor's cache.
+    /// The ledger does not learn of a failed call or of a producer's wait. What those allocate stays until the queue changes again:
+    /// searching all queues for it would slow down each tick of an idle group.
     fn trim_quiet_queues(&mut self) {
         for _ in 0..MAX_VISITS {
             let Some(slot) = self.ledger.take_untrimmed() else { return };

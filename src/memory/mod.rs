@@ -140,18 +140,10 @@ pub(crate) fn reserve<T>(items: &mut Vec<T, Heap>, count: usize) -> Result<()> {
 
 /// Makes room for one more item in a list that usually has only one. Its first block has no spare room.
 pub(crate) fn reserve_one<T>(items: &mut Vec<T, Heap>) -> Result<()> {
-    if items.capacity() == 0 { set_capacity(items, 1) } else { reserve(items, 1) }
-}
-
-/// Moves the items to a block for exactly `capacity` of them, which is at least their number. After an error, they are where they were.
-#[cold]
-pub(crate) fn set_capacity<T>(items: &mut Vec<T, Heap>, capacity: usize) -> Result<()> {
-    debug_assert!(capacity >= items.len(), "all items fit");
-    let mut moved = Vec::new_in(items.allocator().clone());
-    moved.try_reserve_exact(capacity).map_err(|_| Error::NoMemory)?;
-    moved.append(items);
-    *items = moved;
-    Ok(())
+    match items.capacity() {
+        0 => items.try_reserve_exact(1).map_err(|_| Error::NoMemory),
+        _ => reserve(items, 1),
+    }
 }
 
 impl std::fmt::Debug for Heap {

@@ -79,7 +79,7 @@ pub(crate) enum Source {
 impl Source {
     pub const ALL: [Source; 3] = [Source::Free, Source::Pool, Source::Turn];
 
-    /// Visits the sources in the order of `ALL`. With a loop, the compiler would pick each field at run time.
+    /// Visits the sources in the order of `ALL`. The compiler does not unroll a loop over `ALL`, which slows a waiting queue down.
     #[inline(always)]
     pub fn for_each(mut visit: impl FnMut(Source)) {
         visit(Source::Free);

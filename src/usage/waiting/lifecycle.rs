@@ -256,7 +256,7 @@ impl Usage {
             drop(locked);
             spare.get_or_allocate(own_heap)?;
             locked = self.lock();
-            // Another thread may have been first.
+            // Another producer may have registered while this one allocated. Replacing its waiters would lose its request.
             if !locked.waiters.is_allocated() {
                 std::mem::swap(&mut locked.waiters, &mut spare);
             }
