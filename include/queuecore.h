@@ -759,7 +759,7 @@ typedef struct qc_queue_options {
 // Names a queue of a group. It is never 0, and is not used again after its queue has been removed.
 typedef uint64_t qc_queue_id;
 
-// What a group has now, and what it has done since it was created.
+// What a group has now, and what it has done since it was created. The totals include queues that have been removed.
 typedef struct qc_group_stats {
     size_t struct_size;
     uint64_t queues;
@@ -770,6 +770,14 @@ typedef struct qc_group_stats {
     // The messages that the group has evicted, and their size.
     uint64_t evicted;
     uint64_t evicted_bytes;
+    // Calls of qc_store.fetch. A read counts when the pull that has started it returns.
+    uint64_t fetches;
+    // Reads that have failed, or have returned a wrong page. They are part of fetches.
+    uint64_t failed_fetches;
+    // Messages that reads have brought into memory. If this rises little faster than fetches, pages are short.
+    uint64_t loaded;
+    // Calls of qc_group_tick(). If this stands still, so does the dispatcher.
+    uint64_t ticks;
 } qc_group_stats;
 
 // Creates a group without queues. parent counts their memory: the tracker of the broker, or of a tenant. Several groups may
@@ -796,6 +804,14 @@ qc_status qc_group_add_queue(qc_group *group,
 // this waits for callbacks that other threads are running, the signal included.
 qc_status qc_group_remove_queue(qc_group *group,
                                 qc_queue_id queue);
+
+// Lists the queues, in no particular order: each call returns one, and the ctx of its store. Start with *position = 0; *queue = 0 is
+// the end. Other calls may come in between: a queue that is there all the time is returned, once. ctx may be NULL.
+// Only the thread that uses the group may call it.
+qc_status qc_group_list_queues(qc_group *group,
+                               uint64_t *position,
+                               qc_queue_id *queue,
+                               void **ctx);
 
 // Returns the next queue that can go on, and the ctx of its store: pull there with the credit of its consumers, even if that
 // is 0. After each pull with credit, the queue is returned once, as soon as another pull may return something. Queues take

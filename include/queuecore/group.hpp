@@ -7,6 +7,7 @@
 
 #include <optional>
 #include <unordered_map>
+#include <vector>
 
 namespace queuecore {
 
@@ -48,6 +49,17 @@ class Group {
     }
     // Whether the queue is of this group, and has not been removed.
     bool contains(qc_queue_id queue) const noexcept { return state_ && state_->queues.count(queue) != 0; }
+    // The ID of each queue, in no particular order.
+    std::vector<qc_queue_id> queues() const {
+        std::vector<qc_queue_id> all;
+        all.reserve(stats().queues);
+        for (std::uint64_t position = 0;;) {
+            qc_queue_id queue = 0;
+            detail::check(qc_group_list_queues(c_ptr(), &position, &queue, nullptr));
+            if (queue == 0) return all;
+            all.push_back(queue);
+        }
+    }
     // The tracker of a queue. Producers on any thread may reserve there. The pointer and each Reservation keep the
     // tracker alive, also after the queue is removed.
     std::shared_ptr<Usage> usage(qc_queue_id queue) const { return find(queue).usage; }
@@ -142,7 +154,7 @@ class Group {
     void remove_message(qc_queue_id queue, std::uint64_t sequence) { detail::check(qc_group_remove_message(c_ptr(), queue, sequence)); }
     void clear(qc_queue_id queue) { detail::check(qc_group_clear(c_ptr(), queue)); }
 
-    // Any thread.
+    // The statistics of the group. Any thread may call it.
     qc_group_stats stats() const {
         auto stats = detail::sized<qc_group_stats>();
         detail::check(qc_group_get_stats(c_ptr(), &stats));

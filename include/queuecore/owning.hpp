@@ -73,6 +73,8 @@ class Group {
     }
     // Whether the queue is of this group, and has not been removed.
     bool contains(qc_queue_id queue) const noexcept { return state_ && state_->raw.contains(queue); }
+    // The ID of each queue, in no particular order.
+    std::vector<qc_queue_id> queues() const { return raw().queues(); }
     // The store that add_queue() has got.
     std::shared_ptr<Store> store(qc_queue_id queue) const { return find(queue).store; }
     // The tracker of a queue. Producers on any thread may reserve there. The pointer and each Reservation keep it alive.

@@ -4,7 +4,7 @@
 use super::account::Membership;
 use super::end_of_call::Notify;
 use super::store::END;
-use super::{Cursor, Store, Wait};
+use super::{Cursor, ReadTotals, Store, Wait};
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::usage::{Source, Usage};
@@ -42,6 +42,11 @@ impl<S: Store> Cursor<S> {
     #[inline]
     pub(crate) fn in_flight_bytes(&self) -> u64 {
         self.cache.in_flight_bytes()
+    }
+
+    #[inline]
+    pub(crate) fn read_totals(&self) -> ReadTotals {
+        self.reader.totals()
     }
 
     pub(crate) fn is_resting(&self) -> bool {

@@ -130,6 +130,7 @@ mod waiter;
 
 pub(crate) use layer::{Directive, Evicted};
 pub use policy::{Options, Wait};
+pub(crate) use reader::ReadTotals;
 pub use ready::DeferReady;
 pub(crate) use ready::{Callback, Notifier, callback};
 pub use stats::{DetailedStats, Stats};

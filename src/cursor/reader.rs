@@ -117,7 +117,7 @@ impl Refused {
 
 /// What the reads have done since the cursor was created.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Totals {
+pub(crate) struct ReadTotals {
     pub fetches: u64,
     pub failed_fetches: u64,
     pub loaded: u64,
@@ -130,7 +130,7 @@ pub(super) struct Reader {
     refused: Option<Refused>,
     /// See [`reading::most_messages_after`].
     most_messages: usize,
-    totals: Totals,
+    totals: ReadTotals,
     /// See `Cursor::paging_revision`. A read begins with `begin_fetch` and ends with `note_outcome`, which both count.
     revision: u64,
 }
@@ -143,7 +143,7 @@ impl Reader {
             sizes: None,
             refused: None,
             most_messages: usize::MAX,
-            totals: Totals::default(),
+            totals: ReadTotals::default(),
             revision: 0,
         }
     }
@@ -166,7 +166,8 @@ impl Reader {
         matches!(*self.state, State::Failed(_))
     }
 
-    pub fn totals(&self) -> Totals {
+    #[inline]
+    pub fn totals(&self) -> ReadTotals {
         self.totals
     }
 

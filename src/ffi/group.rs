@@ -3,12 +3,13 @@
 use super::arguments::{Growing, GrowingOutput, Output, array, closure, end_of, input, options};
 use super::common::{qc_allocator, qc_status};
 use super::cursor::{message_writer, qc_cursor_options, qc_cursor_stats, qc_message, qc_store};
-use super::group_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, read_alone, shared};
 use super::usage::{Handle, qc_usage};
 use crate::cursor::{Fetch, Message, Store};
 use crate::error::{Error, Result};
-use crate::group::{Group, QueueId, QueueOptions, Stats, unknown_queue};
+use crate::group::{DetailedGroupStats, Group, Inbox, Monitor, QueueId, QueueOptions, Stats, unknown_queue};
+use crate::memory::Shared;
+use crate::sync::OnceLock;
 use std::ffi::{c_int, c_void};
 use std::mem::MaybeUninit;
 
@@ -33,13 +34,24 @@ pub struct qc_group(());
 
 impl Opaque for qc_group {
     type Value = Group<QueueStore>;
-    type Published = Published;
+    /// It is set before the host gets the group.
+    type Published = OnceLock<ForAnyThread>;
     const TAG: u32 = 0x7163_0004;
 
     #[inline]
-    fn publish(group: &Group<QueueStore>, published: &Published) {
-        published.update(group.stats());
-    }
+    fn publish(_: &Group<QueueStore>, _: &Self::Published) {}
+}
+
+pub(super) struct ForAnyThread {
+    inbox: Shared<Inbox>,
+    monitor: Monitor,
+}
+
+/// # Safety
+/// See `published`.
+unsafe fn for_any_thread<'a>(group: *const qc_group) -> Result<&'a ForAnyThread> {
+    // SAFETY: as the caller promises.
+    unsafe { published("group", group) }?.get().ok_or(Error::Internal)
 }
 
 /// A type of its own, so that the compiler makes the cursor's code anew for groups. With two callers it would inline less, and a
@@ -151,10 +163,10 @@ pub unsafe extern "C" fn qc_group_create(
         };
         let heap = given.allocator.heap()?;
         let group = Group::new(parent, &heap)?;
-        let inbox = group.inbox().clone();
+        let parts = ForAnyThread { inbox: group.inbox().clone(), monitor: group.monitor() };
         let group: *mut qc_group = create(group, &heap)?;
         // SAFETY: `create` has just returned it.
-        _ = unsafe { published("group", group) }?.inbox.set(inbox);
+        _ = unsafe { published("group", group) }?.set(parts);
         out.write(group);
         Ok(())
     })
@@ -211,6 +223,41 @@ pub unsafe extern "C" fn qc_group_remove_queue(group: *mut qc_group, queue: qc_q
     unsafe { change(group, queue, Group::remove_queue) }
 }
 
+/// Returns a queue and the `ctx` of its store to the host; 0 and NULL for none.
+#[inline(always)]
+fn write_queue(
+    group: &Group<QueueStore>,
+    id: Option<QueueId>,
+    queue: Output<qc_queue_id>,
+    ctx: Option<&mut *mut c_void>,
+) {
+    queue.write(id.map_or(0, QueueId::to_bits));
+    if let Some(ctx) = ctx {
+        *ctx = id.and_then(|id| group.store(id).ok()).map_or(std::ptr::null_mut(), |store| store.0.ctx);
+    }
+}
+
+/// Lists the queues, in no particular order: each call returns one, and the ctx of its store. Start with *position = 0; *queue = 0 is
+/// the end. Other calls may come in between: a queue that is there all the time is returned, once. ctx may be NULL.
+/// Only the thread that uses the group may call it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_list_queues(
+    group: *mut qc_group,
+    position: *mut u64,
+    queue: *mut qc_queue_id,
+    ctx: *mut *mut c_void,
+) -> qc_status {
+    let next = |group: &Group<QueueStore>| {
+        // SAFETY: as the caller promises.
+        let (position, queue, ctx) =
+            unsafe { (position.as_mut(), Output::new("queue", queue)?, ctx.as_mut()) };
+        let position = position.ok_or(Error::Misuse("position", "is NULL"))?;
+        Ok(write_queue(group, group.next_queue(position), queue, ctx))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { read_alone("group", group, next) }
+}
+
 /// Returns the next queue that can go on, and the ctx of its store: pull there with the credit of its consumers, even if that
 /// is 0. After each pull with credit, the queue is returned once, as soon as another pull may return something. Queues take
 /// turns in FIFO order. This call also evicts what other threads need.
@@ -225,12 +272,7 @@ pub unsafe extern "C" fn qc_group_next_ready(
         // SAFETY: as the caller promises.
         let (queue, ctx) = unsafe { (Output::new("queue", queue)?, ctx.as_mut()) };
         let ready = group.next_ready();
-        queue.write(ready.map_or(0, QueueId::to_bits));
-        if let Some(ctx) = ctx {
-            *ctx =
-                ready.and_then(|id| group.store(id).ok()).map_or(std::ptr::null_mut(), |store| store.0.ctx);
-        }
-        Ok(())
+        Ok(write_queue(group, ready, queue, ctx))
     };
     // SAFETY: as the caller promises.
     unsafe { call_alone("group", group, next) }
@@ -264,8 +306,8 @@ pub unsafe extern "C" fn qc_group_on_signal(
 pub unsafe extern "C" fn qc_group_wake(group: *const qc_group) -> qc_status {
     call(|| {
         // SAFETY: as the caller promises. The reference ends here: the woken thread may destroy the group.
-        let inbox = unsafe { published("group", group) }?.inbox.get().cloned();
-        Ok(inbox.ok_or(Error::Internal)?.wake())
+        let inbox = unsafe { for_any_thread(group) }?.inbox.clone();
+        Ok(inbox.wake())
     })
 }
 
@@ -516,7 +558,7 @@ pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id
     unsafe { change(group, queue, Group::clear) }
 }
 
-/// What a group has now, and what it has done since it was created.
+/// What a group has now, and what it has done since it was created. The totals include queues that have been removed.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_group_stats {
@@ -529,11 +571,19 @@ pub struct qc_group_stats {
     /// The messages that the group has evicted, and their size.
     pub evicted: u64,
     pub evicted_bytes: u64,
+    /// Calls of qc_store.fetch. A read counts when the pull that has started it returns.
+    pub fetches: u64,
+    /// Reads that have failed, or have returned a wrong page. They are part of fetches.
+    pub failed_fetches: u64,
+    /// Messages that reads have brought into memory. If this rises little faster than fetches, pages are short.
+    pub loaded: u64,
+    /// Calls of qc_group_tick(). If this stands still, so does the dispatcher.
+    pub ticks: u64,
 }
 
 // SAFETY: `repr(C)`, the size first, and all fields may be 0.
 unsafe impl Growing for qc_group_stats {
-    const END: usize = end_of!(evicted_bytes);
+    const END: usize = end_of!(ticks);
 }
 const _: () = qc_group_stats::HAS_NO_PADDING_AT_END;
 
@@ -542,9 +592,21 @@ const _: () = qc_group_stats::HAS_NO_PADDING_AT_END;
 pub unsafe extern "C" fn qc_group_get_stats(group: *const qc_group, out: *mut qc_group_stats) -> qc_status {
     call(|| {
         // SAFETY: as the caller promises.
-        let (published, out) = unsafe { (published("group", group)?, GrowingOutput::new(out)?) };
-        let Stats { queues, reading, waiting, evicted, evicted_bytes } = published.read();
-        Ok(out.write(&qc_group_stats { struct_size: 0, queues, reading, waiting, evicted, evicted_bytes }))
+        let (monitor, out) = unsafe { (&for_any_thread(group)?.monitor, GrowingOutput::new(out)?) };
+        let DetailedGroupStats { totals, fetches, failed_fetches, loaded, ticks } = monitor.detailed_stats();
+        let Stats { queues, reading, waiting, evicted, evicted_bytes } = totals;
+        Ok(out.write(&qc_group_stats {
+            struct_size: 0,
+            queues,
+            reading,
+            waiting,
+            evicted,
+            evicted_bytes,
+            fetches,
+            failed_fetches,
+            loaded,
+            ticks,
+        }))
     })
 }
 

@@ -12,7 +12,6 @@ mod common;
 mod cursor;
 mod cursor_stats;
 mod group;
-mod group_stats;
 mod history;
 mod object;
 mod usage;

@@ -25,10 +25,11 @@ impl<S: Store> Group<S> {
             self.timer.cancel(Deadline::Absence, id.slot());
         }
         queue.note_use(&mut self.timer);
-        let has_to_read = queue.cursor.has_to_read();
-        if has_to_read {
+        let mut totals_before_read = None;
+        if queue.cursor.has_to_read() {
             self.prepare_read(id, max)?;
             queue = self.queues.get_mut(id)?;
+            totals_before_read = Some(queue.cursor.read_totals());
         }
 
         let pulled = queue.pull(max, deliver);
@@ -40,7 +41,8 @@ impl<S: Store> Group<S> {
                 Report::AfterFailure
             }
         };
-        if has_to_read {
+        if let Some(before) = totals_before_read {
+            self.ledger.counters().count_reads(before, queue.cursor.read_totals());
             queue.cursor.hand_on_abandoned();
         }
         queue.post_if_ready(&self.inbox);
@@ -110,6 +112,7 @@ impl<S: Store> Group<S> {
 
     pub(super) fn run_tick(&mut self) {
         self.timer.tick();
+        self.ledger.counters().ticks.add(1);
         self.ledger.parent().tick();
         for deadline in Deadline::ALL {
             for _ in 0..MAX_VISITS {

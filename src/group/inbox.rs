@@ -1,4 +1,4 @@
-//! All that other threads may touch: what the group has to look at, and the signal that wakes its thread.
+//! All that other threads may change: what the group has to look at, and the signal that wakes its thread.
 //!
 //! # Invariants
 //! 1. The signal is *armed* only under the lock, and stays so only if the inbox is empty then. So a thread that posts either comes before that,

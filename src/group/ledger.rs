@@ -4,27 +4,12 @@
 use super::caches::{Caches, Rank};
 use super::lists::{Lists, Slot};
 use super::queue::{Queue, Roles, Standing, Surplus};
+use super::stats::{Counters, Stats};
 use crate::cursor::{Evicted, Store};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
 use crate::usage::{Offer, Usage};
 use std::mem::replace;
-
-/// What a group has now, and what it has done since it was created.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
-pub struct Stats {
-    /// The number of its queues.
-    pub queues: u64,
-    /// The queues that have a backlog in the store, and consumers that are present or expected again.
-    pub reading: u64,
-    /// The queues whose last pull waits for memory, of their own or of a parent.
-    pub waiting: u64,
-    /// Messages that the group has evicted.
-    pub evicted: u64,
-    /// The size of the evicted messages.
-    pub evicted_bytes: u64,
-}
 
 pub struct Ledger {
     caches: Caches,
@@ -32,7 +17,7 @@ pub struct Ledger {
     idle_debtors: Lists<1>,
     /// The quiet queues that have changed since the group last trimmed them.
     untrimmed: Lists<1>,
-    stats: Stats,
+    counters: Shared<Counters>,
     /// The sum of all surpluses.
     offer: Offer,
     /// It counts the readers of all groups below it, and so do its parents.
@@ -40,16 +25,16 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    pub fn new(parent: Shared<Usage>, heap: &Heap) -> Ledger {
-        Ledger {
+    pub fn new(parent: Shared<Usage>, heap: &Heap) -> Result<Ledger> {
+        Ok(Ledger {
             caches: Caches::new(heap),
             with_lent_shares: Lists::new(heap),
             idle_debtors: Lists::new(heap),
             untrimmed: Lists::new(heap),
-            stats: Stats::default(),
+            counters: Shared::new(Counters::default(), heap)?,
             offer: Offer::default(),
             parent,
-        }
+        })
     }
 
     #[inline]
@@ -79,8 +64,8 @@ impl Ledger {
     }
 
     #[inline]
-    pub fn stats(&self) -> Stats {
-        self.stats
+    pub fn counters(&self) -> &Shared<Counters> {
+        &self.counters
     }
 
     pub fn grow(&mut self, slots: usize) -> Result<()> {
@@ -91,14 +76,14 @@ impl Ledger {
     }
 
     pub fn add(&mut self) {
-        self.stats.queues += 1;
+        self.counters.queues.add(1);
     }
 
     pub fn remove<S: Store>(&mut self, queue: &mut Queue<S>) {
         self.pass_over_cache(queue);
         self.enter_roles(queue, Roles::default());
         self.untrimmed.remove(queue.id.slot());
-        self.stats.queues -= 1;
+        self.counters.queues.subtract(1);
     }
 
     /// Brings a queue's entry up to date, and the parents' counts of readers and of resting queues.
@@ -135,8 +120,7 @@ impl Ledger {
 
     /// Adds an eviction to the statistics, and updates the queue's entry.
     pub fn count_eviction<S: Store>(&mut self, queue: &mut Queue<S>, evicted: Evicted) {
-        self.stats.evicted += evicted.messages;
-        self.stats.evicted_bytes += evicted.bytes;
+        self.counters.count_eviction(evicted);
         self.update(queue);
     }
 
@@ -171,8 +155,8 @@ impl Ledger {
         if old.is_reader != new.is_reader {
             self.parent.count_reader(new.is_reader);
         }
-        self.stats.reading = self.stats.reading + u64::from(new.is_reader) - u64::from(old.is_reader);
-        self.stats.waiting = self.stats.waiting + u64::from(new.is_waiting) - u64::from(old.is_waiting);
+        self.counters.reading.follow(old.is_reader, new.is_reader);
+        self.counters.waiting.follow(old.is_waiting, new.is_waiting);
         let slot = queue.id.slot();
         for (list, is_listed) in
             [(&mut self.idle_debtors, new.is_idle_debtor), (&mut self.with_lent_shares, new.uses_lent_shares)]
@@ -183,7 +167,7 @@ impl Ledger {
 
     /// Checks that the sums and lists agree with the entries of all queues.
     pub fn check_invariants<'a>(&self, entries: impl Iterator<Item = (Slot, &'a Standing)>) {
-        let mut stats = Stats { queues: 0, reading: 0, waiting: 0, ..self.stats };
+        let mut stats = Stats { queues: 0, reading: 0, waiting: 0, ..self.counters.stats() };
         let mut offer = Offer::default();
         for (slot, standing) in entries {
             stats.queues += 1;
@@ -194,7 +178,7 @@ impl Ledger {
             assert_eq!(self.idle_debtors.contains(slot), standing.roles.is_idle_debtor);
             assert_eq!(self.with_lent_shares.contains(slot), standing.roles.uses_lent_shares);
         }
-        assert_eq!(self.stats, stats);
+        assert_eq!(self.counters.stats(), stats);
         assert_eq!(self.offer, offer);
     }
 }
@@ -225,8 +209,9 @@ fn subtract(offer: &mut Offer, surplus: Surplus) {
 
 impl Drop for Ledger {
     fn drop(&mut self) {
-        for _ in 0..self.stats.reading {
+        for _ in 0..self.counters.reading.get() {
             self.parent.count_reader(false);
         }
+        self.counters.forget_queues();
     }
 }

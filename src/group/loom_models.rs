@@ -1,9 +1,10 @@
-//! The inbox and the watchers, in every order of their threads.
+//! The inbox, the watchers and the statistics, in every order of their threads.
 #![allow(clippy::expect_used, reason = "these are tests")]
 
 use super::caches::Rank;
 use super::inbox::{Inbox, Post};
-use crate::cursor;
+use super::stats::Counters;
+use crate::cursor::{self, ReadTotals};
 use crate::memory::{Heap, Shared};
 use crate::sync::Ordering::SeqCst;
 use crate::usage::{self, Cause, Usage, Watch};
@@ -172,5 +173,20 @@ fn a_request_that_moves_to_the_broker_signals_its_group_under_no_lock() {
         thread.join().expect("no panic").expect("a valid amount");
         assert_eq!(requests.load(SeqCst), 1);
         tenant.stop();
+    });
+}
+
+#[test]
+fn a_scraper_sees_no_result_without_its_read() {
+    loom::model(|| {
+        let counters = Arc::new(Counters::default());
+        let of_scraper = counters.clone();
+        let scraper = thread::spawn(move || of_scraper.detailed_stats());
+        counters
+            .count_reads(ReadTotals::default(), ReadTotals { fetches: 2, failed_fetches: 1, loaded: 200 });
+        let seen = scraper.join().expect("no panic");
+        if seen.fetches == 0 {
+            assert_eq!((seen.failed_fetches, seen.loaded), (0, 0));
+        }
     });
 }

@@ -88,8 +88,15 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group, or has no read in progress.
     pub fn fetched(&mut self, queue: QueueId, page: std::result::Result<&[Message], i32>) -> Result<()> {
-        self.change(queue, |cursor| cursor.fetched(page))?;
-        self.call(Evictions::Forbidden, |group| Ok(group.queues.get_mut(queue)?.note_use(&mut group.timer)))
+        let before = self.change(queue, |cursor| {
+            let before = cursor.read_totals();
+            cursor.fetched(page).map(|()| before)
+        })?;
+        self.call(Evictions::Forbidden, |group| {
+            let queue = group.queues.get_mut(queue)?;
+            group.ledger.counters().count_reads(before, queue.cursor.read_totals());
+            Ok(queue.note_use(&mut group.timer))
+        })
     }
 
     /// Reports that a consumer is done with a message. Returns the message: the caller frees its body, and deletes it from the

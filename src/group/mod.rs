@@ -76,7 +76,8 @@
 // | `queue/`, `slots.rs`     | one queue: its consumers, its standing, how it yields; all queues by ID |
 // | `parent.rs`              | one tracker above the queues                                           |
 // | `ledger.rs`, `caches.rs` | sums over all queues; their order for evictions                        |
-// | `inbox.rs`               | all that other threads touch, and the signal                           |
+// | `inbox.rs`               | all that other threads change, and the signal                          |
+// | `stats.rs`               | the statistics, which other threads read                               |
 // | `timer.rs`, `lists.rs`   | ticks, deadlines and reminders; lists that need no allocation          |
 //
 // `make test-trace` fails if a change makes a difference that a host can see in one of its seeded brokers.
@@ -96,16 +97,17 @@ mod parent;
 mod queue;
 mod rules;
 mod slots;
+mod stats;
 #[cfg(all(test, not(loom)))]
 mod tests;
 mod timer;
 
 pub(crate) use inbox::Inbox;
-pub use ledger::Stats;
 pub use options::QueueOptions;
 pub use slots::QueueId;
 #[cfg(all(feature = "capi", not(loom)))]
 pub(crate) use slots::unknown_queue;
+pub use stats::{DetailedGroupStats, Monitor, Stats};
 
 use crate::cursor::{self, Message, Store};
 use crate::error::{Error, Result};
@@ -200,7 +202,7 @@ impl<S: Store> Group<S> {
         Ok(Group {
             queues: Slots::new(heap),
             short_pages: parent.short_pages(),
-            ledger: Ledger::new(parent, heap),
+            ledger: Ledger::new(parent, heap)?,
             inbox,
             has_future: false,
             parents,
@@ -264,6 +266,11 @@ impl<S: Store> Group<S> {
         self.queues.get(queue).is_ok()
     }
 
+    /// Returns the ID of each queue, in no particular order.
+    pub fn queues(&self) -> impl Iterator<Item = QueueId> {
+        self.queues.iter().map(|queue| queue.id)
+    }
+
     /// The tracker of a queue. Producers on any thread may reserve there, and it can change the queue's limit.
     ///
     /// # Errors
@@ -291,7 +298,17 @@ impl<S: Store> Group<S> {
     /// Returns the statistics of the group.
     #[inline]
     pub fn stats(&self) -> Stats {
-        self.ledger.stats()
+        self.ledger.counters().stats()
+    }
+
+    /// Returns the statistics of the group, with the totals of its reads and ticks.
+    pub fn detailed_stats(&self) -> DetailedGroupStats {
+        self.ledger.counters().detailed_stats()
+    }
+
+    /// Returns a handle with which other threads read the statistics of the group.
+    pub fn monitor(&self) -> Monitor {
+        Monitor(self.ledger.counters().clone())
     }
 
     /// Returns one queue's statistics, including what its last pull waits for.
@@ -394,6 +411,16 @@ impl<S: Store> Group<S> {
 impl<S: Store> Group<S> {
     pub(crate) fn inbox(&self) -> &Shared<Inbox> {
         &self.inbox
+    }
+
+    /// Returns the first queue from the slot `position` on, and moves `position` behind it.
+    #[cfg(all(feature = "capi", not(loom)))]
+    pub(crate) fn next_queue(&self, position: &mut u64) -> Option<QueueId> {
+        let end = self.queues.count();
+        let first = (*position).min(end as u64) as usize;
+        let id = self.queues.in_slots(first..end).next()?.id;
+        *position = u64::from(id.slot()) + 1;
+        Some(id)
     }
 
     /// Takes back all messages in flight, so that dropping the group discards their bodies too. No other call may follow.

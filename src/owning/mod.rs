@@ -73,12 +73,12 @@ mod page;
 mod queue;
 
 pub use crate::cursor::MESSAGE_OVERHEAD_BYTES;
-pub use crate::group::{QueueId, QueueOptions, Stats};
+pub use crate::group::{DetailedGroupStats, Monitor, QueueId, QueueOptions, Stats};
 pub use deliveries::{Deliveries, Delivery};
 pub use outcomes::{PullError, PushError, Pushed, Settled, Write};
 pub use page::Page;
 
-use crate::cursor::{DetailedStats, Message};
+use crate::cursor::{self, Message};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared, reserve};
 use crate::usage::Usage;
@@ -170,6 +170,11 @@ impl<S: Store> Group<S> {
         self.raw.contains(queue)
     }
 
+    /// Returns the ID of each queue, in no particular order.
+    pub fn queues(&self) -> impl Iterator<Item = QueueId> {
+        self.raw.queues()
+    }
+
     /// The tracker of a queue. Producers on any thread may reserve there, and it can change the queue's limit.
     ///
     /// # Errors
@@ -199,11 +204,21 @@ impl<S: Store> Group<S> {
         self.raw.stats()
     }
 
+    /// Returns the statistics of the group, with the totals of its reads and ticks.
+    pub fn detailed_stats(&self) -> DetailedGroupStats {
+        self.raw.detailed_stats()
+    }
+
+    /// Returns a handle with which other threads read the statistics of the group.
+    pub fn monitor(&self) -> Monitor {
+        self.raw.monitor()
+    }
+
     /// Returns one queue's statistics, including what its last pull waits for.
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
-    pub fn queue_stats(&self, queue: QueueId) -> Result<DetailedStats> {
+    pub fn queue_stats(&self, queue: QueueId) -> Result<cursor::DetailedStats> {
         self.raw.queue_stats(queue)
     }
 }

@@ -225,7 +225,64 @@ static void test_wake_signals_a_sleeping_thread_once(void) {
     finish(broker);
 }
 
+static void test_queues_are_listed_once_while_others_are_removed(void) {
+    qc_usage *broker = new_broker();
+    queue queues[5] = {{0}};
+    uint64_t position = 0;
+    qc_queue_id listed = 0;
+    void *ctx = NULL;
+    CHECK_EQUAL(qc_group_create(broker, NULL, &group), QC_OK);
+    for (int i = 0; i < 5; ++i) CHECK_EQUAL(add(&queues[i], NULL), QC_OK);
+    CHECK_EQUAL(qc_group_remove_queue(group, queues[1].id), QC_OK);
+    CHECK_EQUAL(qc_group_list_queues(group, NULL, &listed, NULL), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_list_queues(group, &position, NULL, NULL), QC_ERR_MISUSE);
+    for (int i = 0; i < 4; ++i) {
+        CHECK_EQUAL(qc_group_list_queues(group, &position, &listed, &ctx), QC_OK);
+        CHECK_EQUAL(((queue *)ctx)->id, listed);
+        if (i % 2 == 0) CHECK_EQUAL(qc_group_remove_queue(group, listed), QC_OK);
+        ((queue *)ctx)->id = 0;
+    }
+    CHECK_EQUAL(qc_group_list_queues(group, &position, &listed, NULL), QC_OK);
+    CHECK_EQUAL(listed, 0);
+    position = UINT64_MAX;
+    CHECK_EQUAL(qc_group_list_queues(group, &position, &listed, &ctx), QC_OK);
+    CHECK(ctx == NULL);
+    finish(broker);
+}
+
+static void test_totals_of_reads_and_ticks(void) {
+    qc_usage *broker = new_broker();
+    queue working = {0}, failing = {.is_asynchronous = 1};
+    qc_message message;
+    size_t count = 0;
+    CHECK_EQUAL(qc_group_create(broker, NULL, &group), QC_OK);
+    CHECK_EQUAL(add(&working, NULL), QC_OK);
+    CHECK_EQUAL(add(&failing, NULL), QC_OK);
+    CHECK_EQUAL(qc_group_open(group, working.id, 1, 10), QC_OK);
+    CHECK_EQUAL(qc_group_open(group, failing.id, 1, 10), QC_OK);
+    CHECK_EQUAL(qc_group_pull(group, working.id, 1, &message, &count), QC_OK);
+    free_body(&message);
+    CHECK_EQUAL(qc_group_remove_queue(group, working.id), QC_OK);
+    CHECK_EQUAL(qc_group_pull(group, failing.id, 1, &message, &count), QC_OK);
+    CHECK_EQUAL(qc_group_fetched(group, failing.id, 5, NULL, 0), QC_OK);
+    for (int i = 0; i < 3; ++i) CHECK_EQUAL(qc_group_tick(group), QC_OK);
+
+    /* The struct of 0.2.4 ends before these totals. */
+    qc_group_stats stats = {.struct_size = offsetof(qc_group_stats, fetches)};
+    CHECK_EQUAL(qc_group_get_stats(group, &stats), QC_OK);
+    CHECK_EQUAL(stats.fetches, 0);
+    stats.struct_size = sizeof stats;
+    CHECK_EQUAL(qc_group_get_stats(group, &stats), QC_OK);
+    CHECK_EQUAL(stats.fetches, 2);
+    CHECK_EQUAL(stats.failed_fetches, 1);
+    CHECK_EQUAL(stats.loaded, 10);
+    CHECK_EQUAL(stats.ticks, 3);
+    finish(broker);
+}
+
 int main(void) {
+    test_queues_are_listed_once_while_others_are_removed();
+    test_totals_of_reads_and_ticks();
     test_take_put_back_and_requeue_all();
     test_wake_signals_a_sleeping_thread_once();
     test_the_loop_and_calls_from_a_store();

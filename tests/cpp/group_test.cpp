@@ -2,6 +2,7 @@
 #include "../check.h"
 #include <queuecore.hpp>
 
+#include <algorithm>
 #include <array>
 #include <condition_variable>
 #include <mutex>
@@ -135,9 +136,21 @@ void test_a_producer_that_blocks_wakes_the_dispatcher() {
     producer.join();
 }
 
+void test_the_list_of_queues() {
+    Journal journal;
+    queuecore::Group group(queuecore::Usage(100 * size));
+    CHECK(group.queues().empty());
+    const qc_queue_id removed = group.add_queue(journal);
+    const std::array present{group.add_queue(journal), group.add_queue(journal)};
+    group.remove_queue(removed);
+    const std::vector<qc_queue_id> listed = group.queues();
+    CHECK(std::is_permutation(listed.begin(), listed.end(), present.begin(), present.end()));
+}
+
 } // namespace
 
 int main() {
+    test_the_list_of_queues();
     test_each_call_reaches_its_queue();
     test_failed_reads();
     test_moves_and_removals();

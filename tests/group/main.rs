@@ -9,6 +9,7 @@ mod caching;
 mod common;
 mod evictions;
 mod manual;
+mod monitoring;
 mod notices;
 mod pages;
 mod producers;

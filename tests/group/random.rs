@@ -3,7 +3,7 @@
 use crate::broker::{KIB, tracker};
 use crate::common::{Random, rounds};
 use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Store, Wait};
-use queuecore::group::{Group, QueueId, QueueOptions};
+use queuecore::group::{DetailedGroupStats, Group, QueueId, QueueOptions};
 use queuecore::usage::Usage;
 use queuecore::{Heap, Shared};
 use std::cell::RefCell;
@@ -38,6 +38,8 @@ struct Queue {
     last: u64,
     is_asynchronous: bool,
     fails_next: bool,
+    fetches: u64,
+    failed_fetches: u64,
     started: Option<Vec<Message>>,
     has_consumers: bool,
     /// The statistics are checked during fewer ticks than consumers that have come back are expected for.
@@ -54,7 +56,9 @@ impl Queue {
 
 impl Store for Queue {
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
+        self.fetches += 1;
         if std::mem::take(&mut self.fails_next) {
+            self.failed_fetches += 1;
             return Err(1);
         }
         let (mut count, mut bytes) = (0, 0);
@@ -84,9 +88,17 @@ impl Drop for Queue {
     }
 }
 
+#[derive(Clone, Copy, Default, PartialEq, Debug)]
+struct Reads {
+    fetches: u64,
+    failed_fetches: u64,
+    loaded: u64,
+}
+
 struct Dispatcher {
     group: Group<Queue>,
     queues: Vec<QueueId>,
+    reads_of_removed: Reads,
     bodies: Bodies,
 }
 
@@ -199,7 +211,10 @@ impl Dispatcher {
         let index = random.below(self.queues.len() as u64) as usize;
         let id = self.queues[index];
         match random.below(200) {
-            0 => self.group.remove_queue(self.queues.swap_remove(index)).unwrap(),
+            0 => {
+                self.reads_of_removed = self.add_reads(self.reads_of_removed, id);
+                self.group.remove_queue(self.queues.swap_remove(index)).unwrap();
+            }
             1 => self.clear(id),
             2..4 => self.model(id).fails_next = true,
             4..8 => self.remove_next(id),
@@ -224,6 +239,29 @@ impl Dispatcher {
 
 /// The checks.
 impl Dispatcher {
+    fn add_reads(&self, sum: Reads, id: QueueId) -> Reads {
+        let model = self.group.store(id).unwrap();
+        Reads {
+            fetches: sum.fetches + model.fetches,
+            failed_fetches: sum.failed_fetches + model.failed_fetches,
+            loaded: sum.loaded + self.group.queue_stats(id).unwrap().totals.loaded,
+        }
+    }
+
+    fn check_reads(&self) {
+        let DetailedGroupStats { fetches, failed_fetches, loaded, .. } =
+            self.group.monitor().detailed_stats();
+        let of_all = self.queues.iter().fold(self.reads_of_removed, |sum, id| self.add_reads(sum, *id));
+        assert_eq!(Reads { fetches, failed_fetches, loaded }, of_all);
+    }
+
+    fn check_list(&self) {
+        let (mut listed, mut added) = (Vec::from_iter(self.group.queues()), self.queues.clone());
+        listed.sort();
+        added.sort();
+        assert_eq!(listed, added);
+    }
+
     fn check_stats(&self) {
         let (mut reading, mut waiting) = (0, 0);
         for id in &self.queues {
@@ -280,12 +318,15 @@ fn play(seed: u64, bodies: &Bodies, broker: &Shared<Usage>) {
     let mut dispatchers = [broker, &tenant].map(|parent| Dispatcher {
         group: Group::new(parent.clone(), &Heap::default()).unwrap(),
         queues: Vec::new(),
+        reads_of_removed: Reads::default(),
         bodies: bodies.clone(),
     });
     for _ in 0..2000 {
         let dispatcher = &mut dispatchers[random.below(2) as usize];
         dispatcher.random_call(&mut random);
         dispatcher.check_stats();
+        dispatcher.check_reads();
+        dispatcher.check_list();
         match random.below(200) {
             0 => broker.set_limit((100 + random.below(400)) * KIB).unwrap(),
             1 => {

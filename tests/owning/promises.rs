@@ -160,3 +160,14 @@ fn a_purge_goes_on_after_bodies_that_panic() {
     group.clear(queue).unwrap();
     assert_eq!(broker.bytes(), 0);
 }
+
+#[test]
+fn another_thread_sees_the_reads_of_the_listed_queue() {
+    let mut broker = Broker::with_backlog(5, Journal::fill);
+    broker.consume().unwrap();
+    assert_eq!(Vec::from_iter(broker.group.queues()), [broker.queue]);
+    let monitor = broker.group.monitor();
+    let seen = thread::spawn(move || monitor.detailed_stats()).join().unwrap();
+    assert_eq!((seen.fetches, seen.loaded), (1, 5));
+    assert_eq!(seen, broker.group.detailed_stats());
+}

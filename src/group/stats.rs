@@ -1,0 +1,154 @@
+//! The statistics of a group, where any thread can read them.
+//!
+//! # Invariants
+//! 1. Only the thread that uses the group writes, and only when a number changes. So a cached message pays nothing for them.
+//! 2. A thread that sees the failure or the messages of a read also sees the read. Otherwise a scraper that runs beside the dispatcher
+//!    could subtract more failures than there are reads, or divide messages by 0 reads.
+
+use crate::cursor::{Evicted, ReadTotals};
+use crate::memory::Shared;
+use crate::sync::{AtomicU64, Ordering::*};
+
+/// What a group has now, and what it has done since it was created.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Stats {
+    /// The number of its queues.
+    pub queues: u64,
+    /// The queues that have a backlog in the store, and consumers that are present or expected again.
+    pub reading: u64,
+    /// The queues whose last pull waits for memory, of their own or of a parent.
+    pub waiting: u64,
+    /// Messages that the group has evicted.
+    pub evicted: u64,
+    /// The size of the evicted messages.
+    pub evicted_bytes: u64,
+}
+
+/// The statistics, and whether the group's reads and its dispatcher are healthy. The totals include queues that have been removed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct DetailedGroupStats {
+    /// What [`Group::stats`](super::Group::stats) returns.
+    pub totals: Stats,
+    /// Reads of the queues' stores. A read counts when the pull that has started it returns.
+    pub fetches: u64,
+    /// Reads that have failed, or have returned a wrong page. They are part of `fetches`.
+    pub failed_fetches: u64,
+    /// Messages that reads have brought into memory. If this rises little faster than `fetches`, pages are short.
+    pub loaded: u64,
+    /// Calls of `tick`. If this stands still, so does the dispatcher.
+    pub ticks: u64,
+}
+
+/// Reads the statistics of a group on any thread, and never waits for the group's thread.
+///
+/// It may outlive its group. It then shows no queues, and the last totals.
+#[derive(Clone)]
+pub struct Monitor(pub(super) Shared<Counters>);
+
+impl Monitor {
+    /// Returns what the group's `stats` would. During a call of the group, some numbers may be from before that call.
+    pub fn stats(&self) -> Stats {
+        self.0.stats()
+    }
+
+    /// Returns what the group's `detailed_stats` would. During a call of the group, some numbers may be from before that call.
+    pub fn detailed_stats(&self) -> DetailedGroupStats {
+        self.0.detailed_stats()
+    }
+}
+
+impl std::fmt::Debug for Monitor {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Monitor").field(&self.detailed_stats()).finish()
+    }
+}
+
+/// A number with one writer, which therefore needs no atomic addition.
+#[derive(Default)]
+pub(super) struct Counter(AtomicU64);
+
+impl Counter {
+    #[inline]
+    pub fn get(&self) -> u64 {
+        self.0.load(Acquire)
+    }
+
+    #[inline]
+    pub fn add(&self, amount: u64) {
+        self.0.store(self.0.load(Relaxed) + amount, Release);
+    }
+
+    #[inline]
+    pub fn subtract(&self, amount: u64) {
+        self.0.store(self.0.load(Relaxed) - amount, Release);
+    }
+
+    /// Counts a queue that has got a role, or has lost it.
+    #[inline]
+    pub fn follow(&self, had_role: bool, has_role: bool) {
+        match (had_role, has_role) {
+            (false, true) => self.add(1),
+            (true, false) => self.subtract(1),
+            _ => {}
+        }
+    }
+}
+
+/// Aligned, so that the dispatchers of two groups do not write to one cache line.
+#[derive(Default)]
+#[repr(align(64))]
+pub(super) struct Counters {
+    pub queues: Counter,
+    pub reading: Counter,
+    pub waiting: Counter,
+    pub ticks: Counter,
+    evicted: Counter,
+    evicted_bytes: Counter,
+    fetches: Counter,
+    failed_fetches: Counter,
+    loaded: Counter,
+}
+
+impl Counters {
+    #[inline]
+    pub fn count_eviction(&self, evicted: Evicted) {
+        self.evicted.add(evicted.messages);
+        self.evicted_bytes.add(evicted.bytes);
+    }
+
+    /// Adds what the reads of one queue have done in a call.
+    #[inline]
+    pub fn count_reads(&self, before: ReadTotals, after: ReadTotals) {
+        // First, for invariant 2.
+        self.fetches.add(after.fetches - before.fetches);
+        self.failed_fetches.add(after.failed_fetches - before.failed_fetches);
+        self.loaded.add(after.loaded - before.loaded);
+    }
+
+    /// The group is gone.
+    pub fn forget_queues(&self) {
+        for gauge in [&self.reading, &self.waiting, &self.queues] {
+            gauge.subtract(gauge.get());
+        }
+    }
+
+    #[inline]
+    pub fn stats(&self) -> Stats {
+        Stats {
+            queues: self.queues.get(),
+            reading: self.reading.get(),
+            waiting: self.waiting.get(),
+            evicted: self.evicted.get(),
+            evicted_bytes: self.evicted_bytes.get(),
+        }
+    }
+
+    pub fn detailed_stats(&self) -> DetailedGroupStats {
+        let (failed_fetches, loaded) = (self.failed_fetches.get(), self.loaded.get());
+        // After those, for invariant 2.
+        let fetches = self.fetches.get();
+        DetailedGroupStats { totals: self.stats(), fetches, failed_fetches, loaded, ticks: self.ticks.get() }
+    }
+}

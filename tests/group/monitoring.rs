@@ -1,0 +1,83 @@
+//! What other threads see of a group. `random.rs` compares the totals with a model.
+
+use crate::broker::{Host, KIB, MIB, tracker};
+use queuecore::Heap;
+use queuecore::cursor::{Fetch, Message, Store};
+use queuecore::group::{Group, QueueOptions};
+use std::sync::Barrier;
+use std::thread;
+
+#[test]
+fn a_read_in_the_background_counts_when_it_starts_and_its_result_when_it_ends() {
+    let mut host = Host::new(&tracker(MIB, None));
+    let monitor = host.group.monitor();
+    let reads = || {
+        let stats = monitor.detailed_stats();
+        (stats.fetches, stats.failed_fetches, stats.loaded)
+    };
+    let queues = [(); 2].map(|()| host.add_backlog(KIB));
+    for queue in queues {
+        host.journal(queue).is_asynchronous = true;
+        host.pull(queue, 1);
+    }
+    assert_eq!(reads(), (2, 0, 0));
+    host.finish_read(queues[0]);
+    assert_eq!(reads(), (2, 0, 200));
+    host.group.fetched(queues[1], Err(5)).unwrap();
+    assert_eq!(reads(), (2, 1, 200));
+    host.group.pull(queues[1], 1, |_| {}).unwrap_err();
+    assert_eq!(reads(), (2, 1, 200), "the pull only reports the failure");
+}
+
+#[test]
+fn a_monitor_outlives_its_group() {
+    let mut host = Host::new(&tracker(MIB, None));
+    let monitor = host.group.monitor();
+    let queue = host.add_backlog(KIB);
+    host.consume(queue, 1);
+    assert_eq!((monitor.stats().queues, monitor.stats().reading), (1, 1));
+    drop(host);
+    assert_eq!((monitor.stats().queues, monitor.stats().reading), (0, 0));
+    assert_eq!(monitor.detailed_stats().loaded, 200);
+}
+
+/// A host may tick until the statistics stop changing.
+#[test]
+fn a_tick_of_an_idle_group_changes_only_the_detailed_statistics() {
+    let mut host = Host::new(&tracker(MIB, None));
+    let before = host.group.stats();
+    host.tick(3);
+    assert_eq!(host.group.stats(), before);
+    assert_eq!(host.group.detailed_stats().ticks, 3);
+}
+
+#[test]
+fn a_monitor_answers_while_the_dispatcher_hangs_in_a_read() {
+    struct HangingStore<'a>(&'a Barrier);
+
+    impl Store for HangingStore<'_> {
+        fn fetch(&mut self, _: &Fetch, _: &mut [Message]) -> Result<usize, i32> {
+            self.0.wait();
+            self.0.wait();
+            Ok(0)
+        }
+    }
+
+    let in_read = Barrier::new(2);
+    let mut group = Group::new(tracker(MIB, None), &Heap::default()).unwrap();
+    let queue = group.add_queue(HangingStore(&in_read), QueueOptions::default()).unwrap();
+    group.open(queue, 1, 10).unwrap();
+    group.tick();
+    let monitor = group.monitor();
+    let seen = thread::scope(|scope| {
+        let scraper = scope.spawn(|| {
+            in_read.wait();
+            let seen = monitor.detailed_stats();
+            in_read.wait();
+            seen
+        });
+        group.pull(queue, 1, |_| {}).unwrap();
+        scraper.join().unwrap()
+    });
+    assert_eq!((seen.ticks, seen.totals.reading), (1, 1));
+}
