@@ -25,7 +25,7 @@ demo: build-demo ## Replay the three incidents; writes target/demo/index.html. A
 
 test: test-rust test-cpp test-trace test-java ## Run the quick tests
 
-test-slow: test-docs test-demo test-group test-loads test-loom test-portable test-platforms test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
+test-slow: test-docs test-monitoring test-demo test-group test-loads test-loom test-portable test-platforms test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
 
 ##@ Build
 .PHONY: build build-demo header install clean deps
@@ -53,7 +53,7 @@ deps: ## Install the Debian packages for all targets. The targets install what t
 	@scripts/install-deps.sh cpp demo java bench lint valgrind compat install
 
 ##@ Single test suites
-.PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-loads test-sanitizers test-docs test-demo test-java test-compat test-install
+.PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-loads test-sanitizers test-docs test-monitoring test-demo test-java test-compat test-install
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
 	@cargo test --locked --quiet --features async
 
@@ -106,6 +106,10 @@ test-docs: build ## Build and run the programs in docs/, and compare them with t
 	@scripts/install-deps.sh cpp java
 	@scripts/build-java.sh package -DskipTests --projects queuecore
 	@scripts/test-docs.sh
+
+test-monitoring: build ## The exporter's text and the alert rules, with promtool
+	@scripts/install-deps.sh cpp
+	@scripts/test-monitoring.sh
 
 test-demo: build-demo ## The demo's options and results, and the README's figures
 	@scripts/install-deps.sh python

@@ -1,0 +1,47 @@
+# Alert rules for the metrics of prometheus.cpp. They need a scrape at least once a minute. docs/monitoring.md has the remedies.
+groups:
+  - name: queuecore
+    rules:
+      # A whole page has 200 messages or 1 MiB. A few short reads are normal: the last page of each backlog is one.
+      # If your messages are larger than 200 KiB, lower the 5.
+      - alert: QueuecoreShortPages
+        expr: |
+          rate(queuecore_group_loaded_messages_total[5m])
+            / (rate(queuecore_group_reads_total[5m]) - rate(queuecore_group_failed_reads_total[5m]) > 10)
+            < 5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Group {{ $labels.group }} loads only {{ $value | printf "%.1f" }} messages per read'
+
+      - alert: QueuecoreReadsFail
+        expr: rate(queuecore_group_failed_reads_total[3m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Reads of group {{ $labels.group }} keep failing'
+
+      # No request gets older than its timeout, so keep the 10 seconds well below that of your producers.
+      - alert: QueuecoreProducerWaitsLong
+        expr: max_over_time(queuecore_tracker_oldest_request_seconds[3m]) > 10
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A producer or a read has waited {{ $value | humanizeDuration }} for memory at {{ $labels.tracker }}'
+
+      - alert: QueuecoreDispatcherStandsStill
+        expr: rate(queuecore_group_ticks_total[3m]) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The dispatcher of group {{ $labels.group }} does not tick'
+
+      - alert: QueuecoreIdsForgottenEarly
+        expr: rate(queuecore_history_forgotten_early_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: 'History {{ $labels.history }} forgets IDs within their window, so duplicates can get through'

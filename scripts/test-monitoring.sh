@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Checks the text of docs/examples/prometheus.cpp and the rules of docs/examples/alerts.yml with promtool. Needs `make build`.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+work=$target/monitoring
+rules=docs/examples/alerts.yml
+mkdir -p "$work"
+export PATH=$PATH:$work/usr/bin
+
+# In Debian 12, promtool is part of the package `prometheus`. Installing that would start a server, so this only unpacks it.
+unpack_promtool() {
+    local options=(-o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work/cache") package=promtool
+    command -v apt-get >/dev/null || { echo "Please install promtool, which comes with Prometheus" >&2 && exit 1; }
+    mkdir -p "$work/lists/partial" "$work/cache"
+    quietly apt-get "${options[@]}" update
+    [[ -n $(apt-cache "${options[@]}" show promtool 2>/dev/null) ]] || package=prometheus
+    quietly env --chdir="$work" apt-get "${options[@]}" download "$package"
+    dpkg-deb --fsys-tarfile "$work/${package}"_*.deb | tar -x -C "$work" ./usr/bin/promtool
+    rm -r "$work"/{lists,cache,*.deb}
+}
+command -v promtool >/dev/null || unpack_promtool
+
+g++ -std=c++17 -Iinclude docs/examples/prometheus.cpp -L"$target/release" -lqueuecore -pthread -o "$work/exporter"
+LD_LIBRARY_PATH=$target/release "$work/exporter" >"$work/metrics.txt"
+promtool check metrics <"$work/metrics.txt"
+pass "the exporter's text is valid, and follows the conventions for names"
+
+quietly promtool check rules "$rules"
+grep -oP 'queuecore_\w+' "$rules" | while read -r metric; do
+    grep --quiet "^$metric{" "$work/metrics.txt" || { echo "The exporter has no $metric" >&2 && exit 1; }
+done
+pass "the rules are valid, and use only the exporter's metrics"
+
+quietly promtool test rules tests/monitoring/alerts_test.yml
+pass "each incident raises its alert, and healthy brokers raise none"
+echo "$passed passed, 0 failed"

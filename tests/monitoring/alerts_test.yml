@@ -1,0 +1,92 @@
+# For `promtool test rules`. Each series has one value for each minute: `0+60x10` starts at 0, and rises ten times by 60.
+rule_files: [../../docs/examples/alerts.yml]
+tests:
+  - name: healthy brokers raise no alert at any time
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_reads_total{group="idle"}', values: 0x30}
+      - {series: 'queuecore_group_failed_reads_total{group="idle"}', values: 0x30}
+      - {series: 'queuecore_group_loaded_messages_total{group="idle"}', values: 0x30}
+      - {series: 'queuecore_group_ticks_total{group="idle"}', values: 0+600x30}
+      - {series: 'queuecore_tracker_oldest_request_seconds{tracker="idle"}', values: 0x30}
+      - {series: 'queuecore_history_forgotten_early_total{history="idle"}', values: 0x30}
+      # Whole pages, one failed read, short waits, and a restart.
+      - {series: 'queuecore_group_reads_total{group="busy"}', values: 0+30000x15 _ _ 0+30000x12}
+      - {series: 'queuecore_group_failed_reads_total{group="busy"}', values: 0x4 1x10 _ _ 0x12}
+      - {series: 'queuecore_group_loaded_messages_total{group="busy"}', values: 0+6000000x15 _ _ 0+6000000x12}
+      - {series: 'queuecore_group_ticks_total{group="busy"}', values: 0+600x15 _ _ 0+600x12}
+      - {series: 'queuecore_tracker_oldest_request_seconds{tracker="busy"}', values: 0.5x30}
+      - {series: 'queuecore_history_forgotten_early_total{history="busy"}', values: 7x15 _ _ 0x12}
+      # Each second, a consumer comes for one stored message.
+      - {series: 'queuecore_group_reads_total{group="calm"}', values: 0+60x30}
+      - {series: 'queuecore_group_failed_reads_total{group="calm"}', values: 0x30}
+      - {series: 'queuecore_group_loaded_messages_total{group="calm"}', values: 0+60x30}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 30m, exp_samples: []}
+
+  - name: one of two groups loads one message at a time for a while
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_reads_total{group="1"}', values: 0+6000x30}
+      - {series: 'queuecore_group_failed_reads_total{group="1"}', values: 0x30}
+      - {series: 'queuecore_group_loaded_messages_total{group="1"}', values: 0+6000x14 90000+1200000x15}
+      - {series: 'queuecore_group_reads_total{group="2"}', values: 0+6000x30}
+      - {series: 'queuecore_group_failed_reads_total{group="2"}', values: 0x30}
+      - {series: 'queuecore_group_loaded_messages_total{group="2"}', values: 0+1200000x30}
+    alert_rule_test:
+      - alertname: QueuecoreShortPages
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {group: '1', severity: warning}
+            exp_annotations: {summary: Group 1 loads only 1.0 messages per read}
+      - {alertname: QueuecoreShortPages, eval_time: 20m, exp_alerts: []}
+
+  - name: a store that is down is not taken for short pages
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_reads_total{group="1"}', values: 0+6000x30}
+      - {series: 'queuecore_group_failed_reads_total{group="1"}', values: 0+6000x30}
+      - {series: 'queuecore_group_loaded_messages_total{group="1"}', values: 0x30}
+    alert_rule_test:
+      - alertname: QueuecoreReadsFail
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {group: '1', severity: warning}
+            exp_annotations: {summary: Reads of group 1 keep failing}
+      - {alertname: QueuecoreShortPages, eval_time: 10m, exp_alerts: []}
+
+  - name: a producer times out and tries again, until it is served
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_tracker_oldest_request_seconds{tracker="broker"}', values: 0 25 3 28 6 0x10}
+    alert_rule_test:
+      - alertname: QueuecoreProducerWaitsLong
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {tracker: broker, severity: warning}
+            exp_annotations: {summary: A producer or a read has waited 28s for memory at broker}
+      - {alertname: QueuecoreProducerWaitsLong, eval_time: 10m, exp_alerts: []}
+
+  - name: one of two dispatchers hangs
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_ticks_total{group="1"}', values: 0+600x5 3000x10}
+      - {series: 'queuecore_group_ticks_total{group="2"}', values: 0+600x16}
+    alert_rule_test:
+      - alertname: QueuecoreDispatcherStandsStill
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {group: '1', severity: critical}
+            exp_annotations: {summary: The dispatcher of group 1 does not tick}
+
+  - name: one burst exceeds max_remembered
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_history_forgotten_early_total{history="orders"}', values: 0x5 40x10}
+    alert_rule_test:
+      - alertname: QueuecoreIdsForgottenEarly
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {history: orders, severity: warning}
+            exp_annotations: {summary: 'History orders forgets IDs within their window, so duplicates can get through'}
+      - {alertname: QueuecoreIdsForgottenEarly, eval_time: 15m, exp_alerts: []}
