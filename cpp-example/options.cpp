@@ -5,7 +5,9 @@
 #include "output/text.hpp"
 
 #include <CLI/CLI.hpp>
+#include <queuecore.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <iomanip>
 #include <limits>
@@ -123,6 +125,17 @@ void check_together(const HistorySettings& history, const UsageSettings& usage, 
     require_memory("--limit, --page, --queues and --message-size", cursor.most_bytes());
 }
 
+std::string library_version() {
+    const std::uint32_t version = qc_version();
+    return std::to_string(version >> 16) + "." + std::to_string(version >> 8 & 0xff) + "." + std::to_string(version & 0xff);
+}
+
+// Whether a word stands where a folder could. After `make demo ARGS=word`, it follows the folder.
+bool has_word(const CLI::App& app, const std::string& folder, const std::string& word) {
+    const std::vector<std::string> surplus = app.remaining(true);
+    return folder == word || std::find(surplus.begin(), surplus.end(), word) != surplus.end();
+}
+
 } // namespace
 
 Options parse_options(int count, char** arguments) {
@@ -132,13 +145,14 @@ Options parse_options(int count, char** arguments) {
     app.option_defaults()->always_capture_default();
     app.set_help_flag();
     app.set_help_all_flag("-h,--help", "Show this help");
+    app.set_version_flag("--version", "queuecore-demo " + library_version(), "Show the version");
     app.failure_message([](const CLI::App*, const CLI::Error& error) {
         return "queuecore-demo: " + std::string(error.what()) + "\nRun it with --help to see the options.\n";
     });
     app.footer("A COUNT is a whole number, with k for thousands or M for millions: 500, 80k, 1.5M.\n"
                "A TIME is in seconds, or has a unit: 100ms, 30s, 5m or 5min, 1.5h.\n"
                "A SIZE is in bytes, or has a unit: 10kB and 64M count in 1,000s, 4KiB and 1.5GiB in 1,024s.\n"
-               "A new FOLDER whose name is nearly an incident's needs a slash: ./cursors\n"
+               "A new FOLDER whose name is nearly an incident's needs a slash: ./cursors. So do ./help and ./version.\n"
                "The run of BlazingMQ's report: queuecore-demo history --rate 80000 --duration 5min");
     app.fallthrough();
 
@@ -154,6 +168,8 @@ Options parse_options(int count, char** arguments) {
     app.allow_extras(); // for refuse_surplus. Subcommands that exist by now pass theirs up
     try {
         app.parse(count, arguments);
+        if (has_word(app, options.folder, "help")) throw CLI::CallForAllHelp();
+        if (has_word(app, options.folder, "version")) throw CLI::CallForVersion(app.version(), 0);
         refuse_mistyped_incident(options.folder);
         refuse_surplus(app.remaining(true), options.folder);
         if (options.folder.empty() && app.get_subcommands().empty()) {

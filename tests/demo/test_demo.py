@@ -149,9 +149,18 @@ class DemoTest(unittest.TestCase):
                 self.assertIn("history, usage and cursor", run.stderr)
         self.assertIn("./histroy", self.run_demo("histroy").stderr)
 
+    def test_help_and_version_run_nothing_with_or_without_dashes(self) -> None:
+        version = re.findall(r'(?m)^version = "(.*)"', (TOP / "Cargo.toml").read_text())[0]
+        for word, expected in [("help", "--message-size"), ("version", f"queuecore-demo {version}\n")]:
+            for arguments in ["--{}", "{}", "a/b {}", "a/b --{}", "{} cursor", "cursor {}", "cursor --{}"]:
+                with self.subTest(arguments.format(word)):
+                    run = self.run_demo(arguments.format(word))
+                    self.assertEqual((run.returncode, run.stderr, list(self.folder.iterdir())), (0, "", []))
+                    self.assertIn(expected, run.stdout)
+
     def test_paths_existing_folders_and_other_words_are_folders(self) -> None:
         (self.folder / "curser").mkdir()
-        for folder in ["./histroy", "usgae/", "curser", "out", "history2", "stage", "story", str(self.folder / "a/b")]:
+        for folder in ["./histroy", "./help", "usgae/", "curser", "out", "history2", "stage", "story", str(self.folder / "a/b")]:
             with self.subTest(folder):
                 self.results(f"{folder} {SHORT_RUN}")
                 self.assertTrue((self.folder / folder / "index.html").exists())
