@@ -30,6 +30,10 @@ fn name_library() -> Result<(), Box<dyn Error>> {
 /// Puts a link of that name beside the library, for programs that run in the build tree.
 #[cfg(unix)]
 fn link_soname(soname: &str) -> Result<(), Box<dyn Error>> {
+    // Cargo puts the library into the profile's folder only if this package was asked for. For a dependency, the link would dangle.
+    if option_env!("CARGO_PRIMARY_PACKAGE").is_none() {
+        return Ok(());
+    }
     // OUT_DIR is <profile folder>/build/<package>/out.
     let out = env::var("OUT_DIR")?;
     if let Some(profile) = std::path::Path::new(&out).ancestors().nth(3) {

@@ -48,6 +48,8 @@ quietly cargo build --manifest-path "$crate/Cargo.toml" --target-dir "$crate/tar
 [[ $(exports "$crate/target/debug/libplugin.so") == start ]]
 [[ $(soname "$crate/target/debug/libplugin.so") != libqueuecore* ]]
 pass "Cargo: a shared library gets neither our symbols nor our soname"
+[[ -z $(find "$crate/target" -xtype l) ]]
+pass "Cargo: the build leaves no dangling link"
 
 quietly cargo package --manifest-path "$sources/Cargo.toml" --package queuecore --features async --locked --target-dir "$crate/target"
 tar -tzf "$crate/target/package/queuecore-$version.crate" | awk '/\.(java|cpp|sh)$/ { exit 1 }'
