@@ -33,3 +33,9 @@ impl Random<'_> {
 pub fn rounds() -> u64 {
     std::env::var("ROUNDS").map_or(1, |rounds| rounds.parse().unwrap())
 }
+
+/// Chooses the size of a test that `make test-miri` runs too. Miri is thousands of times slower.
+#[allow(dead_code, reason = "it does not run each program")]
+pub const fn unless_miri(usual: u64, with_miri: u64) -> u64 {
+    if cfg!(miri) { with_miri } else { usual }
+}

@@ -24,6 +24,8 @@ mod store;
 mod threads;
 #[path = "../common/trackers.rs"]
 mod trackers;
+#[path = "../common/waiting.rs"]
+mod waiting;
 mod wake_ups;
 
 use queuecore::usage::Usage;

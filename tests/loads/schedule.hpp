@@ -2,6 +2,7 @@
 #ifndef QUEUECORE_TESTS_LOADS_SCHEDULE_HPP
 #define QUEUECORE_TESTS_LOADS_SCHEDULE_HPP
 
+#include "../harness/simulated_clock.hpp"
 #include "../harness/units.hpp"
 
 #include <functional>
@@ -25,15 +26,20 @@ class Schedule {
     // Runs all events of the next moment. If there is none up to `end`, goes there and returns false.
     bool advance(Nanoseconds end) {
         if (!has_event_until(end)) {
-            now_ = end;
+            go_to(end);
             return false;
         }
-        now_ = events_.begin()->first;
+        go_to(events_.begin()->first);
         while (has_event_until(now_)) events_.extract(events_.begin()).mapped()();
         return true;
     }
 
   private:
+    // The library's clock follows. It goes on from where the last broker has left it.
+    void go_to(Nanoseconds time) {
+        simulated_ms += static_cast<std::int64_t>(time / millisecond - now_ / millisecond);
+        now_ = time;
+    }
     bool has_event_until(Nanoseconds time) const { return !events_.empty() && events_.begin()->first <= time; }
 
     Nanoseconds now_ = 0;

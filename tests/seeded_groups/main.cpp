@@ -1,6 +1,7 @@
 // seeded_groups VARIANT FIRST COUNT: plays seeded brokers with many queues, each with bare cursors and with groups. Prints a line for
 // each, which compare.py turns into a table.
 #include "../harness/runs.hpp"
+#include "../harness/simulated_clock.hpp"
 #include "../harness/suites.hpp"
 #include "bare_cursors.hpp"
 #include "two_threads.hpp"
@@ -30,6 +31,7 @@ Result play(const Plan& plan) {
     // The first half of the queues fills the memory, so the second dispatcher depends on the evictions of the first.
     for (std::size_t i = 0; i < plan.queues.size(); ++i) dispatchers[i * dispatchers.size() / plan.queues.size()].add(plan.queues[i]);
     for (Count round = 0; round < rounds; ++round) {
+        simulated_ms += 10; // each round has one tick
         broker.set_limit(plan.limit_in(round));
         run([&](Dispatcher<Engine>& dispatcher) { dispatcher.begin_round(round); });
         run([](Dispatcher<Engine>& dispatcher) { dispatcher.acknowledge(); });
