@@ -23,9 +23,11 @@ endef
 demo: build-demo ## Replay the three incidents; writes target/demo/index.html. ARGS=--help shows how to vary them
 	@$(target)/demo-build/queuecore-demo $(target)/demo $(ARGS)
 
-test: test-rust test-cpp test-trace test-java ## Run the quick tests
+test: ## Run the quick tests
+	@scripts/install-deps.sh python
+	@scripts/run_suites.py test-rust test-cpp test-trace test-java-default test-java-newest
 
-test-slow: test-docs test-monitoring test-demo test-group test-loads test-loom test-portable test-platforms test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
+test-slow: test-summary test-docs test-monitoring test-demo test-group test-loads test-loom test-portable test-platforms test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
 
 ##@ Build
 .PHONY: build build-demo header install clean deps
@@ -54,8 +56,9 @@ deps: ## Install the Debian packages for all targets. The targets install what t
 
 ##@ Single test suites
 .PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-loads test-sanitizers test-docs test-monitoring test-demo test-java test-compat test-install
+.PHONY: test-summary test-java-default test-java-newest
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
-	@cargo test --locked --quiet --features async
+	@cargo test --locked --quiet --features async --no-fail-fast
 
 test-portable: ## The same without the calls of Linux, as on other systems
 	@RUSTFLAGS="--cfg portable" CARGO_TARGET_DIR=$(target)/portable cargo test --locked --quiet --features async --tests
@@ -70,7 +73,7 @@ test-loom: ## Models of src/usage, src/cursor, src/group and src/owning, in ever
 test-cpp: build ## C and C++: the promises of the headers, through the shared library
 	@scripts/install-deps.sh cpp
 	@$(call cmake,tests,test-build)
-	@ctest --test-dir $(target)/test-build --output-on-failure --stop-on-failure $(jobs)
+	@ctest --test-dir $(target)/test-build --output-on-failure $(jobs)
 
 test-trace: build ## The rules of cursors and groups: seeded brokers give the digests in tests/trace
 	@scripts/install-deps.sh cpp
@@ -115,10 +118,19 @@ test-demo: build-demo ## The demo's options and results, and the README's figure
 	@scripts/install-deps.sh python
 	@python3 tests/demo/test_demo.py $(target)/demo-build/queuecore-demo
 
-test-java: ## Java: the tracker, also on the newest JDK, and ActiveMQ brokers with the agent
+test-summary: ## The last lines of `make test` show each kind of failure
+	@scripts/install-deps.sh python
+	@python3 tests/summary/test_summary.py
+
+test-java-default: ## Java on the default JDK: the tracker, and ActiveMQ brokers with the agent
 	@scripts/install-deps.sh java
 	@scripts/build-java.sh verify
+
+test-java-newest: ## Java's tracker on the newest installed JDK, with virtual threads
+	@scripts/install-deps.sh java
 	@scripts/test-newest-java.sh
+
+test-java: test-java-default test-java-newest ## Both of these
 
 test-java-slow: ## The same with the slow scenarios
 	@scripts/install-deps.sh java
@@ -135,7 +147,7 @@ test-install: build ## Install from the sources with the lines of docs/packages.
 	@scripts/test-install.sh
 
 ##@ Long test runs
-.PHONY: test-all test-loom-long test-mutants test-random test-tsan test-asan fuzz check-activemq nightly
+.PHONY: test-all test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq nightly
 host = $(shell rustc -vV | sed -n 's/^host: //p')
 test-asan: export RUSTFLAGS := -Zsanitizer=address
 asan = --release --locked --quiet --target $(host) --target-dir $(target)/asan
@@ -143,7 +155,7 @@ fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
 test-all: export RELEASES := all
-test-all: test test-slow test-loom-long test-mutants test-random test-tsan test-asan fuzz check-activemq ## All tests, and all of these: over an hour on 2 cores
+test-all: test test-slow test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq ## All tests, and all of these: over an hour on 2 cores
 
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
@@ -167,6 +179,9 @@ test-asan: nightly ## AddressSanitizer and leaks: history, cursor, the owning gr
 	@$(call cmake,tests,asan/tests,-DQUEUECORE_TARGET_DIR=$(target)/asan/$(host) \
 		-DCMAKE_C_FLAGS=-fsanitize=address -DCMAKE_CXX_FLAGS=-fsanitize=address)
 	@ctest --test-dir $(target)/asan/tests --output-on-failure --stop-on-failure $(jobs)
+
+test-miri: nightly ## Miri: unsafe Rust in memory, history, usage and the owning group, with short random runs
+	@scripts/test-miri.sh
 
 fuzz: nightly ## History and cursor with operations from a fuzzer: FUZZ_SECONDS each, 60 by default
 	@RUSTFLAGS="$(fuzz_flags)" cargo +nightly build --locked --quiet --manifest-path fuzz/Cargo.toml \
@@ -247,4 +262,4 @@ fmt: ## Format the Rust code
 
 .PHONY: help
 help:
-	@awk 'BEGIN { FS = ":.*## " } /^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' Makefile
+	@awk 'BEGIN { FS = ":.*## " } /^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile

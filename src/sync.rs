@@ -11,8 +11,8 @@ pub(crate) use std::time::Instant;
 #[cfg(not(loom))]
 mod processor;
 #[cfg(not(loom))]
-#[cfg_attr(portable, path = "sync/portable.rs")]
-#[cfg_attr(not(portable), path = "sync/linux.rs")]
+#[cfg_attr(any(portable, miri), path = "sync/portable.rs")]
+#[cfg_attr(not(any(portable, miri)), path = "sync/linux.rs")]
 mod system;
 pub(crate) mod tsan;
 

@@ -308,17 +308,14 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(miri, ignore = "nothing is mapped under Miri")]
     fn large_blocks_of_the_system_are_mapped_and_unmapped() {
         let heap = Heap::system().expect("a heap");
         for size in [1 << 20, HUGE_PAGE, 3 << 20] {
             let mut large = Vec::new_in(heap.clone());
             large.resize(size, 3_u8);
             assert_eq!((large[0], large[size - 1], heap.bytes()), (3, 3, size as u64));
-            assert!(
-                size != HUGE_PAGE
-                    || cfg!(any(miri, portable))
-                    || large.as_ptr().addr().is_multiple_of(HUGE_PAGE)
-            );
+            assert!(size != HUGE_PAGE || cfg!(portable) || large.as_ptr().addr().is_multiple_of(HUGE_PAGE));
         }
         assert_eq!(heap.bytes(), 0);
     }

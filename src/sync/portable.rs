@@ -1,4 +1,4 @@
-//! The functions of `linux.rs`, from Rust's standard library alone.
+//! The functions of `linux.rs`, from Rust's standard library alone. Miri needs them too: it has no `sched_getcpu`.
 
 use super::{Instant, Ordering::Relaxed, Tally};
 use std::sync::LazyLock;

@@ -7,7 +7,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-use common::{Random, rounds};
+use common::{Random, rounds, unless_miri};
 use queuecore::history::{Entry, History, NO_TIME, Options, Position, Presence};
 use queuecore::{Error, Heap, HostAllocator};
 use std::alloc::Layout;
@@ -525,7 +525,10 @@ fn run<S: Subject>(mut random: Random, plan: Plan) {
 fn run_all(seeds: u64, plan: Plan) {
     for seed in 0..seeds * rounds() {
         run::<History>(Random::new(seed), plan);
-        run::<c::History>(Random::new(seed), plan);
+        // These tests declare the C functions with `int` for the enum `qc_status`, which Miri does not take for the same type.
+        if !cfg!(miri) {
+            run::<c::History>(Random::new(seed), plan);
+        }
     }
 }
 
@@ -538,9 +541,11 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
 
 #[test]
 fn small() {
-    let plan = Plan { steps: 20_000, keys: 200, live: 20, window: 500, tick: 4, is_wild: false };
-    run_all(20, plan);
-    run_all(20, Plan { is_wild: true, ..plan });
+    let plan =
+        Plan { steps: unless_miri(20_000, 1_000), keys: 200, live: 20, window: 500, tick: 4, is_wild: false };
+    let seeds = unless_miri(20, 1);
+    run_all(seeds, plan);
+    run_all(seeds, Plan { is_wild: true, ..plan });
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Seeded calls against a simple model, with stores and allocations that fail.
 
-use crate::common::{Random, rounds};
+use crate::common::{Random, rounds, unless_miri};
 use crate::host::{DiskError, Group, Journal, Lives, MESSAGE_BYTES, Page, Read, tracker};
 use queuecore::owning::{PullError, QueueId, QueueOptions, Settled, Write};
 use queuecore::{Error, Heap, HostAllocator};
@@ -237,7 +237,7 @@ impl Run {
                 self.pull(queue);
             }
         }
-        for _ in 0..2000 {
+        for _ in 0..unless_miri(2000, 100) {
             self.end_read();
             self.dispatch();
         }
@@ -248,7 +248,7 @@ impl Run {
 #[test]
 fn no_order_of_calls_loses_a_message_or_leaks_a_body() {
     let mut errors = Vec::new();
-    for seed in 0..200 * rounds() {
+    for seed in 0..unless_miri(200, 2) * rounds() {
         FAILURES.set(Random::new(!seed));
         // SAFETY: any thread may call both functions at any time.
         let heap = retry(|| unsafe {
@@ -265,7 +265,7 @@ fn no_order_of_calls_loses_a_message_or_leaks_a_body() {
             errors: Vec::new(),
         };
         (0..3).for_each(|_| run.add_queue());
-        (0..2000).for_each(|_| run.step());
+        (0..unless_miri(2000, 300)).for_each(|_| run.step());
         // The other runs end with messages in each state.
         if seed % 2 == 0 {
             run.drain();

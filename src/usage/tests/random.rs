@@ -4,7 +4,7 @@ use super::counter::Service;
 use super::waiting::keys::{Keys, NO_NEED};
 use super::waiting::treap::{Node, Treap};
 use super::*;
-use crate::random::rounds;
+use crate::random::{rounds, unless_miri};
 use crate::sync::{AtomicI64, Mutex, PLAYED};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -154,7 +154,7 @@ fn many_threads_reserve_on_two_levels() {
 /// Everything at once, with listeners that see a chain of values up to the final one.
 #[test]
 fn many_threads_count_while_others_listen() {
-    for seed in 0..30 * rounds() {
+    for seed in 0..unless_miri(30, 2) * rounds() {
         let limit = [100, 1 << 20][seed as usize % 2];
         let parent = tracker(limit, None);
         let child = tracker(limit / 2, Some(&parent));
@@ -173,7 +173,7 @@ fn many_threads_count_while_others_listen() {
                 scope.spawn(move || {
                     let mut random = Random(seed * 100 + number);
                     let mut held = 0;
-                    for _ in 0..4000 {
+                    for _ in 0..unless_miri(4000, 50) {
                         let bytes = random.below(limit / 20);
                         match random.below(4) {
                             0 | 1 if held >= bytes => {
