@@ -339,7 +339,7 @@ public final class UsageTracker implements AutoCloseable {
      * @return a snapshot
      */
     public UsageStats stats() {
-        UsageStats stats = new UsageStats(address);
+        UsageStats stats = UsageStats.read(address);
         Reference.reachabilityFence(this);
         return stats;
     }
