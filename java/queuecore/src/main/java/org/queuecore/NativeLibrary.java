@@ -2,9 +2,7 @@ package org.queuecore;
 
 import java.io.IOException;
 import java.io.InputStream;
-import java.nio.file.Files;
 import java.nio.file.Path;
-import java.nio.file.StandardCopyOption;
 import java.util.List;
 import java.util.Optional;
 
@@ -12,12 +10,14 @@ import java.util.Optional;
  * The native library. It is the first of these:
  *
  * <ol>
- * <li>the file that the system property {@code queuecore.library} names
- * <li>the one in the jar, which is copied to {@code java.io.tmpdir} and deleted as soon as it is loaded
+ * <li>the file that the system property {@code queuecore.library} names. Only one class loader of a JVM can load a file
+ * <li>the one in the jar. Each class loader loads a temporary copy, in the folder that the system property {@code queuecore.tmpdir}
+ *     names, or else in {@code java.io.tmpdir}
  * <li>{@code libqueuecore_jni.so} in {@code java.library.path}, if the jar has none for this platform
  * </ol>
  *
  * <p>The released jar has libraries for x86-64 and aarch64: for Linux with glibc or musl and, for development, for macOS.
+ * It also has one for development on Windows, for x86-64.
  */
 public final class NativeLibrary {
     private static volatile String source;
@@ -137,17 +137,9 @@ public final class NativeLibrary {
 
     private static void loadResource(String resource) {
         try (InputStream library = NativeLibrary.class.getResourceAsStream(resource)) {
-            // A fresh installation of ActiveMQ names a folder that does not exist yet.
-            Path folder = Files.createDirectories(Path.of(System.getProperty("java.io.tmpdir")));
-            Path copy = Files.createTempFile(folder, "queuecore", ".so");
-            try {
-                Files.copy(library, copy, StandardCopyOption.REPLACE_EXISTING);
-                System.load(copy.toAbsolutePath().toString());
-            } finally {
-                Files.delete(copy);
-            }
+            LibraryCopy.load(library, resource.substring(resource.lastIndexOf('.')));
         } catch (IOException e) {
-            throw (Error) new UnsatisfiedLinkError("cannot copy the native library to java.io.tmpdir: " + e).initCause(e);
+            throw (Error) new UnsatisfiedLinkError("cannot close " + resource + ": " + e).initCause(e);
         }
     }
 

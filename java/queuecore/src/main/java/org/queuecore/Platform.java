@@ -12,7 +12,7 @@ import java.util.Locale;
 final class Platform {
     /** Those for which {@code scripts/dist.sh} builds a library. */
     static final List<String> RELEASED = List.of("linux-x86_64", "linux-aarch64", "linux-musl-x86_64", "linux-musl-aarch64",
-            "mac-os-x-x86_64", "mac-os-x-aarch64");
+            "mac-os-x-x86_64", "mac-os-x-aarch64", "windows-x86_64");
 
     // From <elf.h>: the start of a little-endian file for 64 bits, and the offsets of fields in Elf64_Ehdr and Elf64_Phdr.
     private static final String ELF_64_LITTLE_ENDIAN = "\177ELF\2\1";
@@ -37,6 +37,10 @@ final class Platform {
         String system = osName.toLowerCase(Locale.ROOT).replace(' ', '-');
         String processor = osArch.replace("amd64", "x86_64").replace("arm64", "aarch64");
         String plain = system + "-" + processor;
+        if (system.startsWith("windows-")) {
+            // The name has a version, as in "Windows 11". The released library serves all versions.
+            return List.of(plain, "windows-" + processor);
+        }
         // A jar that was built for one machine has its library under the plain name, whatever the C library is.
         return system.equals("linux") && usesMusl(program) ? List.of("linux-musl-" + processor, plain) : List.of(plain);
     }

@@ -75,8 +75,15 @@ class PlatformTest {
     }
 
     @Test
+    void allVersionsOfWindowsShareALibraryUnlessTheJarHasTheirOwn() {
+        assertEquals(List.of("windows-11-x86_64", "windows-x86_64"), Platform.of("Windows 11", "amd64", ""));
+        assertEquals(List.of("windows-server-2022-x86_64", "windows-x86_64"), Platform.of("Windows Server 2022", "amd64", ""));
+        assertEquals("queuecore_jni.dll", Platform.libraryFile("windows-x86_64"));
+    }
+
+    @Test
     void eachUseOnAnotherPlatformSaysWhy() throws Exception {
-        SeparateJvm.run(OnWindows.class);
+        SeparateJvm.run(OnFreeBsd.class);
     }
 
     @Test
@@ -84,45 +91,25 @@ class PlatformTest {
         SeparateJvm.run(WithMissingFile.class, "-Dqueuecore.library=/missing.so");
     }
 
-    static final class OnWindows {
+    static final class OnFreeBsd {
         public static void main(String[] arguments) {
+            String system = System.getProperty("os.name").equals("Linux") ? "linux-" : "";
             // Not as an option, so that the JDK has set up its file system with the true name.
             Path.of("");
-            System.setProperty("os.name", "Windows 11");
+            System.setProperty("os.name", "FreeBSD");
             System.setProperty("os.arch", "amd64");
-            Failure.expectInEachUse("for windows-11-x86_64. This jar supports linux-");
+            LinkFailure.expectInEachUse("for freebsd-x86_64. This jar supports " + system);
         }
     }
 
     static final class WithMissingFile {
         public static void main(String[] arguments) {
-            Failure.expectInEachUse("/missing.so");
+            LinkFailure.expectInEachUse("missing.so");
             // Trackers do not try again by themselves. But the failures have broken no class.
             System.clearProperty("queuecore.library");
-            Failure.expectIn(() -> new UsageTracker(1), "/missing.so");
+            LinkFailure.expectIn(() -> new UsageTracker(1), "missing.so");
             NativeLibrary.load();
             expect(100L, new UsageTracker(100).limit());
-        }
-    }
-
-    private static final class Failure {
-        static void expectInEachUse(String text) {
-            List<Runnable> uses = List.of(() -> new UsageTracker(1), () -> new UsageTracker(1, null), NativeLibrary::version,
-                    NativeLibrary::load, () -> new UsageTracker(1));
-            for (Runnable use : uses) {
-                expectIn(use, text);
-            }
-        }
-
-        static void expectIn(Runnable use, String text) {
-            try {
-                use.run();
-                throw new AssertionError("no error");
-            } catch (UnsatisfiedLinkError e) {
-                if (!e.getMessage().contains(text)) {
-                    throw e;
-                }
-            }
         }
     }
 }

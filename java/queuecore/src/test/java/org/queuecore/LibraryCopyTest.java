@@ -1,0 +1,153 @@
+package org.queuecore;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.queuecore.SeparateJvm.expect;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.lang.ref.Reference;
+import java.net.URL;
+import java.net.URLClassLoader;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.FileTime;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.security.Permission;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.DisabledOnOs;
+import org.junit.jupiter.api.condition.EnabledForJreRange;
+import org.junit.jupiter.api.condition.EnabledOnOs;
+import org.junit.jupiter.api.condition.OS;
+import org.junit.jupiter.api.io.TempDir;
+
+/** The temporary file from which the jar's library is loaded. */
+class LibraryCopyTest {
+    private static final String CURE = "-Dqueuecore.tmpdir=";
+
+    @TempDir
+    private Path folder;
+
+    /** Not even root can write to a folder below a file. */
+    private Path unwritableFolder() throws IOException {
+        return Files.createFile(folder.resolve("file")).resolve("tmp");
+    }
+
+    private List<String> files() {
+        return List.of(folder.toFile().list());
+    }
+
+    @Test
+    @DisabledOnOs(OS.WINDOWS)
+    void theFolderMayBeALink() throws Exception {
+        Path link = Files.createSymbolicLink(folder.resolve("link"), Files.createDirectory(folder.resolve("real")));
+        SeparateJvm.run(TwoClassLoaders.class, "-Djava.io.tmpdir=" + link);
+    }
+
+    @Test
+    @DisabledOnOs(OS.WINDOWS)
+    void theCopyIsPrivate() throws Exception {
+        SeparateJvm.run(WatchedCopy.class, "-Djava.io.tmpdir=" + folder);
+        assertEquals(List.of(), files(), "after a failed copy");
+    }
+
+    @Test
+    @DisabledOnOs(OS.WINDOWS)
+    void noCopyRemains() throws Exception {
+        SeparateJvm.run(TwoClassLoaders.class, "-Djava.io.tmpdir=" + folder);
+        assertEquals(List.of(), files());
+    }
+
+    @Test
+    @EnabledOnOs(OS.WINDOWS)
+    void aLaterProcessDeletesOnlyStaleCopies() throws Exception {
+        SeparateJvm.run(TwoClassLoaders.class, CURE + folder);
+        List<String> copies = files();
+        assertEquals(2, copies.size(), copies.toString());
+        Path stale = Files.setLastModifiedTime(folder.resolve(copies.get(0)), FileTime.fromMillis(1000));
+        Path recent = folder.resolve(copies.get(1));
+        Path foreign = Files.setLastModifiedTime(Files.createFile(folder.resolve("queuecore_jni.dll")), FileTime.fromMillis(1000));
+        SeparateJvm.run(TwoClassLoaders.class, CURE + folder);
+        assertFalse(Files.exists(stale), "the stale copy exists");
+        assertTrue(Files.exists(recent), "the recent copy exists");
+        assertTrue(Files.exists(foreign), "the user's file exists");
+    }
+
+    @Test
+    void aFailedWriteNamesTheCure() throws Exception {
+        SeparateJvm.run(FailedWrite.class, "-Djava.io.tmpdir=" + unwritableFolder());
+    }
+
+    /** The system refuses a file that is no library at the same step as one in a noexec folder. */
+    @Test
+    void aFailedLoadNamesTheCure() throws Exception {
+        SeparateJvm.run(FailedLoad.class);
+    }
+
+    @Test
+    void theCureWorksWithTwoClassLoaders() throws Exception {
+        SeparateJvm.run(TwoClassLoaders.class, "-Djava.io.tmpdir=" + unwritableFolder(), CURE + folder.resolve("new/folder"));
+    }
+
+    @Test
+    @EnabledForJreRange(maxVersion = 17)
+    void aSecurityPolicyNeedNotKnowTheProperty() throws Exception {
+        SeparateJvm.run(HiddenProperty.class);
+    }
+
+    static final class TwoClassLoaders {
+        public static void main(String[] arguments) throws ReflectiveOperationException {
+            URL[] jar = {UsageTracker.class.getProtectionDomain().getCodeSource().getLocation()};
+            List<ClassLoader> loaders = List.of(new URLClassLoader(jar, null), new URLClassLoader(jar, null));
+            for (ClassLoader loader : loaders) {
+                Class<?> type = loader.loadClass(UsageTracker.class.getName());
+                Object tracker = type.getConstructor(long.class).newInstance(100);
+                type.getMethod("increase", long.class).invoke(tracker, 40);
+                expect(40, type.getMethod("percent").invoke(tracker));
+            }
+            Reference.reachabilityFence(loaders);
+        }
+    }
+
+    /** A library that looks at its copy while that is written, and then fails. */
+    static final class WatchedCopy extends InputStream {
+        @Override
+        public int read() throws IOException {
+            Path copy = Path.of(System.getProperty("java.io.tmpdir")).toFile().listFiles()[0].toPath();
+            throw new IOException(PosixFilePermissions.toString(Files.getPosixFilePermissions(copy)));
+        }
+
+        public static void main(String[] arguments) {
+            LinkFailure.expectIn(() -> LibraryCopy.load(new WatchedCopy(), ".so"), "rw-------");
+        }
+    }
+
+    static final class FailedWrite {
+        public static void main(String[] arguments) {
+            LinkFailure.expectInEachUse(CURE);
+        }
+    }
+
+    static final class FailedLoad {
+        public static void main(String[] arguments) {
+            LinkFailure.expectIn(() -> LibraryCopy.load(InputStream.nullInputStream(), ".so"), CURE);
+        }
+    }
+
+    @SuppressWarnings("removal")
+    static final class HiddenProperty extends SecurityManager {
+        @Override
+        public void checkPermission(Permission permission) {
+            if (permission.getName().equals("queuecore.tmpdir")) {
+                throw new SecurityException(permission.getName());
+            }
+        }
+
+        public static void main(String[] arguments) {
+            System.setSecurityManager(new HiddenProperty());
+            expect(100L, new UsageTracker(100).limit());
+        }
+    }
+}
