@@ -8,6 +8,7 @@ import org.apache.activemq.usage.UsageListener;
 import org.queuecore.UsageTracker;
 import org.queuecore.activemq.internal.Gauge;
 import org.queuecore.activemq.internal.HighUsageListener;
+import org.queuecore.activemq.internal.WaitTimer;
 
 /**
  * The methods that the agent puts into ActiveMQ's {@code MemoryUsage}, in place of those that lock to count.
@@ -44,6 +45,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     /** Both are written under the lock. */
     private volatile boolean hasWaitingProducer;
     private volatile long turnEndNanos;
+    /** Only the timer of the top level is in use. */
+    private WaitTimer ownWaitTimer;
 
     private MemoryUsageMethods() {
         super(null, null, 1);
@@ -65,6 +68,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
 
     /** The agent calls this at the end of each constructor. They call each other. */
     final void createTracker() {
+        ownWaitTimer = new WaitTimer();
         if (tracker == null && MemoryUsage.class.equals(getClass())) {
             step = 1;
             waits = new AtomicInteger();
@@ -259,51 +263,76 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         }
     }
 
-    /** Returns false in a subclass, and if no level is full. Otherwise {@link #waits} has risen. */
-    private boolean beginWait() {
+    @Override
+    public WaitTimer waitTimer() {
+        return parent == null ? ownWaitTimer : ((Gauge) parent).waitTimer();
+    }
+
+    /** Returns null in a subclass, and if no level is full. Otherwise {@link #waits} has risen, and the returned timer runs. */
+    private WaitTimer beginWait() {
         if (tracker == null || !isFull()) {
-            return false;
+            return null;
         }
         waits.incrementAndGet();
         withLock(this::publishPercent);
-        return true;
+        WaitTimer timer = waitTimer();
+        timer.begin();
+        return timer;
     }
 
     /** The next change of the percentage turns reporting off, if this was the last wait. */
-    private void endWait(boolean hasBegun) {
-        if (hasBegun) {
+    private void endWait(WaitTimer timer) {
+        if (timer != null) {
+            timer.end();
             waits.decrementAndGet();
         }
     }
 
     @Override
     public void waitForSpace() throws InterruptedException {
-        boolean hasBegun = beginWait();
+        WaitTimer timer = beginWait();
         try {
             originalWaitForSpace();
         } finally {
-            endWait(hasBegun);
+            endWait(timer);
         }
     }
 
     @Override
     public boolean waitForSpace(long timeout) throws InterruptedException {
-        boolean hasBegun = beginWait();
+        WaitTimer timer = beginWait();
         try {
             return originalWaitForSpace(timeout);
         } finally {
-            endWait(hasBegun);
+            endWait(timer);
+        }
+    }
+
+    /** ActiveMQ polls the percentage in this wait, so the tracker need not report changes. */
+    @Override
+    public boolean waitForSpace(long timeout, int highWaterMark) throws InterruptedException {
+        if (tracker == null || !isFull(highWaterMark)) {
+            return super.waitForSpace(timeout, highWaterMark);
+        }
+        WaitTimer timer = waitTimer();
+        timer.begin();
+        try {
+            return super.waitForSpace(timeout, highWaterMark);
+        } finally {
+            timer.end();
         }
     }
 
     @Override
     public boolean notifyCallbackWhenNotFull(Runnable callback) {
-        boolean hasBegun = beginWait();
+        WaitTimer timer = beginWait();
         boolean isQueued = super.notifyCallbackWhenNotFull(() -> {
-            endWait(hasBegun);
+            endWait(timer);
             callback.run();
         });
-        endWait(hasBegun && !isQueued);
+        if (!isQueued) {
+            endWait(timer);
+        }
         return isQueued;
     }
 

@@ -1,18 +1,22 @@
 package org.queuecore.activemq;
 
 import java.lang.management.ManagementFactory;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.WeakHashMap;
+import java.util.stream.Stream;
 import javax.management.MBeanServer;
 import javax.management.ObjectName;
 import org.queuecore.NativeLibrary;
 import org.queuecore.UsageTracker;
 import org.queuecore.activemq.internal.Gauge;
 import org.queuecore.activemq.internal.PagingEvent;
+import org.queuecore.activemq.internal.WaitTimer;
 
 /** Reports what the agent does in a broker: in its log, and by JMX. */
-public final class Status implements PagingMXBean {
+public final class Status implements BrokerMemoryMXBean {
     /** By the {@code BrokerService}. */
     private static final Map<Object, Status> RUNNING = new WeakHashMap<>();
 
@@ -93,6 +97,35 @@ public final class Status implements PagingMXBean {
             server.unregisterMBean(name);
         }
         server.registerMBean(this, name);
+    }
+
+    private static synchronized List<Object> runningBrokers() {
+        return new ArrayList<>(RUNNING.keySet());
+    }
+
+    /** Brokers can share their memory. */
+    private static Stream<Gauge> memories() {
+        return runningBrokers().stream().map(BrokerMemory::of).flatMap(Optional::stream).distinct();
+    }
+
+    @Override
+    public long getUsedBytes() {
+        return memories().mapToLong(Gauge::getUsage).sum();
+    }
+
+    @Override
+    public long getLimitBytes() {
+        return memories().mapToLong(Gauge::getLimit).sum();
+    }
+
+    @Override
+    public boolean isProducerWaiting() {
+        return memories().map(Gauge::waitTimer).anyMatch(WaitTimer::isRunning);
+    }
+
+    @Override
+    public long getProducerWaitMillis() {
+        return memories().map(Gauge::waitTimer).distinct().mapToLong(WaitTimer::millis).sum();
     }
 
     @Override

@@ -16,6 +16,9 @@ public interface Gauge {
     /** Whether a producer waits for this memory, or has just stopped waiting. */
     boolean isProducersTurn();
 
+    /** Returns the timer that this level shares with its whole tree. */
+    WaitTimer waitTimer();
+
     /** From now on, listeners get at least the changes at and above this percentage. */
     void notifyListenersFrom(int percent);
 }
