@@ -118,6 +118,9 @@ final class BrokerMain {
                 memory.increaseUsage(bytes - occupiedBytes);
                 occupiedBytes = bytes;
                 return 0;
+            case "advanceClock":
+                ExpiryClock.advance();
+                return 0;
             case "expire":
                 runExpiryTasks(command[1]);
                 return 0;
@@ -157,6 +160,7 @@ final class BrokerMain {
         broker.getDestinationPolicy().put(new ActiveMQTopic("UNCACHED"), uncached);
         TransportConnector connector = broker.addConnector("tcp://127.0.0.1:0");
         occupiedBytes = 0;
+        ExpiryClock.reset();
         reads.set(0);
         peakBytes.set(0);
         broker.start();

@@ -79,11 +79,13 @@ class PagingHeadroomIT {
         broker.start(folder, "mebibytes=4");
         broker.occupy(percent);
         try (Endpoint sender = Endpoint.sender(broker, "IDLE", AUTO_ACKNOWLEDGE)) {
-            sender.producer.setTimeToLive(1000);
+            sender.producer.setTimeToLive(ExpiryClock.TIME_TO_LIVE);
             sender.sendRange(0, 200);
         }
-        Thread.sleep(1001);
-        assertTrue(broker.number("size", "IDLE") > 50);
+        while (broker.number("size", "IDLE") < 200) {
+            Thread.sleep(10); // KahaDB writes in the background.
+        }
+        broker.ask("advanceClock");
         broker.ask("expire", "IDLE");
         assertEquals(0, broker.number("size", "IDLE"));
     }
@@ -97,10 +99,10 @@ class PagingHeadroomIT {
         broker.ask("expire", ".*");
         assertAtMost(98, "percent");
         try (Endpoint sender = Endpoint.sender(broker, "SHORT_LIVED", AUTO_ACKNOWLEDGE)) {
-            sender.producer.setTimeToLive(500);
+            sender.producer.setTimeToLive(ExpiryClock.TIME_TO_LIVE);
             sender.sendRange(0, 20);
         }
-        Thread.sleep(501);
+        broker.ask("advanceClock");
         broker.ask("expire", "SHORT_LIVED");
         assertEquals(0, broker.number("size", "SHORT_LIVED"));
     }
@@ -111,14 +113,14 @@ class PagingHeadroomIT {
         try (Endpoint large = Endpoint.sender(broker, "LARGE", AUTO_ACKNOWLEDGE);
                 Endpoint shortLived = Endpoint.sender(broker, "IDLE", AUTO_ACKNOWLEDGE)) {
             large.send(0, 1 << 20);
-            shortLived.producer.setTimeToLive(1000);
+            shortLived.producer.setTimeToLive(ExpiryClock.TIME_TO_LIVE);
             shortLived.sendRange(0, 10);
         }
         broker.occupy(100);
         broker.ask("browse", "LARGE");
         assertTrue(broker.number("BorrowedBytes") > 1 << 20);
         broker.occupy(98);
-        Thread.sleep(1001);
+        broker.ask("advanceClock");
         broker.ask("expire", "IDLE");
         assertEquals(0, broker.number("size", "IDLE"));
         broker.ask("delete", "LARGE");
@@ -158,12 +160,12 @@ class PagingHeadroomIT {
                 for (int number = 0; number < 20; number++) {
                     sender.send(number, 3 << 10);
                 }
-                sender.producer.setTimeToLive(200);
+                sender.producer.setTimeToLive(ExpiryClock.TIME_TO_LIVE);
                 sender.send(20, 3 << 10);
             }
         }
         broker.occupy(98);
-        Thread.sleep(201);
+        broker.ask("advanceClock");
         broker.ask("expire", ".*");
         broker.ask("expire", ".*");
         assertAtMost(99, "percent");

@@ -214,7 +214,7 @@ class PagingRulesIT {
     void theLoanOfAConsumerThatHasLeftDoesNotStopExpiry() throws Exception {
         startWithBacklog(17, "mebibytes=8");
         try (Endpoint sender = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
-            sender.producer.setTimeToLive(500);
+            sender.producer.setTimeToLive(ExpiryClock.TIME_TO_LIVE);
             sender.sendRange(17, 50);
         }
         broker.occupy(100);
@@ -222,7 +222,7 @@ class PagingRulesIT {
             receiver.expectRange(0, 17);
         }
         broker.occupy(98);
-        Thread.sleep(501);
+        broker.ask("advanceClock");
         broker.ask("expire", "WORK");
         assertEquals(17, broker.number("size", "WORK"));
     }

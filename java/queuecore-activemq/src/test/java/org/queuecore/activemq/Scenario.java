@@ -220,8 +220,6 @@ enum Scenario {
         }
     };
 
-    private static final int TIME_TO_LIVE = 400;
-
     /** Up to this percentage in idle queues, the mode {@code true} must reach the full score. The quick test runs this row. */
     final int healthyFill;
     final int fullScore;
@@ -245,12 +243,12 @@ enum Scenario {
     abstract int run(Trial trial) throws Exception;
 
     private static int sendShortLived(Trial trial) throws Exception {
-        return trial.send("WORK", 1, 10 << 10, 0) + trial.send("WORK", 50, 1024, TIME_TO_LIVE);
+        return trial.send("WORK", 1, 10 << 10, 0) + trial.send("WORK", 50, 1024, ExpiryClock.TIME_TO_LIVE);
     }
 
     private static int expire(Trial trial, int sent) throws Exception {
         trial.broker.ask("create", "100");
-        Thread.sleep(TIME_TO_LIVE + 1);
+        trial.broker.ask("advanceClock");
         trial.broker.ask("expire", "WORK");
         return sent - trial.broker.number("size", "WORK");
     }

@@ -1,0 +1,86 @@
+package org.queuecore.activemq;
+
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+
+import java.io.IOException;
+import java.io.OutputStream;
+import java.lang.instrument.ClassFileTransformer;
+import java.lang.instrument.Instrumentation;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.ProtectionDomain;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
+import java.util.jar.Attributes;
+import java.util.jar.JarOutputStream;
+import java.util.jar.Manifest;
+
+/**
+ * The clock by which messages expire in a {@link BrokerProcess}. A test advances it, so it need not race a short time to live.
+ * As a Java agent, this class takes the place of {@code System} in the classes that compare an expiration with the time.
+ */
+public final class ExpiryClock implements ClassFileTransformer {
+    /** In milliseconds. Such a message expires only through {@link #advance}, since no test runs that long. */
+    static final long TIME_TO_LIVE = TimeUnit.DAYS.toMillis(1);
+
+    private static final Set<String> READERS = Set.of("org/apache/activemq/command/Message",
+            "org/apache/activemq/broker/region/cursors/QueueStorePrefetch");
+    private static volatile long offsetMillis;
+
+    private ExpiryClock() {
+    }
+
+    /** Writes the agent's jar, and returns the JVM's option. It must follow that of queuecore, whose code it also changes. */
+    static String agentOption(Path folder) throws IOException {
+        Manifest manifest = new Manifest();
+        manifest.getMainAttributes().put(Attributes.Name.MANIFEST_VERSION, "1.0");
+        manifest.getMainAttributes().putValue("Premain-Class", ExpiryClock.class.getName());
+        Path jar = Files.createTempFile(folder, "expiry-clock", ".jar");
+        jar.toFile().deleteOnExit();
+        try (OutputStream file = Files.newOutputStream(jar)) {
+            new JarOutputStream(file, manifest).close();
+        }
+        return "-javaagent:" + jar;
+    }
+
+    /**
+     * Installs the clock.
+     *
+     * @param arguments not used
+     * @param instrumentation the virtual machine's
+     */
+    public static void premain(String arguments, Instrumentation instrumentation) {
+        instrumentation.addTransformer(new ExpiryClock());
+    }
+
+    @Override
+    public byte[] transform(ClassLoader loader, String name, Class<?> loaded, ProtectionDomain domain, byte[] file) {
+        if (name == null || !READERS.contains(name)) {
+            return null;
+        }
+        return new String(file, ISO_8859_1).replace(constant(System.class), constant(ExpiryClock.class)).getBytes(ISO_8859_1);
+    }
+
+    /** Returns a class's name as an entry of the constant pool: the tag 1, two bytes of length, and the text. */
+    private static String constant(Class<?> type) {
+        return "\1\0" + (char) type.getName().length() + type.getName().replace('.', '/');
+    }
+
+    /**
+     * Replaces {@link System#currentTimeMillis}.
+     *
+     * @return the simulated time
+     */
+    public static long currentTimeMillis() {
+        return System.currentTimeMillis() + offsetMillis;
+    }
+
+    /** Until {@link #reset}, each message with {@link #TIME_TO_LIVE} counts as expired. */
+    static void advance() {
+        offsetMillis = 2 * TIME_TO_LIVE;
+    }
+
+    static void reset() {
+        offsetMillis = 0;
+    }
+}
