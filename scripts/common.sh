@@ -21,7 +21,7 @@ add_rust_target() { [[ -d $(rustc --print target-libdir --target "$1") ]] || qui
 # use_zig: puts the compiler and linker for other platforms on the PATH, and installs them if they are missing.
 use_zig() {
     export PATH=$target/tools/bin:$PATH
-    if ! command -v cargo-zigbuild >/dev/null; then
+    if ! command -v cargo-zigbuild >/dev/null || ! python3 -c 'import ziglang' 2>/dev/null; then
         python3 -m venv "$target/tools"
         "$target/tools/bin/pip" install --quiet cargo-zigbuild ziglang
     fi

@@ -15,7 +15,7 @@ cat <<NOTICE
 This downloads what is missing of:
   from Debian         a JDK, Maven, python3-venv, and binutils for x86-64 and aarch64
   from PyPI           cargo-zigbuild and ziglang, a linker for other platforms (400 MB in $target/tools)
-  with rustup         Rust's standard library for glibc, musl and macOS, on x86-64 and aarch64
+  with rustup         Rust's standard library for glibc, musl and macOS, on x86-64 and aarch64, and for Windows on x86-64
   from crates.io      the crates in Cargo.lock
   from Maven Central  Maven's plugins, and the dependencies of the jars
 NOTICE
@@ -52,6 +52,7 @@ CONTROL
 build_jni() {
     local file=libqueuecore_jni.so
     [[ $2 != *-darwin ]] || file=libqueuecore_jni.dylib
+    [[ $2 != *-windows-* ]] || file=queuecore_jni.dll
     echo "Building for $1"
     add_rust_target "$2"
     CARGO_PROFILE_RELEASE_STRIP=symbols cargo zigbuild --release --locked --quiet -p queuecore-jni --target "$2${3:+.$3}" \
@@ -79,6 +80,15 @@ build_macos() {
         build_jni "mac-os-x-$1" "$1-apple-darwin"
 }
 
+# build_windows: with LTO for the same reason as on macOS. Zig links parts of MinGW-w64, whose licence must come along.
+build_windows() {
+    local zig
+    CARGO_PROFILE_RELEASE_LTO=fat build_jni windows-x86_64 x86_64-pc-windows-gnu
+    zig=$(python3 -c 'import ziglang; print(ziglang.__path__[0])')
+    install -Dm 644 "$zig/lib/libc/mingw/COPYING" "$stage/java/notices/MINGW-W64-LICENSE"
+}
+
+build_windows
 for machine in x86_64 aarch64; do
     build_linux linux-$machine $machine-unknown-linux-gnu 2.28
     # By default, Rust links musl statically, and then builds no shared library.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks the libraries of dist/ for musl and macOS. Those for musl run with Debian's musl, aarch64 in an emulator.
-# Those for macOS are only inspected.
+# Checks the libraries of dist/ for musl, macOS and Windows. Those for musl run with Debian's musl, aarch64 in an emulator.
+# The others are only inspected; test-wine.sh runs the one for Windows.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -13,7 +13,7 @@ use_zig
 jar_of() { echo "$dist/maven/org/queuecore/$1/$version/$1-$version.jar"; }
 for module in queuecore queuecore-activemq; do
     mkdir "$scratch/$module"
-    env --chdir="$scratch/$module" jar xf "$(jar_of $module)" native
+    env --chdir="$scratch/$module" jar xf "$(jar_of $module)" native META-INF
 done
 javac -cp "$(jar_of queuecore)" -d "$scratch/classes" tests/dist/ChosenLibrary.java
 # chosen_library MODULE OS.NAME OS.ARCH PROGRAM: prints the path in the jar.
@@ -90,4 +90,23 @@ for machine in x86_64 aarch64; do
     [[ $(chosen_library queuecore-activemq 'Mac OS X' $machine '') == none ]]
     pass "macOS on $machine: the agent has no library"
 done
+
+# --- Windows
+# Without the symbols of runtimes, as on macOS. Windows also binds a symbol by its library.
+windows_exports() {
+    llvm-readobj --coff-exports "$1" | awk '$1 == "Name:" { print $2 }' |
+        grep -vE '^(_CRT_INIT|__mingw_module_is_dll|atexit|_*unw_getcontext|rust_eh_personality|_R.*EMPTY_PANIC)$' | sort
+}
+library=$scratch/queuecore$(chosen_library queuecore 'Windows 11' amd64 '')
+[[ $library == "$scratch/queuecore$(chosen_library queuecore 'Windows Server 2022' amd64 '')" ]]
+[[ $(llvm-readobj --file-headers "$library") == *IMAGE_FILE_MACHINE_AMD64*IMAGE_FILE_DLL* ]]
+diff <(echo "$native_methods") <(windows_exports "$library")
+llvm-readobj --coff-imports "$library" |
+    awk '$1 == "Name:" && tolower($2) !~ /^(api-ms-win-.*|bcryptprimitives|kernel32|ntdll|userenv|ws2_32)\.dll$/ { print; exit 1 }'
+pass "Windows on x86_64: the library exports the native methods, and imports only from the system"
+grep -q 'Copyright (c) Microsoft' "$scratch/queuecore/META-INF/THIRD-PARTY"
+grep -q 'Copyright .* mingw-w64' "$scratch/queuecore/META-INF/MINGW-W64-LICENSE"
+pass "Windows on x86_64: the jar has the licences of the crates for Windows, and of the C runtime"
+[[ $(chosen_library queuecore-activemq 'Windows 11' amd64 '') == none ]]
+pass "Windows on x86_64: the agent has no library"
 echo "$passed passed, 0 failed"

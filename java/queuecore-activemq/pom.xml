@@ -115,8 +115,10 @@
                     <exclude>module-info.class</exclude>
                     <exclude>META-INF/MANIFEST.MF</exclude>
                     <exclude>META-INF/maven/**</exclude>
-                    <!-- The libraries for macOS are meant for development, not for brokers. -->
+                    <!-- The libraries for macOS and Windows are meant for development, not for brokers. -->
                     <exclude>native/mac-os-x-*/**</exclude>
+                    <exclude>native/windows-x86_64/**</exclude>
+                    <exclude>META-INF/MINGW-W64-LICENSE</exclude>
                   </excludes>
                 </filter>
               </filters>

@@ -6,10 +6,11 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.File;
 import java.net.URISyntaxException;
-import java.nio.file.Files;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.FutureTask;
 
 /** For tests that need options of the JVM, or a library that nobody has used yet. */
 final class SeparateJvm {
@@ -21,14 +22,14 @@ final class SeparateJvm {
         List<String> command = new ArrayList<>(List.of(Path.of(System.getProperty("java.home"), "bin", "java").toString()));
         command.addAll(List.of(options));
         command.addAll(List.of("-cp", locationOf(UsageTracker.class) + File.pathSeparator + locationOf(main), main.getName()));
-        Path log = Files.createTempFile("queuecore", ".log");
-        Process process = new ProcessBuilder(command).redirectErrorStream(true).redirectOutput(log.toFile()).start();
+        Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
+        FutureTask<byte[]> output = new FutureTask<>(process.getInputStream()::readAllBytes);
+        new Thread(output).start();
         try {
             assertTrue(process.waitFor(2, MINUTES), "the JVM hangs");
-            assertEquals(0, process.exitValue(), Files.readString(log));
+            assertEquals(0, process.exitValue(), new String(output.get(2, MINUTES), StandardCharsets.UTF_8));
         } finally {
             process.destroyForcibly();
-            Files.delete(log);
         }
     }
 

@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Runs the tests of Java's tracker under Wine, with the jar that `make dist` has written and a JDK for Windows on x86-64.
+# WINDOWS_JDK names the folder of that JDK. Without it, micromamba downloads JDK 17 from conda-forge.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+jar=$PWD/dist/maven/org/queuecore/queuecore/$version/queuecore-$version.jar
+folder=$target/wine
+jdk=${WINDOWS_JDK:-$folder/conda/Library/lib/jvm}
+[[ -f $jar ]] || { echo "There are no packages. Run 'make dist' first." >&2 && exit 1; }
+
+if [[ ! -f $jdk/bin/java.exe ]]; then
+    [[ -z ${WINDOWS_JDK:-} ]] || { echo "WINDOWS_JDK is \"$jdk\", which has no bin/java.exe" >&2 && exit 2; }
+    command -v micromamba >/dev/null || { echo "Set WINDOWS_JDK to a JDK for Windows, or install micromamba." >&2 && exit 1; }
+    quietly micromamba create --yes --prefix "$folder/conda" --platform win-64 --override-channels --channel conda-forge openjdk=17
+fi
+scripts/install-deps.sh java wine
+use_zig
+
+# The overrides keep Wine from offering to download .NET and a browser, and from adding to the desktop's menus.
+export WINEPREFIX=$folder/prefix WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml,winemenubuilder.exe='
+mkdir -p "$WINEPREFIX"
+quietly wine wineboot --init
+random_library=$WINEPREFIX/drive_c/windows/system32/bcryptprimitives.dll
+[[ -f $random_library ]] ||
+    quietly python3 -m ziglang cc -target x86_64-windows-gnu -shared tests/wine/bcryptprimitives.c -ladvapi32 -o "$random_library"
+
+quietly mvn --batch-mode -f java/pom.xml --non-recursive dependency:copy -DoutputDirectory="$folder" -Dmdep.stripVersion \
+    -Dartifact=org.junit.platform:junit-platform-console-standalone:1.14.4
+junit=$folder/junit-platform-console-standalone.jar
+classes=$folder/test-classes
+rm -rf "$classes"
+quietly javac --release 11 -cp "$jar:$junit" -d "$classes" java/queuecore/src/test/java/org/queuecore/*.java
+
+echo "The tracker's tests under $(wine --version 2>/dev/null), on Java $(grep -oP '^JAVA_VERSION="\K[^"]+' "$jdk/release")"
+# Wine's drive Z: is the root folder.
+wine "$jdk/bin/java.exe" -ea -Xcheck:jni -cp "Z:$classes;Z:$jar;Z:$junit" org.junit.platform.console.ConsoleLauncher execute \
+    --select-package org.queuecore --fail-if-no-tests --disable-banner --disable-ansi-colors --details-theme ascii
