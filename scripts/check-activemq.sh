@@ -2,7 +2,7 @@
 # check-activemq.sh [PATTERN...]: the long checks of the agent, in both modes of paging. 55 minutes. PARTS selects among them:
 #   published   ActiveMQ's own tests from Maven Central, or only the patterns. java/check-activemq/tests.txt runs in the first
 #               mode of PAGING, and cursor-tests.txt in each. Some of them listen on all interfaces, and one needs multicast.
-#   versions    our tests of paging, with brokers of other versions
+#   versions    our tests of paging, with brokers of other VERSIONS. 6.4.0+6.3.3 is the broker of 6.4.0 with the KahaDB of 6.3.3
 #   compare     the same scenarios with and without the agent, on 5.x and 6.x, beside idle queues at each of FILLS percent
 #   random      long random runs, each with an unchanged broker as a control
 # For example:
@@ -61,7 +61,8 @@ with_versions() {
     for version in ${VERSIONS:-$1}; do
         echo "ActiveMQ $version"
         jars=$module/target/$version
-        "${maven[@]}" -f "$module/broker-jars.xml" dependency:copy-dependencies "-Dactivemq.version=$version" "-DoutputDirectory=$jars"
+        "${maven[@]}" -f "$module/broker-jars.xml" dependency:copy-dependencies "-DoutputDirectory=$jars" \
+            "-Dactivemq.version=${version%+*}" "-Dkahadb.version=${version#*+}"
         own_tests "${@:2}" "-Dbroker.jars=$jars" -DexcludedGroups=jdbc -Dfigures=true
     done
 }
@@ -71,7 +72,7 @@ for part in ${PARTS:-published versions compare random}; do
     case $part in
     published) published "$@" ;;
     # Together they have each version of the classes in known-classes.properties.
-    versions) with_versions '5.18.3 5.19.2 6.1.6 6.3.3' 'Paging*IT,DeliveryIT' ;;
+    versions) with_versions '5.18.3 5.19.2 6.1.6 6.3.3 6.4.0+6.3.3' 'Paging*IT,DeliveryIT' ;;
     compare) with_versions '5.18.3 6.3.3' 'ComparisonIT#pagingIsNoWorse' "-Dfills=${FILLS:-75,92,98,98.5,100}" ;;
     random) own_tests DeliveryIT "-Dseeds=${SEEDS:-2}" ;;
     *)

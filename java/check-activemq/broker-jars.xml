@@ -12,11 +12,20 @@
   <name>The jars of a broker with KahaDB</name>
   <description>scripts/check-activemq.sh fetches them for each version of ActiveMQ</description>
 
+  <properties>
+    <kahadb.version>${activemq.version}</kahadb.version>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>org.apache.activemq</groupId>
-      <artifactId>activemq-kahadb-store</artifactId>
+      <artifactId>activemq-broker</artifactId>
       <version>${activemq.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.activemq</groupId>
+      <artifactId>activemq-kahadb-store</artifactId>
+      <version>${kahadb.version}</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
