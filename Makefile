@@ -147,7 +147,7 @@ test-install: build ## Install from the sources with the lines of docs/packages.
 	@scripts/test-install.sh
 
 ##@ Long test runs
-.PHONY: test-all test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq nightly
+.PHONY: test-all test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq test-wine nightly
 host = $(shell rustc -vV | sed -n 's/^host: //p')
 test-asan: export RUSTFLAGS := -Zsanitizer=address
 asan = --release --locked --quiet --target $(host) --target-dir $(target)/asan
@@ -155,7 +155,7 @@ fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
 test-all: export RELEASES := all
-test-all: test test-slow test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq ## All tests, and all of these: over an hour on 2 cores
+test-all: test test-slow test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq ## All tests, and all of these except test-wine: over an hour on 2 cores
 
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
@@ -194,6 +194,9 @@ fuzz: nightly ## History and cursor with operations from a fuzzer: FUZZ_SECONDS 
 check-activemq: ## Both modes of paging: ActiveMQ's own tests, other versions, unchanged brokers, and long random runs
 	@scripts/install-deps.sh java
 	@scripts/check-activemq.sh
+
+test-wine: dist ## Java's tracker for Windows, under Wine. Needs micromamba or WINDOWS_JDK
+	@scripts/test-wine.sh
 
 nightly:
 	@rustup run nightly rustc --version >/dev/null 2>&1 || \

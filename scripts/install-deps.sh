@@ -40,6 +40,7 @@ for part in "$@"; do
         ;;
     python) command -v python3 >/dev/null || missing+=(python3) ;;
     valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;
+    wine) command -v wine >/dev/null || missing+=(wine wine64) ;;
     compat)
         command -v patch >/dev/null || missing+=(patch)
         # Without optimisation, since compiling takes far longer than its checks.

@@ -129,10 +129,10 @@ class DeliveryIT {
         join(consumers);
     }
 
-    /** Gives up after 15 seconds without progress. */
+    /** Gives up after a minute without progress, which only turns a hang into a failure. */
     private static void awaitDelivery(List<Traffic> all) throws InterruptedException {
         int missing = Integer.MAX_VALUE;
-        for (int idleRounds = 0; missing > 0 && idleRounds < 150; ) {
+        for (int idleRounds = 0; missing > 0 && idleRounds < 600; ) {
             Thread.sleep(100);
             int before = missing;
             missing = all.stream().mapToInt(Traffic::missing).sum();
