@@ -18,6 +18,4 @@ scripts/notices.py queuecore-jni >"$native/../notices/THIRD-PARTY"
 rm -rf java/queuecore/target/classes/native
 
 (($#)) || set -- package -DskipTests
-# Some builds of Maven print a colour code when they exit, also in batch mode.
-export MAVEN_OPTS="-Djansi.noreset=true ${MAVEN_OPTS:-}"
 mvn --batch-mode --quiet -Dstyle.color=never -f java/pom.xml -Dnative.dir="$native" "$@"

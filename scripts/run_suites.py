@@ -58,8 +58,9 @@ def reports_with_times() -> set[tuple[Path, int]]:
 
 def make(target: str) -> tuple[int, str]:
     """Shows the target's output as it comes. Returns its exit status and that output."""
-    # The flags of the calling make can name a job server that this one cannot reach. Its variables are in the environment.
-    environment = {**os.environ, "MAKEFLAGS": "--no-print-directory"}
+    # The calling make can name a job server that this one cannot reach.
+    flags = re.sub(r"(^| )(-j\d*|--jobserver-\S+)(?= |$)", "", os.environ.get("MAKEFLAGS", ""))
+    environment = {**os.environ, "MAKEFLAGS": flags}
     output = bytearray()
     with subprocess.Popen(["make", target], env=environment, stdout=subprocess.PIPE, bufsize=0) as process:
         assert process.stdout
