@@ -2,8 +2,8 @@
 groups:
   - name: queuecore
     rules:
-      # A whole page has 200 messages or 1 MiB. A few short reads are normal: the last page of each backlog is one.
-      # If your messages are larger than 200 KiB, lower the 5.
+      # Fewer than 5 messages per read, at more than 10 good reads a second. A few short reads are normal: each backlog ends with one.
+      # Lower the 10 if your store cannot read so often. A whole page has 1 MiB, so raise `page_bytes` for messages over 200 KiB.
       - alert: QueuecoreShortPages
         expr: |
           rate(queuecore_group_loaded_messages_total[5m])
@@ -16,7 +16,7 @@ groups:
           summary: 'Group {{ $labels.group }} loads only {{ $value | printf "%.1f" }} messages per read'
 
       - alert: QueuecoreReadsFail
-        expr: rate(queuecore_group_failed_reads_total[3m]) > 0
+        expr: rate(queuecore_group_failed_reads_total[3m]) / rate(queuecore_group_reads_total[3m]) > 0.01
         for: 5m
         labels:
           severity: warning
@@ -31,6 +31,7 @@ groups:
         annotations:
           summary: 'A producer or a read has waited {{ $value | humanizeDuration }} for memory at {{ $labels.tracker }}'
 
+      # It fires after about four minutes. With a scrape every 10 seconds, [30s] is enough.
       - alert: QueuecoreDispatcherStandsStill
         expr: rate(queuecore_group_ticks_total[3m]) == 0
         for: 1m

@@ -9,6 +9,7 @@
 
 // ---- The exporter
 
+// The name must be UTF-8. Otherwise Prometheus refuses the whole text.
 std::string escaped(const std::string& name) {
     std::string text;
     for (const char letter : name) {
@@ -55,6 +56,9 @@ void write_trackers(std::ostream& out, const std::map<std::string, qc_usage_stat
     metrics.write("gauge", "borrowed_bytes", &qc_usage_stats::borrowed_bytes, "Bytes from the reserve pool.");
     metrics.write("gauge", "waiting_requests", &qc_usage_stats::waiting, "Requests that wait for memory.");
     metrics.write("gauge", "oldest_request_seconds", oldest_wait, "How long the oldest request has waited.");
+    metrics.write("gauge", "oldest_request_bytes", &qc_usage_stats::oldest_bytes, "The size of the oldest request.");
+    metrics.write("gauge", "held_bytes", &qc_usage_stats::held_bytes, "Free bytes that are set aside for that request.");
+    metrics.write("counter", "waits_total", &qc_usage_stats::waits, "Waits that have ended.");
     metrics.write("counter", "refusals_total", &qc_usage_stats::refusals, "Reservations that were not granted at once.");
 }
 
@@ -174,6 +178,15 @@ int main() {
 // prints: # HELP queuecore_tracker_oldest_request_seconds How long the oldest request has waited.
 // prints: # TYPE queuecore_tracker_oldest_request_seconds gauge
 // prints: queuecore_tracker_oldest_request_seconds{tracker="broker"} 0
+// prints: # HELP queuecore_tracker_oldest_request_bytes The size of the oldest request.
+// prints: # TYPE queuecore_tracker_oldest_request_bytes gauge
+// prints: queuecore_tracker_oldest_request_bytes{tracker="broker"} 0
+// prints: # HELP queuecore_tracker_held_bytes Free bytes that are set aside for that request.
+// prints: # TYPE queuecore_tracker_held_bytes gauge
+// prints: queuecore_tracker_held_bytes{tracker="broker"} 0
+// prints: # HELP queuecore_tracker_waits_total Waits that have ended.
+// prints: # TYPE queuecore_tracker_waits_total counter
+// prints: queuecore_tracker_waits_total{tracker="broker"} 0
 // prints: # HELP queuecore_tracker_refusals_total Reservations that were not granted at once.
 // prints: # TYPE queuecore_tracker_refusals_total counter
 // prints: queuecore_tracker_refusals_total{tracker="broker"} 0

@@ -10,9 +10,9 @@ tests:
       - {series: 'queuecore_group_ticks_total{group="idle"}', values: 0+600x30}
       - {series: 'queuecore_tracker_oldest_request_seconds{tracker="idle"}', values: 0x30}
       - {series: 'queuecore_history_forgotten_early_total{history="idle"}', values: 0x30}
-      # Whole pages, one failed read, short waits, and a restart.
+      # Whole pages, a failed read now and then, short waits, and a restart.
       - {series: 'queuecore_group_reads_total{group="busy"}', values: 0+30000x15 _ _ 0+30000x12}
-      - {series: 'queuecore_group_failed_reads_total{group="busy"}', values: 0x4 1x10 _ _ 0x12}
+      - {series: 'queuecore_group_failed_reads_total{group="busy"}', values: 0+3x15 _ _ 0x12}
       - {series: 'queuecore_group_loaded_messages_total{group="busy"}', values: 0+6000000x15 _ _ 0+6000000x12}
       - {series: 'queuecore_group_ticks_total{group="busy"}', values: 0+600x15 _ _ 0+600x12}
       - {series: 'queuecore_tracker_oldest_request_seconds{tracker="busy"}', values: 0.5x30}

@@ -20,14 +20,15 @@ public interface BrokerMemoryMXBean extends PagingMXBean {
     long getLimitBytes();
 
     /**
-     * Returns whether a producer waits for memory now, at the limit of a broker or of a destination.
+     * Returns whether flow control holds a send back for memory, at the limit of a broker or of a destination. A synchronous send
+     * counts until that memory has room again, even if its producer has given up.
      *
-     * @return false if producers wait only for the store
+     * @return false if producers wait only for the store, or for a slow subscriber of a topic
      */
     boolean isProducerWaiting();
 
     /**
-     * Returns the time during which at least one producer of a broker has waited for memory.
+     * Returns the time for which {@link #isProducerWaiting} was true of each broker.
      *
      * @return the milliseconds, including a wait that has not ended
      */
