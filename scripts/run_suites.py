@@ -58,9 +58,9 @@ def reports_with_times() -> set[tuple[Path, int]]:
 
 def make(target: str) -> tuple[int, str]:
     """Shows the target's output as it comes. Returns its exit status and that output."""
-    # The calling make can name a job server that this one cannot reach.
-    flags = re.sub(r"(^| )(-j\d*|--jobserver-\S+)(?= |$)", "", os.environ.get("MAKEFLAGS", ""))
-    environment = {**os.environ, "MAKEFLAGS": flags}
+    # Only the variables of the calling make. Its flags can hide errors, or name a job server that this one cannot reach.
+    variables = os.environ.get("MAKEFLAGS", "").partition(" -- ")[2]
+    environment = {**os.environ, "MAKEFLAGS": f"--no-print-directory -- {variables}"}
     output = bytearray()
     with subprocess.Popen(["make", target], env=environment, stdout=subprocess.PIPE, bufsize=0) as process:
         assert process.stdout
