@@ -15,8 +15,11 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} loads only {{ $value | printf "%.1f" }} messages per read'
 
+      # Over 1 % of the reads, or one a second: a queue that is stuck at a damaged message tries again every two ticks.
       - alert: QueuecoreReadsFail
-        expr: rate(queuecore_group_failed_reads_total[3m]) / rate(queuecore_group_reads_total[3m]) > 0.01
+        expr: |
+          rate(queuecore_group_failed_reads_total[3m]) / rate(queuecore_group_reads_total[3m]) > 0.01
+            or rate(queuecore_group_failed_reads_total[3m]) > 1
         for: 5m
         labels:
           severity: warning
@@ -31,7 +34,7 @@ groups:
         annotations:
           summary: 'A producer or a read has waited {{ $value | humanizeDuration }} for memory at {{ $labels.tracker }}'
 
-      # It fires after about four minutes. With a scrape every 10 seconds, [30s] is enough.
+      # It fires after about four minutes. To hear sooner, scrape every 10 seconds and replace [3m] with [30s].
       - alert: QueuecoreDispatcherStandsStill
         expr: rate(queuecore_group_ticks_total[3m]) == 0
         for: 1m

@@ -57,7 +57,7 @@ void write_trackers(std::ostream& out, const std::map<std::string, qc_usage_stat
     metrics.write("gauge", "waiting_requests", &qc_usage_stats::waiting, "Requests that wait for memory.");
     metrics.write("gauge", "oldest_request_seconds", oldest_wait, "How long the oldest request has waited.");
     metrics.write("gauge", "oldest_request_bytes", &qc_usage_stats::oldest_bytes, "The size of the oldest request.");
-    metrics.write("gauge", "held_bytes", &qc_usage_stats::held_bytes, "Free bytes that are set aside for that request.");
+    metrics.write("gauge", "held_bytes", &qc_usage_stats::held_bytes, "Free bytes that are set aside for the oldest request.");
     metrics.write("counter", "waits_total", &qc_usage_stats::waits, "Waits that have ended.");
     metrics.write("counter", "refusals_total", &qc_usage_stats::refusals, "Reservations that were not granted at once.");
 }
@@ -181,7 +181,7 @@ int main() {
 // prints: # HELP queuecore_tracker_oldest_request_bytes The size of the oldest request.
 // prints: # TYPE queuecore_tracker_oldest_request_bytes gauge
 // prints: queuecore_tracker_oldest_request_bytes{tracker="broker"} 0
-// prints: # HELP queuecore_tracker_held_bytes Free bytes that are set aside for that request.
+// prints: # HELP queuecore_tracker_held_bytes Free bytes that are set aside for the oldest request.
 // prints: # TYPE queuecore_tracker_held_bytes gauge
 // prints: queuecore_tracker_held_bytes{tracker="broker"} 0
 // prints: # HELP queuecore_tracker_waits_total Waits that have ended.

@@ -55,6 +55,16 @@ tests:
             exp_annotations: {summary: Reads of group 1 keep failing}
       - {alertname: QueuecoreShortPages, eval_time: 10m, exp_alerts: []}
 
+  - name: one queue of a busy group is stuck at a damaged message, and each read of another group times out
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_reads_total{group="1"}', values: 0+120000x30}
+      - {series: 'queuecore_group_failed_reads_total{group="1"}', values: 0+300x30}
+      - {series: 'queuecore_group_reads_total{group="2"}', values: 0+2x30}
+      - {series: 'queuecore_group_failed_reads_total{group="2"}', values: 0+2x30}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="QueuecoreReadsFail", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 2}]}
+
   - name: a producer times out and tries again, until it is served
     interval: 1m
     input_series:
