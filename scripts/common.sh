@@ -24,6 +24,7 @@ use_zig() {
     if ! command -v cargo-zigbuild >/dev/null || ! python3 -c 'import ziglang' 2>/dev/null; then
         python3 -m venv "$target/tools"
         "$target/tools/bin/pip" install --quiet cargo-zigbuild ziglang
+        hash -r # The shell would go on using the system's python3, which has no ziglang.
     fi
 }
 
