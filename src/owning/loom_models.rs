@@ -23,6 +23,14 @@ impl Store for Empty {
     }
 }
 
+/// The stack of loom's first thread is too small for a whole group.
+fn model(test: fn()) {
+    loom::model(move || {
+        let dispatcher = thread::Builder::new().stack_size(1 << 15).spawn(test).expect("a thread");
+        dispatcher.join().expect("no panic");
+    });
+}
+
 fn group() -> Group<Empty> {
     let heap = Heap::default();
     Group::new(Usage::new(Options::default(), &heap).expect("memory"), &heap).expect("memory")
@@ -39,7 +47,7 @@ fn finish_on_another_thread(group: &Group<Empty>, body: Arc<()>) -> thread::Join
 
 #[test]
 fn a_thread_that_falls_asleep_takes_the_page_or_gets_the_signal() {
-    loom::model(|| {
+    model(|| {
         let (mut group, is_signalled) = (group(), Arc::new(AtomicBool::new(false)));
         let flag = is_signalled.clone();
         group.on_signal(move || flag.store(true, SeqCst)).expect("memory");
@@ -52,7 +60,7 @@ fn a_thread_that_falls_asleep_takes_the_page_or_gets_the_signal() {
 
 #[test]
 fn the_future_completes_for_a_page() {
-    loom::model(|| {
+    model(|| {
         let mut group = group();
         let reader = finish_on_another_thread(&group, Arc::new(()));
         let future = std::pin::pin!(group.ready());
@@ -63,7 +71,7 @@ fn the_future_completes_for_a_page() {
 
 #[test]
 fn no_body_stays_in_the_mailbox_of_a_dropped_group() {
-    loom::model(|| {
+    model(|| {
         let (group, body) = (group(), Arc::new(()));
         let _of_another_page = group.mailbox.clone();
         let reader = finish_on_another_thread(&group, body.clone());
