@@ -152,7 +152,8 @@ Options parse_options(int count, char** arguments) {
     app.footer("A COUNT is a whole number, with k for thousands or M for millions: 500, 80k, 1.5M.\n"
                "A TIME is in seconds, or has a unit: 100ms, 30s, 5m or 5min, 1.5h.\n"
                "A SIZE is in bytes, or has a unit: 10kB and 64M count in 1,000s, 4KiB and 1.5GiB in 1,024s.\n"
-               "A new FOLDER whose name is nearly an incident's needs a slash: ./cursors. So do ./help and ./version.\n"
+               "A new FOLDER whose name is nearly an incident's needs a slash: ./cursors\n"
+               "So does a FOLDER named help or version.\n"
                "The run of BlazingMQ's report: queuecore-demo history --rate 80000 --duration 5min");
     app.fallthrough();
 

@@ -772,9 +772,9 @@ typedef struct qc_group_stats {
     uint64_t evicted_bytes;
     // Calls of qc_store.fetch. A read counts when the pull that has started it returns.
     uint64_t fetches;
-    // Reads that have failed, or have returned a wrong page. They are part of fetches.
+    // Reads that have ended with an error of the store, a wrong page or a failed allocation. They are part of fetches.
     uint64_t failed_fetches;
-    // Messages that reads have brought into memory. If this rises little faster than fetches, pages are short.
+    // Messages that reads have brought into memory. Pages are short if this rises only about as fast as fetches.
     uint64_t loaded;
     // Calls of qc_group_tick(). If this stands still, so does the dispatcher.
     uint64_t ticks;
@@ -936,8 +936,9 @@ qc_status qc_group_remove_message(qc_group *group,
 qc_status qc_group_clear(qc_group *group,
                          qc_queue_id queue);
 
-// Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
-qc_status qc_group_get_stats(const qc_group *group, qc_group_stats *out);
+// Returns the statistics. Any thread may call it at any time; during another call, some may be from before or from inside it.
+qc_status qc_group_get_stats(const qc_group *group,
+                             qc_group_stats *out);
 
 // Returns the statistics of one queue. Only the thread that uses the group may call it.
 qc_status qc_group_get_queue_stats(qc_group *group, qc_queue_id queue, qc_cursor_stats *out);

@@ -38,10 +38,12 @@ impl Opaque for qc_group {
     type Published = OnceLock<ForAnyThread>;
     const TAG: u32 = 0x7163_0004;
 
+    /// The group keeps its monitor up to date by itself.
     #[inline]
     fn publish(_: &Group<QueueStore>, _: &Self::Published) {}
 }
 
+/// The parts of a group that other threads use, in `qc_group_wake` and `qc_group_get_stats`.
 pub(super) struct ForAnyThread {
     inbox: Shared<Inbox>,
     monitor: Monitor,
@@ -573,9 +575,9 @@ pub struct qc_group_stats {
     pub evicted_bytes: u64,
     /// Calls of qc_store.fetch. A read counts when the pull that has started it returns.
     pub fetches: u64,
-    /// Reads that have failed, or have returned a wrong page. They are part of fetches.
+    /// Reads that have ended with an error of the store, a wrong page or a failed allocation. They are part of fetches.
     pub failed_fetches: u64,
-    /// Messages that reads have brought into memory. If this rises little faster than fetches, pages are short.
+    /// Messages that reads have brought into memory. Pages are short if this rises only about as fast as fetches.
     pub loaded: u64,
     /// Calls of qc_group_tick(). If this stands still, so does the dispatcher.
     pub ticks: u64,
@@ -587,7 +589,7 @@ unsafe impl Growing for qc_group_stats {
 }
 const _: () = qc_group_stats::HAS_NO_PADDING_AT_END;
 
-/// Returns the statistics. Any thread may call it at any time; during another call, some may be from before it.
+/// Returns the statistics. Any thread may call it at any time; during another call, some may be from before or from inside it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_get_stats(group: *const qc_group, out: *mut qc_group_stats) -> qc_status {
     call(|| {

@@ -155,8 +155,8 @@ impl Ledger {
         if old.is_reader != new.is_reader {
             self.parent.count_reader(new.is_reader);
         }
-        self.counters.reading.follow(old.is_reader, new.is_reader);
-        self.counters.waiting.follow(old.is_waiting, new.is_waiting);
+        self.counters.reading.count_role(old.is_reader, new.is_reader);
+        self.counters.waiting.count_role(old.is_waiting, new.is_waiting);
         let slot = queue.id.slot();
         for (list, is_listed) in
             [(&mut self.idle_debtors, new.is_idle_debtor), (&mut self.with_lent_shares, new.uses_lent_shares)]

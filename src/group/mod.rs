@@ -413,7 +413,7 @@ impl<S: Store> Group<S> {
         &self.inbox
     }
 
-    /// Returns the first queue from the slot `position` on, and moves `position` behind it.
+    /// Returns the first queue from the slot `position` on, and moves `position` past it.
     #[cfg(all(feature = "capi", not(loom)))]
     pub(crate) fn next_queue(&self, position: &mut u64) -> Option<QueueId> {
         let end = self.queues.count();

@@ -1,7 +1,7 @@
 //! The statistics of a group, where any thread can read them.
 //!
 //! # Invariants
-//! 1. Only the thread that uses the group writes, and only when a number changes. So a cached message pays nothing for them.
+//! 1. Only the thread that uses the group writes. It does so where it counts, not after each call, so a cached message costs nothing.
 //! 2. A thread that sees the failure or the messages of a read also sees the read. Otherwise a scraper that runs beside the dispatcher
 //!    could subtract more failures than there are reads, or divide messages by 0 reads.
 
@@ -25,7 +25,7 @@ pub struct Stats {
     pub evicted_bytes: u64,
 }
 
-/// The statistics, and whether the group's reads and its dispatcher are healthy. The totals include queues that have been removed.
+/// A group's statistics, with the counts of its reads and ticks. The counts include queues that have been removed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct DetailedGroupStats {
@@ -33,9 +33,9 @@ pub struct DetailedGroupStats {
     pub totals: Stats,
     /// Reads of the queues' stores. A read counts when the pull that has started it returns.
     pub fetches: u64,
-    /// Reads that have failed, or have returned a wrong page. They are part of `fetches`.
+    /// Reads that have ended with an error of the store, a wrong page or a failed allocation. They are part of `fetches`.
     pub failed_fetches: u64,
-    /// Messages that reads have brought into memory. If this rises little faster than `fetches`, pages are short.
+    /// Messages that reads have brought into memory. Pages are short if this rises only about as fast as `fetches`.
     pub loaded: u64,
     /// Calls of `tick`. If this stands still, so does the dispatcher.
     pub ticks: u64,
@@ -48,12 +48,12 @@ pub struct DetailedGroupStats {
 pub struct Monitor(pub(super) Shared<Counters>);
 
 impl Monitor {
-    /// Returns what the group's `stats` would. During a call of the group, some numbers may be from before that call.
+    /// Returns what the group's `stats` would. During a call of the group, some numbers may be from before or from inside that call.
     pub fn stats(&self) -> Stats {
         self.0.stats()
     }
 
-    /// Returns what the group's `detailed_stats` would. During a call of the group, some numbers may be from before that call.
+    /// Returns what the group's `detailed_stats` would. During a call of the group, some numbers may be from before or from inside that call.
     pub fn detailed_stats(&self) -> DetailedGroupStats {
         self.0.detailed_stats()
     }
@@ -87,7 +87,7 @@ impl Counter {
 
     /// Counts a queue that has got a role, or has lost it.
     #[inline]
-    pub fn follow(&self, had_role: bool, has_role: bool) {
+    pub fn count_role(&self, had_role: bool, has_role: bool) {
         match (had_role, has_role) {
             (false, true) => self.add(1),
             (true, false) => self.subtract(1),
@@ -127,7 +127,7 @@ impl Counters {
         self.loaded.add(after.loaded - before.loaded);
     }
 
-    /// The group is gone.
+    /// Sets the numbers of queues to 0, for a monitor that outlives its group.
     pub fn forget_queues(&self) {
         for gauge in [&self.reading, &self.waiting, &self.queues] {
             gauge.subtract(gauge.get());

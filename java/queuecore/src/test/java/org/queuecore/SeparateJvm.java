@@ -14,6 +14,9 @@ import java.util.concurrent.FutureTask;
 
 /** For tests that need options of the JVM, or a library that nobody has used yet. */
 final class SeparateJvm {
+    /** It only turns a hang into a failure. */
+    private static final long DEADLINE_MINUTES = Long.getLong("deadline.minutes", 2);
+
     private SeparateJvm() {
     }
 
@@ -26,8 +29,8 @@ final class SeparateJvm {
         FutureTask<byte[]> output = new FutureTask<>(process.getInputStream()::readAllBytes);
         new Thread(output).start();
         try {
-            assertTrue(process.waitFor(2, MINUTES), "the JVM hangs");
-            assertEquals(0, process.exitValue(), new String(output.get(2, MINUTES), StandardCharsets.UTF_8));
+            assertTrue(process.waitFor(DEADLINE_MINUTES, MINUTES), "the JVM hangs");
+            assertEquals(0, process.exitValue(), new String(output.get(DEADLINE_MINUTES, MINUTES), StandardCharsets.UTF_8));
         } finally {
             process.destroyForcibly();
         }
