@@ -268,7 +268,7 @@ impl<S: Store> Group<S> {
 
     /// Returns the ID of each queue, in no particular order.
     pub fn queues(&self) -> impl Iterator<Item = QueueId> {
-        self.queues.iter().map(|queue| queue.id)
+        self.queues.ids_from(0)
     }
 
     /// The tracker of a queue. Producers on any thread may reserve there, and it can change the queue's limit.
@@ -416,9 +416,7 @@ impl<S: Store> Group<S> {
     /// Returns the first queue from the slot `position` on, and moves `position` past it.
     #[cfg(all(feature = "capi", not(loom)))]
     pub(crate) fn next_queue(&self, position: &mut u64) -> Option<QueueId> {
-        let end = self.queues.count();
-        let first = (*position).min(end as u64) as usize;
-        let id = self.queues.in_slots(first..end).next()?.id;
+        let id = self.queues.ids_from(usize::try_from(*position).ok()?).next()?;
         *position = u64::from(id.slot()) + 1;
         Some(id)
     }

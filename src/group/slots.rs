@@ -115,6 +115,11 @@ impl<T> Slots<T> {
         self.slots[slots].iter().flatten().map(|(_, value)| &**value)
     }
 
+    /// Returns the IDs from the slot `first` on. It reads no value, since each would cost a cache miss.
+    pub fn ids_from(&self, first: usize) -> impl Iterator<Item = QueueId> {
+        self.slots.get(first..).unwrap_or_default().iter().flatten().map(|(id, _)| *id)
+    }
+
     pub fn clear(&mut self) {
         self.slots.clear();
         self.free.clear();
