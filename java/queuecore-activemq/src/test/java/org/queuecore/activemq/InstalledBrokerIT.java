@@ -62,7 +62,7 @@ class InstalledBrokerIT {
         broker = builder.start();
         url = "tcp://127.0.0.1:" + awaitLog("Listening for connections at: tcp://\\S+:(\\d+)").group(1);
         String text = Files.readString(log);
-        assertTrue(Pattern.compile("INFO .* queuecore 0.2.5 counts the memory .* Paging is active in mode consumers")
+        assertTrue(Pattern.compile("INFO .* queuecore 0.2.6 counts the memory .* Paging is active in mode consumers")
                 .matcher(text).find(), text);
     }
 

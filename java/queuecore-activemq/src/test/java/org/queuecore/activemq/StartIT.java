@@ -23,7 +23,7 @@ import org.junit.jupiter.api.io.TempDir;
 @Timeout(300)
 class StartIT {
     private static final String AGENT = "-javaagent:" + System.getProperty("agent");
-    private static final String ACTIVE = "INFO org.queuecore - queuecore 0.2.5 counts the memory of this broker";
+    private static final String ACTIVE = "INFO org.queuecore - queuecore 0.2.6 counts the memory of this broker";
     private static final String NOT_ACTIVE = "WARN org.queuecore - queuecore is not active";
 
     @TempDir
