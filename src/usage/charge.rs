@@ -5,7 +5,7 @@
 
 use super::counter::{Attempt, Counter, Service, SlowPath};
 use super::tracker::{Usage, full};
-use super::waiting::fairness::Sender;
+use super::waiting::small_queues::Sender;
 use super::waiting::{Goal, Request};
 use crate::error::Result;
 use crate::memory::Shared;
@@ -167,7 +167,7 @@ impl Usage {
 
     /// Adds the bytes of a goal on all levels, or on none. `request`: `None` for a call that has not waited.
     ///
-    /// Even a refusal may have reclaimed credit, begun a hold or ended one. So service is always needed.
+    /// Even a refusal may have reclaimed credit, or changed what is set aside. So service is always needed.
     pub(super) fn charge(&self, goal: Goal, request: Option<&Request>) -> (Charge<'_>, Service) {
         // Before the bytes are added here.
         let parent = self.levels().skip(1).find(|parent| parent.counter.keeps_room());
@@ -222,7 +222,7 @@ impl Usage {
         }
     }
 
-    /// Counts bytes at this level alone if they fit below its limit, even those that are held for a request.
+    /// Counts bytes at this level alone if they fit below its limit, even those that are set aside for a request.
     pub(super) fn charge_here(&self, bytes: i64) -> (Charge<'_>, Service) {
         let reserve = |counter: &Counter, _| counter.reserve_in_total(bytes, bytes, true) != Attempt::Refused;
         let charge =
@@ -240,7 +240,7 @@ impl Usage {
         })
     }
 
-    /// Makes an attempt at this level. If credit or a hold may be why it fails, repeats it with what the waiters know. The
+    /// Makes an attempt at this level. If credit or setting aside may be why it fails, repeats it with what the waiters know. The
     /// two callers above ask for service in any case.
     fn grants(
         &self,
@@ -255,10 +255,10 @@ impl Usage {
         }
         let mut locked = self.lock();
         if let Some(sender) = sender
-            && counter.is_holding()
-            && locked.waiters.fairness.is_light(sender, limit)
+            && counter.sets_aside()
+            && locked.waiters.fairness.may_pass(sender, limit)
         {
-            // Light children may be the only callers, so they watch the clock for the hold.
+            // Small queues may be the only callers, so they watch the clock for a stall.
             let (settled, _) = self.refresh(&mut locked, None);
             if counter.has_room(settled.usage, need, true)
                 && locked.waiters.get_mut().is_none_or(|waiters| waiters.fairness.let_pass(sender, limit))

@@ -1,7 +1,7 @@
 //! How long consumers pause: the longest time from any change of a tracker to a decrease.
 //!
 //! Decreases do not say which queue they come from, so we cannot time each consumer. Threads may overwrite each other's
-//! times, which only moves the moment at which a hold stalls.
+//! times, which only moves the moment at which the tracker gives up.
 
 use crate::sync::{self, Hint, Ordering::Relaxed};
 use std::time::Duration;

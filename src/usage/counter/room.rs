@@ -1,7 +1,7 @@
 //! How bytes are counted only if they fit.
 //!
 //! The owner may *keep* a part of the limit: `reservable` is the rest. Reservations that reach into that part use up the
-//! `allowance`. Once that is gone the counter is *holding*, and only entitled reservations get such room.
+//! `allowance`. Once that is gone the part is *set aside*, and only entitled reservations get it.
 
 use super::{Counter, LARGEST_CHANGE, Service, SlowPath};
 use crate::sync::{Ordering::*, tsan};
@@ -21,12 +21,12 @@ impl Counter {
     pub(in crate::usage) fn has_room(&self, total: i64, bytes: i64, is_entitled: bool) -> bool {
         // A negative usage does not make room for more than the limit.
         let end = total.max(0).saturating_add(bytes);
-        end <= self.reservable.load(Relaxed) || end <= self.limit() && (is_entitled || !self.is_holding())
+        end <= self.reservable.load(Relaxed) || end <= self.limit() && (is_entitled || !self.sets_aside())
     }
 
     /// Whether the allowance is gone. That matters only while room is kept.
     #[inline]
-    pub(in crate::usage) fn is_holding(&self) -> bool {
+    pub(in crate::usage) fn sets_aside(&self) -> bool {
         self.allowance.load(Relaxed) <= 0
     }
 

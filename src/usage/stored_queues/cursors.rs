@@ -321,7 +321,7 @@ impl Shared<Usage> {
         self.serve(self.counter.add(bytes, sync::processor()));
     }
 
-    /// Counts bytes at this level alone if they fit below its limit, even those that are held for a request.
+    /// Counts bytes at this level alone if they fit below its limit, even those that are set aside for a request.
     pub(crate) fn reserve_here(&self, bytes: i64) -> bool {
         let (charge, service) = self.charge_here(bytes);
         self.serve(service);
@@ -352,7 +352,7 @@ impl Shared<Usage> {
     }
 
     /// Reserves the bytes, or at least half of what is there below a mark. Returns their number. It makes no attempt that is
-    /// sure to fail, since that could begin a hold.
+    /// sure to fail, since that could make the tracker set bytes aside.
     pub(crate) fn reserve_up_to(&self, mut bytes: u64, mark: u32) -> u64 {
         while bytes > 0 {
             let goal = Goal::Page { bytes: bytes as i64, start: mark, end: mark };

@@ -48,7 +48,7 @@ struct Model {
     free: u64,
     line: Vec<(u64, Grant)>,
     passed: u64,
-    is_holding: bool,
+    sets_aside: bool,
     last_change: u64,
     longest_pause: u64,
     cooldown_until: u64,
@@ -59,13 +59,13 @@ impl Model {
         let mut at = 0;
         while let Some(&(bytes, _)) = self.line.get(at) {
             let is_crowded = bytes > self.free && bytes < self.line[0].0;
-            self.is_holding |= now() >= self.cooldown_until && (is_crowded || self.passed >= LIMIT / 2);
-            if bytes > self.free || (self.is_holding && at > 0) {
+            self.sets_aside |= now() >= self.cooldown_until && (is_crowded || self.passed >= LIMIT / 2);
+            if bytes > self.free || (self.sets_aside && at > 0) {
                 at += 1;
                 continue;
             }
             self.passed = if at == 0 { 0 } else { self.passed + bytes };
-            (self.free, self.last_change, self.is_holding) = (self.free - bytes, now(), false);
+            (self.free, self.last_change, self.sets_aside) = (self.free - bytes, now(), false);
             self.line.remove(at).1.store(now(), Relaxed);
         }
         if self.line.is_empty() {
@@ -90,9 +90,9 @@ impl Engine for Model {
 
     fn on_timer(&mut self) {
         let timeout = (4 * self.longest_pause).clamp(10, 10_000);
-        let is_in_the_way = self.is_holding && self.line.iter().any(|(bytes, _)| *bytes <= self.free);
+        let is_in_the_way = self.sets_aside && self.line.iter().any(|(bytes, _)| *bytes <= self.free);
         if is_in_the_way && now() - self.last_change >= timeout {
-            (self.is_holding, self.passed, self.longest_pause) = (false, 0, 0);
+            (self.sets_aside, self.passed, self.longest_pause) = (false, 0, 0);
             self.cooldown_until = now() + 20 * timeout;
             self.line.rotate_left(1);
             self.serve();

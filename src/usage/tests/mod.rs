@@ -7,8 +7,6 @@ mod abandoned;
 mod fairness;
 #[cfg(not(loom))]
 mod lifecycle;
-#[cfg(not(loom))]
-mod light;
 #[cfg(loom)]
 mod loom_models;
 #[cfg(not(loom))]
@@ -17,6 +15,8 @@ mod random;
 mod rules;
 #[cfg(not(loom))]
 mod sleeper;
+#[cfg(not(loom))]
+mod small_queues;
 #[cfg(not(loom))]
 mod traffic;
 

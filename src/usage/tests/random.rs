@@ -250,10 +250,10 @@ fn the_tree_finds_what_a_scan_finds() {
         let (mut random, mut tree, mut model) = (Random(seed), Treap::EMPTY, BTreeMap::new());
         for _ in 0..5000 {
             let ticket = random.below(300) as u64;
-            let [need, light_need, place] =
+            let [need, small_queue_need, place] =
                 [(); 3].map(|()| if random.below(2) == 0 { NO_NEED } else { random.below(1000) });
             let (below, kinds) = (random.below(1000) as i32, 1 << random.below(8));
-            let keys = Keys { need, light_need, place: place as u64, below, kinds };
+            let keys = Keys { need, small_queue_need, place: place as u64, below, kinds };
             if random.below(3) == 0 {
                 assert_eq!(tree.remove(ticket).is_some(), model.remove(&ticket).is_some());
             } else if let Some(old) = model.insert(ticket, keys) {
@@ -264,7 +264,7 @@ fn the_tree_finds_what_a_scan_finds() {
             let (key, at_most) = (random.below(5) as usize, random.below(100));
             let condition = |keys: &Keys| {
                 let numbers =
-                    [keys.need <= at_most, keys.light_need <= at_most, keys.place <= at_most as u64];
+                    [keys.need <= at_most, keys.small_queue_need <= at_most, keys.place <= at_most as u64];
                 [numbers[0], numbers[1], numbers[2], keys.below > 900 + at_most as i32, keys.has(kinds)][key]
             };
             let scan =

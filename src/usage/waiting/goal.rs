@@ -6,11 +6,11 @@ use crate::usage::counter::percent::{NEVER, first_of};
 pub(crate) enum Goal {
     /// To add so many bytes on all levels.
     Reserve(i64),
-    /// That no level is full, and then to add bytes, even if they exceed the limit. Nothing is held from such a request, and
-    /// nothing for it.
+    /// That no level is full, and then to add bytes, even if they exceed the limit. It takes bytes that are set aside,
+    /// and none are set aside for it.
     Admit(i64),
-    /// To reserve bytes while all levels are below the percentage `start`, and stay within `end` with them. It respects a
-    /// hold, but nothing is held for it.
+    /// To reserve bytes while all levels are below the percentage `start`, and stay within `end` with them. It leaves
+    /// bytes that are set aside, and none are set aside for it.
     Page { bytes: i64, start: u32, end: u32 },
     /// That the tracker where the request was made is below a percentage.
     Below(i32),

@@ -6,8 +6,8 @@
 pub(in crate::usage) struct Keys {
     /// The bytes that must be free for a reservation.
     pub need: i64,
-    /// The same, if it comes from a light child, which may pass a hold.
-    pub light_need: i64,
+    /// The need of a request from a small queue, which may take bytes that are set aside.
+    pub small_queue_need: i64,
     /// Its place in line: its ticket, until it goes last.
     pub place: u64,
     /// The percentage that the usage has to fall below; 0: it waits for none.
@@ -33,12 +33,13 @@ pub(in crate::usage) const DROWSY: u8 = 1 << 5;
 pub(in crate::usage) const NOTICE: u8 = 1 << 6;
 
 impl Keys {
-    pub const NONE: Keys = Keys { need: NO_NEED, light_need: NO_NEED, place: NO_PLACE, below: 0, kinds: 0 };
+    pub const NONE: Keys =
+        Keys { need: NO_NEED, small_queue_need: NO_NEED, place: NO_PLACE, below: 0, kinds: 0 };
 
     pub fn merge(self, other: Keys) -> Keys {
         Keys {
             need: self.need.min(other.need),
-            light_need: self.light_need.min(other.light_need),
+            small_queue_need: self.small_queue_need.min(other.small_queue_need),
             place: self.place.min(other.place),
             below: self.below.max(other.below),
             kinds: self.kinds | other.kinds,

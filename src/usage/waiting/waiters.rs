@@ -5,17 +5,18 @@
 //!
 //! # Invariants
 //! 1. After `update`, there is a next request, or a woken thread is on its way, or no request can go on before the usage
-//!    falls below the floor or the hold stalls.
+//!    falls below the floor or the tracker gives up.
 //! 2. If a queued request waits for a stall, the newest thread that sleeps here has an alarm, and `wants_alarm` is set.
 
-use super::fairness::{Fairness, Sender, Timing};
+use super::fairness::{Decision, Facts, Fairness, Now, Timing};
 use super::goal::Goal;
 use super::keys::{ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, NOTICE, QUEUED, SLEEPER};
 use super::request::{Asker, Request};
+use super::small_queues::Sender;
 use super::timer::Subscription;
 use super::treap::{Node, Treap};
 use crate::memory::{Empty, Heap, Shared};
-use crate::sync;
+use crate::sync::{self, Ordering::Relaxed};
 use crate::usage::counter::Counter;
 use crate::usage::counter::percent::{NEVER, first_of, percent_of};
 use std::time::Duration;
@@ -66,9 +67,9 @@ impl Empty for Waiters {
         NO_WAITERS
     }
 
-    /// Having no request is not enough: the thread that has ended the last one may have yet to end its hold, and to leave the timer.
+    /// Having no request is not enough: the thread that has ended the last one may have yet to end its turn, and to leave the timer.
     fn is_empty(&self) -> bool {
-        self.requests.is_empty() && self.fairness.is_idle() && !self.timer.is_active()
+        self.requests.is_empty() && self.fairness.is_idle(&Now::new(sync::now)) && !self.timer.is_active()
     }
 }
 
@@ -107,8 +108,8 @@ impl Waiters {
             Goal::Reserve(bytes) => {
                 new.need = if is_drowsy { bytes.max(limit / SLICES) } else { bytes };
                 new.place = request.ticket;
-                if sender.is_some_and(|sender| self.fairness.is_light(sender, limit)) {
-                    new.light_need = new.need;
+                if sender.is_some_and(|sender| self.fairness.may_pass(sender, limit)) {
+                    new.small_queue_need = new.need;
                 }
             }
         }
@@ -145,17 +146,17 @@ impl Waiters {
         self.fairness.first.as_ref().map_or(0, |first| first.bytes)
     }
 
-    /// Whether a request may take memory that is held.
+    /// Whether a request may take bytes that are set aside.
     pub fn is_entitled(&self, request: &Request, limit: i64, timing: Timing) -> bool {
         self.fairness.first.as_ref().is_none_or(|first| request.ticket <= first.place)
-            || !request.is_sleeper() && !self.holds_callbacks(limit, timing)
+            || !request.is_sleeper() && !self.stops_callbacks(limit, timing)
     }
 
-    /// Whether a hold applies to requests with a callback. Only a clock would notice a stall for them.
-    fn holds_callbacks(&self, limit: i64, timing: Timing) -> bool {
+    /// Whether requests with a callback must leave the bytes that are set aside. Only a clock would notice a stall for them.
+    fn stops_callbacks(&self, limit: i64, timing: Timing) -> bool {
         timing.has_ticks
             || self.has(SLEEPER | FUTURE)
-            || self.fairness.first.as_ref().is_some_and(|first| first.holds_without_clock(limit))
+            || self.fairness.first.as_ref().is_some_and(|first| first.stops_callbacks_without_clock(limit))
     }
 
     /// Applies the rules at this usage. `refused`: the bytes of a reservation that has just failed.
@@ -168,17 +169,7 @@ impl Waiters {
     ) -> Plan {
         let (limit, merged) = (counter.limit(), self.requests.merged());
         let free = limit - usage.max(0);
-        self.find_first(counter);
-        while let Some(stalled) = self.fairness.update(
-            free,
-            refused.unwrap_or(merged.need),
-            self.holds_callbacks(limit, timing),
-            timing.stall_timeout,
-            counter,
-        ) {
-            self.requests.change_keys(stalled, |keys| keys.place = sync::next_number());
-            self.find_first(counter);
-        }
+        self.apply_fairness(free, refused.unwrap_or(merged.need), counter, timing);
         let percent = if merged.below > 0 { percent_of(usage, limit) as i32 } else { 0 };
         let below = self.requests.oldest(|keys| keys.below > percent);
         let admit = self.oldest_admit();
@@ -201,8 +192,8 @@ impl Waiters {
         }
         let enough = merged.need.min(admit_needs).min(self.fairness.next_progress());
         debug_assert!(
-            merged.need > free || counter.is_holding(),
-            "invariant 1: only a hold stops a request that fits"
+            merged.need > free || counter.sets_aside(),
+            "invariant 1: a request that fits waits only while bytes are set aside"
         );
         Plan { floor: first_of(merged.below as u32, limit).max(limit - enough + 1).min(usage), next: None }
     }
@@ -213,22 +204,51 @@ impl Waiters {
         }
     }
 
+    /// Decides who is first in line, and whether bytes are set aside for that request.
     #[inline(always)]
-    fn find_first(&mut self, counter: &Counter) {
+    fn apply_fairness(&mut self, free: i64, wanted: i64, counter: &Counter, timing: Timing) {
+        let (limit, now) = (counter.limit(), Now::new(sync::now));
+        loop {
+            self.find_first(counter, &now);
+            let facts = Facts {
+                limit,
+                free,
+                wanted,
+                has_allowance: !counter.sets_aside(),
+                stops_callbacks: self.stops_callbacks(limit, timing),
+                longest_pause: counter.pauses.longest(),
+                stall_timeout: timing.stall_timeout,
+            };
+            match self.fairness.update(&facts, &now) {
+                Decision::NoChange => {}
+                Decision::Allow(bytes) => _ = counter.allowance.fetch_max(bytes, Relaxed),
+                Decision::SetAside => counter.allowance.store(0, Relaxed),
+                Decision::GiveUp(ticket) => {
+                    self.requests.change_keys(ticket, |keys| keys.place = sync::next_number());
+                    continue;
+                }
+            }
+            return;
+        }
+    }
+
+    #[inline(always)]
+    fn find_first(&mut self, counter: &Counter, now: &Now) {
         let place = self.requests.merged().place;
         if place == NO_PLACE {
-            self.fairness.end_turn();
+            self.fairness.end_turn(now);
         } else if self.fairness.first.as_ref().is_none_or(|first| first.place != place)
             && let Some(node) = self.requests.oldest(|keys| keys.place <= place)
         {
             // An older request from another level may displace the first one, which has neither stalled nor been given up then.
             let is_displaced = self.fairness.first.as_ref().is_some_and(|first| self.is_queued(first.ticket));
-            self.fairness
-                .first
-                .iter_mut()
-                .filter(|_| is_displaced)
-                .for_each(|first| first.in_vain = Duration::ZERO);
-            self.fairness.begin(&node.value, place, counter);
+            match &mut self.fairness.first {
+                Some(first) if is_displaced => first.in_vain = Duration::ZERO,
+                Some(_) => {}
+                None => counter.pauses.reset(),
+            }
+            let allowance = self.fairness.begin_turn(&node.value, place, counter.limit(), now);
+            counter.allowance.store(allowance, Relaxed);
         }
     }
 
@@ -238,9 +258,9 @@ impl Waiters {
             return None;
         }
         let first = self.fairness.first.as_ref().and_then(|first| self.requests.get(first.ticket));
-        let is_held = counter.is_holding() && self.holds_callbacks(counter.limit(), timing);
-        let not_held = free - if is_held { self.first_bytes() } else { 0 };
+        let is_set_aside = counter.sets_aside() && self.stops_callbacks(counter.limit(), timing);
+        let available = free - if is_set_aside { self.first_bytes() } else { 0 };
         let first = first.filter(|node| node.keys.need <= free);
-        first.or_else(|| self.requests.oldest(|keys| keys.need <= not_held || keys.light_need <= free))
+        first.or_else(|| self.requests.oldest(|keys| keys.need <= available || keys.small_queue_need <= free))
     }
 }

@@ -317,7 +317,7 @@ fn a_child_that_is_dropped_during_a_grant_leaves_no_bytes() {
 }
 
 #[test]
-fn light_children_share_one_sixteenth() {
+fn small_queues_share_one_sixteenth() {
     model(1, || {
         let parent = tracker(256, None);
         let children = [(); 17].map(|()| tracker(0, Some(&parent)));

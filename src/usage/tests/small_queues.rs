@@ -1,10 +1,10 @@
-//! Light children and the host's stall timeout, on a played clock.
+//! Small queues and the host's stall timeout, on a played clock.
 
 use super::played::{pass_time, played_tracker};
 use super::traffic::request;
 use super::*;
 
-/// A queue is light up to 100 bytes, and all of them together take 1,600.
+/// A queue is small up to 100 bytes, and all of them together take 1,600.
 const LIMIT: u64 = 25_600;
 
 /// A broker that holds its free memory for a request.
@@ -41,7 +41,7 @@ fn a_queue_passes_a_hold_while_it_uses_next_to_nothing() {
 }
 
 #[test]
-fn a_light_request_that_is_queued_passes_too() {
+fn a_queued_request_of_a_small_queue_passes_too() {
     let (broker, _) = holding(0, 20_000);
     let queues = [child(&broker), child(&broker)];
     let (heavy, light) = (request(&queues[0], 101), request(&queues[1], 100));
@@ -50,7 +50,7 @@ fn a_light_request_that_is_queued_passes_too() {
 }
 
 #[test]
-fn all_light_children_together_take_a_sixteenth() {
+fn all_small_queues_together_take_a_sixteenth() {
     let (broker, _) = holding(0, 20_000);
     let queues: Vec<_> = (0..1_000).map(|_| child(&broker)).collect();
     let requests: Vec<_> = queues.iter().map(|queue| request(queue, 50)).collect();
@@ -59,7 +59,7 @@ fn all_light_children_together_take_a_sixteenth() {
 }
 
 #[test]
-fn light_children_do_not_starve_a_request_that_needs_their_memory() {
+fn small_queues_do_not_starve_a_request_that_needs_their_memory() {
     let (broker, is_served) = holding(LIMIT - 1, LIMIT);
     let queue = child(&broker);
     let mut message = queue.try_acquire(10).ok();
@@ -88,7 +88,7 @@ fn a_hold_lasts_for_the_stall_timeout_after_each_decrease() {
 }
 
 #[test]
-fn light_children_hide_no_progress_from_the_stall_timeout() {
+fn small_queues_hide_no_progress_from_the_stall_timeout() {
     let (broker, is_served) = holding(1_000, 3_000);
     broker.set_stall_timeout(Duration::from_millis(100));
     let (queues, _small) = ([(); 16].map(|()| child(&broker)), request(&broker, 200));
@@ -116,7 +116,7 @@ fn a_fast_queue_does_not_hide_a_slow_consumer() {
 }
 
 #[test]
-fn a_light_child_passes_the_holds_of_two_parents() {
+fn a_small_queue_passes_the_holds_of_two_parents() {
     let (broker, _) = holding(10_000, 20_000);
     let tenant = child(&broker);
     tenant.set_limit(LIMIT).unwrap();
