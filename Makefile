@@ -86,7 +86,7 @@ test-group: build ## Seeded brokers with groups against bare cursors. BROKERS se
 	@scripts/install-deps.sh cpp python
 	@scripts/test-group.sh
 
-test-loads: build ## Ordinary loads of groups against an absolute standard, and against 0.2.4. LOADS sets their number
+test-loads: build ## The consumers and producers of groups against an absolute standard, in seeded loads. LOADS sets their number
 	@scripts/install-deps.sh cpp python
 	@scripts/test-loads.sh
 
@@ -160,7 +160,7 @@ test-all: test test-slow test-loom-long test-mutants test-random test-tsan test-
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
 
-test-mutants: test-trace ## The quick tests notice each of 30 small faults in the group's code
+test-mutants: test-trace ## The quick tests notice each of 30 small faults in the group's code, and the loads each missing rule for producers
 	@scripts/install-deps.sh python
 	@tests/mutants/run.py
 

@@ -11,7 +11,7 @@
 //!
 //! The order of the bookkeeping is fixed. Messages are paid with free bytes first. A message that leaves settles the overdraft
 //! first, then repays the pool, its FIFO half before the rest, and only then frees free bytes. So it does not matter which message
-//! was paid how.
+//! was paid how. `policy/large_requests.rs` has the one exception.
 
 use super::lent_shares::LentShares;
 use super::policy::Parent;
@@ -113,6 +113,7 @@ impl Account {
         self.charged_bytes
     }
 
+    #[inline]
     pub fn borrowed_bytes(&self) -> u64 {
         self.borrowed_bytes
     }
@@ -150,7 +151,7 @@ impl Account {
     }
 
     #[inline]
-    fn ancestors(&self) -> impl Iterator<Item = &Shared<Usage>> {
+    pub fn ancestors(&self) -> impl Iterator<Item = &Shared<Usage>> {
         std::iter::successors(self.usage.parent(), |usage| usage.parent())
     }
 
@@ -357,6 +358,14 @@ impl Account {
         self.usage.change(-(bytes as i64));
     }
 
+    /// Releases up to so many of the bytes that are not borrowed, ahead of the debt. Returns their number.
+    pub fn release_unborrowed(&mut self, max_bytes: u64) -> u64 {
+        let bytes = max_bytes.min(self.charged_bytes - self.borrowed_bytes);
+        self.charged_bytes -= bytes;
+        self.usage.change(-(bytes as i64));
+        bytes
+    }
+
     #[inline(never)]
     fn release_with_debt(&mut self, bytes: u64) {
         let unused = self.uncharge(bytes);
@@ -385,7 +394,7 @@ impl Account {
         self.give_back(unused);
     }
 
-    fn overdraft(&self) -> u64 {
+    pub fn overdraft(&self) -> u64 {
         self.borrowed_bytes - self.debt.pool
     }
 

@@ -52,6 +52,7 @@
 
 use super::account::Account;
 use super::consumers::Consumers;
+use super::policy::large_requests;
 use super::policy::lending::{self as rules, Offer, PoolGoal, PoolUsage, Shortfall};
 use super::policy::reading::{self, Fit, Need};
 use super::policy::thresholds::FREE_END_PERCENT;
@@ -270,4 +271,25 @@ fn try_borrow(account: &mut Account, parent: Parent, queue: &Demand, shortfall: 
         return Attempt::Reserved;
     }
     Attempt::Refused(Goals { free: None, pool: Some(pool), turn: turn_to_wait_for })
+}
+
+/// Gives back the bytes of an acknowledged message.
+#[inline(always)]
+pub(super) fn release_acknowledged(account: &mut Account, mut bytes: u64) {
+    if account.borrowed_bytes() > 0 && account.is_in_group() {
+        bytes -= free_for_large_request(account, bytes);
+    }
+    account.release(bytes);
+}
+
+/// Returns how many bytes of the message it has freed.
+#[inline(never)]
+fn free_for_large_request(account: &mut Account, message_bytes: u64) -> u64 {
+    let is_awaited = account
+        .ancestors()
+        .any(|parent| large_requests::is_large(parent.first_request_bytes(), parent.limit()));
+    if !is_awaited || account.debt() == 0 {
+        return 0;
+    }
+    account.release_unborrowed(large_requests::bytes_to_free_first(message_bytes, account.overdraft()))
 }

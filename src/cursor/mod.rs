@@ -347,7 +347,7 @@ impl<S: Store> Cursor<S> {
     pub fn ack(&mut self, sequence: u64) -> Result<Message> {
         self.try_call(Notify::IfReady, |cursor| {
             let message = cursor.cache.remove_in_flight(sequence).ok_or(not_found(sequence))?;
-            cursor.account.release(message.size_bytes.into());
+            borrowing::release_acknowledged(&mut cursor.account, message.size_bytes.into());
             Ok(message)
         })
     }

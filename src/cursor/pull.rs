@@ -207,6 +207,7 @@ impl<S: Store> Cursor<S> {
             most_messages: self.reader.most_messages(),
             largest_bytes: self.reader.largest_bytes(),
             queue_free_bytes: reading::queue_free_bytes(usage.used(), usage.limit(), need.can_free_bytes()),
+            is_in_group: self.account.is_in_group(),
         };
         let are_parents_below = |percent| self.account.parents().all(|(usage, _)| usage.is_below(percent));
         let plan = reading::plan_page(&self.options, &facts, are_parents_below);

@@ -97,7 +97,7 @@ impl<S: Store> Group<S> {
         if queue.standing.rank != Rank::UNLISTED || !has_reminder(Reminder::PassedOver) {
             assert_eq!(queue.standing.rank, queue.rank(), "the ledger has the rank");
         }
-        assert_eq!(entered.is_reader, actual.is_reader, "the ledger counts each reader");
+        assert_eq!(entered.claim, actual.claim, "the ledger counts each claim");
         assert_eq!(entered.is_waiting, actual.is_waiting, "the ledger counts each queue that waits");
         if actual.is_idle_debtor && !queue.cursor.has_uncommitted() {
             assert!(entered.is_idle_debtor, "an idle debtor is not listed");

@@ -93,7 +93,7 @@ impl Inbox {
         let mut posts = sync::lock(&self.posts);
         posts.has_shortage = true;
         let can_help = self.signal.is_waiting()
-            && exceeds_quota(posts.highest_rank, base_quota(parent.limit(), parent.readers()));
+            && exceeds_quota(posts.highest_rank, base_quota(parent.limit(), parent.quota_claims()));
         drop(posts);
         if can_help
             && (cause != Cause::Request

@@ -20,7 +20,9 @@ pub struct Ledger {
     counters: Shared<Counters>,
     /// The sum of all surpluses.
     offer: Offer,
-    /// It counts the readers of all groups below it, and so do its parents.
+    /// The queues that claim a part of the quotas.
+    claims: u64,
+    /// It counts the claims of all groups below it, and so do its parents.
     parent: Shared<Usage>,
 }
 
@@ -33,6 +35,7 @@ impl Ledger {
             untrimmed: Lists::new(heap),
             counters: Shared::new(Counters::default(), heap)?,
             offer: Offer::default(),
+            claims: 0,
             parent,
         })
     }
@@ -86,7 +89,7 @@ impl Ledger {
         self.counters.queues.subtract(1);
     }
 
-    /// Brings a queue's entry up to date, and the parents' counts of readers and of resting queues.
+    /// Brings a queue's entry up to date, and the parents' counts of claims and of resting queues.
     #[inline(always)]
     pub fn update<S: Store>(&mut self, queue: &mut Queue<S>) {
         if queue.is_quiet {
@@ -152,10 +155,11 @@ impl Ledger {
 
     fn enter_roles<S: Store>(&mut self, queue: &mut Queue<S>, new: Roles) {
         let old = replace(&mut queue.standing.roles, new);
-        if old.is_reader != new.is_reader {
-            self.parent.count_reader(new.is_reader);
+        if old.has_claim() != new.has_claim() {
+            self.parent.count_quota_claim(new.has_claim());
+            self.claims = self.claims + u64::from(new.has_claim()) - u64::from(old.has_claim());
         }
-        self.counters.reading.count_role(old.is_reader, new.is_reader);
+        self.counters.reading.count_role(old.is_reader(), new.is_reader());
         self.counters.waiting.count_role(old.is_waiting, new.is_waiting);
         let slot = queue.id.slot();
         for (list, is_listed) in
@@ -168,10 +172,11 @@ impl Ledger {
     /// Checks that the sums and lists agree with the entries of all queues.
     pub fn check_invariants<'a>(&self, entries: impl Iterator<Item = (Slot, &'a Standing)>) {
         let mut stats = Stats { queues: 0, reading: 0, waiting: 0, ..self.counters.stats() };
-        let mut offer = Offer::default();
+        let (mut offer, mut claims) = (Offer::default(), 0);
         for (slot, standing) in entries {
             stats.queues += 1;
-            stats.reading += u64::from(standing.roles.is_reader);
+            claims += u64::from(standing.roles.has_claim());
+            stats.reading += u64::from(standing.roles.is_reader());
             stats.waiting += u64::from(standing.roles.is_waiting);
             add(&mut offer, standing.surplus);
             assert!(standing.rank <= self.caches.highest_rank(), "a cache is missing from the order");
@@ -180,6 +185,7 @@ impl Ledger {
         }
         assert_eq!(self.counters.stats(), stats);
         assert_eq!(self.offer, offer);
+        assert_eq!(self.claims, claims);
     }
 }
 
@@ -188,8 +194,9 @@ fn add(offer: &mut Offer, surplus: Surplus) {
     match surplus {
         Surplus::None => {}
         Surplus::Idle { bytes } => offer.idle_bytes += bytes,
-        Surplus::Busy { bytes, window_bytes } => {
+        Surplus::Busy { bytes, window_bytes, is_quiet } => {
             offer.busy_bytes += bytes;
+            offer.quiet_bytes += if is_quiet { bytes } else { 0 };
             offer.window_bytes += window_bytes;
         }
     }
@@ -200,8 +207,9 @@ fn subtract(offer: &mut Offer, surplus: Surplus) {
     match surplus {
         Surplus::None => {}
         Surplus::Idle { bytes } => offer.idle_bytes -= bytes,
-        Surplus::Busy { bytes, window_bytes } => {
+        Surplus::Busy { bytes, window_bytes, is_quiet } => {
             offer.busy_bytes -= bytes;
+            offer.quiet_bytes -= if is_quiet { bytes } else { 0 };
             offer.window_bytes -= window_bytes;
         }
     }
@@ -209,8 +217,8 @@ fn subtract(offer: &mut Offer, surplus: Surplus) {
 
 impl Drop for Ledger {
     fn drop(&mut self) {
-        for _ in 0..self.counters.reading.get() {
-            self.parent.count_reader(false);
+        for _ in 0..self.claims {
+            self.parent.count_quota_claim(false);
         }
         self.counters.forget_queues();
     }

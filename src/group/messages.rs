@@ -95,7 +95,9 @@ impl<S: Store> Group<S> {
         self.call(Evictions::Forbidden, |group| {
             let queue = group.queues.get_mut(queue)?;
             group.ledger.counters().count_reads(before, queue.cursor.read_totals());
-            Ok(queue.note_use(&mut group.timer))
+            queue.note_use(&mut group.timer);
+            // The queue may have been quiet until now.
+            Ok(group.ledger.update(queue))
         })
     }
 

@@ -4,8 +4,8 @@
 //! pages, and the others read one message at a time. A [`Group`] owns the cursors of many queues, and divides the memory:
 //!
 //! - From 70 % of the broker's limit on, a page is at most the queue's *quota*. That is its part of a quarter of the limit, among the
-//!   queues of all groups that have consumers and a backlog. It is at least its *window*: the bytes in flight and those that the pull
-//!   asks for.
+//!   queues of all groups that have consumers, and a backlog or a large cache. It is at least its *window*: the bytes in flight
+//!   and those that the pull asks for.
 //! - Queues that *rest* lend their fair shares of the reserve pool to the others.
 //! - Cached messages are evicted for whoever needs their memory:
 //!
@@ -14,7 +14,7 @@
 //! | the next reads, from 85 % on | before a read; `next_ready`, `tick`, `consumers_left` | queues without consumers; then the largest caches | quotas |
 //! | a producer that waits or was refused at a parent | `next_ready`, `tick` | queues without consumers; the largest caches beyond their quotas; from the second tick on, stalled queues | the quotas of the others. During a backoff, all caches for consumers |
 //! | a producer at a queue's own limit | `next_ready`, then every second tick | that queue, if its cache is enough | its quota, until it has stalled |
-//! | `notify_below` at a parent | `next_ready`, `tick` | if that can reach the mark: queues without consumers; then the largest caches, once the usage is at 70 % or has stopped falling | windows, and a quarter of the limit in all |
+//! | `notify_below` at a parent | `next_ready`, `tick` | if that can reach the mark: queues without consumers; then the largest caches, once the usage is at 70 % or has stopped falling | windows; and a quarter of the limit in all, unless the caches of quiet queues cover what is missing |
 //! | `notify_below` at a queue's own limit | `next_ready`, then every second tick | that queue, if that can reach the mark, and it has no consumers or is quiet | its quota |
 //! | a queue for which the reserve pool is used up | `tick` | queues without consumers that have borrowed, in FIFO order | what is not borrowed |
 //! | a queue that waits for the pool, or got a short page from it | `tick` | all queues that have used lent shares, or whose consumers have left | their own shares; their windows, until they have stalled |
@@ -51,8 +51,9 @@
 // | word        | meaning                                                                                    |
 // |-------------|--------------------------------------------------------------------------------------------|
 // | reader      | a queue that has consumers or expects them, and messages that are only in the store        |
+// | claim       | what each reader has to the quotas, and each large cache of a queue with consumers         |
 // | window      | the bytes that a queue's consumers held and asked for at their last pull                   |
-// | base quota  | a quarter of a parent's limit, divided by its readers; the whole quarter if there are none |
+// | base quota  | a quarter of a parent's limit, divided by its claims; the whole quarter if there are none  |
 // | quota       | the larger of these two; 0 for a queue without consumers                                   |
 // | rank        | a queue's place in the order of evictions                                                  |
 // | overhang    | what an eviction had to leave beyond the quota, since it takes only whole messages         |

@@ -52,6 +52,6 @@ impl Parent {
     }
 
     pub fn base_quota(&self) -> u64 {
-        rules::base_quota(self.limit(), self.usage().readers())
+        rules::base_quota(self.limit(), self.usage().quota_claims())
     }
 }

@@ -22,6 +22,10 @@ pub const POLLING_TICKS: u64 = 1000;
 /// [`Reach::max_steps`] is the one exception.
 pub const MAX_VISITS: usize = 1024;
 
+/// A tick trims no more queues than these. One that gets writes allocates its buffers again, so this bounds that
+/// work too.
+pub const MAX_TRIMS: usize = 16;
+
 /// Whether a queue is *stalled*: from the second tick after its last pull or finished read on. Pushes and
 /// acknowledgements do not count. Its cache may never be used up.
 pub fn is_stalled(used_at: u64, now: u64) -> bool {
@@ -43,15 +47,40 @@ pub fn has_grant_expired(handed_out_at: u64, now: u64) -> bool {
 /// Quotas apply from this percentage of a parent's limit on. Below it the parent is *calm*, and any cursor may cache what it likes.
 pub const QUOTA_PERCENT: u32 = 70;
 
-/// The quotas of all readers together take this part of the limit. The rest is for the messages in flight, which earn the throughput.
+/// All base quotas together take this part of the limit. The rest is for the messages in flight, which earn the throughput.
 const QUOTAS_DIVISOR: u64 = 4;
 
 /// The base quota while no quotas apply.
 pub const NO_QUOTA: u64 = u64::MAX;
 
-/// A reader's equal part of a limit.
-pub fn base_quota(limit: u64, readers: u64) -> u64 {
-    limit / QUOTAS_DIVISOR / readers.max(1)
+/// A cache of more than this claims a part of the quotas. Thousands of smaller ones would shorten all pages.
+const LARGE_CACHE_BYTES: u64 = 1 << 20;
+
+/// Why a queue is among those that divide the quotas.
+#[derive(Clone, Copy, PartialEq, Default, Debug)]
+pub enum Claim {
+    #[default]
+    None,
+    /// The queue is a *reader*: it has consumers and a backlog.
+    Backlog,
+    /// Without this claim, each of ten such caches could keep all quotas' bytes from a producer.
+    LargeCache,
+}
+
+#[inline(always)]
+pub fn claim(expects_consumers: bool, has_backlog: bool, evictable_bytes: u64) -> Claim {
+    if has_backlog && expects_consumers {
+        Claim::Backlog
+    } else if evictable_bytes > LARGE_CACHE_BYTES && expects_consumers {
+        Claim::LargeCache
+    } else {
+        Claim::None
+    }
+}
+
+/// The equal part of a limit for each queue with a claim.
+pub fn base_quota(limit: u64, claims: u64) -> u64 {
+    limit / QUOTAS_DIVISOR / claims.max(1)
 }
 
 /// What a queue's consumers hold and ask for. One with unlimited credit must not protect more than the option `page_bytes`.
@@ -170,10 +199,11 @@ pub const NOTICE_QUOTA_TICKS: u64 = 1000;
 
 /// Whether the caches of `all` groups can meet a notice. If not, nothing is evicted: a standing notice at a low mark would have the
 /// same pages read without end. Queues with consumers keep their windows, and as much as all quotas together.
+/// Quiet queues do not count on that: their consumers may never use a cache up, and the notice would wait for ever.
 pub fn can_meet(notice: Notice, limit: u64, all: Offer) -> bool {
     let quotas_beyond_windows = (limit / QUOTAS_DIVISOR).saturating_sub(all.window_bytes);
-    let from_busy =
-        if all.urgent_groups > 0 { all.busy_bytes.saturating_sub(quotas_beyond_windows) } else { 0 };
+    let beyond_quotas = all.busy_bytes.saturating_sub(quotas_beyond_windows);
+    let from_busy = if all.urgent_groups > 0 { beyond_quotas.max(all.quiet_bytes) } else { 0 };
     all.idle_bytes + from_busy >= notice.missing_bytes
 }
 

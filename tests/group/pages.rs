@@ -92,3 +92,23 @@ fn pages_are_whole_again_when_memory_is_free() {
     host.pull(queue, 1);
     assert_eq!(host.journal(queue).pages, [20, 200]);
 }
+
+#[test]
+fn a_large_cache_divides_the_quotas_until_its_group_ends_but_is_not_reading() {
+    let broker = crate::broker::tracker(4096 * KIB, None);
+    let (mut cached, mut reading) = (Host::new(&broker), Host::new(&broker));
+    let queue = cached.add_cached(1100);
+    cached.consume(queue, 1);
+    assert_eq!(cached.group.stats().reading, 0);
+
+    broker.increase(1800 * KIB).unwrap();
+    let backlog = reading.add_backlog(8 * KIB);
+    reading.consume(backlog, 1);
+    assert_eq!(reading.last_page(backlog), 64);
+
+    reading.consume(backlog, 63);
+    drop(cached);
+    broker.increase(1100 * KIB).unwrap();
+    reading.consume(backlog, 1);
+    assert!(reading.last_page(backlog) > 64, "the page has {} messages", reading.last_page(backlog));
+}

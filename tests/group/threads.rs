@@ -1,10 +1,13 @@
 //! Two dispatchers that sleep on their signals, and producers that block.
 
-use crate::broker::{Host, KIB, tracker};
+use crate::broker::{Host, KIB, MIB, tracker};
 use queuecore::group::QueueId;
 use queuecore::usage::Reservation;
-use std::sync::mpsc;
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Barrier, mpsc};
 use std::thread;
+use std::time::Duration;
 
 const MESSAGES: u64 = 2000;
 
@@ -63,4 +66,38 @@ fn producers_that_block_get_the_memory_of_caches_in_both_groups() {
         assert_eq!(thread.join().unwrap().journal(queue).last, MESSAGES);
     }
     assert_eq!(broker.bytes(), 0);
+}
+
+/// Two consumers keep 90 % of the limit in flight, and take a new message for each acknowledgement.
+#[test]
+fn a_large_reservation_is_granted_beside_the_windows_of_fast_consumers() {
+    const WINDOW: usize = 460;
+    const DEADLINE: Duration = Duration::from_secs(60);
+    for _ in 0..10 {
+        let broker = tracker(16 * MIB, None);
+        broker.set_stall_timeout(DEADLINE);
+        let (windows_are_full, is_done) = (Barrier::new(3), AtomicBool::new(false));
+        let consume = || {
+            let mut host = Host::new(&broker);
+            let queue = host.add(16 * KIB);
+            host.group.open(queue, 1, 1 << 40).unwrap();
+            let mut in_flight = VecDeque::from(host.hold(queue, WINDOW));
+            windows_are_full.wait();
+            while !is_done.load(Relaxed) {
+                host.ack(queue, in_flight.pop_front().as_slice());
+                host.ready();
+                in_flight.extend(host.hold(queue, WINDOW - in_flight.len()));
+            }
+        };
+        let granted = thread::scope(|scope| {
+            scope.spawn(consume);
+            scope.spawn(consume);
+            windows_are_full.wait();
+            let granted = broker.acquire(6 * MIB, Some(DEADLINE)).map(drop);
+            is_done.store(true, Relaxed);
+            granted
+        });
+        assert_eq!(granted, Ok(()));
+        assert_eq!(broker.bytes(), 0);
+    }
 }

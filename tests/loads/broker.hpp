@@ -6,18 +6,53 @@
 
 #include <deque>
 
+enum class Tenants {
+    none,
+    one_for_all,  // it has the limit, below a broker with four times as much
+    one_for_each, // each group has 90 % of the limit
+};
+
+struct Setup {
+    Bytes limit = 64 * MiB;
+    std::size_t groups = 1;
+    Tenants tenants = Tenants::none;
+    Nanoseconds tick = 10 * millisecond;
+    bool ticks_in_phase = false;
+    qc_group_options group_options{};
+};
+
 class Broker {
+    queuecore::Usage above_tenant_;
+
   public:
-    Broker(std::uint64_t limit, std::size_t groups) : memory(limit) {
-        for (std::size_t i = 0; i < groups; ++i) {
-            queuecore::Group& group = groups_.emplace_back(memory);
-            world.schedule.every(10 * millisecond, [&group] { group.tick(); });
+    Broker(std::uint64_t limit, std::size_t groups) : Broker(Setup{limit, groups, Tenants::none, 10 * millisecond, true}) {}
+
+    explicit Broker(const Setup& setup = {})
+        : above_tenant_(4 * setup.limit), memory(setup.limit, setup.tenants == Tenants::one_for_all ? &above_tenant_ : nullptr) {
+        for (std::size_t i = 0; i < setup.groups; ++i) {
+            const queuecore::Usage& parent =
+                setup.tenants == Tenants::one_for_each ? tenants_.emplace_back(setup.limit * 9 / 10, &memory) : memory;
+            queuecore::Group& group = groups_.emplace_back(parent, setup.group_options);
+            const Nanoseconds first_tick = setup.ticks_in_phase ? setup.tick : setup.tick * (i + 1) / setup.groups;
+            world.schedule.every(setup.tick, first_tick, [&group] { group.tick(); });
         }
+    }
+
+    void set_stall_timeout(Nanoseconds timeout) {
+        memory.set_stall_timeout(std::chrono::nanoseconds(timeout));
+        for (queuecore::Usage& tenant : tenants_) tenant.set_stall_timeout(std::chrono::nanoseconds(timeout));
     }
 
     // Adds a queue with `stored` messages from before a restart. The numbers of the groups wrap around.
     Queue& add(const Messages& messages = {}, std::uint64_t stored = 0, std::size_t group = 0) {
         return queues_.emplace_back(world, groups_[group % groups_.size()], messages, stored);
+    }
+
+    // Adds several queues, to one group after the other.
+    std::vector<Queue*> add_many(Count count, const Messages& messages, Count stored = 0) {
+        std::vector<Queue*> added;
+        for (Count i = 0; i < count; ++i) added.push_back(&add(messages, stored, queues_.size()));
+        return added;
     }
 
     void run(Nanoseconds time) {
@@ -56,6 +91,7 @@ class Broker {
         return was_any_ready;
     }
 
+    std::deque<queuecore::Usage> tenants_;
     std::deque<Queue> queues_; // they outlive the groups
     std::deque<queuecore::Group> groups_;
 };

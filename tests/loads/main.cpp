@@ -2,6 +2,8 @@
 #include "../harness/suites.hpp"
 #include "lent_shares.hpp"
 #include "ordinary.hpp"
+#include "waits_beside_caches.hpp"
+#include "waits_beside_windows.hpp"
 
 namespace {
 
@@ -23,6 +25,10 @@ int main(int count, char** arguments) {
         {"all_wake", ordinary_loads(Variant::all_wake)},
         {"batches", lent_shares::play_batches},
         {"slow_consumers", lent_shares::play_slow_consumers},
+        {"reservations", [](std::uint64_t seed) { beside_windows::run(seed, Call::reserve); }},
+        {"admissions", [](std::uint64_t seed) { beside_windows::run(seed, Call::admit); }},
+        {"beside_caches", beside_caches::run_producer},
+        {"standing_notices", beside_caches::run_standing_notice},
     };
     return run_suite(suites, count, arguments);
 }

@@ -21,6 +21,10 @@ struct World {
     Schedule schedule;
     Dice dice{7};
     Disk disk;
+    qc_queue_options queue_options{};
+
+    // Returns a time, give or take a quarter.
+    Nanoseconds about(Nanoseconds time) { return time * (750 + dice.below(501)) / 1000; }
 };
 
 struct Messages {
@@ -39,9 +43,22 @@ class Queue : public queuecore::Store {
   public:
     // The store has `stored` messages from before a restart.
     Queue(World& world, queuecore::Group& group, const Messages& messages, std::uint64_t stored)
-        : world_(world), group_(group), messages_(messages), id_(group.add_queue(*this)) {
+        : world_(world), group_(group), messages_(messages), id_(group.add_queue(*this, world.queue_options)) {
         for (std::uint64_t i = 0; i < stored; ++i) append(false);
         group_.open(id_, messages_.sequence_step, stored * messages_.sequence_step);
+    }
+
+    queuecore::Usage& usage() const { return *group_.usage(id_); }
+
+    // Adds a message whose write takes some time.
+    void write(Nanoseconds time) {
+        const qc_message message = append(time > 0);
+        group_.push(id_, message, time > 0);
+        if (time > 0) world_.schedule.after(time, [this, message] { commit(message.sequence); });
+    }
+
+    void push_if_reserved() {
+        if (usage().try_reserve(messages_.bytes)) write_reserved(0);
     }
 
     void push_committed(std::uint64_t count) {
@@ -99,6 +116,26 @@ class Queue : public queuecore::Store {
         });
     }
 
+    // Attaches a consumer that waits for a whole batch, works on it for about `work`, and acknowledges it.
+    void consume_batches(std::size_t prefetch, std::size_t batch, Nanoseconds work) {
+        attach(prefetch - in_flight_, [this, batch, work](std::uint64_t /*sequence*/) {
+            if (next_row_ % batch != 0) return;
+            busy_until_ = std::max(busy_until_, world_.schedule.now()) + world_.about(work);
+            world_.schedule.at(busy_until_, [this, batch] { acknowledge_oldest(batch); });
+        });
+    }
+
+    // Acknowledges up to so many messages of a consumer that keeps their order, and lets it pull again.
+    void acknowledge_oldest(std::size_t count) {
+        for (; count > 0 && in_flight_ > 0; --count) {
+            acknowledge(rows_[next_row_ - in_flight_].sequence);
+            credit_ += 1;
+        }
+        dispatch();
+    }
+
+    Bytes in_flight_bytes() const { return in_flight_ * messages_.bytes; }
+
     // Attaches a consumer that never acknowledges.
     void stall(std::size_t credit) {
         attach(credit, [](std::uint64_t /*sequence*/) {});
@@ -117,13 +154,20 @@ class Queue : public queuecore::Store {
     void acknowledge(std::uint64_t sequence) {
         CHECK(group_.ack(id_, sequence));
         rows_[row_from(sequence)].is_deleted = true;
+        in_flight_ -= 1;
         counts.acknowledged += 1;
     }
 
     void dispatch() {
         qc_message messages[max_credit];
-        const std::size_t count = group_.pull(id_, messages, std::min(credit_, max_credit));
+        std::size_t count = 0;
+        try {
+            count = group_.pull(id_, messages, std::min(credit_, max_credit));
+        } catch (const queuecore::Error& error) {
+            if (error.status() != QC_ERR_STORE || reads_fail_after == 0) throw;
+        }
         credit_ -= count;
+        in_flight_ += count;
         for (std::size_t i = 0; i < count; ++i) {
             while (rows_.at(next_row_).is_deleted) ++next_row_;
             CHECK_EQUAL(messages[i].sequence, rows_[next_row_].sequence);
@@ -134,6 +178,7 @@ class Queue : public queuecore::Store {
     }
 
     Counts counts;
+    Nanoseconds reads_fail_after = 0; // 0: they succeed
 
   private:
     static constexpr std::size_t max_credit = 1000;
@@ -147,6 +192,10 @@ class Queue : public queuecore::Store {
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                       qc_message* out) override {
+        if (reads_fail_after > 0) {
+            world_.schedule.after(reads_fail_after, [this] { group_.fetch_failed(id_); });
+            return QC_FETCH_STARTED;
+        }
         // Such a store stops at the end of each block of 32 messages.
         if (world_.disk.returns_short_pages) max_messages = std::min(max_messages, 32 - row_from(first) % 32);
         Page page(max_messages, max_bytes);
@@ -158,7 +207,7 @@ class Queue : public queuecore::Store {
         counts.reads += 1;
         counts.loaded += page.messages.size();
         if (world_.disk.read_time == 0) return page.copy_to(out);
-        const Nanoseconds time = world_.disk.read_time * (750 + world_.dice.below(501)) / 1000;
+        const Nanoseconds time = world_.about(world_.disk.read_time);
         world_.schedule.after(time, [this, page] { group_.fetched(id_, page.messages.data(), page.messages.size()); });
         return QC_FETCH_STARTED;
     }
@@ -179,27 +228,21 @@ class Queue : public queuecore::Store {
         return 2 * time - world_.schedule.now() % time;
     }
 
-    void write(Nanoseconds time) {
-        const qc_message message = append(time > 0);
-        group_.push(id_, message, time > 0);
-        if (time > 0) world_.schedule.after(time, [this, message] { commit(message.sequence); });
-    }
-
     void when_admitted(const Schedule::Event& event) {
-        group_.usage(id_)->admit_async(messages_.bytes, [this, event](qc_status status) {
+        usage().admit_async(messages_.bytes, [this, event](qc_status status) {
             if (status == QC_OK) world_.schedule.after(microsecond, event);
         });
     }
 
     void write_reserved(Nanoseconds time) {
-        queuecore::Reservation bytes = group_.usage(id_)->adopt(messages_.bytes);
+        queuecore::Reservation bytes = usage().adopt(messages_.bytes);
         const qc_message message = append(time > 0);
         const bool is_kept = group_.push_reserved(id_, message, bytes, time > 0);
         if (time == 0) return;
         bytes.detach();
         world_.schedule.after(time, [this, message, is_kept] {
             commit(message.sequence);
-            if (!is_kept) group_.usage(id_)->decrease(message.size_bytes);
+            if (!is_kept) usage().decrease(message.size_bytes);
         });
     }
 
@@ -216,6 +259,7 @@ class Queue : public queuecore::Store {
     std::size_t next_row_ = 0; // the first that was never delivered
     std::function<void(std::uint64_t)> consumer_;
     std::size_t credit_ = 0;
+    std::size_t in_flight_ = 0;
     Nanoseconds busy_until_ = 0;
 };
 

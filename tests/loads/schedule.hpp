@@ -16,8 +16,9 @@ class Schedule {
 
     void at(Nanoseconds time, Event event) { events_.emplace(time, std::move(event)); }
     void after(Nanoseconds delay, Event event) { at(now_ + delay, std::move(event)); }
-    void every(Nanoseconds period, const Event& event) {
-        after(period, [this, period, event] {
+    void every(Nanoseconds period, const Event& event) { every(period, period, event); }
+    void every(Nanoseconds period, Nanoseconds first_delay, const Event& event) {
+        after(first_delay, [this, period, event] {
             event();
             every(period, event);
         });

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """run.py [NUMBER...]: makes each change of mutants.txt in a copy of the sources, and says which quick test notices it.
+The changes of rules.txt follow, which the loads of producers must notice: a digest would not show that anybody is worse off.
 
 It needs the program that `make test-trace` builds.
 """
@@ -15,11 +16,13 @@ COPY = TARGET / "mutants"
 DIGESTS = "tests/trace/group_digests.txt"
 
 BUILD = "cargo build --profile test --locked --quiet"
-TESTS = {
+QUICK_TESTS = {
     "the digests": f'LD_LIBRARY_PATH=target/debug timeout 300 ../trace/groups digests 0 "$(wc -l <{DIGESTS})" | cmp - {DIGESTS}',
     "tests/group": "timeout 600 cargo test --locked --quiet --test group",
     "unit tests": "timeout 600 cargo test --locked --quiet --lib group::",
 }
+LOADS = {"tests/loads": "LIBRARY=target/debug/libqueuecore.so LOADS=50 scripts/test-loads.sh producers"}
+TESTS_OF_FILE = {"mutants.txt": QUICK_TESTS, "rules.txt": LOADS}
 
 
 def passes(command: str) -> bool:
@@ -27,13 +30,13 @@ def passes(command: str) -> bool:
     return subprocess.run(command, shell=True, cwd=COPY, env=environment, capture_output=True).returncode == 0
 
 
-def first_failing_test() -> str | None:
+def first_failing_test(tests: dict[str, str]) -> str | None:
     if not passes(BUILD):
         sys.exit(f"The sources in {COPY} do not compile.")
-    return next((name for name, command in TESTS.items() if not passes(command)), None)
+    return next((name for name, command in tests.items() if not passes(command)), None)
 
 
-def try_mutant(line: str) -> str | None:
+def try_mutant(line: str, tests: dict[str, str]) -> str | None:
     """Returns the test that notices it."""
     name, old, new = (part.strip() for part in line.split("##"))
     file = COPY / "src" / name
@@ -41,24 +44,31 @@ def try_mutant(line: str) -> str | None:
     if original.count(old) != 1:
         sys.exit(f"{name} must have this text once: {old}")
     file.write_text(original.replace(old, new))
-    test = first_failing_test()
+    test = first_failing_test(tests)
     file.write_text(original)
     return test
 
 
 def main() -> int:
-    mutants = [line for line in (TOP / "tests/mutants/mutants.txt").read_text().splitlines() if not line.startswith("#")]
+    mutants = [
+        (line, tests)
+        for name, tests in TESTS_OF_FILE.items()
+        for line in (TOP / "tests/mutants" / name).read_text().splitlines()
+        if not line.startswith("#")
+    ]
     numbers = [int(word) for word in sys.argv[1:]] or list(range(1, len(mutants) + 1))
     # With new times, or Cargo would keep the last mutant's library.
     ignored = shutil.ignore_patterns(".git", "target", "dist", TARGET.name)
     shutil.copytree(TOP, COPY, ignore=ignored, copy_function=shutil.copy, dirs_exist_ok=True)
-    if test := first_failing_test():
+    needed_tests = {name: command for number in numbers for name, command in mutants[number - 1][1].items()}
+    if test := first_failing_test(needed_tests):
         sys.exit(f"The unchanged sources fail {test}.")
     noticed = 0
     for number in numbers:
-        test = try_mutant(mutants[number - 1])
+        line, tests = mutants[number - 1]
+        test = try_mutant(line, tests)
         noticed += test is not None
-        print(f"{number:2} {test or 'SURVIVES':12} {mutants[number - 1]}", flush=True)
+        print(f"{number:2} {test or 'SURVIVES':12} {line}", flush=True)
     print(f"The tests notice {noticed} of {len(numbers)} changes.")
     return int(noticed < len(numbers))
 

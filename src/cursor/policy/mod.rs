@@ -27,16 +27,18 @@
 // # For those who change it
 // Each rule is a pure function: it gets numbers, and returns a decision. The rest of the cursor carries that out.
 //
-//   caching.rs      does a new message stay in memory, and does it stay after its commit?
-//   reading.rs      may a read start, how large is its page, and how much of it fits when it has arrived?
-//   lending.rs      what does a queue ask its parent for, and how much may it borrow?
-//   thresholds.rs   each number in these rules, with its reason
-//   legacy.rs       released functions that the cursor does not use
+//   caching.rs          does a new message stay in memory, and does it stay after its commit?
+//   reading.rs          may a read start, how large is its page, and how much of it fits when it has arrived?
+//   lending.rs          what does a queue ask its parent for, and how much may it borrow?
+//   large_requests.rs   does an acknowledgement repay the pool, or free bytes for a producer?
+//   thresholds.rs       each number in these rules, with its reason
+//   legacy.rs           released functions that the cursor does not use
 //
 // This file has the public types. Their released names say *budget* for the reserve pool, *share* for the fair share, *held*
 // for in flight, and *mark* for a threshold.
 
 pub(super) mod caching;
+pub(super) mod large_requests;
 mod legacy;
 pub(super) mod lending;
 pub(super) mod reading;

@@ -12,6 +12,7 @@
 //! | messages: what the pull asks for | [`plan_page`] | with `lazy_dispatch`, and while a parent is nearly full and no size is known, as after a restart |
 //! | bytes: `page_bytes` | [`plan_page`] | always |
 //! | bytes: a multiple of the expected size | [`plan_page`] | it matters only if the messages have grown |
+//! | bytes: the same part of `page_bytes` as of `page_messages` | [`plan_page`] | in a group, after a failed read, while no size is known |
 //! | bytes: what the queue's limit leaves | [`queue_free_bytes`] | if the queue has a limit |
 //! | bytes: what the parents have free or lend | `lending::borrowed_page_bytes`, which has examples, then `lending::page_bytes` | if the page does not fit below `FREE_END_PERCENT` |
 //!
@@ -119,6 +120,7 @@ pub struct PageFacts {
     pub largest_bytes: Option<u64>,
     /// See [`queue_free_bytes`].
     pub queue_free_bytes: u64,
+    pub is_in_group: bool,
 }
 
 /// A page, before the parents have been asked for its bytes.
@@ -147,6 +149,10 @@ pub fn plan_page(
     if let Some(largest) = facts.largest_bytes {
         let expected_messages = messages.min(facts.range_max_messages);
         max_bytes = max_bytes.min(largest.saturating_mul(PAGE_HEADROOM_FACTOR * expected_messages));
+    } else if facts.is_in_group && facts.most_messages < options.page_messages {
+        // Otherwise the retries at a store that times out would fill the broker with empty pages.
+        let message_bytes = options.page_bytes.div_ceil(options.page_messages as u64);
+        max_bytes = max_bytes.min(message_bytes * facts.most_messages as u64);
     }
 
     let wanted_bytes = match facts.largest_bytes {

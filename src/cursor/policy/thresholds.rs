@@ -89,6 +89,10 @@ pub const POOL_DIVISOR: u64 = crate::usage::POOL_DIVISOR;
 /// while a consumer that never acknowledges has all of this one.
 pub const FIFO_HALF_DIVISOR: u64 = crate::usage::FIFO_HALF_DIVISOR;
 
+/// While a large request is first in line, this part of each acknowledged message still repays the pool.
+/// Otherwise a queue that keeps getting reserved messages would never give its turn back.
+pub const REPAYMENT_DIVISOR: u64 = 8;
+
 /// To borrow out of turn, so much of the pool must be unused that every queue could borrow this part of what the asker has
 /// in flight. A fixed part of a fair share would not do: shares shrink when queues are added, so the first few queues could
 /// take everything.

@@ -158,7 +158,11 @@ impl<S: Store> Queue<S> {
     #[inline(never)]
     pub fn should_rest(&self) -> bool {
         self.is_quiet
-            && rules::rests(self.cursor.has_in_flight(), self.cursor.borrowed_bytes(), self.roles().is_reader)
+            && rules::rests(
+                self.cursor.has_in_flight(),
+                self.cursor.borrowed_bytes(),
+                self.roles().is_reader(),
+            )
     }
 
     /// Whether its last pull has returned nothing.

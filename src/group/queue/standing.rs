@@ -3,7 +3,7 @@
 use super::Queue;
 use crate::cursor::{Store, Wait};
 use crate::group::caches::Rank;
-use crate::group::rules;
+use crate::group::rules::{self, Claim};
 
 /// The ledger's entry for a queue.
 #[derive(Default)]
@@ -25,19 +25,30 @@ pub enum Surplus {
     Busy {
         bytes: u64,
         window_bytes: u64,
+        is_quiet: bool,
     },
 }
 
 /// Where the ledger counts or lists a queue.
 #[derive(Clone, Copy, PartialEq, Default)]
 pub struct Roles {
-    pub is_reader: bool,
+    pub claim: Claim,
     /// Its last pull waits for memory.
     pub is_waiting: bool,
     /// It expects no consumers, and has bytes of the reserve pool.
     pub is_idle_debtor: bool,
     /// It may have bytes of the pool only because other queues rested.
     pub uses_lent_shares: bool,
+}
+
+impl Roles {
+    pub fn is_reader(self) -> bool {
+        self.claim == Claim::Backlog
+    }
+
+    pub fn has_claim(self) -> bool {
+        self.claim != Claim::None
+    }
 }
 
 impl<S: Store> Queue<S> {
@@ -66,7 +77,9 @@ impl<S: Store> Queue<S> {
             .saturating_sub(staying + self.overhang_bytes + self.cursor.borrowed_bytes())
         {
             0 => Surplus::None,
-            bytes if self.consumers.are_expected() => Surplus::Busy { bytes, window_bytes },
+            bytes if self.consumers.are_expected() => {
+                Surplus::Busy { bytes, window_bytes, is_quiet: self.is_quiet }
+            }
             bytes => Surplus::Idle { bytes },
         }
     }
@@ -74,7 +87,11 @@ impl<S: Store> Queue<S> {
     #[inline(always)]
     pub fn roles(&self) -> Roles {
         Roles {
-            is_reader: self.cursor.has_stored() && self.consumers.are_expected(),
+            claim: rules::claim(
+                self.consumers.are_expected(),
+                self.cursor.has_stored(),
+                self.cursor.evictable_bytes(),
+            ),
             is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
             is_idle_debtor: self.cursor.has_debt() && !self.consumers.are_expected(),
             uses_lent_shares: self.cursor.uses_lent_shares(),

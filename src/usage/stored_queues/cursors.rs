@@ -309,6 +309,13 @@ impl Usage {
         self.pool().map_or(0, |pool| pool.borrowed.load(Relaxed))
     }
 
+    /// The size of the first reservation in line, or 0. It takes no lock, so it can be wrong while another thread
+    /// changes the limit. An acknowledgement then only gives its bytes back in the other order.
+    #[inline]
+    pub(crate) fn first_request_bytes(&self) -> u64 {
+        (self.counter.limit() - self.counter.reservable.load(Relaxed)).max(0) as u64
+    }
+
     /// The bytes that count against the limit. This may take the lock of the counter.
     pub(crate) fn used(&self) -> u64 {
         self.counter.usage().max(0) as u64

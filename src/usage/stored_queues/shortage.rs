@@ -45,8 +45,6 @@ struct Watchers {
     places: Mutex<Vec<Option<Shared<Watcher>>>>,
     /// All watchers have these. Only a size beyond them is passed on, so producers that poll a full tracker seldom take a lock here.
     known_refusals: Refusals,
-    /// The watchers have been told that this level is above the threshold of evictions.
-    is_announced: AtomicBool,
     /// The sum of what all watchers offer.
     offers: Mutex<Offer>,
 }
@@ -55,8 +53,10 @@ struct Watchers {
 #[derive(Default)]
 pub(in crate::usage) struct Groups {
     watchers: OnceLock<Watchers>,
-    /// The queues of all groups that have consumers and a backlog.
-    readers: AtomicU32,
+    /// The queues of all groups that divide the quotas.
+    quota_claims: AtomicU32,
+    /// The watchers have been told that this level is above the threshold of evictions.
+    is_announced: AtomicBool,
 }
 
 /// A reservation that does not fit at a tracker.
@@ -83,6 +83,8 @@ pub(crate) struct Offer {
     pub idle_bytes: u64,
     /// What the caches of the other queues have beyond their windows.
     pub busy_bytes: u64,
+    /// The part of `busy_bytes` at quiet queues.
+    pub quiet_bytes: u64,
     /// The windows of those other queues.
     pub window_bytes: u64,
     /// The groups that no longer wait for consumers to use up their caches.
@@ -111,7 +113,6 @@ impl Watch {
         let watchers = usage.groups.watchers.get_or_init(|| Watchers {
             places: Mutex::default(),
             known_refusals: Refusals::new(),
-            is_announced: AtomicBool::new(false),
             offers: Mutex::default(),
         });
         let mut places = sync::lock(&watchers.places);
@@ -209,6 +210,7 @@ impl OwnOffer {
         *sum = Offer {
             idle_bytes: sum.idle_bytes - old.idle_bytes + new.idle_bytes,
             busy_bytes: sum.busy_bytes - old.busy_bytes + new.busy_bytes,
+            quiet_bytes: sum.quiet_bytes - old.quiet_bytes + new.quiet_bytes,
             window_bytes: sum.window_bytes - old.window_bytes + new.window_bytes,
             urgent_groups: sum.urgent_groups - old.urgent_groups + new.urgent_groups,
         };
@@ -288,8 +290,8 @@ impl Usage {
     /// Calls the watchers once each time that a group finds this level newly above its threshold. To call them for each read would cost
     /// as much as there are groups.
     pub(crate) fn announce_threshold(&self, is_above: bool) {
-        if let Some(Watchers { is_announced, .. }) = self.groups.watchers.get()
-            && is_announced.load(Relaxed) != is_above
+        let is_announced = &self.groups.is_announced;
+        if is_announced.load(Relaxed) != is_above
             && is_announced.swap(is_above, Relaxed) != is_above
             && is_above
         {
@@ -333,17 +335,17 @@ impl Usage {
         (self.counter.usage() + 1 - first_of(percent, self.counter.limit())).max(0) as u64
     }
 
-    pub(crate) fn readers(&self) -> u64 {
-        self.groups.readers.load(Relaxed).into()
+    pub(crate) fn quota_claims(&self) -> u64 {
+        self.groups.quota_claims.load(Relaxed).into()
     }
 
-    /// Counts a queue that has consumers and a backlog, or one less, here and at all parents.
-    pub(crate) fn count_reader(&self, is_reader: bool) {
+    /// Counts a queue that claims a part of the quotas, or one less, here and at all parents.
+    pub(crate) fn count_quota_claim(&self, has_claim: bool) {
         for level in self.levels() {
-            if is_reader {
-                level.groups.readers.fetch_add(1, Relaxed);
+            if has_claim {
+                level.groups.quota_claims.fetch_add(1, Relaxed);
             } else {
-                level.groups.readers.fetch_sub(1, Relaxed);
+                level.groups.quota_claims.fetch_sub(1, Relaxed);
             }
         }
     }

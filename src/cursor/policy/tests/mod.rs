@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 mod caching;
+mod large_requests;
 mod legacy;
 mod lending;
 mod reading;

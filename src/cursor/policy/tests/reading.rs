@@ -15,6 +15,7 @@ const FACTS: PageFacts = PageFacts {
     most_messages: usize::MAX,
     largest_bytes: Some(100),
     queue_free_bytes: u64::MAX,
+    is_in_group: false,
 };
 
 /// For a queue with a limit of 1,000 bytes.
@@ -110,4 +111,14 @@ fn how_much_its_own_limit_lets_a_queue_read() {
     for (usage, held, room) in [(0, 0, 1_000), (950, 0, 50), (990, 1, 10), (990, 0, 100), (1_070, 0, 30)] {
         assert_eq!(queue_free_bytes(usage, 1_000, held > 0), room, "{usage} {held}");
     }
+}
+
+#[test]
+fn a_retry_in_a_group_reserves_no_whole_page_for_a_few_messages() {
+    let bytes = |is_in_group, most_messages| {
+        let facts = PageFacts { largest_bytes: None, most_messages, is_in_group, ..FACTS };
+        plan_page(&Options { page_bytes: 200_000, ..Options::default() }, &facts, |_| true).max_bytes
+    };
+    assert_eq!([1, 50, 200].map(|messages| bytes(true, messages)), [1_000, 50_000, 200_000]);
+    assert_eq!(bytes(false, 1), 200_000);
 }

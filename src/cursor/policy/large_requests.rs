@@ -1,0 +1,26 @@
+//! How prefetch windows make room for a producer's large request. This applies only in groups.
+//!
+//! An acknowledgement usually repays the reserve pool first. While bytes are set aside for a request, queues
+//! borrow for each page. A queue that repays and borrows in turn would so keep the free bytes of its window for
+//! ever, and the request would starve. So while a large request is first in line at a parent, most of each
+//! acknowledged message frees bytes. The window moves into the pool, and shrinks when that runs out.
+//!
+//! The rule does not wait until bytes are set aside: a request at a tenant would starve below a fuller broker,
+//! where nobody can overtake it. Evictions still repay first, since their callers count on that.
+
+use super::bytes_below;
+use super::thresholds::{FREE_END_PERCENT, REPAYMENT_DIVISOR};
+
+/// Whether a request needs more than pages leave to producers. If windows shrank for smaller ones too,
+/// producers that outrun the disk would push all consumers into the pool, and double their reads.
+#[inline]
+pub fn is_large(request_bytes: u64, limit: u64) -> bool {
+    request_bytes > 0 && request_bytes > bytes_below(0, limit, 100 - FREE_END_PERCENT)
+}
+
+/// How many bytes of an acknowledged message are freed for such a request, ahead of the queue's debt. An
+/// overdraft is settled first, or the queue could get a second one.
+pub fn bytes_to_free_first(message_bytes: u64, overdraft: u64) -> u64 {
+    let bytes = message_bytes.saturating_sub(overdraft);
+    bytes - bytes.div_ceil(REPAYMENT_DIVISOR)
+}

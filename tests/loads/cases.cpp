@@ -1,0 +1,210 @@
+// Single loads, each of which gets worse without one rule for producers, or with a simpler version of it.
+#include "broker.hpp"
+#include "producer.hpp"
+
+#include <iostream>
+
+namespace {
+
+constexpr Nanoseconds hour = 3'600 * second;
+
+struct Result {
+    std::uint64_t got;
+    std::uint64_t max;
+    const char* unit;
+};
+
+// Makes one request, and runs the broker for twice the time that it may take.
+Result wait_of(Broker& broker, queuecore::Usage& usage, Call call, std::uint64_t amount, Nanoseconds max) {
+    const Producer producer(broker.world, usage, {call, amount, hour});
+    CHECK_EQUAL(producer.grants(), 0);
+    broker.run(2 * max);
+    return {producer.longest_wait() / millisecond, max / millisecond, "ms of waiting"};
+}
+
+Result one_read_for_8_messages(const Counts& counts) {
+    CHECK(counts.reads > 0);
+    return {counts.reads, counts.acknowledged / 8, "reads"};
+}
+
+// ---- Acknowledgements free bytes for a large request
+
+Result slow_consumers() {
+    Broker broker(Setup{64 * MiB, 1, Tenants::none, 100 * millisecond});
+    broker.set_stall_timeout(30 * second);
+    for (Queue* queue : broker.add_many(100, {1'000}, 2'000)) queue->consume_batches(500, 1, 5 * second);
+    broker.run(60 * second);
+    return wait_of(broker, broker.memory, Call::reserve, 20'000'000, 720 * second);
+}
+
+Result fast_consumer() {
+    Broker broker(Setup{16 * MiB, 1, Tenants::one_for_all});
+    broker.set_stall_timeout(hour);
+    Queue& queue = broker.add({15'000}, 20'000);
+    queue.consume(1'000, millisecond);
+    broker.run(second);
+    return wait_of(broker, queue.usage(), Call::reserve, 2'000'000, 5 * second);
+}
+
+Result three_batches_beside_hopeless_request(Broker& broker, Queue& queue, Count batch) {
+    const Producer hopeless(broker.world, broker.memory, {Call::reserve, 20 * MiB, hour});
+    // This refusal makes the broker set bytes aside.
+    CHECK(!broker.memory.try_reserve(10 * MiB));
+    queue.consume_batches(batch, batch, batch * millisecond);
+    const Count batches = broker.measure({&queue}, 60 * second).acknowledged / batch;
+    return {3 - std::min<Count>(batches, 3), 0, "missing batches"};
+}
+
+// It hangs if queues may not borrow while bytes are set aside.
+Result half_batch() {
+    Broker broker;
+    Queue& queue = *broker.add_many(20, {10'000}, 2'000).front();
+    queue.stall(100);
+    broker.memory.increase(62 * MiB);
+    return three_batches_beside_hopeless_request(broker, queue, 200);
+}
+
+// Small queues have borrowed the FIFO half, and get a reserved message for each acknowledgement. It hangs if they repay nothing.
+Result lasting_debt() {
+    Broker broker;
+    broker.memory.increase(61 * MiB);
+    Queue& batches = broker.add({10'000}, 2'000);
+    for (Queue* queue : broker.add_many(20, {10'000}, 19)) {
+        queue->stall(20);
+        broker.world.schedule.every(100 * millisecond, second + millisecond, [queue] {
+            queue->push_if_reserved();
+            queue->dispatch();
+            queue->acknowledge_oldest(1);
+        });
+    }
+    broker.run(second);
+    return three_batches_beside_hopeless_request(broker, batches, 100);
+}
+
+// ---- Evictions
+
+// The manual's watermarks, 80 and 60. Topics have 40 %, and the rest is cached for stalled consumers.
+Result watermark_beside_stalled_consumers() {
+    Broker broker;
+    broker.memory.increase(64 * MiB * 40 / 100);
+    const auto queues = broker.add_many(100, {4'000});
+    for (Queue* queue : queues) queue->stall(1);
+    for (Count i = 0; broker.memory.is_below(80); ++i) {
+        queues[i % queues.size()]->push_committed(1);
+        broker.run(millisecond);
+    }
+    return wait_of(broker, broker.memory, Call::notify_below, 60, 2 * second);
+}
+
+// A producer retries a request that needs the caches of fast consumers too. Without a backoff, the slow ones lose each page.
+template <std::size_t groups>
+Result retries() {
+    Broker broker(Setup{64 * MiB, groups});
+    World& world = broker.world;
+    broker.memory.increase(38 * MiB);
+    for (Queue* queue : broker.add_many(20, {4'000}, 10'000)) {
+        world.schedule.after(world.dice.below(second), [queue] { queue->consume_batches(1, 1, 5 * millisecond); });
+    }
+    const auto slow = broker.add_many(10, {4'000}, 1'000);
+    for (Queue* queue : slow) queue->consume_batches(1, 1, 100 * millisecond);
+    bool is_granted = false;
+    world.schedule.every(10 * millisecond, 2 * second, [&] {
+        if (is_granted) return;
+        is_granted = broker.memory.try_reserve(24 * MiB);
+        if (is_granted) broker.memory.decrease(24 * MiB);
+    });
+    return one_read_for_8_messages(broker.measure(slow, 30 * second));
+}
+
+// ---- Large caches divide the quotas
+
+void fill_two_thirds_with_ten_caches(Broker& broker) {
+    for (Queue* queue : broker.add_many(10, {2 * KiB})) {
+        queue->push_committed(broker.memory.limit() / 15 / (2 * KiB));
+        queue->consume(10, 5 * millisecond);
+    }
+}
+
+Result limit_falls_below_caches() {
+    Broker broker(Setup{1'024 * MiB});
+    fill_two_thirds_with_ten_caches(broker);
+    broker.memory.set_limit(512 * MiB);
+    return wait_of(broker, broker.memory, Call::admit, 2 * KiB, 100 * millisecond);
+}
+
+Result large_request_beside_caches() {
+    Broker broker(Setup{1'024 * MiB, 2});
+    fill_two_thirds_with_ten_caches(broker);
+    return wait_of(broker, broker.memory, Call::reserve, 410 * MiB, 100 * millisecond);
+}
+
+// If small caches divided the quotas too, the worker would read one message at a time.
+Result small_caches() {
+    Broker broker;
+    for (Queue* queue : broker.add_many(2'000, {200})) {
+        queue->push_committed(10);
+        queue->consume(1, 5 * second);
+    }
+    broker.memory.increase(64 * MiB * 72 / 100);
+    Queue& worker = broker.add({8'000}, 10'000);
+    worker.consume(1, millisecond);
+    return one_read_for_8_messages(broker.measure({&worker}, 10 * second));
+}
+
+// ---- Retries of reads, and quiet queues
+
+Result watermark_beside_reads_that_time_out() {
+    Broker broker;
+    for (Queue* queue : broker.add_many(100, {KiB}, 1'000)) {
+        queue->reads_fail_after = 5 * second;
+        queue->consume(10, 0);
+        broker.run(10 * millisecond);
+    }
+    return wait_of(broker, broker.memory, Call::notify_below, 60, 10 * second);
+}
+
+Result writes_to_quiet_queues() {
+    static Count allocations = 0;
+    Setup setup;
+    setup.group_options.allocator.alloc = [](void* /*context*/, std::size_t size, std::size_t alignment) {
+        allocations += 1;
+        return std::aligned_alloc(alignment, (size + alignment - 1) / alignment * alignment);
+    };
+    setup.group_options.allocator.free = [](void* /*context*/, void* block, std::size_t, std::size_t) { std::free(block); };
+    Broker broker(setup);
+    broker.memory.increase(setup.limit * 80 / 100);
+    const auto queues = broker.add_many(1'000, {100});
+    broker.world.schedule.every(setup.tick, [&] {
+        for (Queue* queue : queues) queue->write(millisecond);
+    });
+    broker.run(200 * setup.tick);
+    allocations = 0;
+    broker.run(200 * setup.tick);
+    return {allocations / 200, 100, "allocations for 1,000 writes"};
+}
+
+} // namespace
+
+int main() {
+    const std::pair<const char*, Result (*)()> cases[] = {
+        {"slow_consumers", slow_consumers},
+        {"fast_consumer", fast_consumer},
+        {"half_batch", half_batch},
+        {"lasting_debt", lasting_debt},
+        {"watermark_beside_stalled_consumers", watermark_beside_stalled_consumers},
+        {"retries", retries<1>},
+        {"retries_in_two_groups", retries<2>},
+        {"limit_falls_below_caches", limit_falls_below_caches},
+        {"large_request_beside_caches", large_request_beside_caches},
+        {"small_caches", small_caches},
+        {"watermark_beside_reads_that_time_out", watermark_beside_reads_that_time_out},
+        {"writes_to_quiet_queues", writes_to_quiet_queues},
+    };
+    bool has_failure = false;
+    for (const auto& [name, run] : cases) {
+        const auto [got, max, unit] = run();
+        std::cout << (got > max ? "FAILED: " : "") << name << ": " << got << ' ' << unit << ", at most " << max << std::endl;
+        has_failure |= got > max;
+    }
+    return has_failure ? 1 : 0;
+}
