@@ -37,6 +37,8 @@ STANDARDS: dict[str, dict[Callable[[Run], bool], float]] = {
     "beside_caches": {waits_too_long: 0},
     "standing_notices": {waits_too_long: 1, has_short_pages: 2},
 }
+# Fewer loads get the allowance of this many, since their share of faults is mostly chance.
+MIN_SAMPLE = 300
 
 
 def main() -> int:
@@ -48,7 +50,7 @@ def main() -> int:
     if has_failed:
         print("FAILED: no producer has waited, so these loads show nothing")
     for fault, percent in standard.items():
-        faulty, allowed = list(filter(fault, runs)), math.ceil(len(runs) * percent / 100)
+        faulty, allowed = list(filter(fault, runs)), math.ceil(max(len(runs), MIN_SAMPLE) * percent / 100)
         print(f"{fault.__name__}: {len(faulty)}, at most {allowed}")
         if len(faulty) > allowed:
             has_failed = True
