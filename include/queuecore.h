@@ -722,6 +722,8 @@ qc_status qc_cursor_get_stats(const qc_cursor *cursor, qc_cursor_stats *out);
 // 3. Call qc_group_next_ready(), and qc_group_pull() at that queue, until none is ready.
 // 4. Sleep until an event, the timer or the group's signal.
 //
+// If several threads share a group under a mutex, each does step 3 before it unlocks: see docs/threads.md.
+//
 // From 70 % of the tracker's limit on, queues with consumers and a backlog or a large cache share a quarter of it: their quotas.
 // From 85 % on, for a producer that waits or was refused, and for qc_usage_notify_below(), the group evicts: first the caches of
 // queues without consumers, then what exceeds a quota. When the reserve pool runs out, it also evicts what queues without consumers

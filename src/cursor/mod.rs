@@ -279,7 +279,7 @@ impl<S: Store> Cursor<S> {
         &self.store
     }
 
-    /// The same, to write and delete messages.
+    /// Returns the store, to write and delete messages.
     pub fn store_mut(&mut self) -> &mut S {
         &mut self.store
     }
@@ -515,6 +515,8 @@ impl<S: Store> Drop for Cursor<S> {
         if self.waiter.is_waiting() || self.wants_memory() {
             self.end_wait();
         }
+        // After a panic in a pull, there can be futures without a wait.
+        self.waiter.complete_futures();
         while let Some(message) = self.cache.deliver(END) {
             self.store.discard(&message);
         }

@@ -1,4 +1,4 @@
-//! The host's callback after a pull that returned nothing.
+//! The host's callback and futures after a pull that returned nothing.
 //!
 //! Any thread that frees memory may call it. Only one thread runs it at a time. If another thread has to call it
 //! meanwhile, it leaves that to the first one instead of waiting: hosts take locks in callbacks.
@@ -9,16 +9,17 @@
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{
-    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, ThreadNumber, lock, thread_local, thread_number,
-    wait,
+    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, ThreadNumber, lock, next_number, thread_local,
+    thread_number, wait,
 };
 use crate::usage::call_host;
 use allocator_api2::boxed::Box;
-use futures_channel::oneshot;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
-use std::mem::{ManuallyDrop, replace, take};
+use std::mem::{ManuallyDrop, replace, swap, take};
 use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
 
 pub(crate) type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
 
@@ -33,8 +34,7 @@ pub(crate) struct Notifier {
 #[derive(Default)]
 struct Calls {
     callback: Option<Callback>,
-    /// Dropping a sender completes its future. That wakes a task, so it happens without the lock.
-    futures: Vec<oneshot::Sender<()>>,
+    futures: Wakers,
     must_call: bool,
     /// The thread that runs the callback.
     running: Option<ThreadNumber>,
@@ -45,7 +45,54 @@ struct Calls {
 
 impl Calls {
     fn has_listener(&self) -> bool {
-        self.callback.is_some() || self.futures.iter().any(|future| !future.is_canceled())
+        self.callback.is_some() || !self.futures.is_empty()
+    }
+}
+
+/// A future is pending while it has its waker here, under its number. Wakers are code of the host, so none is
+/// cloned, woken or dropped under the lock.
+type Wakers = BTreeMap<u64, Waker>;
+
+/// `None` if there are none. That is the usual case, and cheaper to drop than an empty map.
+#[inline]
+fn take_wakers(wakers: &mut Wakers) -> Option<Wakers> {
+    (!wakers.is_empty()).then(|| take(wakers))
+}
+
+#[inline]
+fn wake_all(wakers: Option<Wakers>) {
+    if let Some(wakers) = wakers {
+        wakers.into_values().for_each(|waker| call_host(|| waker.wake()));
+    }
+}
+
+/// The future of `ready`.
+struct Ready {
+    notifier: Shared<Notifier>,
+    number: u64,
+}
+
+impl Future for Ready {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let mut waker = context.waker().clone();
+        let mut calls = lock(&self.notifier.calls);
+        let Some(registered) = calls.futures.get_mut(&self.number) else { return Poll::Ready(()) };
+        swap(registered, &mut waker);
+        Poll::Pending
+    }
+}
+
+impl Drop for Ready {
+    fn drop(&mut self) {
+        let mut calls = lock(&self.notifier.calls);
+        let _dropped_after_the_lock = calls.futures.remove(&self.number);
+        if calls.futures.is_empty() {
+            // An emptied map keeps its last node.
+            calls.futures = Wakers::new();
+        }
+        drop(calls);
     }
 }
 
@@ -104,19 +151,13 @@ impl Drop for DeferReady {
 
 impl Shared<Notifier> {
     pub(crate) fn future(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (sender, mut receiver) = oneshot::channel();
-        // Under the lock, as in `notify`: the end of the wait is either seen here or finds the sender.
+        let number = next_number();
+        // Under the lock, as in `notify`: the end of the wait is either seen here or finds the future.
         let mut calls = lock(&self.calls);
-        let futures = &mut calls.futures;
-        let mut _dropped_after_the_lock = Vec::new();
-        // Only when the list has doubled, so that a future takes constant time on average.
-        if futures.len() == futures.capacity() {
-            _dropped_after_the_lock.extend(futures.extract_if(.., |it| it.is_canceled()));
-            futures.reserve(futures.len());
+        if self.is_waiting() {
+            calls.futures.insert(number, Waker::noop().clone());
         }
-        calls.futures.extend(self.is_waiting().then_some(sender));
-        drop(calls);
-        std::future::poll_fn(move |context| Pin::new(&mut receiver).poll(context).map(drop))
+        Ready { notifier: self.clone(), number }
     }
 
     /// Calls the callback if a pull is waiting.
@@ -124,8 +165,7 @@ impl Shared<Notifier> {
         let mut calls = lock(&self.calls);
         if !calls.has_listener() {
             // Nobody listens, so the wait goes on for a later callback or future.
-            let _dropped_after_the_lock = take(&mut calls.futures);
-            return drop(calls);
+            return;
         }
         if !self.is_waiting.swap(false, AcqRel) {
             return;
@@ -150,13 +190,18 @@ impl Notifier {
         lock(&self.calls).has_listener()
     }
 
+    pub fn has_futures(&self) -> bool {
+        !lock(&self.calls).futures.is_empty()
+    }
+
     pub fn set_waiting(&self, is_waiting: bool) {
         self.is_waiting.swap(is_waiting, AcqRel);
     }
 
     /// Another pull has ended the wait: futures complete, but the callback is not called.
     pub fn complete_futures(&self) {
-        let _dropped_after_the_lock = take(&mut lock(&self.calls).futures);
+        let futures = take_wakers(&mut lock(&self.calls).futures);
+        wake_all(futures);
     }
 
     /// Makes the calls that are due.
@@ -166,9 +211,9 @@ impl Notifier {
         }
         calls.running = Some(thread_number());
         while take(&mut calls.must_call) {
-            let (callback, futures) = (calls.callback.clone(), take(&mut calls.futures));
+            let (callback, futures) = (calls.callback.clone(), take_wakers(&mut calls.futures));
             drop(calls);
-            call_host(|| drop(futures));
+            wake_all(futures);
             callback.inspect(|callback| call_host(&***callback));
             calls = lock(&self.calls);
         }
@@ -287,6 +332,25 @@ mod loom_models {
             let poll = future.poll(&mut std::task::Context::from_waker(&waker));
             thread.join().expect("no panic");
             assert!(poll.is_ready() || task.called.load(SeqCst) == 1);
+        });
+    }
+
+    #[test]
+    fn a_future_that_is_dropped_leaves_no_waker_and_takes_no_wake_up() {
+        loom::model(|| {
+            let notifier = waiting().0;
+            notifier.set_callback(None);
+            let [(leaving, gone), (_staying, task)] = [(); 2].map(|()| {
+                let (mut future, task) =
+                    (std::boxed::Box::pin(notifier.future()), std::sync::Arc::new(Host::default()));
+                assert!(future.as_mut().poll(&mut Context::from_waker(&task.clone().into())).is_pending());
+                (future, task)
+            });
+            let thread = thread::spawn(move || drop(leaving));
+            notifier.notify();
+            thread.join().expect("no panic");
+            assert_eq!(std::sync::Arc::strong_count(&gone), 1);
+            assert_eq!(task.called.load(SeqCst), 1);
         });
     }
 

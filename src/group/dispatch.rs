@@ -68,7 +68,7 @@ impl<S: Store> Group<S> {
     }
 
     /// Handles the posts up to the first ready queue.
-    #[inline]
+    #[inline(always)]
     pub(super) fn take_ready(&mut self) -> Option<QueueId> {
         let mut visits = 0;
         loop {
@@ -98,7 +98,7 @@ impl<S: Store> Group<S> {
     }
 
     /// `None`: the post is from another thread, and has crossed the departure of the consumers or the removal of the queue.
-    #[inline]
+    #[inline(always)]
     fn hand_out(&mut self, slot: Slot) -> Option<QueueId> {
         let queue = self.queues.at(slot)?;
         queue.is_posted = false;

@@ -133,7 +133,7 @@ impl Inbox {
     }
 
     /// Returns the next post, or else arms the signal. Ready queues come last, unless `prefers_ready`.
-    #[inline]
+    #[inline(always)]
     pub fn take_or_arm(&self, highest_rank: Rank, prefers_ready: bool) -> Option<Post> {
         let mut posts = sync::lock(&self.posts);
         if !prefers_ready || posts.ready.first(0).is_none() {
@@ -150,6 +150,20 @@ impl Inbox {
             self.signal.set_waiting(true);
         }
         ready
+    }
+
+    /// Returns false if there is a post, and then leaves the signal as it is.
+    pub fn arm_if_empty(&self, highest_rank: Rank) -> bool {
+        let mut posts = sync::lock(&self.posts);
+        if posts.is_empty() {
+            posts.highest_rank = highest_rank;
+            self.signal.set_waiting(true);
+        }
+        posts.is_empty()
+    }
+
+    pub fn has_futures(&self) -> bool {
+        self.signal.has_futures()
     }
 
     /// Completes when there is a post, or at `complete_futures`.
@@ -203,6 +217,7 @@ impl Inbox {
 
     /// The group is dropped. Frees what is in the host's heap.
     pub fn close(&self) {
+        self.complete_futures();
         let _dropped_after_the_lock = replace(&mut *sync::lock(&self.posts), Posts::new(&Heap::default()));
     }
 }

@@ -104,6 +104,37 @@ fn two_groups_that_signal_each_other_under_their_locks_do_not_deadlock() {
     });
 }
 
+/// The steps of `SharedGroup` in `include/queuecore/shared_group.hpp`, with one turn for each call. The loop polls,
+/// while another thread calls the group and a third one posts.
+#[test]
+fn a_shared_group_leaves_no_work_without_a_poll_to_come() {
+    let mut model = loom::model::Builder::new();
+    model.preemption_bound.get_or_insert(3);
+    model.check(|| {
+        let is_poll_due = Arc::new(loom::sync::atomic::AtomicBool::new(true));
+        let for_signal = is_poll_due.clone();
+        let inbox = inbox_with_signal(move || _ = for_signal.swap(true, SeqCst));
+        let (group, for_calls) = (Arc::new(Mutex::new(inbox.clone())), is_poll_due.clone());
+        let with = move |work: &dyn Fn(&Inbox)| {
+            let inbox = group.lock().expect("no panic");
+            work(&inbox);
+            inbox.disarm();
+            let may_have_more = next_post(&inbox).is_some();
+            drop(inbox);
+            if may_have_more {
+                for_calls.swap(true, SeqCst);
+            }
+        };
+        let of_caller = with.clone();
+        let caller = thread::spawn(move || of_caller(&Inbox::disarm));
+        let poster = post_on_another_thread(&inbox, Post::Ready(0));
+        with(&|_| _ = is_poll_due.swap(false, SeqCst));
+        caller.join().expect("no panic");
+        poster.join().expect("no panic");
+        assert!(is_poll_due.load(SeqCst) || inbox.is_armed() && !inbox.has_ready(0));
+    });
+}
+
 #[test]
 fn a_reservation_that_waits_reaches_a_group_while_another_one_leaves() {
     loom::model(|| {

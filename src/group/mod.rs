@@ -78,6 +78,7 @@
 // | `parent.rs`              | one tracker above the queues                                           |
 // | `ledger.rs`, `caches.rs` | sums over all queues; their order for evictions                        |
 // | `inbox.rs`               | all that other threads change, and the signal                          |
+// | `futures.rs`             | the calls that wake no task                                            |
 // | `stats.rs`               | the statistics, which other threads read                               |
 // | `timer.rs`, `lists.rs`   | ticks, deadlines and reminders; lists that need no allocation          |
 //
@@ -87,6 +88,7 @@ mod caches;
 mod call;
 mod dispatch;
 mod eviction;
+mod futures;
 mod inbox;
 mod ledger;
 mod lists;
@@ -104,6 +106,8 @@ mod tests;
 mod timer;
 
 pub(crate) use inbox::Inbox;
+#[cfg(all(test, loom))]
+pub(crate) use inbox::Post;
 pub use options::QueueOptions;
 pub use slots::QueueId;
 #[cfg(all(feature = "capi", not(loom)))]
@@ -330,6 +334,9 @@ impl<S: Store> Group<S> {
     /// After `None` the thread may sleep, until the signal or [`ready`](Group::ready).
     #[inline]
     pub fn next_ready(&mut self) -> Option<QueueId> {
+        if self.has_future {
+            return self.next_ready_beside_futures();
+        }
         self.call(Evictions::Allowed, Group::take_ready)
     }
 
@@ -349,6 +356,9 @@ impl<S: Store> Group<S> {
 
     /// Completes when `next_ready` has something to do, or after the next call that changes the group. The future does not borrow the
     /// group, and may be dropped at any moment.
+    ///
+    /// Several tasks may each await one, with the group behind a mutex. Idle tasks do not wake each other: a
+    /// `next_ready` that finds nothing to do is no change, nor is a pull that waits as the last one did.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         self.has_future = true;
         self.inbox.future(self.ledger.caches().highest_rank())
@@ -380,6 +390,9 @@ impl<S: Store> Group<S> {
     pub fn pull(&mut self, queue: QueueId, max: usize, deliver: impl FnMut(Message)) -> Result<usize> {
         if max == 0 {
             return self.queues.get(queue).map(|_| 0);
+        }
+        if self.has_future {
+            return self.pull_beside_futures(queue, max, deliver);
         }
         self.call(Evictions::Allowed, |group| group.pull_messages(queue, max, deliver))
     }

@@ -2,7 +2,7 @@
 //!
 //! # Invariant
 //! The messages of `Group::pulled` are in flight from that of the current `Delivery` on. Both types borrow the whole group, and
-//! only a method that consumes a delivery acknowledges or requeues its message.
+//! only a method that consumes a delivery acknowledges or returns its message.
 
 use super::{Group, Store, bodies};
 use crate::cursor::Message;
@@ -120,6 +120,11 @@ impl<S: Store> Delivery<'_, S> {
     /// Returns the message to its place in the queue, with one more redelivery. A later pull gets it again.
     pub fn requeue(self) {
         by_invariant(self.group.requeue(self.queue, self.message.sequence));
+    }
+
+    /// Returns the message to its place in the queue without a redelivery, since no consumer has worked on it.
+    pub fn put_back(self) {
+        by_invariant(self.group.put_back(self.queue, self.message.sequence));
     }
 }
 

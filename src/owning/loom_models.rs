@@ -25,8 +25,10 @@ impl Store for Empty {
 
 /// The stack of loom's first thread is too small for a whole group.
 fn model(test: fn()) {
-    loom::model(move || {
-        let dispatcher = thread::Builder::new().stack_size(1 << 15).spawn(test).expect("a thread");
+    let mut model = loom::model::Builder::new();
+    model.max_branches = 10_000;
+    model.check(move || {
+        let dispatcher = thread::Builder::new().stack_size(1 << 17).spawn(test).expect("a thread");
         dispatcher.join().expect("no panic");
     });
 }
@@ -78,5 +80,50 @@ fn no_body_stays_in_the_mailbox_of_a_dropped_group() {
         drop(group);
         reader.join().expect("no panic");
         assert_eq!(Arc::strong_count(&body), 1);
+    });
+}
+
+/// One task sleeps, and another repeats a pull that returns nothing, while a third thread makes work for them.
+fn an_idle_pull_hides_no_work(make_work: fn(&Group<Empty>) -> thread::JoinHandle<()>) {
+    let (mut group, mut context) = (group(), Context::from_waker(Waker::noop()));
+    let queue = group.add_queue(Empty, super::QueueOptions::default()).expect("memory");
+    let pull = |group: &mut Group<Empty>| assert!(group.pull(queue, 1).expect("no read").is_empty());
+    pull(&mut group);
+    let mut future = std::pin::pin!(group.ready());
+    pull(&mut group);
+    assert_eq!(group.next_ready(), None);
+    assert!(future.as_mut().poll(&mut context).is_pending());
+
+    let worker = make_work(&group);
+    pull(&mut group);
+    worker.join().expect("no panic");
+    assert!(future.poll(&mut context).is_ready());
+}
+
+#[test]
+fn an_idle_pull_hides_no_page_from_a_task_that_sleeps() {
+    model(|| an_idle_pull_hides_no_work(|group| finish_on_another_thread(group, Arc::new(()))));
+}
+
+#[test]
+fn an_idle_pull_hides_no_post_from_a_task_that_sleeps() {
+    model(|| {
+        an_idle_pull_hides_no_work(|group| {
+            let inbox = group.raw.inbox().clone();
+            thread::spawn(move || inbox.post(crate::group::Post::Shortage))
+        });
+    });
+}
+
+#[test]
+fn a_task_sleeps_through_next_ready_unless_a_page_is_left() {
+    model(|| {
+        let mut group = group();
+        let future = std::pin::pin!(group.ready());
+        let reader = finish_on_another_thread(&group, Arc::new(()));
+        assert_eq!(group.next_ready(), None);
+        reader.join().expect("no panic");
+        let is_woken = future.poll(&mut Context::from_waker(Waker::noop())).is_ready();
+        assert!(is_woken || group.raw.inbox().is_armed() && !group.mailbox.has_results());
     });
 }

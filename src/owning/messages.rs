@@ -132,7 +132,12 @@ impl<S: Store> Group<S> {
         let max = max.min(MAX_PULLED);
         let max = reserve(&mut self.pulled, max).map_or(self.pulled.capacity(), |()| max);
         match self.raw.pull(queue, max, |message| self.pulled.push(message)) {
-            Ok(_) => Ok(Deliveries::new(self, queue)),
+            Ok(count) => {
+                if count == 0 && max > 0 {
+                    self.complete_futures_for_pages();
+                }
+                Ok(Deliveries::new(self, queue))
+            }
             Err(Error::Store(_)) => {
                 Err(self.raw.store_mut(queue)?.failure.take().ok_or(Error::Internal)?.into_error())
             }
@@ -160,11 +165,16 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn requeue(&mut self, queue: QueueId, sequence: u64) -> Result<Settled> {
-        match self.raw.requeue(queue, sequence) {
-            Ok(()) => Ok(Settled::Done),
-            Err(Error::NotFound { .. }) => Ok(Settled::NotInFlight),
-            Err(error) => Err(error),
-        }
+        settled(self.raw.requeue(queue, sequence))
+    }
+
+    /// Returns a message in flight that no consumer has worked on, such as a released prefetch. It goes back to its
+    /// place without a redelivery.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn put_back(&mut self, queue: QueueId, sequence: u64) -> Result<Settled> {
+        settled(self.raw.put_back(queue, sequence))
     }
 
     /// Requeues all messages in flight. The queue still has consumers.
@@ -202,5 +212,13 @@ impl<S: Store> Group<S> {
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn clear(&mut self, queue: QueueId) -> Result<()> {
         self.raw.clear(queue)
+    }
+}
+
+fn settled(result: Result<()>) -> Result<Settled> {
+    match result {
+        Ok(()) => Ok(Settled::Done),
+        Err(Error::NotFound { .. }) => Ok(Settled::NotInFlight),
+        Err(error) => Err(error),
     }
 }

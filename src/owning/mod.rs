@@ -255,12 +255,36 @@ impl<S: Store> Group<S> {
 
     /// Completes when `next_ready` has something to do, or after the next call that changes the group. The future does not borrow the
     /// group, and may be dropped at any moment.
+    ///
+    /// Several tasks may each await one, with the group behind a mutex. Idle tasks do not wake each other: a
+    /// `next_ready` that finds nothing to do is no change, nor is a pull that waits as the last one did.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         let future = self.raw.ready();
+        self.complete_futures_for_pages();
+        future
+    }
+
+    /// Follows each call of the raw group that can leave futures pending. A worker that has ended its page before
+    /// this thread armed the signal has woken nobody.
+    fn complete_futures_for_pages(&mut self) {
         if self.mailbox.has_results() {
             self.raw.disarm_signal();
         }
-        future
+    }
+
+    /// Gives up a queue's deferred read, as after a deadline, and frees the bytes that are reserved for it. The next
+    /// pull that needs the page returns `error`, and a later one reads again. Returns false if no read is pending.
+    ///
+    /// The worker may still fill and end its page, which is then dropped. No tracker counts its bodies meanwhile.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn fail_read(&mut self, queue: QueueId, error: S::Error) -> Result<bool> {
+        if self.raw.queue_stats(queue)?.pending_read.is_none() {
+            return Ok(false);
+        }
+        let code = self.raw.store_mut(queue)?.give_up_read(error);
+        self.raw.fetched(queue, Err(code)).map(|()| true)
     }
 
     /// Advances the group's clock. Call it every 10 to 100 ms, and `next_ready` afterwards. Without it, producers and queues can wait

@@ -21,7 +21,7 @@ pub enum Pushed {
     Backlog,
 }
 
-/// What a requeue has done.
+/// What `requeue` or `put_back` has done.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Settled {
     /// The message is back in its place.

@@ -46,7 +46,8 @@ pub struct Queue<S: Store> {
     /// The reservations of uncommitted messages in the backlog, by sequence.
     pub uncached_writes: HashMap<u64, Reservation<'static>, FixedState>,
     reads: u64,
-    /// The number of the last read that was deferred. A store that defers a page and then fails leaves one that nobody waits for.
+    /// The number of the last read that was deferred; 0 if that was given up. A store that defers a page and
+    /// then fails also leaves one that nobody waits for.
     deferred_read: u64,
     mailbox: PageMailbox<S::Body, S::Error>,
     heap: Heap,
@@ -69,6 +70,12 @@ impl<S: Store> Queue<S> {
 
     pub fn waits_for(&self, read: ReadId) -> bool {
         read.number == self.deferred_read
+    }
+
+    /// Stops waiting for the deferred read. Returns the error code for the raw group.
+    pub fn give_up_read(&mut self, error: S::Error) -> i32 {
+        self.deferred_read = 0;
+        self.fail(PullError::Store(error))
     }
 
     /// Returns the result of a deferred read for the raw group. The caller owns the bodies.

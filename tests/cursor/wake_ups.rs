@@ -170,3 +170,23 @@ fn a_pull_that_waits_completes_no_future_of_another_task() {
     cursor.push(Message { sequence: 1, ..Message::default() }, false).unwrap();
     assert_eq!(poll(), [Poll::Ready(()); 2]);
 }
+
+#[test]
+fn tasks_that_wait_for_memory_or_a_read_do_not_wake_each_other() {
+    let mut at_own_limit = Queue::new(&broker(0), 1_000, MIB);
+    at_own_limit.pull_all();
+    let reading = Queue::new(&broker(0), 1_000, KIB).with_async_store();
+    for (mut queue, wait) in
+        [(take_first_half(&broker(GIB)), Wait::Parent), (at_own_limit, Wait::Memory), (reading, Wait::Commit)]
+    {
+        let mut futures = [(); 3].map(|()| {
+            assert_eq!(queue.pull(1), Err(wait));
+            Box::pin(queue.cursor.ready())
+        });
+        let mut poll =
+            || futures.each_mut().map(|it| it.as_mut().poll(&mut Context::from_waker(Waker::noop())));
+        assert_eq!(poll(), [Poll::Pending; 3], "{wait:?}");
+        drop(queue);
+        assert_eq!(poll(), [Poll::Ready(()); 3], "{wait:?}");
+    }
+}

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use queuecore::Heap;
-use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Store, Wait};
+use queuecore::cursor::{Cursor, FETCH_STARTED, Fetch, Message, Store, Wait};
 use queuecore::group::{Group, QueueId, QueueOptions};
 use queuecore::usage::{Options, Usage};
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -292,4 +292,18 @@ fn an_eviction_in_front_of_a_backlog_leaves_only_the_backlog() {
     host.rest();
     assert_eq!(host.group.stats().evicted, 1000);
     assert_eq!(host.growth(), BACKLOG_BYTES);
+}
+
+#[test]
+fn dropped_futures_leave_nothing() {
+    let mut host = Host::new();
+    drop(Vec::from_iter((0..1000).map(|_| host.group.ready())));
+    assert_eq!(host.growth(), 0);
+
+    let usage = Usage::new(Options::default(), &Heap::default()).unwrap();
+    let mut cursor = Cursor::new(usage, Journal::default(), Default::default(), &Heap::default()).unwrap();
+    cursor.pull(1, drop).unwrap();
+    let before = BYTES.get();
+    drop(Vec::from_iter((0..1000).map(|_| cursor.ready())));
+    assert_eq!(BYTES.get(), before);
 }

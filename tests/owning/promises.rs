@@ -171,3 +171,26 @@ fn another_thread_sees_the_reads_of_the_listed_queue() {
     assert_eq!((seen.fetches, seen.loaded), (1, 5));
     assert_eq!(seen, broker.group.detailed_stats());
 }
+
+#[test]
+fn a_read_that_is_given_up_frees_its_bytes_and_its_late_page_is_dropped() {
+    for ends_during_next_read in [false, true] {
+        let mut broker = Broker::with_backlog(3, Journal::defer);
+        let memory = broker.group.usage(broker.queue).unwrap().parent().unwrap().clone();
+        let late = broker.start_read();
+        assert_ne!(memory.bytes(), 0);
+        assert_eq!(broker.group.fail_read(broker.queue, DiskError), Ok(true));
+        assert_eq!(memory.bytes(), 0);
+        assert_eq!(broker.group.fail_read(broker.queue, DiskError), Ok(false));
+        assert_eq!(broker.group.next_ready(), Some(broker.queue));
+        assert_eq!(broker.consume(), Err(PullError::Store(DiskError)));
+
+        let next = ends_during_next_read.then(|| broker.start_read());
+        late.finish(Ok(()));
+        assert_eq!(broker.group.next_ready(), None);
+        next.unwrap_or_else(|| broker.start_read()).finish(Ok(()));
+        assert_eq!(broker.group.next_ready(), Some(broker.queue));
+        assert_eq!(broker.consume(), Ok(vec![1]));
+        assert_eq!(broker.lives.count(), 0);
+    }
+}

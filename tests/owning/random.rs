@@ -93,7 +93,11 @@ impl Run {
                 assert_eq!(body.map(|body| body.sequence), is_in_flight.then_some(sequence));
                 model.messages.retain(|other, _| !is_in_flight || *other != sequence);
             }
-            145..155 => {
+            145..148 => {
+                assert_eq!(self.group.put_back(queue, sequence).unwrap() == Settled::Done, is_in_flight);
+                model.messages.entry(sequence).and_modify(|message| message.is_in_flight = false);
+            }
+            148..155 => {
                 assert_eq!(self.group.requeue(queue, sequence).unwrap() == Settled::Done, is_in_flight);
                 model.messages.entry(sequence).and_modify(Message::requeue);
             }
@@ -101,7 +105,8 @@ impl Run {
                 model.messages.remove(&sequence);
                 self.group.remove_message(queue, sequence).unwrap();
             }
-            160..175 => self.end_read(),
+            160..163 => _ = self.group.fail_read(queue, DiskError).unwrap(),
+            163..175 => self.end_read(),
             175..192 => self.dispatch(),
             192..198 => {
                 model.leave();
@@ -194,6 +199,10 @@ impl Run {
                     return Ok(deliveries.consumers_left());
                 }
                 7 => break,
+                8 => {
+                    delivery.put_back();
+                    message.is_in_flight = false;
+                }
                 _ => {}
             }
         }

@@ -167,7 +167,7 @@ impl<S: Store> Queue<S> {
 
     /// Whether its last pull has returned nothing.
     #[inline]
-    fn has_open_pull(&self) -> bool {
+    pub fn has_open_pull(&self) -> bool {
         self.cursor.last_wait().is_some()
     }
 

@@ -1,0 +1,69 @@
+//! Lets the futures of `ready` sleep through a call that finds nothing to do.
+//!
+//! Each call disarms the signal, and so completes these futures. But an idle task calls `next_ready` or `pull`
+//! before it sleeps. If that woke the other tasks, two of them would wake each other without end.
+//!
+//! # Invariant
+//! Between calls, a future is pending only while the signal is armed or on its way. During an idle call, a thread
+//! that posts finds the signal disarmed, and wakes nobody. So the call arms it again only if the inbox is empty.
+
+use super::call::Evictions;
+use super::{Group, Inbox, QueueId};
+use crate::cursor::{Message, Store};
+use crate::error::Result;
+use crate::memory::Shared;
+
+/// Completes the futures when it is dropped, also by a panic of the host, unless it is emptied first.
+struct WakeOnDrop(Option<Shared<Inbox>>);
+
+impl Drop for WakeOnDrop {
+    fn drop(&mut self) {
+        if let Some(inbox) = &self.0 {
+            inbox.complete_futures();
+        }
+    }
+}
+
+impl<S: Store> Group<S> {
+    #[cold]
+    #[inline(never)]
+    pub(super) fn next_ready_beside_futures(&mut self) -> Option<QueueId> {
+        self.call_beside_futures(Group::take_ready, Option::is_none)
+    }
+
+    /// The first pull that returns nothing is a change: it tells the queue that consumers wait.
+    #[cold]
+    #[inline(never)]
+    pub(super) fn pull_beside_futures(
+        &mut self,
+        queue: QueueId,
+        max: usize,
+        mut deliver: impl FnMut(Message),
+    ) -> Result<usize> {
+        // With the same type, the usual pull would share its code with this one, and no longer be inlined.
+        let deliver: &mut dyn FnMut(Message) = &mut deliver;
+        let is_repeated = self.queues.get(queue).is_ok_and(|queue| queue.has_open_pull());
+        self.call_beside_futures(
+            |group| group.pull_messages(queue, max, deliver),
+            |pulled| is_repeated && *pulled == Ok(0),
+        )
+    }
+
+    /// The futures sleep on if the call has found nothing, and has neither read nor evicted.
+    fn call_beside_futures<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> T,
+        has_found_nothing: impl FnOnce(&T) -> bool,
+    ) -> T {
+        self.has_future = false;
+        let mut wake = WakeOnDrop(Some(self.inbox.clone()));
+        let stats_before = self.detailed_stats();
+        let result = self.call(Evictions::Allowed, work);
+        let is_idle = has_found_nothing(&result) && self.detailed_stats() == stats_before;
+        if is_idle && self.inbox.has_futures() && self.inbox.arm_if_empty(self.ledger.caches().highest_rank())
+        {
+            (self.has_future, wake.0) = (true, None);
+        }
+        result
+    }
+}
