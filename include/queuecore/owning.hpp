@@ -15,7 +15,7 @@ namespace queuecore::owning {
 enum class Write : std::uint8_t { committed, uncommitted };
 // Where a new message is. In the `backlog`, its body was destroyed, and a later read brings it back.
 enum class Pushed : std::uint8_t { cached, backlog };
-// What an acknowledgement or a requeue has done.
+// What ack(), requeue() or put_back() has done.
 enum class Settled : std::uint8_t { done, not_in_flight };
 // What a consumer may return: whether it takes another message of this pull.
 enum class Flow : std::uint8_t { go_on, stop };
@@ -31,7 +31,7 @@ struct Delivery {
 };
 
 // The stored queues of one dispatcher thread, which share memory without tuning. It owns the bodies of their messages, and destroys
-// each once. One thread at a time. docs/cursor.md has the loop that you write.
+// each once. One thread at a time: docs/cursor.md has its loop. For several threads, take a SharedGroup and not a mutex.
 //
 // `Body` is any type that can be moved. `Store` is your class for one queue, with this method:
 //
@@ -58,6 +58,7 @@ class Group {
         state_->queues.splice(state_->queues.end(), added);
         return queue.id;
     }
+
     // Removes a queue, and destroys its bodies, those in flight too. Producers that wait at its tracker get QC_ERR_STOPPED.
     void remove_queue(qc_queue_id queue) {
         const Queue& removed = find(queue);
@@ -65,20 +66,25 @@ class Group {
         state_->pulls.note_removal(queue, removed.store);
         raw().remove_queue(queue);
         Writes& writes = state_->uncached_writes;
-        Writes ended;
+        Writes ended; // is released last: that runs the callbacks of producers, which must not find the queue half removed
         for (auto write = writes.lower_bound({queue, 0}); write != writes.end() && write->first.first == queue;) {
             ended.insert(writes.extract(write++));
         }
         state_->queues.erase(removed.place);
     }
+
     // Whether the queue is of this group, and has not been removed.
     bool contains(qc_queue_id queue) const noexcept { return state_ && state_->raw.contains(queue); }
+
     // The ID of each queue, in no particular order.
     std::vector<qc_queue_id> queues() const { return raw().queues(); }
+
     // The store that add_queue() has got.
     std::shared_ptr<Store> store(qc_queue_id queue) const { return find(queue).store; }
+
     // The tracker of a queue. Producers on any thread may reserve there. The pointer and each Reservation keep it alive.
     std::shared_ptr<Usage> usage(qc_queue_id queue) const { return raw().usage(queue); }
+
     // After a restart, and before the first push: the store has messages from first to last. last = 0: it is empty.
     void open(qc_queue_id queue, std::uint64_t first, std::uint64_t last) { raw().open(queue, first, last); }
 
@@ -90,6 +96,7 @@ class Group {
         std::shared_ptr<Store> store{};
         explicit operator bool() const noexcept { return queue != 0; }
     };
+
     // Pull at the returned queue with the credit of its consumers. Call it until there is none before you sleep. Only this call takes in
     // the deferred pages that have ended.
     Ready next_ready() {
@@ -102,11 +109,25 @@ class Group {
             if (found) return {found.queue, static_cast<Queue*>(found.store)->store};
         }
     }
+
     // Any thread calls `signal` once after next_ready() has found nothing, when there is something to do. It only wakes your thread.
     // Each call that changes the group cancels it, so ask next_ready() again before you sleep.
     void on_signal(std::function<void()> signal) { raw().on_signal(std::move(signal)); }
+
     // Call it every 10 to 100 ms, and next_ready() afterwards.
     void tick() { raw().tick(); }
+
+    // Gives up a queue's deferred read, as after a deadline, and frees the bytes that are reserved for it. The next pull that needs the
+    // page throws `error`, or without one an Error with QC_ERR_STORE, and a later pull reads again. Returns false if no read is pending.
+    // The worker may still fill and end its page, which is then dropped. No tracker counts its bodies meanwhile.
+    bool fail_read(qc_queue_id queue, std::exception_ptr error) {
+        if (raw().queue_stats(queue).pending_read == 0) return false;
+        raw().fetch_failed(queue);
+        Queue& failed = find(queue);
+        failed.deferred_read = 0;
+        failed.error = std::move(error);
+        return true;
+    }
 
     // ---- Producers
 
@@ -119,6 +140,7 @@ class Group {
         return hand_over(sequence, size_bytes, std::forward<From>(body),
                          [&](const qc_message& message) { return raw().push(queue, message, write == Write::uncommitted); });
     }
+
     // Adds a message whose size a producer has reserved at usage(queue), so that it counts once. The bytes stay counted while the
     // message is in memory or its write is uncommitted. It fails as push() does, and releases them then.
     template <typename From = Body>
@@ -137,11 +159,13 @@ class Group {
             return is_cached;
         });
     }
+
     // An uncommitted write is complete, so that its message can be delivered. Writes may end in any order.
     void committed(qc_queue_id queue, std::uint64_t sequence) {
         raw().committed(queue, sequence);
         end_write(queue, sequence);
     }
+
     // An uncommitted write has failed. The queue forgets its message.
     void aborted(qc_queue_id queue, std::uint64_t sequence) {
         raw().aborted(queue, sequence);
@@ -177,8 +201,10 @@ class Group {
         }
         return count;
     }
+
     // A consumer is done with a message: destroys its body. Delete the message from the store.
     Settled ack(qc_queue_id queue, std::uint64_t sequence) { return acknowledge(queue, sequence) ? Settled::done : Settled::not_in_flight; }
+
     // Acknowledges a message, and returns its body; nothing if it is not in flight. A Delivery of it then has a body that was moved from.
     // If moving the body throws, the message is acknowledged all the same.
     std::optional<Body> take(qc_queue_id queue, std::uint64_t sequence) {
@@ -186,16 +212,26 @@ class Group {
         if (!body) return std::nullopt;
         return std::optional<Body>(std::in_place, std::move(*body));
     }
+
     // A consumer returns a message. It goes back to its place, with one more redelivery.
     Settled requeue(qc_queue_id queue, std::uint64_t sequence) {
         state().pulls.before_settling(queue, sequence);
         return raw().requeue(queue, sequence) ? Settled::done : Settled::not_in_flight;
     }
+
+    // A consumer returns a message that it has not worked on, such as a released prefetch. It goes back to its place, without a
+    // redelivery.
+    Settled put_back(qc_queue_id queue, std::uint64_t sequence) {
+        state().pulls.before_settling(queue, sequence);
+        return raw().put_back(queue, sequence) ? Settled::done : Settled::not_in_flight;
+    }
+
     // Requeues all messages in flight. The queue still has consumers.
     void requeue_all(qc_queue_id queue) {
         state().pulls.before_settling_all(queue);
         raw().requeue_all(queue);
     }
+
     // The last consumer has left, or a poll is over. Requeues all messages in flight.
     void consumers_left(qc_queue_id queue) {
         state().pulls.before_settling_all(queue);
@@ -211,6 +247,7 @@ class Group {
         const auto in_flight = acknowledge(queue, sequence);
         raw().remove_message(queue, sequence);
     }
+
     // You have deleted all messages from the store that are neither in flight nor uncommitted. Destroys their bodies.
     void clear(qc_queue_id queue) {
         state().pulls.before_purge(queue);
@@ -221,6 +258,7 @@ class Group {
 
     // The statistics of the group. Any thread may call it.
     qc_group_stats stats() const { return raw().stats(); }
+
     // One queue's statistics, including what its last pull waits for.
     qc_cursor_stats queue_stats(qc_queue_id queue) const { return raw().queue_stats(queue); }
 
@@ -258,7 +296,7 @@ class Group {
         typename std::list<Queue>::iterator place{};
         qc_queue_id id = 0;
         std::uint64_t reads = 0;
-        std::uint64_t deferred_read = 0; // a store that defers a page and then throws leaves one that nobody waits for
+        std::uint64_t deferred_read = 0; // other pages are ignored: they were given up, or read() has thrown after defer()
         std::exception_ptr error{};      // of a deferred read, until a pull throws it
     };
 

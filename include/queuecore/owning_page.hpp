@@ -101,9 +101,11 @@ class Page {
     bool wants_more_ = true;
 };
 
-// A read that goes on in the background. Fill it, and end it with finish() or fail(), on any thread; only the first of these counts.
-// If it is destroyed before that, the read has failed. Each of the three gives the group's signal, and next_ready() takes the result.
-// The page may outlive its queue and its group.
+// A read that goes on in the background. Fill it, and end it with finish() or fail(); after that, both do nothing. If it is destroyed
+// before, the read has failed. Each of the three gives the group's signal, and next_ready() takes the result. The page may outlive its
+// queue and its group.
+//
+// Any thread may use the page, but only one at a time. To give up a read while its worker has the page, call Group::fail_read().
 template <typename Body>
 class DeferredPage : public Page<Body> {
   public:

@@ -3,7 +3,7 @@
 #ifndef QUEUECORE_OWNING_READS_HPP
 #define QUEUECORE_OWNING_READS_HPP
 
-#include "common.hpp"
+#include "cursor.hpp"
 
 #include <atomic>
 #include <list>
@@ -59,6 +59,8 @@ class ReadMailbox {
 
     // Drops the results if the group is gone.
     void post(Results results) noexcept {
+        // The host's signal runs after the lock. It may wait for the group's thread, which needs the lock in next_ready().
+        const DeferReady signal_later;
         const std::lock_guard<std::mutex> lock(mutex_);
         if (group_ == nullptr) return;
         results_.splice(results_.end(), results);

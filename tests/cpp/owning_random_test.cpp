@@ -11,7 +11,7 @@ namespace {
 Dice* allocation_dice = nullptr;
 
 struct Totals {
-    long failed_allocations = 0, failed_reads = 0, deferred_reads = 0, nested_deliveries = 0, evicted = 0;
+    long failed_allocations = 0, failed_reads = 0, deferred_reads = 0, reads_given_up = 0, nested_deliveries = 0, evicted = 0;
 } totals;
 
 void* try_allocate(std::size_t size, std::size_t align) {
@@ -36,6 +36,7 @@ struct ConsumerError {};
 struct Message {
     bool is_in_flight = false;
     std::uint32_t redeliveries = 0;
+    std::uint32_t deliveries = 0;
 
     void requeue() { redeliveries += std::exchange(is_in_flight, false) ? 1 : 0; }
 };
@@ -124,8 +125,10 @@ class Run {
         if (roll < 85) return end_write(queue);
         if (roll < 110) return pull(queue);
         if (roll < 145) return ack(queue, sequence);
+        if (roll < 148) return put_back(queue, sequence);
         if (roll < 155) return requeue(queue, sequence);
         if (roll < 160) return remove(queue, sequence);
+        if (roll < 163) return fail_read(queue);
         if (roll < 175) return end_read();
         if (roll < 192) return dispatch();
         if (roll < 198) return leave(queue);
@@ -175,6 +178,7 @@ class Run {
         const std::uint64_t sequence = delivery.sequence;
         CHECK_EQUAL(delivery.redeliveries, queue.messages[sequence].redeliveries);
         queue.messages[sequence].is_in_flight = true;
+        const std::uint32_t deliveries = ++queue.messages[sequence].deliveries;
 
         totals.nested_deliveries += depth_ > 0 ? 1 : 0;
         depth_ += 1;
@@ -184,7 +188,7 @@ class Run {
         CHECK_EQUAL(delivery.body.sequence, sequence);
 
         if (!dice_.one_in(20)) return dice_.one_in(20) ? Flow::stop : Flow::go_on;
-        if (queue.id == id && queue.is_in_flight(sequence) && queue.messages[sequence].redeliveries == delivery.redeliveries) {
+        if (queue.id == id && queue.is_in_flight(sequence) && queue.messages[sequence].deliveries == deliveries) {
             queue.messages[sequence].requeue();
         }
         throw ConsumerError();
@@ -196,6 +200,13 @@ class Run {
     void requeue(Queue& queue, std::uint64_t sequence) {
         CHECK_EQUAL(group_.requeue(queue.id, sequence) == Settled::done, queue.is_in_flight(sequence));
         if (queue.is_in_flight(sequence)) queue.messages[sequence].requeue();
+    }
+    void put_back(Queue& queue, std::uint64_t sequence) {
+        CHECK_EQUAL(group_.put_back(queue.id, sequence) == Settled::done, queue.is_in_flight(sequence));
+        if (queue.is_in_flight(sequence)) queue.messages[sequence].is_in_flight = false;
+    }
+    void fail_read(const Queue& queue) {
+        CHECK(attempt([&] { totals.reads_given_up += group_.fail_read(queue.id, std::make_exception_ptr(DiskError())) ? 1 : 0; }));
     }
     void remove(Queue& queue, std::uint64_t sequence) {
         queue.erase(sequence);
@@ -289,6 +300,7 @@ int main() {
     CHECK(totals.failed_allocations > 0);
     CHECK(totals.failed_reads > 0);
     CHECK(totals.deferred_reads > 0);
+    CHECK(totals.reads_given_up > 0);
     CHECK(totals.nested_deliveries > 0);
     CHECK(totals.evicted > 0);
 }

@@ -1,6 +1,8 @@
 // queuecore::owning::Group: each promise of its headers.
 #include "../owning/host.hpp"
 
+#include <future>
+
 namespace {
 
 struct Broker {
@@ -219,6 +221,57 @@ void a_reservation_keeps_a_shared_tracker() {
     CHECK_EQUAL(broker.usage.bytes(), 1);
 }
 
+void a_released_prefetch_gets_no_redelivery() {
+    Broker broker;
+    broker.push(3);
+    broker.expect("123");
+    CHECK(broker.group->put_back(broker.queue, 2) == Settled::done);
+    CHECK(broker.group->put_back(broker.queue, 2) == Settled::not_in_flight);
+    broker.group->consumers_left(broker.queue);
+    broker.expect("1'23'");
+}
+
+void a_read_that_is_given_up_frees_its_bytes_and_its_late_page_is_dropped() {
+    Broker broker;
+    broker.start_deferred_read();
+    CHECK(broker.usage.bytes() > 0);
+    CHECK(broker.group->fail_read(broker.queue, std::make_exception_ptr(DiskError())));
+    CHECK_EQUAL(broker.usage.bytes(), 0);
+    CHECK(!broker.group->fail_read(broker.queue, nullptr));
+    broker.deferred->finish();
+    CHECK_EQUAL(broker.group->next_ready().queue, broker.queue);
+    CHECK_EQUAL(Body::alive, 0);
+    CHECK(throws<DiskError>([&] { broker.expect(""); }));
+
+    broker.expect("");
+    CHECK(broker.group->fail_read(broker.queue, nullptr));
+    CHECK_EQUAL(status_of([&] { broker.expect(""); }), QC_ERR_STORE);
+
+    // The late page of that read is not taken for the next one.
+    const DeferredPage late = broker.deferred;
+    broker.expect("");
+    late->finish();
+    broker.journal->fill(*broker.deferred);
+    broker.deferred->finish();
+    CHECK_EQUAL(broker.group->next_ready().queue, broker.queue);
+    broker.expect("1");
+}
+
+void the_signal_of_a_page_may_wait_for_the_loop() {
+    std::promise<void> has_signal_begun;
+    std::promise<void> has_loop_gone_on;
+    Broker broker;
+    broker.group->on_signal([&] {
+        has_signal_begun.set_value();
+        has_loop_gone_on.get_future().wait();
+    });
+    broker.start_deferred_read();
+    const auto worker = std::async(std::launch::async, [&] { broker.deferred->finish(); });
+    has_signal_begun.get_future().wait();
+    CHECK_EQUAL(broker.group->next_ready().queue, broker.queue);
+    has_loop_gone_on.set_value();
+}
+
 } // namespace
 
 int main() {
@@ -236,4 +289,7 @@ int main() {
     a_write_in_the_backlog_counts_until_it_ends();
     bad_input_gets_an_error();
     a_reservation_keeps_a_shared_tracker();
+    a_released_prefetch_gets_no_redelivery();
+    a_read_that_is_given_up_frees_its_bytes_and_its_late_page_is_dropped();
+    the_signal_of_a_page_may_wait_for_the_loop();
 }
