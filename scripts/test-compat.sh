@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# test-compat.sh [waits] [groups] [brokers] [abi] [headers] [api] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
+# test-compat.sh [waits] [groups] [brokers] [abi] [headers] [layout] [api] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
 # working. Without arguments, it runs all checks. They need `make build` and scripts/build-java.sh.
 #
-# By default, each release gets the checks abi, headers and api, and only the first and the latest get the long ones: brokers, rust
+# By default, each release gets the checks abi, headers, layout and api, and only the first and the latest get the long ones: brokers, rust
 # and java. RELEASES=all runs them for each release, and RELEASES='0.2.1 0.2.2' checks only these, in full.
 # BROKERS is the number of random brokers of each kind, 2,000 by default.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 today=$PWD
-(($#)) || set -- waits groups brokers abi headers api rust java
+(($#)) || set -- waits groups brokers abi headers layout api rust java
 
 # Large requests starve no more than the manual says. This needs no release.
 if [[ " $* " == *" waits "* ]]; then
@@ -84,6 +84,28 @@ check_headers() {
         -I"$today/bindings/blazingmq/backlog" -Itests/blazingmq/bmq "${flags[@]}"
 }
 
+# class_sizes INCLUDE_FOLDER: prints the size and alignment of each class and struct of the headers, private ones too.
+class_sizes() {
+    g++ -std=c++17 -fsyntax-only -fdump-lang-class=stdout -I"$1" "$today/tests/compat/mixed/steps.cpp" |
+        awk '/^Class (queuecore::|qc_)/ && !/<lambda/ { name = $0; getline; size = $0; getline; print name size $0 }' | sort -u
+}
+
+# No C++ class has changed its layout: a shared object with its headers works in a program with today's.
+check_layout() {
+    local mixed=$today/tests/compat/mixed level build
+    class_sizes include >../sizes-release.txt
+    class_sizes "$today/include" >../sizes-today.txt
+    grep --quiet 'queuecore::Reservation ' ../sizes-release.txt
+    comm -23 ../sizes-{release,today}.txt | diff - /dev/null
+    # At -O0, the loader picks one copy of each inline function. At -O2, each side has its own.
+    for level in -O0 -O2; do
+        build=(g++ -std=c++17 "$level" -Wall -Wextra -Werror -pthread -fPIC -L"$target/release")
+        "${build[@]}" -Iinclude -DIS_RELEASE -shared "$mixed/steps.cpp" -lqueuecore -o ../plugin.so
+        "${build[@]}" -I"$today/include" "$mixed"/{main,steps}.cpp ../plugin.so -lqueuecore -o ../mixed
+        LD_LIBRARY_PATH=$target/release timeout 60 ../mixed
+    done
+}
+
 # No public item of its crate has changed, and no struct or enum has grown.
 check_api() {
     quietly cargo semver-checks --manifest-path "$today/Cargo.toml" --package queuecore --baseline-root "$PWD" \
@@ -134,6 +156,7 @@ done
 is_due() {
     case $1 in
         waits | groups) false ;;
+        layout) [[ $release != 0.2.[0-4] ]] ;; # their Usage and Reservation were smaller
         brokers | rust | java) [[ " ${RELEASES:-${versions[0]} ${versions[-1]}} " == *" $release "* ]] ;;
         *) true ;;
     esac
