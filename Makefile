@@ -222,11 +222,12 @@ bench-cursor: build bench-deps ## Whole pages against one message at a time, and
 	@$(call cmake,benches/cursor,bench-build/cursor)
 	@$(target)/bench-build/cursor/bench-cursor $(target)/bench/cursor.json
 
-bench-owning: build bench-deps ## The owning group against a host that frees its bodies by hand, in C++ and Rust
+bench-owning: build bench-deps ## The owning group against a host that frees its bodies by hand, in C++ and Rust; a shared group on two threads
 	@scripts/install-deps.sh python valgrind
 	@$(call cmake,benches/owning,bench-build/owning)
 	@cargo build --release --locked --quiet --example owning_hosts
-	@benches/owning/run.py $(target)/bench-build/owning/owning-hosts $(target)/release/examples/owning_hosts | tee $(target)/bench/owning.txt
+	@benches/owning/run.py $(target)/bench-build/owning/owning-hosts $(target)/release/examples/owning_hosts \
+		$(target)/bench-build/owning/owning-threads | tee $(target)/bench/owning.txt
 
 bench-fan-out: build bench-deps ## Three ways to count a body that several queues share
 	@$(call cmake,benches/fan_out,bench-build/fan-out)

@@ -3,7 +3,8 @@
 // Errors are exceptions of type queuecore::Error. What a caller must expect (full, not found, timeout, stopped) is a return
 // value instead. Objects can be moved, not copied. Options are those of queuecore.h; struct_size is set here.
 //
-// For stored queues, include <queuecore/owning.hpp>. It adds the group that owns its bodies.
+// For stored queues, include <queuecore/owning.hpp>. It adds the group that owns its bodies. <queuecore/shared_group.hpp>
+// adds one that any thread may call.
 
 #ifndef QUEUECORE_HPP
 #define QUEUECORE_HPP

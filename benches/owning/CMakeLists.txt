@@ -7,3 +7,6 @@ find_package(queuecore REQUIRED)
 
 add_executable(owning-hosts hosts.cpp)
 target_link_libraries(owning-hosts PRIVATE queuecore::queuecore)
+
+add_executable(owning-threads threads.cpp)
+target_link_libraries(owning-threads PRIVATE queuecore::queuecore Threads::Threads)

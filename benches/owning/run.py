@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""run.py CPP_PROGRAM RUST_PROGRAM: the cost of the owning group, against a host that allocates and frees each body by hand."""
+"""run.py CPP_PROGRAM RUST_PROGRAM THREADS_PROGRAM: the cost of the owning group, against a host that allocates and frees each body by hand,
+and that of a shared group, against a loop on one thread."""
 
 import re
 import statistics
@@ -15,6 +16,12 @@ LOADS = {
     "cache": "cache all, then deliver",
     "backlog": "read and deliver a backlog",
 }
+SHARED_LOADS = {
+    "single": "a push, then an ack and a pull",
+    "batches": "32 messages in each call",
+    "backlog": "an ack and a pull, in a backlog",
+    "bursts": "32 calls for each turn of the loop",
+}
 
 
 def instructions(program: str, engine: str, load: str, messages: int) -> int:
@@ -23,10 +30,10 @@ def instructions(program: str, engine: str, load: str, messages: int) -> int:
     return int(re.findall(r"I +refs: +([\d,]+)", log)[0].replace(",", ""))
 
 
-def print_instructions(program: str, messages: int) -> None:
-    for load, name in LOADS.items():
-        by_hand, owning = ((instructions(program, engine, load, messages) - instructions(program, engine, load, 0)) / messages for engine in ENGINES)
-        print(f"  {name:34} {by_hand:5.0f} instructions by hand, {owning:5.0f} owning: {owning / by_hand:.2f}", flush=True)
+def print_instructions(program: str, engines: tuple[str, str], loads: dict[str, str], messages: int) -> None:
+    for load, name in loads.items():
+        base, ours = ((instructions(program, engine, load, messages) - instructions(program, engine, load, 0)) / messages for engine in engines)
+        print(f"  {name:34} instructions: {base:5.0f} {engines[0]}, {ours:5.0f} {engines[1]}: {ours / base:.2f}", flush=True)
 
 
 def print_pauses(program: str, messages: int) -> None:
@@ -47,8 +54,12 @@ def main() -> None:
     for language, program in zip(("C++", "Rust"), sys.argv[1:]):
         for messages in SIZES:
             print(f"{language}, {messages:,} messages")
-            print_instructions(program, messages)
+            print_instructions(program, ENGINES, LOADS, messages)
             print_pauses(program, messages)
+    for messages in SIZES:
+        print(f"A shared group, {messages:,} messages")
+        print_instructions(sys.argv[3], ("loop", "shared"), SHARED_LOADS, messages)
+    subprocess.run([sys.argv[3]], check=True)
 
 
 if __name__ == "__main__":

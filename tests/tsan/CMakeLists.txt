@@ -4,11 +4,11 @@ project(queuecore-tsan-hosts CXX)
 enable_testing()
 
 set(CMAKE_CXX_STANDARD 17)
-add_compile_options(-O1 -g -Wall -Wextra -Werror -fsanitize=thread)
+add_compile_options(-O1 -g -UNDEBUG -Wall -Wextra -Werror -fsanitize=thread)
 add_link_options(-fsanitize=thread)
 find_package(queuecore REQUIRED)
 
-file(GLOB sources CONFIGURE_DEPENDS *.cpp)
+file(GLOB sources CONFIGURE_DEPENDS *.cpp ../../docs/examples/threads.cpp)
 foreach(source IN LISTS sources)
   get_filename_component(name ${source} NAME_WE)
   foreach(library queuecore static)
