@@ -285,9 +285,10 @@ pub(super) fn release_acknowledged(account: &mut Account, mut bytes: u64) {
 /// Returns how many bytes of the message it has freed.
 #[inline(never)]
 fn free_for_large_request(account: &mut Account, message_bytes: u64) -> u64 {
-    let is_awaited = account
-        .ancestors()
-        .any(|parent| large_requests::is_large(parent.first_request_bytes(), parent.limit()));
+    let is_awaited = account.ancestors().any(|parent| {
+        large_requests::is_large(parent.first_request_bytes(), parent.limit())
+            && parent.has_producer_in_line()
+    });
     if !is_awaited || account.debt() == 0 {
         return 0;
     }

@@ -8,6 +8,7 @@ mod caching;
 #[path = "../common/mod.rs"]
 mod common;
 mod evictions;
+mod large_requests;
 mod manual;
 mod monitoring;
 mod notices;

@@ -25,7 +25,7 @@ use crate::usage::charge::Charge;
 use crate::usage::counter::percent::NEVER;
 use crate::usage::tracker::Usage;
 use crate::usage::waiting::Goal;
-use crate::usage::waiting::keys::QUEUED;
+use crate::usage::waiting::keys::{PRODUCER, QUEUED};
 use std::ops::{Index, IndexMut};
 
 /// The pool is this part of the limit, and the FIFO half this part of the pool. `cursor/policy/thresholds.rs` has the reasons.
@@ -314,6 +314,11 @@ impl Usage {
     #[inline]
     pub(crate) fn first_request_bytes(&self) -> u64 {
         (self.counter.limit() - self.counter.reservable.load(Relaxed)).max(0) as u64
+    }
+
+    /// Whether a producer's reservation is anywhere in line. This takes the tracker's lock.
+    pub(crate) fn has_producer_in_line(&self) -> bool {
+        self.lock().waiters.has(PRODUCER)
     }
 
     /// The bytes that count against the limit. This may take the lock of the counter.

@@ -31,6 +31,8 @@ pub(in crate::usage) const ADMIT: u8 = 1 << 4;
 pub(in crate::usage) const DROWSY: u8 = 1 << 5;
 /// A `notify_below` of the host.
 pub(in crate::usage) const NOTICE: u8 = 1 << 6;
+/// A reservation in line that is not for the read of a cursor.
+pub(in crate::usage) const PRODUCER: u8 = 1 << 7;
 
 impl Keys {
     pub const NONE: Keys =

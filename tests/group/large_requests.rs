@@ -1,0 +1,26 @@
+//! For whom acknowledgements free bytes ahead of the debt. `tests/loads` judges the waits that result.
+
+use crate::broker::{Host, KIB, MIB, Producer, tracker};
+use queuecore::group::QueueOptions;
+
+#[test]
+fn a_message_that_never_fits_slows_no_repayment_unless_a_producer_waits_behind_it() {
+    let broker = tracker(100 * MIB, None);
+    let mut host = Host::new(&broker);
+    let worker = host.add_backlog(16 * KIB);
+    host.hold(worker, 64);
+    broker.increase(95 * MIB).unwrap();
+    host.hold(worker, 64);
+    let large = host.add_backlog_with(20 * MIB, QueueOptions::default().with_hard_limit(true));
+    assert_eq!(host.pull(large, 1), []);
+    assert!(broker.detailed_stats().oldest_bytes > 5 * MIB, "the read waits as a large request");
+
+    let mut repaid_by_ack = |sequence| {
+        let before = broker.detailed_stats().borrowed_bytes;
+        host.ack(worker, &[sequence]);
+        before - broker.detailed_stats().borrowed_bytes
+    };
+    assert_eq!(repaid_by_ack(1), 16 * KIB);
+    let _producer = Producer::waits(&broker, 10 * MIB);
+    assert!(repaid_by_ack(2) < 8 * KIB);
+}
