@@ -97,8 +97,8 @@ class Group {
         explicit operator bool() const noexcept { return queue != 0; }
     };
 
-    // Pull at the returned queue with the credit of its consumers. Call it until there is none before you sleep. Only this call takes in
-    // the deferred pages that have ended.
+    // Pull at the returned queue with the credit of its consumers. Call it until there is none before you sleep. Only this call and
+    // fail_read() take in the deferred pages that have ended.
     Ready next_ready() {
         if (state().pulls.is_any_running()) detail::throw_error(QC_ERR_MISUSE, "next_ready() was called during a pull; call it from your loop");
         for (;;) {
@@ -121,7 +121,10 @@ class Group {
     // page throws `error`, or without one an Error with QC_ERR_STORE, and a later pull reads again. Returns false if no read is pending.
     // The worker may still fill and end its page, which is then dropped. No tracker counts its bodies meanwhile.
     bool fail_read(qc_queue_id queue, std::exception_ptr error) {
-        if (raw().queue_stats(queue).pending_read == 0) return false;
+        // The raw group comes first: it refuses a call from inside a callback. A page that has ended in time is kept.
+        const auto is_pending = [&] { return raw().queue_stats(queue).pending_read != 0; };
+        while (is_pending() && state_->mailbox->has_results()) finish_oldest_read();
+        if (!is_pending()) return false;
         raw().fetch_failed(queue);
         Queue& failed = find(queue);
         failed.deferred_read = 0;

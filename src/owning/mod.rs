@@ -225,8 +225,8 @@ impl<S: Store> Group<S> {
 
 /// The loop.
 impl<S: Store> Group<S> {
-    /// Returns the next queue that can go on: pull there with its consumers' credit. Queues take turns in FIFO order. Only this call takes
-    /// in the deferred pages that have ended. It also evicts what others need.
+    /// Returns the next queue that can go on: pull there with its consumers' credit. Queues take turns in FIFO order. Only this call and
+    /// `fail_read` take in the deferred pages that have ended. It also evicts what others need.
     ///
     /// After `None` the thread may sleep, until the signal or [`ready`](Group::ready).
     #[inline]
@@ -280,6 +280,10 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn fail_read(&mut self, queue: QueueId, error: S::Error) -> Result<bool> {
+        // A page that has ended in time is kept.
+        if self.raw.contains(queue) {
+            self.finish_reads();
+        }
         if self.raw.queue_stats(queue)?.pending_read.is_none() {
             return Ok(false);
         }

@@ -257,6 +257,22 @@ void a_read_that_is_given_up_frees_its_bytes_and_its_late_page_is_dropped() {
     broker.expect("1");
 }
 
+void a_read_that_has_ended_is_not_given_up() {
+    Broker broker;
+    broker.start_deferred_read();
+    broker.deferred->finish();
+
+    const auto other = std::make_shared<Journal>();
+    other->on_read = [&](Page& /*page*/) { broker.group->fail_read(broker.queue, nullptr); };
+    const qc_queue_id of_other = broker.group->add_queue(other);
+    broker.group->open(of_other, 1, 1);
+    CHECK_EQUAL(status_of([&] { broker.group->pull(of_other, 1, [](const Delivery& /*delivery*/) {}); }), QC_ERR_MISUSE);
+
+    CHECK(!broker.group->fail_read(broker.queue, nullptr));
+    CHECK_EQUAL(broker.group->next_ready().queue, broker.queue);
+    broker.expect("123");
+}
+
 void the_signal_of_a_page_may_wait_for_the_loop() {
     std::promise<void> has_signal_begun;
     std::promise<void> has_loop_gone_on;
@@ -291,5 +307,6 @@ int main() {
     a_reservation_keeps_a_shared_tracker();
     a_released_prefetch_gets_no_redelivery();
     a_read_that_is_given_up_frees_its_bytes_and_its_late_page_is_dropped();
+    a_read_that_has_ended_is_not_given_up();
     the_signal_of_a_page_may_wait_for_the_loop();
 }

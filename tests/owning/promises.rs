@@ -189,6 +189,7 @@ fn a_read_that_is_given_up_frees_its_bytes_and_its_late_page_is_dropped() {
         late.finish(Ok(()));
         assert_eq!(broker.group.next_ready(), None);
         next.unwrap_or_else(|| broker.start_read()).finish(Ok(()));
+        assert_eq!(broker.group.fail_read(broker.queue, DiskError), Ok(false), "this one has ended");
         assert_eq!(broker.group.next_ready(), Some(broker.queue));
         assert_eq!(broker.consume(), Ok(vec![1]));
         assert_eq!(broker.lives.count(), 0);
