@@ -107,7 +107,7 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Whether a pull would turn to the store, since the cache lacks the next message.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn has_to_read(&self) -> bool {
         self.has_stored() && !self.has_next() && !self.reader.is_reading()
     }

@@ -269,7 +269,7 @@ impl<S: Store> Cursor<S> {
 
     /// Completes as soon as a pull may return something: at once, unless the last pull returned nothing. The future does not
     /// borrow the cursor, may be dropped at any moment, and also completes at the next pull that does not wait, or when the
-    /// cursor is dropped.
+    /// cursor is dropped. A pull of 0 messages does not wait, so a task without credit must await that instead.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         self.call(Notify::IfReady, |cursor| cursor.waiter.future())
     }

@@ -28,7 +28,8 @@ impl<S: Store> Group<S> {
     #[cold]
     #[inline(never)]
     pub(super) fn next_ready_beside_futures(&mut self) -> Option<QueueId> {
-        self.call_beside_futures(Group::take_ready, Option::is_none)
+        // A closure, so that the usual `next_ready` shares no code with this one, and stays inlined.
+        self.call_beside_futures(|group| group.take_ready(), Option::is_none)
     }
 
     /// The first pull that returns nothing is a change: it tells the queue that consumers wait.
