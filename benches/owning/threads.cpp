@@ -130,6 +130,10 @@ void print_reservations(std::uint64_t calls) {
     const auto reserve = [&] {
         for (std::uint64_t i = 0; i < calls && usage->try_reserve(size_bytes); ++i) usage->decrease(size_bytes);
     };
+    // The Usage object shares a cache line with its reference count, which the other thread writes.
+    const auto reserve_in_c = [calls, tracker = usage->c_ptr()] {
+        for (std::uint64_t i = 0; i < calls && qc_usage_try_reserve(tracker, size_bytes) == QC_OK; ++i) qc_usage_decrease(tracker, size_bytes);
+    };
     const auto adopt = [&] {
         for (std::uint64_t i = 0; i < calls && usage->try_reserve(size_bytes); ++i) usage->adopt(size_bytes).release();
     };
@@ -137,7 +141,7 @@ void print_reservations(std::uint64_t calls) {
     for (int round = 0; round < rounds; ++round) {
         nanoseconds[0].push_back(seconds_of({acquire, acquire}) * 1e9 / calls);
         nanoseconds[1].push_back(seconds_of({reserve, adopt}) * 1e9 / calls);
-        nanoseconds[2].push_back(seconds_of({reserve, reserve}) * 1e9 / calls);
+        nanoseconds[2].push_back(seconds_of({reserve_in_c, adopt}) * 1e9 / calls);
     }
     print_row(std::to_string(calls), nanoseconds);
 }
@@ -155,6 +159,6 @@ int main(int count, char** arguments) {
     for (const char* load : {"single", "batches"}) {
         for (const std::uint64_t messages : {100'000, 1'000'000}) print_throughput(load, messages);
     }
-    std::printf("Nanoseconds for a reservation, with two threads at one queue: both acquire; one reserves, one adopts; both reserve\n");
+    std::printf("Nanoseconds for a reservation, with two threads at one queue: both acquire; one reserves, one adopts; the same through c_ptr()\n");
     for (const std::uint64_t calls : {500'000, 5'000'000}) print_reservations(calls);
 }

@@ -16,7 +16,7 @@ constexpr std::size_t prefetch = 10;
 constexpr auto read_timeout = 200ms; // in a broker: far longer than any healthy read
 constexpr int stored = 100, sent_by_each = 200;
 
-std::size_t size_of(const std::string& text) { return sizeof(Body) + sizeof(text) + text.size() + QC_MESSAGE_OVERHEAD_BYTES; }
+std::size_t size_of(const std::string& text) { return sizeof(Body) + sizeof(std::string) + text.size() + QC_MESSAGE_OVERHEAD_BYTES; }
 
 struct ReadTimeout : std::exception {};
 

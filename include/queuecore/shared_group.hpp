@@ -4,28 +4,7 @@
 #define QUEUECORE_SHARED_GROUP_HPP
 
 #include "owning.hpp"
-
-namespace queuecore::detail {
-
-// Marks a thread that is inside a call of any SharedGroup. A second call would wait for its own lock, or for another group whose
-// thread waits for this one.
-class SharedCall {
-  public:
-    SharedCall() {
-        if (std::exchange(is_running, true)) {
-            throw_error(QC_ERR_MISUSE, "a SharedGroup was called from inside a call of one; use the group that you were given, or post a task");
-        }
-    }
-    SharedCall(const SharedCall&) = delete;
-    SharedCall& operator=(const SharedCall&) = delete;
-    ~SharedCall() { is_running = false; }
-
-  private:
-    // Visible, so that the shared objects of a program agree on it.
-    [[gnu::visibility("default")]] static inline thread_local bool is_running = false;
-};
-
-} // namespace queuecore::detail
+#include "shared_lock.hpp"
 
 namespace queuecore::owning {
 
@@ -65,8 +44,8 @@ class SharedGroup {
     // Calls `work(Group&)` under the lock, and then serves ready queues, also if it throws. Returns its result by value, or passes its
     // exception on. The lock also guards whatever you touch only in `work`, `serve` and a store's read().
     //
-    // `work` may make any call of the group but next_ready(), on_signal() and tick(). It must not keep or move the group. Nor may it
-    // wait for memory, as acquire() does: nobody could evict or acknowledge meanwhile.
+    // `work` may make any call of the group but next_ready(), on_signal() and tick(). Nothing refuses these, but queues would stand
+    // still. It must not keep or move the group. Nor may it wait for memory, as acquire() does: nobody could evict or acknowledge.
     template <typename Work>
     auto with(Work&& work) {
         const Lock lock(*this);
@@ -111,6 +90,7 @@ class SharedGroup {
         Lock& operator=(const Lock&) = delete;
         ~Lock() {
             const bool needs_poll = shared_.serve_ready_queues();
+            if (needs_poll) shared_.mutex_.let_waiter_go_next();
             shared_.mutex_.unlock();
             if (needs_poll) shared_.request_poll();
         }
@@ -171,6 +151,7 @@ class SharedGroup {
     }
 
     void resume(qc_queue_id queue) noexcept {
+        mutex_.let_waiter_go_next();
         spare_ = paused_.extract(queue);
         try {
             if (group_.contains(queue)) serve_(group_, queue, *group_.store(queue));
@@ -182,7 +163,7 @@ class SharedGroup {
     const Serve serve_;
     const Wake wake_;
     std::atomic<bool> is_poll_due_{false};
-    std::mutex mutex_{};
+    detail::FairMutex mutex_{};
     Paused paused_{};
     Paused::node_type spare_{}; // is allocated ahead, since `serve` may throw for lack of memory
     Group group_;               // is destroyed first: until then, other threads may give its signal

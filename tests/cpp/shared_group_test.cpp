@@ -1,6 +1,11 @@
-// queuecore::owning::SharedGroup: each promise of its header that needs no second thread. tests/tsan has the others.
+// queuecore::owning::SharedGroup: each promise of its header. tests/tsan has it under load.
 #include "../owning/host.hpp"
 #include <queuecore/shared_group.hpp>
+
+#include <fstream>
+#include <sys/syscall.h>
+#include <thread>
+#include <unistd.h>
 
 namespace {
 
@@ -161,6 +166,39 @@ void a_nested_call_is_refused_at_any_group() {
     CHECK_EQUAL(broker.delivered, 1);
 }
 
+bool is_asleep(long thread) {
+    std::string line;
+    std::getline(std::ifstream("/proc/self/task/" + std::to_string(thread) + "/stat"), line);
+    return line.find(") S ") != std::string::npos;
+}
+
+// Returns how many of this thread's calls overtake another thread that waits for the lock.
+int calls_that_overtake(Broker& broker) {
+    std::thread waiter;
+    std::atomic<long> id_of_waiter{0};
+    bool has_had_its_turn = false;
+    broker.shared.with([&](Group& /*group*/) {
+        waiter = std::thread([&] {
+            id_of_waiter = syscall(SYS_gettid);
+            broker.shared.with([&](Group& /*group*/) { has_had_its_turn = true; });
+        });
+        while (!is_asleep(id_of_waiter)) std::this_thread::yield();
+    });
+    int calls = 0;
+    while (!broker.shared.with([&](Group& /*group*/) { return has_had_its_turn; })) calls += 1;
+    waiter.join();
+    return calls;
+}
+
+void a_caller_does_not_starve_behind_a_busy_thread() {
+    for (int run = 0; run < 20; ++run) {
+        Broker broker;
+        CHECK_AT_MOST(calls_that_overtake(broker), 100);
+        broker.push(broker.add_queue(), 500);
+        CHECK_EQUAL(calls_that_overtake(broker), 0);
+    }
+}
+
 void misuse_gets_an_error() {
     Broker broker;
     CHECK_EQUAL(status_of([&] { const SharedGroup without_serve(broker.usage, nullptr, [] {}); }), QC_ERR_MISUSE);
@@ -190,6 +228,7 @@ int main() {
     the_error_of_a_removed_queue_is_reported_once();
     no_queue_is_forgotten_without_memory();
     a_nested_call_is_refused_at_any_group();
+    a_caller_does_not_starve_behind_a_busy_thread();
     misuse_gets_an_error();
     CHECK_EQUAL(Body::alive, 0);
 }
