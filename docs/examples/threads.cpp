@@ -97,7 +97,7 @@ class Queue : public std::enable_shared_from_this<Queue> {
         });
     }
 
-    // The deadline is that of the newest read, and fail_read() does nothing if that has ended.
+    // The deadline is that of the newest read, and fail_read() keeps a page that has ended.
     void check_deadline() {
         home_.with([this](Shared::Group& group) {
             if (Clock::now() > read_deadline_) group.fail_read(id_, std::make_exception_ptr(ReadTimeout()));

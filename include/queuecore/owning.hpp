@@ -118,10 +118,12 @@ class Group {
     void tick() { raw().tick(); }
 
     // Gives up a queue's deferred read, as after a deadline, and frees the bytes that are reserved for it. The next pull that needs the
-    // page throws `error`, or without one an Error with QC_ERR_STORE, and a later pull reads again. Returns false if no read is pending.
+    // page throws `error`, or without one an Error with QC_ERR_STORE, and a later pull reads again. Returns false if no read is pending:
+    // a page that has ended is kept. Either way, call next_ready() before you sleep.
+    //
     // The worker may still fill and end its page, which is then dropped. No tracker counts its bodies meanwhile.
     bool fail_read(qc_queue_id queue, std::exception_ptr error) {
-        // The raw group comes first: it refuses a call from inside a callback. A page that has ended in time is kept.
+        // The raw group comes first: it refuses a call from inside a callback.
         const auto is_pending = [&] { return raw().queue_stats(queue).pending_read != 0; };
         while (is_pending() && state_->mailbox->has_results()) finish_oldest_read();
         if (!is_pending()) return false;

@@ -273,14 +273,14 @@ impl<S: Store> Group<S> {
     }
 
     /// Gives up a queue's deferred read, as after a deadline, and frees the bytes that are reserved for it. The next
-    /// pull that needs the page returns `error`, and a later one reads again. Returns false if no read is pending.
+    /// pull that needs the page returns `error`, and a later one reads again. Returns false if no read is pending:
+    /// a page that has ended is kept. Either way, call `next_ready` before you sleep.
     ///
     /// The worker may still fill and end its page, which is then dropped. No tracker counts its bodies meanwhile.
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn fail_read(&mut self, queue: QueueId, error: S::Error) -> Result<bool> {
-        // A page that has ended in time is kept.
         if self.raw.contains(queue) {
             self.finish_reads();
         }

@@ -4,7 +4,7 @@ use crate::broker::{Host, KIB, MIB, Producer, tracker};
 use queuecore::group::QueueOptions;
 
 #[test]
-fn a_message_that_never_fits_slows_no_repayment_unless_a_producer_waits_behind_it() {
+fn a_message_that_never_fits_slows_no_repayment_unless_a_large_request_waits_behind_it() {
     let broker = tracker(100 * MIB, None);
     let mut host = Host::new(&broker);
     let worker = host.add_backlog(16 * KIB);
@@ -21,6 +21,9 @@ fn a_message_that_never_fits_slows_no_repayment_unless_a_producer_waits_behind_i
         before - broker.detailed_stats().borrowed_bytes
     };
     assert_eq!(repaid_by_ack(1), 16 * KIB);
-    let _producer = Producer::waits(&broker, 10 * MIB);
-    assert!(repaid_by_ack(2) < 8 * KIB);
+    let small = broker.reserve_async(5 * MIB, |_| {}).unwrap().unwrap();
+    assert_eq!(repaid_by_ack(2), 16 * KIB);
+    broker.cancel(small).unwrap();
+    let _large = Producer::waits(&broker, 10 * MIB);
+    assert!(repaid_by_ack(3) < 8 * KIB);
 }

@@ -5,8 +5,8 @@
 //! ever, and the request would starve. So while a large request is first in line at a parent, most of each
 //! acknowledged message frees bytes. The window moves into the pool, and shrinks when that runs out.
 //!
-//! A queue's read of a large message is such a request only while a producer waits behind it. Otherwise one
-//! message that never fits would slow all batches down for good.
+//! A queue's read of a large message counts only while a producer's large request waits behind it. Otherwise
+//! one message that never fits would slow down all batches and small producers for good.
 //!
 //! The rule does not wait until bytes are set aside: a request at a tenant would starve below a fuller broker,
 //! where nobody can overtake it. Evictions still repay first, since their callers count on that.

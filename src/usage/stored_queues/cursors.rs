@@ -316,9 +316,15 @@ impl Usage {
         (self.counter.limit() - self.counter.reservable.load(Relaxed)).max(0) as u64
     }
 
-    /// Whether a producer's reservation is anywhere in line. This takes the tracker's lock.
-    pub(crate) fn has_producer_in_line(&self) -> bool {
-        self.lock().waiters.has(PRODUCER)
+    /// The size of the first reservation in line if that is a producer's, or else of the oldest one that is; 0 if
+    /// there is none. This takes the tracker's lock.
+    pub(crate) fn next_producer_bytes(&self) -> u64 {
+        let waiters = &self.lock().waiters;
+        let first = waiters.fairness.first.as_ref().and_then(|first| waiters.requests.get(first.ticket));
+        first
+            .filter(|node| node.keys.has(PRODUCER))
+            .or_else(|| waiters.requests.oldest(|keys| keys.has(PRODUCER)))
+            .map_or(0, |node| node.value.bytes() as u64)
     }
 
     /// The bytes that count against the limit. This may take the lock of the counter.
