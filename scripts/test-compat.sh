@@ -177,6 +177,7 @@ while read -r -u 3 release commit; do
     for changes in tests/compat/"$release"{,-*}.patch; do
         [[ ! -e $changes ]] || patch --quiet --force -p1 -d "$sources" <"$changes"
     done
+    [[ $release != 0.2.[0-5] ]] || patch --quiet --force -p1 -d "$sources" <tests/compat/until-0.2.5.patch
     cd "$sources"
     for check in "$@"; do
         is_due "$check" || continue

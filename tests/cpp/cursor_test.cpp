@@ -107,7 +107,7 @@ void a_callback_may_lock_and_destroy() {
     {
         std::unique_lock<std::mutex> lock(mutex);
         while (calls == 0) {
-            cursor->pull(out, 1);
+            if (cursor->pull(out, 1) > 0) break; // this pull has ended the wait itself, so no call is due
             changed.wait_for(lock, std::chrono::milliseconds(1));
         }
     }
