@@ -287,7 +287,7 @@ pub(super) fn release_acknowledged(account: &mut Account, mut bytes: u64) {
 fn free_for_large_request(account: &mut Account, message_bytes: u64) -> u64 {
     let is_awaited = account.ancestors().any(|parent| {
         let is_large = |bytes| large_requests::is_large(bytes, parent.limit());
-        is_large(parent.first_request_bytes()) && is_large(parent.next_producer_bytes())
+        is_large(parent.first_request_bytes()) && is_large(parent.largest_producer_bytes())
     });
     if !is_awaited || account.debt() == 0 {
         return 0;

@@ -51,7 +51,7 @@
 // | word        | meaning                                                                                    |
 // |-------------|--------------------------------------------------------------------------------------------|
 // | reader      | a queue that has consumers or expects them, and messages that are only in the store        |
-// | claim       | what each reader has to the quotas, and each large cache of a queue with consumers         |
+// | claim       | what each reader has to the quotas, and each large cache whose consumers pull              |
 // | window      | the bytes that a queue's consumers held and asked for at their last pull                   |
 // | base quota  | a quarter of a parent's limit, divided by its claims; the whole quarter if there are none  |
 // | quota       | the larger of these two; 0 for a queue without consumers                                   |

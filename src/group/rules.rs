@@ -63,15 +63,16 @@ pub enum Claim {
     None,
     /// The queue is a *reader*: it has consumers and a backlog.
     Backlog,
-    /// Without this claim, each of ten such caches could keep all quotas' bytes from a producer.
+    /// Without this claim, each of ten such caches could keep all quotas' bytes from a producer. A quiet queue
+    /// yields its whole cache to producers anyway, so its claim would only shorten the pages of others.
     LargeCache,
 }
 
 #[inline(always)]
-pub fn claim(expects_consumers: bool, has_backlog: bool, evictable_bytes: u64) -> Claim {
+pub fn claim(expects_consumers: bool, has_backlog: bool, evictable_bytes: u64, is_quiet: bool) -> Claim {
     if has_backlog && expects_consumers {
         Claim::Backlog
-    } else if evictable_bytes > LARGE_CACHE_BYTES && expects_consumers {
+    } else if evictable_bytes > LARGE_CACHE_BYTES && expects_consumers && !is_quiet {
         Claim::LargeCache
     } else {
         Claim::None

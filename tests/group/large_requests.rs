@@ -21,9 +21,8 @@ fn a_message_that_never_fits_slows_no_repayment_unless_a_large_request_waits_beh
         before - broker.detailed_stats().borrowed_bytes
     };
     assert_eq!(repaid_by_ack(1), 16 * KIB);
-    let small = broker.reserve_async(5 * MIB, |_| {}).unwrap().unwrap();
+    let _small = Producer::waits(&broker, 5 * MIB);
     assert_eq!(repaid_by_ack(2), 16 * KIB);
-    broker.cancel(small).unwrap();
     let _large = Producer::waits(&broker, 10 * MIB);
     assert!(repaid_by_ack(3) < 8 * KIB);
 }

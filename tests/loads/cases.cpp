@@ -151,6 +151,20 @@ Result small_caches() {
     return one_read_for_8_messages(broker.measure({&worker}, 10 * second));
 }
 
+// If the large caches of stalled consumers divided the quotas too, the worker's pages would have 6 messages instead of 16.
+Result stalled_caches() {
+    Broker broker;
+    for (Queue* queue : broker.add_many(40, {8 * KiB})) {
+        queue->push_committed(136);
+        queue->stall(1);
+    }
+    broker.memory.increase(5 * MiB);
+    broker.run(2 * second);
+    Queue& worker = broker.add({64 * KiB}, 10'000);
+    worker.consume(1, millisecond);
+    return one_read_for_8_messages(broker.measure({&worker}, 10 * second));
+}
+
 // ---- Retries of reads, and quiet queues
 
 Result watermark_beside_reads_that_time_out() {
@@ -197,6 +211,7 @@ int main() {
         {"limit_falls_below_caches", limit_falls_below_caches},
         {"large_request_beside_caches", large_request_beside_caches},
         {"small_caches", small_caches},
+        {"stalled_caches", stalled_caches},
         {"watermark_beside_reads_that_time_out", watermark_beside_reads_that_time_out},
         {"writes_to_quiet_queues", writes_to_quiet_queues},
     };

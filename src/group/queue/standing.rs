@@ -91,6 +91,7 @@ impl<S: Store> Queue<S> {
                 self.consumers.are_expected(),
                 self.cursor.has_stored(),
                 self.cursor.evictable_bytes(),
+                self.is_quiet,
             ),
             is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
             is_idle_debtor: self.cursor.has_debt() && !self.consumers.are_expected(),

@@ -25,7 +25,7 @@ use crate::usage::charge::Charge;
 use crate::usage::counter::percent::NEVER;
 use crate::usage::tracker::Usage;
 use crate::usage::waiting::Goal;
-use crate::usage::waiting::keys::{PRODUCER, QUEUED};
+use crate::usage::waiting::keys::QUEUED;
 use std::ops::{Index, IndexMut};
 
 /// The pool is this part of the limit, and the FIFO half this part of the pool. `cursor/policy/thresholds.rs` has the reasons.
@@ -316,15 +316,9 @@ impl Usage {
         (self.counter.limit() - self.counter.reservable.load(Relaxed)).max(0) as u64
     }
 
-    /// The size of the first reservation in line if that is a producer's, or else of the oldest one that is; 0 if
-    /// there is none. This takes the tracker's lock.
-    pub(crate) fn next_producer_bytes(&self) -> u64 {
-        let waiters = &self.lock().waiters;
-        let first = waiters.fairness.first.as_ref().and_then(|first| waiters.requests.get(first.ticket));
-        first
-            .filter(|node| node.keys.has(PRODUCER))
-            .or_else(|| waiters.requests.oldest(|keys| keys.has(PRODUCER)))
-            .map_or(0, |node| node.value.bytes() as u64)
+    /// The size of the largest reservation of a producer that is in line, or 0. This takes the tracker's lock.
+    pub(crate) fn largest_producer_bytes(&self) -> u64 {
+        self.lock().waiters.requests.merged().producer_bytes as u64
     }
 
     /// The bytes that count against the limit. This may take the lock of the counter.

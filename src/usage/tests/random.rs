@@ -253,7 +253,8 @@ fn the_tree_finds_what_a_scan_finds() {
             let [need, small_queue_need, place] =
                 [(); 3].map(|()| if random.below(2) == 0 { NO_NEED } else { random.below(1000) });
             let (below, kinds) = (random.below(1000) as i32, 1 << random.below(8));
-            let keys = Keys { need, small_queue_need, place: place as u64, below, kinds };
+            let keys =
+                Keys { need, small_queue_need, producer_bytes: need, place: place as u64, below, kinds };
             if random.below(3) == 0 {
                 assert_eq!(tree.remove(ticket).is_some(), model.remove(&ticket).is_some());
             } else if let Some(old) = model.insert(ticket, keys) {

@@ -8,6 +8,8 @@ pub(in crate::usage) struct Keys {
     pub need: i64,
     /// The need of a request from a small queue, which may take bytes that are set aside.
     pub small_queue_need: i64,
+    /// The size of a reservation in line, unless it is for the read of a cursor. Of several, the largest counts.
+    pub producer_bytes: i64,
     /// Its place in line: its ticket, until it goes last.
     pub place: u64,
     /// The percentage that the usage has to fall below; 0: it waits for none.
@@ -31,17 +33,22 @@ pub(in crate::usage) const ADMIT: u8 = 1 << 4;
 pub(in crate::usage) const DROWSY: u8 = 1 << 5;
 /// A `notify_below` of the host.
 pub(in crate::usage) const NOTICE: u8 = 1 << 6;
-/// A reservation in line that is not for the read of a cursor.
-pub(in crate::usage) const PRODUCER: u8 = 1 << 7;
 
 impl Keys {
-    pub const NONE: Keys =
-        Keys { need: NO_NEED, small_queue_need: NO_NEED, place: NO_PLACE, below: 0, kinds: 0 };
+    pub const NONE: Keys = Keys {
+        need: NO_NEED,
+        small_queue_need: NO_NEED,
+        producer_bytes: 0,
+        place: NO_PLACE,
+        below: 0,
+        kinds: 0,
+    };
 
     pub fn merge(self, other: Keys) -> Keys {
         Keys {
             need: self.need.min(other.need),
             small_queue_need: self.small_queue_need.min(other.small_queue_need),
+            producer_bytes: self.producer_bytes.max(other.producer_bytes),
             place: self.place.min(other.place),
             below: self.below.max(other.below),
             kinds: self.kinds | other.kinds,

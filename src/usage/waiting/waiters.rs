@@ -10,9 +10,7 @@
 
 use super::fairness::{Decision, Facts, Fairness, Now, Timing};
 use super::goal::Goal;
-use super::keys::{
-    ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, NOTICE, PRODUCER, QUEUED, SLEEPER,
-};
+use super::keys::{ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, NOTICE, QUEUED, SLEEPER};
 use super::request::{Asker, Request};
 use super::small_queues::Sender;
 use super::timer::Subscription;
@@ -110,7 +108,7 @@ impl Waiters {
             Goal::Reserve(bytes) => {
                 new.need = if is_drowsy { bytes.max(limit / SLICES) } else { bytes };
                 new.place = request.ticket;
-                new.kinds |= if matches!(request.asker, Asker::Cursor { .. }) { 0 } else { PRODUCER };
+                new.producer_bytes = if matches!(request.asker, Asker::Cursor { .. }) { 0 } else { bytes };
                 if sender.is_some_and(|sender| self.fairness.may_pass(sender, limit)) {
                     new.small_queue_need = new.need;
                 }
