@@ -53,7 +53,7 @@ const QUOTAS_DIVISOR: u64 = 4;
 /// The base quota while no quotas apply.
 pub const NO_QUOTA: u64 = u64::MAX;
 
-/// A cache of more than this claims a part of the quotas. Thousands of smaller ones would shorten all pages.
+/// A cache of more than this can claim a part of the quotas. Thousands of smaller ones would shorten all pages.
 const LARGE_CACHE_BYTES: u64 = 1 << 20;
 
 /// Why a queue is among those that divide the quotas.
@@ -64,7 +64,7 @@ pub enum Claim {
     /// The queue is a *reader*: it has consumers and a backlog.
     Backlog,
     /// Without this claim, each of ten such caches could keep all quotas' bytes from a producer. A quiet queue
-    /// yields its whole cache to producers anyway, so its claim would only shorten the pages of others.
+    /// yields its whole cache to reservations anyway, so its claim would only shorten the pages of others.
     LargeCache,
 }
 
