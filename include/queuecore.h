@@ -801,6 +801,12 @@ qc_status qc_group_add_queue(qc_group *group,
                              qc_queue_id *queue,
                              qc_usage **usage);
 
+// Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that returns
+// QC_FETCH_STARTED. A pull that leaves less than a page in the cache then starts the next read, if there is memory
+// to spare. If that read fails, the pull that needs its page says so.
+// QC_ERR_INVALID: on is not 0, and the queue has lazy_dispatch.
+qc_status qc_group_set_read_ahead(qc_group *group, qc_queue_id queue, int on);
+
 // Removes a queue, and discards its cached messages. The bodies of those in flight are yours, and so is the result of a read in
 // progress. Its tracker is stopped, and loses its listener: reservations that wait there end with QC_ERR_STOPPED. Like a destroy,
 // this waits for callbacks that other threads are running, the signal included.
@@ -875,7 +881,7 @@ qc_status qc_group_aborted(qc_group *group, qc_queue_id queue, uint64_t sequence
 
 // Writes up to max messages to out, in order; they are in flight now. With max = 0 it does nothing. Otherwise the queue has
 // consumers from now on, and qc_group_next_ready() returns it when it can go on. It reads only if the cache lacks the next
-// message, so *count may be less than max although the queue has more.
+// message, or to read ahead, so *count may be less than max although the queue has more.
 // Errors are those of qc_cursor_pull(). They lose no message, and the queue is ready again after two ticks; later if thousands fail.
 qc_status qc_group_pull(qc_group *group,
                         qc_queue_id queue,

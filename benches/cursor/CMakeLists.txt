@@ -7,5 +7,5 @@ find_package(queuecore REQUIRED)
 find_package(SQLite3 REQUIRED)
 
 set(demo ../../cpp-example)
-add_executable(bench-cursor full_broker.cpp main.cpp scaling.cpp stores.cpp ${demo}/cursor/database.cpp ${demo}/progress.cpp)
-target_link_libraries(bench-cursor PRIVATE queuecore::queuecore SQLite::SQLite3)
+add_executable(bench-cursor full_broker.cpp main.cpp scaling.cpp slow_store.cpp stores.cpp ${demo}/cursor/database.cpp ${demo}/progress.cpp)
+target_link_libraries(bench-cursor PRIVATE queuecore::queuecore SQLite::SQLite3 Threads::Threads)

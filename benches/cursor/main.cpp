@@ -4,12 +4,14 @@
 //   idle queue    the same backlog, alone and beside an idle queue that holds 70 % of the broker's memory
 //   cached        push, pull and acknowledgement of messages that stay in memory, through the C functions
 //   full broker   a consumer holds all that fits and acknowledges one message at a time, against the report's fix
+//   slow store    a group with and without read-ahead, against a double buffer
 //   scaling       calls with ten times the queues, or held messages
 //
 // The variants take turns. The results are medians, or ratios of medians.
 #include "full_broker.hpp"
 #include "samples.hpp"
 #include "scaling.hpp"
+#include "slow_store.hpp"
 #include "stores.hpp"
 
 #include <algorithm>
@@ -139,6 +141,9 @@ void run(const std::string& file) {
     const FullBroker full = measure_full_broker(file + ".full.db");
     std::puts("");
 
+    const double read_ahead = measure_slow_store(file + ".slow.db");
+    std::puts("");
+
     const double scaling = measure_scaling();
     std::puts("");
 
@@ -157,6 +162,7 @@ void run(const std::string& file) {
     results.add("cached_message_ns", cached.median(), "ns", "push, pull and acknowledgement of a message in memory, ns");
     results.add("full_broker_cursor_vs_fix", full.cursor, "ratio", "throughput at a full broker, a cursor relative to the fix");
     results.add("full_broker_group_vs_fix", full.group, "ratio", "throughput at a full broker, a group relative to the fix");
+    results.add("read_ahead_vs_double_buffer", read_ahead, "ratio", "throughput of read-ahead relative to a double buffer, at least");
     results.add("worst_scaling", scaling, "ratio", "cost with ten times the queues or held messages, at most");
 }
 

@@ -41,6 +41,13 @@ class Group {
         usage->usage_.reset(tracker);
         return state_->queues.insert(std::move(node)).position->first;
     }
+
+    // Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that reads in the background. A pull that
+    // leaves less than a page in the cache then starts the next read, if there is memory to spare. Turning it on fails with
+    // QC_ERR_INVALID if the queue has lazy_dispatch.
+    // If fetch() throws in such a read, the pull that needs the page throws an Error with QC_ERR_STORE instead of that exception.
+    void set_read_ahead(qc_queue_id queue, bool is_on) { detail::check(qc_group_set_read_ahead(c_ptr(), queue, static_cast<int>(is_on))); }
+
     // Discards its cached messages; the bodies of those in flight are yours, and so is the result of a read in progress. Reservations
     // that wait at its tracker end with QC_ERR_STOPPED.
     void remove_queue(qc_queue_id queue) {
@@ -114,9 +121,9 @@ class Group {
     // Otherwise next_ready() returns the queue when it can go on; after an exception, within two ticks.
     std::size_t pull(qc_queue_id queue, qc_message* out, std::size_t max) {
         std::size_t count = 0;
+        if (state_ && state_->error) forget_error_of_read_ahead();
         const qc_status status = qc_group_pull(c_ptr(), queue, max, out, &count);
-        if (status == QC_ERR_STORE && state_->error) std::rethrow_exception(std::exchange(state_->error, nullptr));
-        detail::check(status);
+        if (status != QC_OK) throw_error_of_pull(status);
         return count;
     }
     // Finishes a read that the store has started. The group takes over the bodies, unless this throws, as for a removed queue. If the
@@ -196,6 +203,12 @@ class Group {
     const Queue& find(qc_queue_id queue) const {
         if (!contains(queue)) queue_stats(queue); // throws the library's error
         return state_->queues.at(queue);
+    }
+    // The group keeps one exception for all queues, so a later pull could take it for its own.
+    [[gnu::cold, gnu::noinline]] void forget_error_of_read_ahead() noexcept { state_->error = nullptr; }
+    [[gnu::cold, gnu::noinline]] void throw_error_of_pull(qc_status status) {
+        if (status == QC_ERR_STORE && state_->error) std::rethrow_exception(std::exchange(state_->error, nullptr));
+        detail::check(status);
     }
     static int fetch(void* context, std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                      qc_message* out, std::size_t* count) noexcept {

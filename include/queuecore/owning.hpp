@@ -59,6 +59,12 @@ class Group {
         return queue.id;
     }
 
+    // Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that reads in the background. A pull that
+    // leaves less than a page in the cache then starts the next read, if there is memory to spare. Turning it on fails with
+    // QC_ERR_INVALID if the queue has lazy_dispatch.
+    // If such a read fails, the pull that needs the page throws the store's exception.
+    void set_read_ahead(qc_queue_id queue, bool is_on) { raw().set_read_ahead(queue, is_on); }
+
     // Removes a queue, and destroys its bodies, those in flight too. Producers that wait at its tracker get QC_ERR_STOPPED.
     void remove_queue(qc_queue_id queue) {
         const Queue& removed = find(queue);
@@ -281,8 +287,17 @@ class Group {
         std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                           qc_message* out) override {
             error = nullptr;
-            Page<Body> page({first, last, max_messages, max_bytes}, {id, ++reads}, state.mailbox);
-            page.result_.messages.reserve(max_messages);
+            try {
+                Page<Body> page({first, last, max_messages, max_bytes}, {id, ++reads}, state.mailbox);
+                return read(page, out);
+            } catch (...) {
+                // The raw group would not keep it beyond this pull, and a read-ahead fails for a later one.
+                error = std::current_exception();
+                throw Error(QC_ERR_STORE, "read() has thrown");
+            }
+        }
+        std::size_t read(Page<Body>& page, qc_message* out) {
+            page.result_.messages.reserve(page.max_messages());
             static_assert(std::is_void_v<decltype(store->read(page))>, "read() must return void, and throw if it fails");
             store->read(page);
             if (!page.is_open()) {
@@ -302,7 +317,7 @@ class Group {
         qc_queue_id id = 0;
         std::uint64_t reads = 0;
         std::uint64_t deferred_read = 0; // other pages are ignored: they were given up, or read() has thrown after defer()
-        std::exception_ptr error{};      // of a deferred read, until a pull throws it
+        std::exception_ptr error{};      // of the last read, until a pull throws it
     };
 
     // Keeps its address when the group is moved. The raw group is destroyed before the queues and pulls that get its bodies.

@@ -26,6 +26,11 @@ impl Range {
     pub fn spanning(first: u64, last: u64) -> Range {
         Range { first, last, max_messages: last - first + 1 }
     }
+
+    /// Returns how many sequences it spans.
+    pub fn sequences(&self) -> u64 {
+        self.last - self.first + 1
+    }
 }
 
 /// A place between two messages of the queue. Sequences alone tell neither which message comes before it, nor how many follow.

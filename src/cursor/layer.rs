@@ -100,6 +100,14 @@ impl<S: Store> Cursor<S> {
         self.cache.ready_count() > 0
     }
 
+    pub(crate) fn cached_messages(&self) -> u64 {
+        self.cache.ready_count() as u64
+    }
+
+    pub(crate) fn has_lazy_dispatch(&self) -> bool {
+        self.options.lazy_dispatch
+    }
+
     /// Whether any message is only in the store: in the backlog, or evicted.
     #[inline]
     pub(crate) fn has_stored(&self) -> bool {

@@ -102,7 +102,7 @@
 // | what connects them                              |                                                                   |
 // |-------------------------------------------------|-------------------------------------------------------------------|
 // | this file, `stats.rs`, `store.rs`               | the public interface                                              |
-// | `layer.rs`                                      | what a layer above the cursor needs besides                       |
+// | `layer.rs`, `next_page.rs`                      | what a layer above the cursor needs besides                       |
 // | `push.rs`, `pull.rs`                            | the steps of a push and a commit; those of a pull and a read      |
 // | `borrowing.rs`                                  | the steps of getting bytes from the parents                       |
 // | `end_of_call.rs`                                | the end of each public call that changes anything                 |
@@ -118,6 +118,7 @@ mod end_of_call;
 mod entries;
 mod layer;
 mod lent_shares;
+mod next_page;
 pub mod policy;
 mod pull;
 mod push;
@@ -129,6 +130,7 @@ mod uncommitted;
 mod waiter;
 
 pub(crate) use layer::{Directive, Evicted};
+pub(crate) use next_page::NextPage;
 pub use policy::{Options, Wait};
 pub(crate) use reader::ReadTotals;
 pub use ready::DeferReady;

@@ -10,6 +10,7 @@ use super::waiter::Memory;
 use super::{Cursor, Pull, borrowing};
 use crate::error::{Error, Result};
 use crate::memory::{Heap, reserve};
+use crate::usage::Reservations;
 use allocator_api2::vec::Vec;
 
 /// What a pull can read if the cache lacks the next message.
@@ -136,7 +137,8 @@ impl<S: Store> Cursor<S> {
 
 /// From the store to the cache.
 impl<S: Store> Cursor<S> {
-    /// The caller has found that the cache lacks the next message.
+    /// Returns the oldest messages that are only in the store. The reason of a wait holds if the cache lacks the
+    /// next message.
     #[inline(always)]
     pub(super) fn next_range(&self) -> NextRange {
         let (first_evicted, first_of_backlog) = (self.cache.first_evicted(), self.backlog.first_sequence());
@@ -202,7 +204,7 @@ impl<S: Store> Cursor<S> {
         let usage = self.account.usage();
         let facts = PageFacts {
             wanted_messages: wanted as u64,
-            range_sequences: range.last - range.first + 1,
+            range_sequences: range.sequences(),
             range_max_messages: range.max_messages,
             most_messages: self.reader.most_messages(),
             largest_bytes: self.reader.largest_bytes(),
@@ -222,14 +224,25 @@ impl<S: Store> Cursor<S> {
             self.has_hard_limit,
         );
         let reserved_for_page = self.account.reserved().without(reserved_before);
+        self.ask_store(range, plan.max_messages, max_bytes, reserved_for_page)
+    }
 
+    /// Begins a read whose bytes are reserved, and finishes it if the store answers at once.
+    #[inline(always)]
+    pub(super) fn ask_store(
+        &mut self,
+        range: Range,
+        max_messages: usize,
+        max_bytes: u64,
+        reserved_for_page: Reservations,
+    ) -> Result<()> {
         // Some stores take 0 bytes for "no limit".
         let fetch = Fetch { first: range.first, last: range.last, max_bytes: max_bytes.max(1) };
         let end_of_committed = self.uncommitted.first_position().unwrap_or(self.backlog.end());
-        let read = Read::new(fetch, plan.max_messages, end_of_committed, &self.heap);
+        let read = Read::new(fetch, max_messages, end_of_committed, &self.heap);
         let mut page = Vec::new_in(self.heap.for_one_call());
-        reserve(&mut page, plan.max_messages)?;
-        page.resize(plan.max_messages, Message::default());
+        reserve(&mut page, max_messages)?;
+        page.resize(max_messages, Message::default());
 
         self.reader.begin_fetch(&self.heap)?;
         let count = self.store.fetch(&fetch, &mut page).map_err(Error::Store);

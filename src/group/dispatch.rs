@@ -32,6 +32,7 @@ impl<S: Store> Group<S> {
             totals_before_read = Some(queue.cursor.read_totals());
         }
 
+        let in_flight_before = queue.cursor.in_flight_bytes();
         let pulled = queue.pull(max, deliver);
         queue.report = match pulled {
             Ok(0) => Report::NotDue,
@@ -47,6 +48,9 @@ impl<S: Store> Group<S> {
         }
         queue.post_if_ready(&self.inbox);
         self.ledger.update(queue);
+        if queue.reads_ahead {
+            self.read_ahead(id.slot(), in_flight_before);
+        }
         pulled
     }
 

@@ -72,6 +72,7 @@
 // | `messages.rs`            | its calls for the messages of one queue                                |
 // | `call.rs`                | the beginning and the end of each call                                 |
 // | `rules.rs`               | each rule as a pure function, and each number, with its reason         |
+// | `read_ahead.rs`          | the rule for reads that no pull waits for, with its reasons            |
 // | `dispatch.rs`            | the steps of the host's loop, and the order of a tick's jobs           |
 // | `eviction/`              | which queue yields, for each row of the table above                    |
 // | `queue/`, `slots.rs`     | one queue: its consumers, its standing, how it yields; all queues by ID |
@@ -98,6 +99,7 @@ mod messages;
 mod options;
 mod parent;
 mod queue;
+mod read_ahead;
 mod rules;
 mod slots;
 mod stats;
@@ -247,6 +249,23 @@ impl<S: Store> Group<S> {
         })
     }
 
+    /// Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that reads in the
+    /// background. A pull that leaves less than a page in the cache then starts the next read, if there is memory
+    /// to spare. If that read fails, the pull that needs its page says so.
+    ///
+    /// # Errors
+    /// - [`Error::Invalid`] if `is_on` is true, and the queue has `lazy_dispatch`.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn set_read_ahead(&mut self, queue: QueueId, is_on: bool) -> Result<()> {
+        let queue = self.queues.get_mut(queue)?;
+        if is_on && queue.cursor.has_lazy_dispatch() {
+            let expected = "0 at a queue with lazy_dispatch";
+            return Err(Error::Invalid { argument: "read-ahead", value: 1, expected });
+        }
+        queue.reads_ahead = is_on;
+        Ok(())
+    }
+
     /// Removes a queue, discards its cache, and drops its store. The messages in flight stay the host's, and so does the
     /// result of a read in progress. Reservations that wait at its tracker end with [`Error::Stopped`].
     ///
@@ -377,8 +396,8 @@ impl<S: Store> Group<S> {
     /// are the caller's until it requeues them. With a `max` of 0, it does nothing.
     ///
     /// The queue has consumers from now on, and `next_ready` returns it when it can go on; after an error, within two ticks. It
-    /// reads only if the cache lacks the next message, so it may return fewer messages than the queue has. Before a read, it may
-    /// call [`Store::discard`] of any queue.
+    /// reads only if the cache lacks the next message, or [to read ahead](Group::set_read_ahead), so it may return
+    /// fewer messages than the queue has. Before a read, it may call [`Store::discard`] of any queue.
     ///
     /// # Errors
     /// - [`Error::Store`] or [`Error::BadPage`] if the read has failed. No message is lost.

@@ -142,6 +142,17 @@ impl<S: Store> Group<S> {
         Ok(id)
     }
 
+    /// Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that reads in the
+    /// background. A pull that leaves less than a page in the cache then starts the next read, if there is memory
+    /// to spare. If that read fails, the pull that needs its page says so.
+    ///
+    /// # Errors
+    /// - [`Error::Invalid`] if `is_on` is true, and the queue has `lazy_dispatch`.
+    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn set_read_ahead(&mut self, queue: QueueId, is_on: bool) -> Result<()> {
+        self.raw.set_read_ahead(queue, is_on)
+    }
+
     /// After a restart, tells a queue that its store has messages from `first` to `last`. Call it before the first `push`.
     /// Nothing is read until a consumer pulls. A `last` of 0 means that the store is empty.
     ///

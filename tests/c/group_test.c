@@ -280,7 +280,37 @@ static void test_totals_of_reads_and_ticks(void) {
     finish(broker);
 }
 
+static void test_read_ahead_and_its_refusal(void) {
+    qc_usage *broker = new_broker();
+    queue reader = {0};
+    qc_queue_id lazy = 0;
+    const qc_store store = {sizeof store, &reader, fetch, discard};
+    qc_queue_options options = {.struct_size = sizeof options, .page_messages = 10};
+    CHECK_EQUAL(qc_group_create(broker, NULL, &group), QC_OK);
+    CHECK_EQUAL(qc_group_add_queue(group, &store, &options, &reader.id, NULL), QC_OK);
+    options.lazy_dispatch = 1;
+    CHECK_EQUAL(qc_group_add_queue(group, &store, &options, &lazy, NULL), QC_OK);
+
+    CHECK_EQUAL(qc_group_set_read_ahead(group, lazy, 1), QC_ERR_INVALID);
+    CHECK(strstr(qc_last_error(), "lazy_dispatch") != NULL);
+    CHECK_EQUAL(qc_group_set_read_ahead(group, lazy, 0), QC_OK);
+    CHECK_EQUAL(qc_group_set_read_ahead(group, 0, 1), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_set_read_ahead(NULL, reader.id, 1), QC_ERR_MISUSE);
+
+    qc_message message;
+    size_t count = 0;
+    CHECK_EQUAL(qc_group_open(group, reader.id, 1, 100), QC_OK);
+    for (int on = 0; on <= 1; ++on) {
+        CHECK_EQUAL(qc_group_set_read_ahead(group, reader.id, on), QC_OK);
+        CHECK_EQUAL(qc_group_pull(group, reader.id, 1, &message, &count), QC_OK);
+        CHECK_EQUAL(bodies, on ? 20 : 10);
+    }
+    CHECK_EQUAL(qc_group_requeue_all(group, reader.id), QC_OK);
+    finish(broker);
+}
+
 int main(void) {
+    test_read_ahead_and_its_refusal();
     test_queues_are_listed_once_while_others_are_removed();
     test_totals_of_reads_and_ticks();
     test_take_put_back_and_requeue_all();

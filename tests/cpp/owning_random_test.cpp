@@ -12,6 +12,7 @@ Dice* allocation_dice = nullptr;
 
 struct Totals {
     long failed_allocations = 0, failed_reads = 0, deferred_reads = 0, reads_given_up = 0, nested_deliveries = 0, evicted = 0;
+    long reads_ahead = 0;
 } totals;
 
 void* try_allocate(std::size_t size, std::size_t align) {
@@ -115,7 +116,14 @@ class Run {
             }
             if (dice_.one_in(10)) throw DiskError();
         };
-        while (queue.id == 0) attempt([&] { queue.id = group_.add_queue(queue.journal); });
+        const bool reads_ahead = dice_.one_in(3);
+        qc_queue_options options{};
+        if (reads_ahead) {
+            options.page_messages = 2;
+            options.bypass_cache = 1;
+        }
+        while (queue.id == 0) attempt([&] { queue.id = group_.add_queue(queue.journal, options); });
+        group_.set_read_ahead(queue.id, reads_ahead);
     }
 
     void step(Queue& queue) {
@@ -165,7 +173,9 @@ class Run {
         const std::uint64_t credit = dice_.one_of({1, 3, 20});
         // A message that is requeued during a pull waits for the next one.
         std::uint64_t previous = 0;
+        const long deferred_before = totals.deferred_reads;
         const auto consumer = [&](const Delivery& delivery) {
+            if (previous == 0) totals.reads_ahead += totals.deferred_reads - deferred_before;
             CHECK_EQUAL(delivery.sequence, queue.next_after(previous));
             previous = delivery.sequence;
             return consume(queue, delivery);
@@ -302,5 +312,6 @@ int main() {
     CHECK(totals.deferred_reads > 0);
     CHECK(totals.reads_given_up > 0);
     CHECK(totals.nested_deliveries > 0);
+    CHECK(totals.reads_ahead > 0);
     CHECK(totals.evicted > 0);
 }

@@ -2,7 +2,7 @@
 
 use crate::broker::{KIB, tracker};
 use crate::common::{Random, rounds};
-use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Store, Wait};
+use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Options, Store, Wait};
 use queuecore::group::{DetailedGroupStats, Group, QueueId, QueueOptions};
 use queuecore::usage::Usage;
 use queuecore::{Heap, Shared};
@@ -57,6 +57,7 @@ impl Queue {
 impl Store for Queue {
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
         self.fetches += 1;
+        assert!(self.started.is_none(), "a queue has one read at a time");
         if std::mem::take(&mut self.fails_next) {
             self.failed_fetches += 1;
             return Err(1);
@@ -99,6 +100,8 @@ struct Dispatcher {
     group: Group<Queue>,
     queues: Vec<QueueId>,
     reads_of_removed: Reads,
+    /// The reads in the background that have started ahead of their pull. `None`: the option is off.
+    reads_ahead: Option<u64>,
     bodies: Bodies,
 }
 
@@ -114,7 +117,14 @@ impl Dispatcher {
         queue.is_asynchronous = random.one_in(3);
         let limit = if random.one_in(3) { 40 * KIB } else { 0 };
         let options = QueueOptions::default().with_limit(limit).with_hard_limit(random.one_in(4));
-        self.queues.push(self.group.add_queue(queue, options).unwrap());
+        let mut pages = Options::default();
+        if self.reads_ahead.is_some() {
+            // Two default pages fit no quota of this small broker.
+            (pages.page_messages, pages.page_bytes) = (1 + random.below(8) as usize, 4 * KIB);
+        }
+        let id = self.group.add_queue(queue, options.with_cursor_options(pages)).unwrap();
+        self.group.set_read_ahead(id, self.reads_ahead.is_some()).unwrap();
+        self.queues.push(id);
     }
 
     fn push(&mut self, id: QueueId, random: &mut Random) {
@@ -147,14 +157,23 @@ impl Dispatcher {
     }
 
     fn finish_read(&mut self, id: QueueId) {
-        if let Some(page) = self.model(id).started.take() {
-            self.group.fetched(id, Ok(&page)).unwrap();
+        let queue = self.model(id);
+        let Some(page) = queue.started.take() else { return };
+        if std::mem::take(&mut queue.fails_next) {
+            queue.failed_fetches += 1;
+            page.iter().for_each(|message| self.bodies.free(message));
+            return self.group.fetched(id, Err(1)).unwrap();
         }
+        self.group.fetched(id, Ok(&page)).unwrap();
     }
 
     fn pull(&mut self, id: QueueId, credit: usize) {
         let mut messages = Vec::new();
+        let was_reading = self.model(id).started.is_some();
         _ = self.group.pull(id, credit, |message| messages.push(message));
+        if !was_reading && self.model(id).started.is_some() && !messages.is_empty() {
+            *self.reads_ahead.as_mut().unwrap() += 1;
+        }
         let queue = self.model(id);
         queue.arrivals += u64::from(credit > 0 && !queue.has_consumers);
         queue.has_consumers |= credit > 0;
@@ -312,13 +331,15 @@ impl Dispatcher {
     }
 }
 
-fn play(seed: u64, bodies: &Bodies, broker: &Shared<Usage>) {
+/// Returns the sum of `Dispatcher::reads_ahead`.
+fn run(seed: u64, reads_ahead: bool, bodies: &Bodies, broker: &Shared<Usage>) -> u64 {
     let mut random = Random::new(seed);
     let tenant = tracker(random.below(2) * 150 * KIB, Some(broker));
     let mut dispatchers = [broker, &tenant].map(|parent| Dispatcher {
         group: Group::new(parent.clone(), &Heap::default()).unwrap(),
         queues: Vec::new(),
         reads_of_removed: Reads::default(),
+        reads_ahead: reads_ahead.then_some(0),
         bodies: bodies.clone(),
     });
     for _ in 0..2000 {
@@ -346,13 +367,25 @@ fn play(seed: u64, bodies: &Bodies, broker: &Shared<Usage>) {
     let is_drained =
         (0..5000).any(|_| dispatchers.each_mut().map(|it| it.drain_a_little(&mut random)) == [true; 2]);
     assert!(is_drained, "seed {seed} hangs");
+    dispatchers.iter().filter_map(|dispatcher| dispatcher.reads_ahead).sum()
+}
+
+fn run_seeds(reads_ahead: bool) -> u64 {
+    let mut reads = 0;
+    for seed in 0..300 * rounds() {
+        let (bodies, broker) = (Bodies::default(), tracker(200 * KIB, None));
+        reads += run(seed, reads_ahead, &bodies, &broker);
+        assert_eq!((bodies.0.borrow().1.len(), broker.bytes()), (0, 0), "seed {seed}");
+    }
+    reads
 }
 
 #[test]
 fn random_calls_agree_with_the_model() {
-    for seed in 0..300 * rounds() {
-        let (bodies, broker) = (Bodies::default(), tracker(200 * KIB, None));
-        play(seed, &bodies, &broker);
-        assert_eq!((bodies.0.borrow().1.len(), broker.bytes()), (0, 0), "seed {seed}");
-    }
+    run_seeds(false);
+}
+
+#[test]
+fn random_calls_agree_with_the_model_while_queues_read_ahead() {
+    assert!(run_seeds(true) > 1000);
 }

@@ -71,6 +71,7 @@ class Broker {
             sum.reads += queue->counts.reads;
             sum.loaded += queue->counts.loaded;
             sum.acknowledged += queue->counts.acknowledged;
+            sum.discarded += queue->counts.discarded;
         }
         return sum;
     }

@@ -1,26 +1,7 @@
 // Single loads, each of which gets worse without one rule for producers, or with a simpler version of it.
-#include "broker.hpp"
-#include "producer.hpp"
-
-#include <iostream>
+#include "case.hpp"
 
 namespace {
-
-constexpr Nanoseconds hour = 3'600 * second;
-
-struct Result {
-    std::uint64_t got;
-    std::uint64_t max;
-    const char* unit;
-};
-
-// Makes one request, and runs the broker for twice the time that it may take.
-Result wait_of(Broker& broker, queuecore::Usage& usage, Call call, std::uint64_t amount, Nanoseconds max) {
-    const Producer producer(broker.world, usage, {call, amount, hour});
-    CHECK_EQUAL(producer.grants(), 0);
-    broker.run(2 * max);
-    return {producer.longest_wait() / millisecond, max / millisecond, "ms of waiting"};
-}
 
 Result one_read_for_8_messages(const Counts& counts) {
     CHECK(counts.reads > 0);
@@ -200,7 +181,7 @@ Result writes_to_quiet_queues() {
 } // namespace
 
 int main() {
-    const std::pair<const char*, Result (*)()> cases[] = {
+    return run_cases({
         {"slow_consumers", slow_consumers},
         {"fast_consumer", fast_consumer},
         {"half_batch", half_batch},
@@ -214,12 +195,5 @@ int main() {
         {"stalled_caches", stalled_caches},
         {"watermark_beside_reads_that_time_out", watermark_beside_reads_that_time_out},
         {"writes_to_quiet_queues", writes_to_quiet_queues},
-    };
-    bool has_failure = false;
-    for (const auto& [name, run] : cases) {
-        const auto [got, max, unit] = run();
-        std::cout << (got > max ? "FAILED: " : "") << name << ": " << got << ' ' << unit << ", at most " << max << std::endl;
-        has_failure |= got > max;
-    }
-    return has_failure ? 1 : 0;
+    });
 }

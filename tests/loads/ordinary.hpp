@@ -121,6 +121,7 @@ inline void play(std::uint64_t seed, Variant variant) {
 
     Broker alone(MiB * MiB, 1);
     alone.world.disk = load.disk;
+    alone.world.reads_ahead = false; // a full broker does not read ahead, so the standard stays the same
     const Counts counts_alone = run_busy_queues(alone, load);
     print_run(seed, {{"reads", counts.reads},
                      {"loaded", counts.loaded},

@@ -8,6 +8,8 @@
 #include "schedule.hpp"
 #include <queuecore.hpp>
 
+constexpr Nanoseconds network_delay = millisecond / 2;
+
 // The store that all queues of a broker share.
 struct Disk {
     Nanoseconds read_time = 0;  // give or take a quarter; 0: it answers at once
@@ -22,6 +24,7 @@ struct World {
     Dice dice{7};
     Disk disk;
     qc_queue_options queue_options{};
+    bool reads_ahead = std::getenv("READ_AHEAD") != nullptr;
 
     // Returns a time, give or take a quarter.
     Nanoseconds about(Nanoseconds time) { return time * (750 + dice.below(501)) / 1000; }
@@ -37,6 +40,7 @@ struct Counts {
     std::uint64_t reads = 0;
     std::uint64_t loaded = 0;
     std::uint64_t acknowledged = 0;
+    std::uint64_t discarded = 0;
 };
 
 class Queue : public queuecore::Store {
@@ -46,9 +50,12 @@ class Queue : public queuecore::Store {
         : world_(world), group_(group), messages_(messages), id_(group.add_queue(*this, world.queue_options)) {
         for (std::uint64_t i = 0; i < stored; ++i) append(false);
         group_.open(id_, messages_.sequence_step, stored * messages_.sequence_step);
+        if (world.reads_ahead) group_.set_read_ahead(id_, true);
     }
 
     queuecore::Usage& usage() const { return *group_.usage(id_); }
+
+    qc_cursor_stats stats() const { return group_.queue_stats(id_); }
 
     // Adds a message whose write takes some time.
     void write(Nanoseconds time) {
@@ -105,7 +112,6 @@ class Queue : public queuecore::Store {
 
     // Attaches a consumer that works on one message at a time, and acknowledges each.
     void consume(std::size_t prefetch, Nanoseconds work) {
-        constexpr Nanoseconds network_delay = millisecond / 2;
         attach(prefetch, [this, work](std::uint64_t sequence) {
             busy_until_ = std::max(busy_until_, world_.schedule.now() + network_delay) + work;
             world_.schedule.at(busy_until_ + network_delay, [this, sequence] {
@@ -146,6 +152,13 @@ class Queue : public queuecore::Store {
         detach();
     }
 
+    // Acts as a consumer with much credit and a full socket.
+    void pull_all_and_put_back() {
+        qc_message messages[max_credit];
+        const std::size_t count = group_.pull(id_, messages, max_credit);
+        for (std::size_t i = 0; i < count; ++i) CHECK(group_.put_back(id_, messages[i].sequence));
+    }
+
     void detach() {
         credit_ = 0;
         group_.consumers_left(id_);
@@ -164,7 +177,7 @@ class Queue : public queuecore::Store {
         try {
             count = group_.pull(id_, messages, std::min(credit_, max_credit));
         } catch (const queuecore::Error& error) {
-            if (error.status() != QC_ERR_STORE || reads_fail_after == 0) throw;
+            if (error.status() != QC_ERR_STORE || !has_failed_read_) throw;
         }
         credit_ -= count;
         in_flight_ += count;
@@ -179,6 +192,7 @@ class Queue : public queuecore::Store {
 
     Counts counts;
     Nanoseconds reads_fail_after = 0; // 0: they succeed
+    std::uint64_t first_unreadable = UINT64_MAX;
 
   private:
     static constexpr std::size_t max_credit = 1000;
@@ -192,10 +206,8 @@ class Queue : public queuecore::Store {
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                       qc_message* out) override {
-        if (reads_fail_after > 0) {
-            world_.schedule.after(reads_fail_after, [this] { group_.fetch_failed(id_); });
-            return QC_FETCH_STARTED;
-        }
+        if (reads_fail_after > 0) return fail_after(reads_fail_after);
+        if (first + max_messages > first_unreadable) return fail_after(world_.disk.read_time);
         // Such a store stops at the end of each block of 32 messages.
         if (world_.disk.returns_short_pages) max_messages = std::min(max_messages, 32 - row_from(first) % 32);
         Page page(max_messages, max_bytes);
@@ -209,6 +221,14 @@ class Queue : public queuecore::Store {
         if (world_.disk.read_time == 0) return page.copy_to(out);
         const Nanoseconds time = world_.about(world_.disk.read_time);
         world_.schedule.after(time, [this, page] { group_.fetched(id_, page.messages.data(), page.messages.size()); });
+        return QC_FETCH_STARTED;
+    }
+
+    void discard(const qc_message& /*message*/) noexcept override { counts.discarded += 1; }
+
+    std::size_t fail_after(Nanoseconds time) {
+        has_failed_read_ = true;
+        world_.schedule.after(time, [this] { group_.fetch_failed(id_); });
         return QC_FETCH_STARTED;
     }
 
@@ -261,6 +281,7 @@ class Queue : public queuecore::Store {
     std::size_t credit_ = 0;
     std::size_t in_flight_ = 0;
     Nanoseconds busy_until_ = 0;
+    bool has_failed_read_ = false;
 };
 
 #endif

@@ -16,8 +16,12 @@ struct Broker {
 
 impl Broker {
     fn with_backlog(count: u64, on_read: Read) -> Broker {
+        Broker::with_limit(100_000, count, on_read)
+    }
+
+    fn with_limit(limit: u64, count: u64, on_read: Read) -> Broker {
         let lives = Lives::default();
-        let mut group = Group::new(tracker(100_000), &Heap::default()).unwrap();
+        let mut group = Group::new(tracker(limit), &Heap::default()).unwrap();
         let journal = Journal { rows: (1..=count).collect(), on_read, ..Journal::new(&lives) };
         let queue = group.add_queue(journal, QueueOptions::default()).unwrap();
         group.open(queue, 1, count).unwrap();
@@ -193,5 +197,23 @@ fn a_read_that_is_given_up_frees_its_bytes_and_its_late_page_is_dropped() {
         assert_eq!(broker.group.next_ready(), Some(broker.queue));
         assert_eq!(broker.consume(), Ok(vec![1]));
         assert_eq!(broker.lives.count(), 0);
+    }
+}
+
+#[test]
+fn a_failed_read_ahead_reaches_the_pull_that_needs_its_page() {
+    let failures: [Read; 2] = [|_, _| Err(DiskError), |_, page| Ok(page.defer().finish(Err(DiskError)))];
+    for fail in failures {
+        let Broker { mut group, queue, lives } = Broker::with_limit(1 << 20, 1000, Journal::fill);
+        assert_eq!(group.pull(queue, 1).unwrap().next().unwrap().ack().sequence, 1);
+        group.set_read_ahead(queue, true).unwrap();
+        group.store_mut(queue).unwrap().on_read = fail;
+        let mut broker = Broker { group, queue, lives };
+
+        assert_eq!(broker.consume(), Ok((2..=200).collect()));
+        broker.group.store_mut(queue).unwrap().on_read = Journal::fill;
+        assert_eq!(broker.group.next_ready(), Some(queue));
+        assert_eq!(broker.consume(), Err(PullError::Store(DiskError)));
+        assert_eq!(broker.consume().unwrap()[0], 201);
     }
 }

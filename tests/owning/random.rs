@@ -3,7 +3,7 @@
 use crate::common::{Random, rounds, unless_miri};
 use crate::host::{DiskError, Group, Journal, Lives, MESSAGE_BYTES, Page, Read, tracker};
 use queuecore::owning::{PullError, QueueId, QueueOptions, Settled, Write};
-use queuecore::{Error, Heap, HostAllocator};
+use queuecore::{Error, Heap, HostAllocator, cursor};
 use std::alloc::{self, Layout};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,12 +71,20 @@ struct Run {
     queues: BTreeMap<QueueId, Model>,
     lives: Lives,
     is_draining: bool,
+    has_read_ahead: bool,
     errors: Vec<PullError<DiskError>>,
 }
 
 impl Run {
     fn add_queue(&mut self) {
-        let queue = retry(|| self.group.add_queue(Journal::new(&self.lives), QueueOptions::default()));
+        let reads_ahead = self.random.one_in(3);
+        let mut options = QueueOptions::default();
+        if reads_ahead {
+            let small_pages = cursor::Options { page_messages: 2, bypass_cache: true, ..Default::default() };
+            options = options.with_cursor_options(small_pages);
+        }
+        let queue = retry(|| self.group.add_queue(Journal::new(&self.lives), options));
+        self.group.set_read_ahead(queue, reads_ahead).unwrap();
         self.queues.insert(queue, Model::default());
     }
 
@@ -179,8 +187,10 @@ impl Run {
         let model = self.queues.get_mut(&queue).unwrap();
         model.has_consumers = true;
         let mut deliveries = self.group.pull(queue, 1 + self.random.below(20) as usize)?;
+        let has_started_read = !deliveries.store_mut().deferred.is_empty();
         let mut after = 0;
         while let Some(delivery) = deliveries.next() {
+            self.has_read_ahead |= has_started_read;
             let mut later = model.messages.range_mut(after + 1..);
             let (&sequence, message) = later.find(|(_, message)| !message.is_in_flight).unwrap();
             assert_eq!(delivery.sequence(), sequence);
@@ -257,6 +267,7 @@ impl Run {
 #[test]
 fn no_order_of_calls_loses_a_message_or_leaks_a_body() {
     let mut errors = Vec::new();
+    let mut has_read_ahead = false;
     for seed in 0..unless_miri(200, 2) * rounds() {
         FAILURES.set(Random::new(!seed));
         // SAFETY: any thread may call both functions at any time.
@@ -271,6 +282,7 @@ fn no_order_of_calls_loses_a_message_or_leaks_a_body() {
             queues: BTreeMap::new(),
             lives: lives.clone(),
             is_draining: false,
+            has_read_ahead: false,
             errors: Vec::new(),
         };
         (0..3).for_each(|_| run.add_queue());
@@ -280,9 +292,11 @@ fn no_order_of_calls_loses_a_message_or_leaks_a_body() {
             run.drain();
         }
         errors.append(&mut run.errors);
+        has_read_ahead |= run.has_read_ahead;
         drop(run);
         assert_eq!((lives.count(), broker.bytes(), heap.bytes()), (0, 0, 0), "seed {seed}");
     }
+    assert!(has_read_ahead || cfg!(miri));
     let expected = [PullError::Store(DiskError), PullError::PageDropped, PullError::Group(Error::NoMemory)];
     expected.iter().for_each(|error| assert!(errors.contains(error), "no pull has returned {error:?}"));
     assert_eq!(errors.iter().find(|error| !expected.contains(error)), None);

@@ -37,7 +37,9 @@ pub struct Queue<S: Store> {
     /// What the ledger has for it.
     pub standing: Standing,
     /// The option that the host has set. A quota replaces that of the cursor.
-    page_bytes: u64,
+    pub page_bytes: u64,
+    /// The host has turned read-ahead on.
+    pub reads_ahead: bool,
     /// What consumers held and asked for at the last pull.
     window_bytes: u64,
     /// The part of the cache that the last eviction had to leave beyond the quota, since it takes only whole messages.
@@ -87,6 +89,7 @@ impl<S: Store> Queue<S> {
         Ok(Queue {
             id,
             page_bytes: cursor.page_bytes(),
+            reads_ahead: false,
             cursor,
             consumers: Consumers::NoneYet,
             report: Report::NotDue,
@@ -169,6 +172,11 @@ impl<S: Store> Queue<S> {
     #[inline]
     pub fn has_open_pull(&self) -> bool {
         self.cursor.last_wait().is_some()
+    }
+
+    /// Whether the pull that has just ended has delivered messages.
+    pub fn has_delivered(&self) -> bool {
+        !self.has_open_pull() && self.report != Report::AfterFailure
     }
 
     #[inline]

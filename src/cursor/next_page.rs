@@ -1,0 +1,66 @@
+//! The steps of a read that no pull waits for. `group/read_ahead.rs` decides when there is one.
+
+use super::backlog::Range;
+use super::end_of_call::Notify;
+use super::policy::{lending, reading};
+use super::pull::NextRange;
+use super::{Cursor, Store};
+use crate::usage::Source;
+
+/// What the next read would ask for, if memory were no concern. It holds until the cursor changes.
+pub(crate) struct NextPage {
+    /// The option `page_messages`.
+    pub messages: u64,
+    /// The likely size of a whole page. It has at least one message.
+    pub bytes: u64,
+    /// The likely size of all that the read could reach, if the host has deleted none of it.
+    pub max_range_bytes: u64,
+    /// A read has failed lately, or has brought a message that did not fit.
+    pub follows_setback: bool,
+    range: Range,
+    max_bytes: u64,
+}
+
+impl<S: Store> Cursor<S> {
+    /// Returns `None` if no read can start, or the size of the messages is unknown. `page_bytes` is the host's
+    /// option, which a quota may have replaced in the cursor.
+    pub(crate) fn next_page(&self, page_bytes: u64) -> Option<NextPage> {
+        let NextRange::Readable(range) = self.next_range() else { return None };
+        let message_bytes = self.reader.largest_bytes()?.max(1);
+        let messages = self.options.page_messages as u64;
+        let max_bytes = message_bytes.saturating_mul(messages).min(page_bytes);
+        Some(NextPage {
+            messages,
+            bytes: max_bytes.max(message_bytes),
+            max_range_bytes: range.sequences().min(range.max_messages).saturating_mul(message_bytes),
+            follows_setback: self.reader.has_failed()
+                || self.reader.most_messages() < self.options.page_messages
+                || self.reader.refused().is_some(),
+            range,
+            max_bytes,
+        })
+    }
+
+    /// Reads the page if the queue is not full, and all its bytes are free now. An error waits for the pull that
+    /// needs the page. Call it only after a pull that has delivered: the cursor has no requests then.
+    pub(crate) fn read_if_free(&mut self, page: &NextPage) {
+        self.call(Notify::IfReady, |cursor| {
+            let usage = cursor.account.usage();
+            let is_reserved = usage.is_below(cursor.fill.watermark(&cursor.options))
+                && page.bytes <= reading::queue_free_bytes(usage.used(), usage.limit(), true)
+                && cursor.account.try_reserve(Source::Free, lending::free_page_goal(page.bytes));
+            if !is_reserved {
+                return;
+            }
+            let max_messages = page.messages.min(page.range.sequences()) as usize;
+            let fetches_before = cursor.reader.totals().fetches;
+            let read = cursor.ask_store(page.range, max_messages, page.max_bytes, cursor.account.reserved());
+            // If an allocation has failed before the store was asked, there was no read.
+            if let Err(error) = read
+                && cursor.reader.totals().fetches > fetches_before
+            {
+                cursor.reader.keep_failure(error);
+            }
+        });
+    }
+}

@@ -1,0 +1,85 @@
+// Which pull gets the exception of a read-ahead, in the raw and the owning group.
+#include "../check.h"
+#include "../harness/page.hpp"
+#include <queuecore/owning.hpp>
+
+namespace {
+
+constexpr std::uint32_t message_bytes = 100;
+constexpr int plain_error = -1;
+
+struct DiskError {
+    int disk;
+};
+
+// Its second read fails. It serves both groups.
+struct Disk : queuecore::Store {
+    explicit Disk(int its_number) : number(its_number) {}
+
+    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes, qc_message* out) override {
+        if (++reads == 2) throw DiskError{number};
+        const auto message_of = [](std::uint64_t sequence) { return qc_message{sequence, 0, message_bytes, 0}; };
+        return page_without_gaps(first, last, max_messages, max_bytes, message_of).copy_to(out);
+    }
+
+    void read(queuecore::owning::Page<int>& page) {
+        if (++reads == 2) throw DiskError{number};
+        for (std::uint64_t sequence = page.first(); page.add(sequence, message_bytes, 0);) ++sequence;
+    }
+
+    int number;
+    int reads = 0;
+};
+
+// Returns the number of the disk whose exception a call throws, or `plain_error`; 0 if it throws none.
+template <typename Call>
+int error_of(const Call& call) {
+    try {
+        call();
+    } catch (const DiskError& error) {
+        return error.disk;
+    } catch (const queuecore::Error& error) {
+        CHECK_EQUAL(error.status(), QC_ERR_STORE);
+        return plain_error;
+    }
+    return 0;
+}
+
+// The reads ahead of all queues fail before any pull needs one of those pages.
+template <typename Group, typename Pull>
+void check_errors(Group& group, const std::map<qc_queue_id, int>& expected_errors, const Pull& pull) {
+    for (const auto& expected : expected_errors) {
+        const qc_queue_id queue = expected.first;
+        group.set_read_ahead(queue, true);
+        group.open(queue, 1, 1'000);
+        CHECK_EQUAL(pull(queue), 100);
+        CHECK_EQUAL(group.queue_stats(queue).failed_fetches, 1);
+    }
+    for (const auto& expected : expected_errors) {
+        const qc_queue_id queue = expected.first;
+        CHECK_EQUAL(pull(queue), 100);
+        CHECK_EQUAL(error_of([&] { pull(queue); }), expected.second);
+        CHECK(pull(queue) > 0);
+    }
+}
+
+void test_the_raw_group_throws_no_exception_of_another_queue() {
+    Disk first(1), second(2);
+    queuecore::Group group(queuecore::Usage(1 << 20));
+    qc_message messages[100];
+    check_errors(group, {{group.add_queue(first), plain_error}, {group.add_queue(second), plain_error}},
+                 [&](qc_queue_id queue) { return group.pull(queue, messages, 100); });
+}
+
+void test_the_owning_group_throws_the_exception_of_each_queue() {
+    queuecore::owning::Group<int, Disk> group(queuecore::Usage(1 << 20));
+    check_errors(group, {{group.add_queue(std::make_shared<Disk>(1)), 1}, {group.add_queue(std::make_shared<Disk>(2)), 2}},
+                 [&](qc_queue_id queue) { return group.pull(queue, 100, [](const auto& /*delivery*/) {}); });
+}
+
+} // namespace
+
+int main() {
+    test_the_raw_group_throws_no_exception_of_another_queue();
+    test_the_owning_group_throws_the_exception_of_each_queue();
+}

@@ -1,0 +1,37 @@
+// The main function of a program with single loads, each of which has one figure and its bound.
+#ifndef QUEUECORE_TESTS_LOADS_CASE_HPP
+#define QUEUECORE_TESTS_LOADS_CASE_HPP
+
+#include "broker.hpp"
+#include "producer.hpp"
+
+#include <iostream>
+
+constexpr Nanoseconds hour = 3'600 * second;
+
+struct Result {
+    std::uint64_t got;
+    std::uint64_t max;
+    const char* unit;
+};
+
+// Makes one request, and runs the broker for twice the time that it may take.
+inline Result wait_of(Broker& broker, queuecore::Usage& usage, Call call, std::uint64_t amount, Nanoseconds max) {
+    const Producer producer(broker.world, usage, {call, amount, hour});
+    CHECK_EQUAL(producer.grants(), 0);
+    broker.run(2 * max);
+    return {producer.longest_wait() / millisecond, max / millisecond, "ms of waiting"};
+}
+
+// Returns the program's exit status.
+inline int run_cases(std::initializer_list<std::pair<const char*, Result (*)()>> cases) {
+    bool has_failure = false;
+    for (const auto& [name, run] : cases) {
+        const auto [got, max, unit] = run();
+        std::cout << (got > max ? "FAILED: " : "") << name << ": " << got << ' ' << unit << ", at most " << max << std::endl;
+        has_failure |= got > max;
+    }
+    return has_failure ? 1 : 0;
+}
+
+#endif

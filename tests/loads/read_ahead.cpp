@@ -1,0 +1,242 @@
+// What read-ahead gains at a slow store, and single loads that each get worse without one of its conditions.
+#include "case.hpp"
+
+namespace {
+
+constexpr Count page_messages = 200;
+constexpr Nanoseconds fast_work = 100 * microsecond;
+
+struct SlowBroker : Broker {
+    explicit SlowBroker(Bytes limit, std::size_t groups = 1) : Broker(Setup{limit, groups}) {
+        world.disk.read_time = 20 * millisecond;
+        world.reads_ahead = true;
+    }
+
+    // Adds backlogs whose consumers arrive within 40 ms.
+    std::vector<Queue*> add_readers(Count count, std::size_t prefetch, Nanoseconds work, Count stored = 30'000) {
+        auto queues = add_many(count, {}, stored);
+        for (Queue* queue : queues) world.schedule.after(world.dice.below(40 * millisecond), [=] { queue->consume(prefetch, work); });
+        return queues;
+    }
+
+    // Measures fast consumers against ones that never lack a message.
+    Result loss_of(const std::vector<Queue*>& queues, Count max_percent, Nanoseconds time = second) {
+        run(200 * millisecond);
+        const Count percent = 100 * measure(queues, time).acknowledged * fast_work / time / queues.size();
+        return {100 - std::min<Count>(percent, 100), max_percent, "% of the throughput lost"};
+    }
+};
+
+// ---- The gain
+
+// A pager without the library: it reads as soon as one of its two pages is empty. Its consumer is that of Queue::consume.
+struct DoubleBuffer {
+    void dispatch() {
+        for (; credit > 0 && buffered > 0; --credit, --buffered) {
+            busy_until = std::max(busy_until, world.schedule.now() + network_delay) + fast_work;
+            world.schedule.at(busy_until + network_delay, [this] {
+                acknowledged += 1;
+                credit += 1;
+                dispatch();
+            });
+        }
+        if (buffered > page_messages || std::exchange(is_reading, true)) return;
+        world.schedule.after(world.about(world.disk.read_time), [this] {
+            is_reading = false;
+            buffered += page_messages;
+            dispatch();
+        });
+    }
+
+    World& world;
+    Count credit;
+    Count buffered = 0;
+    Count acknowledged = 0;
+    Nanoseconds busy_until = 0;
+    bool is_reading = false;
+};
+
+enum class Pager { group, read_ahead, double_buffer };
+
+// Returns the percentage of what the consumer takes if it never lacks a message.
+Count throughput(Pager pager, Nanoseconds read_time, Count prefetch) {
+    constexpr Nanoseconds time = 10 * second;
+    SlowBroker broker(1'024 * MiB);
+    broker.world.disk.read_time = read_time;
+    broker.world.reads_ahead = pager == Pager::read_ahead;
+    DoubleBuffer buffer{broker.world, prefetch};
+    Queue& queue = broker.add({}, 2 * time / fast_work);
+    if (pager == Pager::double_buffer) {
+        buffer.dispatch();
+    } else {
+        queue.consume(prefetch, fast_work);
+    }
+    broker.run(time + read_time);
+    CHECK_EQUAL(queue.counts.discarded, 0);
+    CHECK_EQUAL(queue.counts.loaded, queue.counts.reads * page_messages);
+    const Nanoseconds for_one = std::max(fast_work, (fast_work + 2 * network_delay) / prefetch);
+    return (100 * (queue.counts.acknowledged + buffer.acknowledged) * for_one + time / 2) / time;
+}
+
+Result against_double_buffer() {
+    Count worst = 0;
+    std::cout << "throughput in %: off / on / a double buffer, at prefetches of 1, 10, 32, 100 and 500\n";
+    for (const Count read_ms : {1, 5, 20, 50, 100}) {
+        std::cout << "reads of " << read_ms << " ms:";
+        for (const Count prefetch : {1, 10, 32, 100, 500}) {
+            const Count ours = throughput(Pager::read_ahead, read_ms * millisecond, prefetch);
+            const Count by_hand = throughput(Pager::double_buffer, read_ms * millisecond, prefetch);
+            std::cout << '\t' << throughput(Pager::group, read_ms * millisecond, prefetch) << " / " << ours << " / " << by_hand;
+            worst = std::max(worst, by_hand - std::min(by_hand, ours));
+        }
+        std::cout << '\n';
+    }
+    return {worst, 3, "points behind"};
+}
+
+Result thousand_queues() {
+    SlowBroker broker(2'048 * MiB);
+    return broker.loss_of(broker.add_readers(1'000, 32, fast_work, 5'000), 10, 200 * millisecond);
+}
+
+Result very_slow_store_with_large_pages() {
+    SlowBroker broker(64 * MiB);
+    broker.world.disk.read_time = 100 * millisecond;
+    broker.world.queue_options.page_messages = 1'000;
+    return broker.loss_of(broker.add_readers(1, 32, fast_work, 200'000), 10, 10 * second);
+}
+
+// The idle cache keeps the broker above 70 %.
+Result beside_idle_stalled_and_slow_queues_in_two_groups() {
+    SlowBroker broker(128 * MiB, 2);
+    broker.add({MiB}).push_committed(128);
+    for (Queue* queue : broker.add_many(10, {}, 1'000)) queue->stall(10);
+    broker.add_readers(10, 10, second);
+    return broker.loss_of(broker.add_readers(10, 32, fast_work), 10);
+}
+
+Result beside_producer_at_limit_of_other_queue() {
+    SlowBroker broker(64 * MiB);
+    Queue& full = broker.add({}, 1'000);
+    full.usage().set_limit(100 * KiB);
+    full.stall(100);
+    broker.run(second);
+    const Producer producer(broker.world, full.usage(), {Call::reserve, 50 * KiB, hour});
+    const Result loss = broker.loss_of(broker.add_readers(1, 32, fast_work), 10);
+    CHECK_EQUAL(producer.grants(), 0);
+    return loss;
+}
+
+// ---- Only whole pages
+
+Result consumer_at_the_tail() {
+    const auto reads = [](bool reads_ahead) {
+        SlowBroker broker(64 * MiB);
+        broker.world.reads_ahead = reads_ahead;
+        broker.world.queue_options.bypass_cache = 1;
+        Queue& queue = broker.add({}, 100);
+        queue.produce(1'000, false);
+        queue.consume(10, 900 * microsecond);
+        return broker.measure({&queue}, 20 * second).reads;
+    };
+    return {reads(true), reads(false) * 5 / 4, "reads"};
+}
+
+Result unreadable_message() {
+    const auto failed_reads = [](bool reads_ahead) {
+        SlowBroker broker(64 * MiB);
+        broker.world.reads_ahead = reads_ahead;
+        Queue& queue = broker.add({}, 1'000);
+        queue.first_unreadable = 400;
+        queue.consume(10, fast_work);
+        while (queue.counts.acknowledged < 399) broker.run(millisecond);
+        return queue.stats().failed_fetches;
+    };
+    return {failed_reads(true), failed_reads(false), "failed reads"};
+}
+
+// ---- Only within the quota
+
+// One page for each queue fits below 70 %, and two do not fit at all.
+Result fast_consumers_among_many_slow_ones() {
+    SlowBroker broker(48 * MiB);
+    std::vector<Queue*> all = broker.add_readers(150, 10, 100 * millisecond, 1'000);
+    broker.run(100 * millisecond);
+    for (Queue* fast : broker.add_readers(10, 10, fast_work)) all.push_back(fast);
+    return {broker.measure(all, second).discarded, 0, "messages read in vain"};
+}
+
+Result consumer_that_puts_most_back() {
+    SlowBroker broker(64 * MiB);
+    Queue& queue = broker.add({}, 10'000);
+    broker.world.schedule.every(30 * millisecond, [&] { queue.pull_all_and_put_back(); });
+    broker.run(second);
+    return {queue.stats().in_memory, 3 * page_messages, "cached messages"};
+}
+
+// ---- Only from spare memory
+
+// The first pages take the broker to 89 %, and second ones would take it to 94 %.
+Result producer_at_nearly_full_broker() {
+    SlowBroker broker(40 * MiB);
+    broker.memory.increase(40 * MiB * 84 / 100);
+    for (Queue* queue : broker.add_many(10, {}, 5'000)) {
+        queue->push_committed(1); // the queue learns the size of its messages
+        queue->consume(10, 5 * millisecond);
+    }
+    broker.run(100 * millisecond);
+    const Producer producer(broker.world, broker.memory, {Call::reserve, 40 * MiB * 9 / 100, hour});
+    broker.run(second);
+    return {producer.longest_wait() / millisecond, 0, "ms of waiting"};
+}
+
+// The broker is at 84 % with one page, and would be at 96 % with two.
+Result producers_keep_the_last_five_percent() {
+    SlowBroker broker(1'650 * KiB);
+    broker.add_readers(1, 1, 5 * millisecond).front()->push_committed(1);
+    broker.memory.increase(1'190 * KiB);
+    broker.run(80 * millisecond);
+    const Producer producer(broker.world, broker.memory, {Call::reserve, 82 * KiB, hour});
+    broker.run(second);
+    return {producer.longest_wait() / millisecond, 0, "ms of waiting"};
+}
+
+// ---- Only while nobody waits
+
+template <Call call, std::uint64_t amount>
+Result producer_at_own_limit() {
+    SlowBroker broker(1'024 * MiB);
+    broker.world.queue_options.limit_bytes = 2 * MiB;
+    Queue& queue = *broker.add_readers(1, 32, millisecond).front();
+    broker.run(second);
+    return wait_of(broker, queue.usage(), call, amount, 400 * millisecond);
+}
+
+Result watermark_in_two_groups() {
+    SlowBroker broker(20 * MiB, 2);
+    broker.memory.increase(10 * MiB);
+    broker.add_readers(10, 10, millisecond);
+    broker.run(second);
+    return wait_of(broker, broker.memory, Call::notify_below, 59, 400 * millisecond);
+}
+
+} // namespace
+
+int main() {
+    return run_cases({
+        {"against_double_buffer", against_double_buffer},
+        {"thousand_queues", thousand_queues},
+        {"very_slow_store_with_large_pages", very_slow_store_with_large_pages},
+        {"beside_idle_stalled_and_slow_queues_in_two_groups", beside_idle_stalled_and_slow_queues_in_two_groups},
+        {"beside_producer_at_limit_of_other_queue", beside_producer_at_limit_of_other_queue},
+        {"consumer_at_the_tail", consumer_at_the_tail},
+        {"unreadable_message", unreadable_message},
+        {"fast_consumers_among_many_slow_ones", fast_consumers_among_many_slow_ones},
+        {"consumer_that_puts_most_back", consumer_that_puts_most_back},
+        {"producer_at_nearly_full_broker", producer_at_nearly_full_broker},
+        {"producers_keep_the_last_five_percent", producers_keep_the_last_five_percent},
+        {"reservation_at_own_limit", producer_at_own_limit<Call::reserve, 2 * MiB * 9 / 10>},
+        {"watermark_at_own_limit", producer_at_own_limit<Call::notify_below, 10>},
+        {"watermark_in_two_groups", watermark_in_two_groups},
+    });
+}
