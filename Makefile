@@ -160,7 +160,7 @@ test-all: test test-slow test-loom-long test-mutants test-random test-tsan test-
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
 
-test-mutants: test-trace ## The quick tests notice each of 30 small faults in the group's code, and the loads each missing rule for producers
+test-mutants: test-trace ## The quick tests notice each of 30 small faults in the group's code, and the loads each missing rule for producers or read-ahead
 	@scripts/install-deps.sh python
 	@tests/mutants/run.py
 
@@ -218,7 +218,7 @@ bench-usage: build bench-deps ## Against an atomic number and a lock; the limit,
 	@cargo bench --locked --quiet --bench semaphore --features async
 	@cargo bench --locked --quiet --package queuecore-usage-calls
 
-bench-cursor: build bench-deps ## Whole pages against one message at a time, and against the report's fix at a full broker
+bench-cursor: build bench-deps ## Whole pages against one message at a time, and against the report's fix at a full broker; read-ahead against a double buffer
 	@$(call cmake,benches/cursor,bench-build/cursor)
 	@$(target)/bench-build/cursor/bench-cursor $(target)/bench/cursor.json
 
@@ -229,7 +229,7 @@ bench-owning: build bench-deps ## The owning group against a host that frees its
 	@benches/owning/run.py $(target)/bench-build/owning/owning-hosts $(target)/release/examples/owning_hosts \
 		$(target)/bench-build/owning/owning-threads | tee $(target)/bench/owning.txt
 
-bench-fan-out: build bench-deps ## Three ways to count a body that several queues share
+bench-fan-out: build bench-deps ## The recipe for fan-out against whole bodies, and against a pager by hand
 	@$(call cmake,benches/fan_out,bench-build/fan-out)
 	@$(target)/bench-build/fan-out/bench-fan-out | tee $(target)/bench/fan-out.txt
 

@@ -1,0 +1,174 @@
+// One subscriber's queue and its connection. For a message with many subscribers, the queue has the ID and a null body.
+#ifndef FAN_OUT_SUBSCRIBER_HPP
+#define FAN_OUT_SUBSCRIBER_HPP
+
+#include "body_cache.hpp"
+#include <queuecore/owning.hpp>
+
+#include <set>
+
+namespace fan_out {
+
+namespace owning = queuecore::owning;
+
+// Writes a body from `offset` on without blocking, and returns how many bytes it has taken. If those were not all, call
+// Subscriber::dispatch() when the socket is writable again. It must neither throw nor call the broker.
+using Socket = std::function<std::size_t(MessageId id, const std::string& body, std::size_t offset)>;
+
+// What all subscribers share.
+struct Shared {
+    Database& database;
+    BodyCache cache;
+    std::set<SubscriberId> postponed{}; // the broker resumes them from its timer
+    std::uint64_t failed_reads_of_entries = 0;
+    std::uint64_t failed_reads_of_bodies = 0;
+};
+
+class Subscriber : public std::enable_shared_from_this<Subscriber> {
+  public:
+    using Group = owning::Group<Body, Subscriber>;
+
+    Subscriber(SubscriberId id, Shared& shared, Group& group) : id_(id), shared_(shared), group_(group) {}
+
+    // ---- The connection calls these.
+
+    // Replaces the connection. The new one has at most `window` messages in flight.
+    void connect(std::size_t window, Socket socket) {
+        disconnect();
+        window_ = credit_ = window;
+        socket_ = std::move(socket);
+        dispatch();
+    }
+
+    // The messages in flight go to the next connection.
+    void disconnect() {
+        window_ = credit_ = 0;
+        socket_ = nullptr;
+        unsent_ = {};
+        group_.consumers_left(queue_);
+    }
+
+    // If the database fails, this throws and changes nothing.
+    void ack(MessageId id) {
+        shared_.database.delete_entry(id_, id);
+        if (group_.ack(queue_, id) == owning::Settled::not_in_flight) return group_.remove_message(queue_, id);
+        credit_ += 1;
+        // A subscriber that is behind the cache would otherwise need a read for each acknowledgement.
+        if (has_missed_cache_ && 2 * credit_ < window_) {
+            shared_.postponed.insert(id_);
+        } else {
+            dispatch();
+        }
+    }
+
+    // Sends as much as the credit and the socket allow.
+    void dispatch() {
+        if (!flush() || is_backing_off_ || credit_ == 0) return;
+        has_missed_cache_ = false;
+        try {
+            group_.pull(queue_, credit_, [this](const owning::Delivery<Body>& message) { return send(message); });
+        } catch (const DatabaseError&) {
+            shared_.failed_reads_of_entries += 1; // Log it. No message is lost.
+            back_off();
+        }
+    }
+
+    // What waits for the socket: never more than one body.
+    std::size_t unsent_bytes() const { return unsent_.body ? unsent_.body->size() - unsent_.offset : 0; }
+
+    // ---- The broker and the group call these.
+
+    // `newest` is the last message that the database has for this subscriber, or 0.
+    void open(MessageId newest) {
+        queue_ = group_.add_queue(shared_from_this());
+        group_.open(queue_, 1, newest);
+    }
+
+    void close() { group_.remove_queue(queue_); }
+
+    void push(MessageId id, const Body& body) { group_.push(queue_, id, entry_bytes + size_of(body), body); }
+
+    void read(owning::Page<Body>& page) {
+        shared_.database.read_entries(id_, page.first(), [&](const Database::Row& row) {
+            const Body body = row.is_null(1) ? nullptr : std::make_shared<std::string>(row.bytes(1));
+            return page.add(row.number(0), entry_bytes + size_of(body), body);
+        });
+    }
+
+    void resume() {
+        is_backing_off_ = false;
+        dispatch();
+    }
+
+  private:
+    // The true size of a message without its body: the pointer, what the allocator adds to its block, and the queue's entry.
+    static constexpr std::size_t entry_bytes = sizeof(Body) + 16 + QC_MESSAGE_OVERHEAD_BYTES;
+
+    struct Unsent {
+        MessageId id = 0;
+        Body body;
+        std::size_t offset = 0;
+    };
+
+    // A full socket ends the pull. The group sees only IDs, so its limit would not bound the bodies in a buffer of ours.
+    owning::Flow send(const owning::Delivery<Body>& message) {
+        try {
+            unsent_ = {message.sequence, message.body ? message.body : shared_body(message.sequence)};
+        } catch (const DatabaseError&) {
+            shared_.failed_reads_of_bodies += 1; // Log it.
+            group_.put_back(queue_, message.sequence);
+            back_off();
+            return owning::Flow::stop;
+        }
+        credit_ -= 1;
+        return flush() ? owning::Flow::go_on : owning::Flow::stop;
+    }
+
+    // Returns whether the socket has taken all. The body goes then, and not with its acknowledgement.
+    bool flush() {
+        if (!unsent_.body) return true;
+        unsent_.offset += socket_(unsent_.id, *unsent_.body, unsent_.offset);
+        if (unsent_bytes() == 0) unsent_ = {};
+        return !unsent_.body;
+    }
+
+    // After a miss, one read gets the bodies for the rest of the credit. It ends before they push each other out of the cache.
+    Body shared_body(MessageId id) {
+        BodyCache& cache = shared_.cache;
+        Body wanted = cache.find(id);
+        if (wanted) return wanted;
+        has_missed_cache_ = true;
+        std::size_t bytes = 0;
+        shared_.database.read_shared_bodies(id_, id, credit_, [&](const Database::Row& row) {
+            if (row.is_null(1) || cache.find(row.number(0))) return true;
+            const Body body = std::make_shared<std::string>(row.bytes(1));
+            if (row.number(0) == id) wanted = body;
+            cache.add(row.number(0), body);
+            bytes += size_of(body);
+            return bytes < cache.budget() / 2;
+        });
+        if (!wanted) throw DatabaseError("the database has lost the body of message " + std::to_string(id));
+        return wanted;
+    }
+
+    // After put_back(), the queue is ready again at once, and the loop would spin.
+    void back_off() {
+        is_backing_off_ = true;
+        shared_.postponed.insert(id_);
+    }
+
+    SubscriberId id_;
+    Shared& shared_;
+    Group& group_;
+    qc_queue_id queue_ = 0;
+    Socket socket_;
+    std::size_t window_ = 0;
+    std::size_t credit_ = 0;
+    Unsent unsent_;
+    bool has_missed_cache_ = false; // in the last pull
+    bool is_backing_off_ = false;
+};
+
+} // namespace fan_out
+
+#endif
