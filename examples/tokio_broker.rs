@@ -187,7 +187,7 @@ impl Dispatcher {
 
     async fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
         let Some(body) = self.group.ack(queue, sequence)? else {
-            return Ok(()); // a late or repeated acknowledgement
+            return Ok(()); // It is repeated, or late: then the message keeps its row, and comes again.
         };
         if let Some(entry) = self.history.find(&body.key(), self.now()).entry {
             self.history.erase(entry)?;

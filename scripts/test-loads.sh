@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # test-loads.sh [SUITE...]: runs the brokers of tests/loads. It needs `make build`. The suites for consumers also run with the library
 # of 0.2.4, which had no resting queues. `producers` stands for all suites that judge the waits of producers.
+# With +ahead after a suite's name, each of its queues reads ahead; `all_ahead` does that for 100 seeds of most suites.
 #
 # LOADS is the number of seeded loads in each suite. LIBRARY names another libqueuecore.so in place of today's.
 set -euo pipefail
@@ -8,11 +9,17 @@ library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 library=${library:-$target/release/libqueuecore.so}
-(($#)) || set -- plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers
+(($#)) || set -- plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead all_ahead steps fan_out
 folder=$target/loads
 mkdir -p "$folder"
 
-build() { g++ -std=c++17 -O2 -Wall -Wextra -Werror -pthread -Iinclude "tests/loads/$1.cpp" "$library" -o "$folder/$1"; }
+# build PROGRAM [FLAG...]: builds it once in a run. With lazy binding, it also starts with a library that lacks the newer calls.
+declare -A is_built
+build() {
+    [[ -z ${is_built[$1]:-} ]] || return 0
+    g++ -std=c++17 -O2 -Wall -Wextra -Werror -pthread -Wl,-z,lazy -Iinclude "tests/loads/$1.cpp" "$library" "${@:2}" -o "$folder/$1"
+    is_built[$1]=yes
+}
 
 # run_with LIBRARY PROGRAM [ARGUMENT...]
 run_with() { LD_LIBRARY_PATH=${1%/*} timeout 1800 "$folder/$2" "${@:3}"; }
@@ -21,7 +28,8 @@ run_with() { LD_LIBRARY_PATH=${1%/*} timeout 1800 "$folder/$2" "${@:3}"; }
 judge_consumers() {
     scripts/has-commit.sh $first_with_groups
     release=${release:-$(library_of $first_with_groups)}
-    run_with "$release" main "$1" 0 "$2" >"$folder/$1-release.txt" &
+    build main
+    (unset READ_AHEAD && run_with "$release" main "$1" 0 "$2") >"$folder/$1-release.txt" &
     run_with "$library" main "$1" 0 "$2" >"$folder/$1-today.txt"
     wait $!
     tests/loads/judge.py "$1" "$folder/$1"-{release,today}.txt
@@ -29,24 +37,42 @@ judge_consumers() {
 
 # judge_producers SUITE SEEDS
 judge_producers() {
+    build main
     run_with "$library" main "$1" 0 "$2" >"$folder/$1-today.txt"
     tests/loads/judge_waits.py "$1" "$folder/$1-today.txt"
 }
 
-build cases &
-build main
-wait $!
-release=
-read -r -a suites <<<"${*/#producers/cases beside_caches standing_notices reservations admissions}"
-for suite in "${suites[@]}"; do
-    case $suite in
-        cases) run_with "$library" cases ;;
-        reservations) judge_producers "$suite" "${LOADS:-700}" ;;
-        admissions | beside_caches | standing_notices) judge_producers "$suite" "${LOADS:-300}" ;;
-        plain) judge_consumers "$suite" "${LOADS:-1000}" ;;
-        batches) judge_consumers "$suite" 2592 ;;
-        slow_consumers) judge_consumers "$suite" 8 ;;
-        *) judge_consumers "$suite" "${LOADS:-200}" ;;
+run_suite() {
+    case $1 in
+        cases | read_ahead | steps)
+            build "$1"
+            run_with "$library" "$1"
+            ;;
+        fan_out)
+            build fan_out -lsqlite3
+            run_with "$library" fan_out 0 "${LOADS:-300}"
+            ;;
+        reservations) judge_producers "$1" "${LOADS:-700}" ;;
+        admissions | beside_caches | standing_notices) judge_producers "$1" "${LOADS:-300}" ;;
+        plain) judge_consumers "$1" "${LOADS:-1000}" ;;
+        batches) judge_consumers "$1" 2592 ;;
+        slow_consumers) judge_consumers "$1" 8 ;;
+        *) judge_consumers "$1" "${LOADS:-200}" ;;
     esac
-    pass "loads: $suite"
-done
+    pass "loads: $1${READ_AHEAD:+ with read-ahead}"
+}
+
+run_suites() {
+    local name
+    for name in "$@"; do
+        case $name in
+            *+ahead) READ_AHEAD=1 run_suites "${name%+ahead}" ;;
+            all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers}+ahead ;;
+            producers) run_suites cases beside_caches standing_notices reservations admissions ;;
+            *) run_suite "$name" ;;
+        esac
+    done
+}
+
+release=
+run_suites "$@"

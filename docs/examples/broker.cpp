@@ -224,7 +224,7 @@ class Queue : public std::enable_shared_from_this<Queue> {
     }
     void ack(std::uint64_t sequence) {
         const auto message = in_flight_.extract(sequence);
-        if (!message) return; // it was purged or requeued meanwhile
+        if (!message) return; // It was purged, or it was requeued: then it keeps its row, and comes again.
         group_.ack(id_, sequence);
         if (const auto entry = history_.find(message.mapped(), now()).entry) history_.erase(entry); // a purge may have begun
         database_.run("UPDATE messages SET body = NULL WHERE queue = ? AND sequence = ?", {name_, to_string(sequence)},

@@ -188,13 +188,17 @@ static void on_credit(queue *q, size_t more) {
     q->credit += more;
     dispatch(q);
 }
+// The connection has checked that it has sent this message.
 static void on_ack(queue *q, uint64_t sequence) {
     uint64_t user = 0;
+    delete_row(q->number, sequence);
     const qc_status status = qc_group_take(group, q->id, sequence, &user);
-    if (status == QC_ERR_NOT_FOUND) return; // a late or repeated acknowledgement
+    if (status == QC_ERR_NOT_FOUND) { // it may have been requeued, and must not come again
+        check(qc_group_remove_message(group, q->id, sequence));
+        return;
+    }
     check(status);
     free(body_at(user));
-    delete_row(q->number, sequence);
 }
 // The bodies in flight become the group's again, so do not free them.
 static void on_last_consumer_gone(queue *q) {
@@ -272,10 +276,14 @@ static void consume(queue *q) {
     acknowledged += count;
     if (count > 0) on_credit(q, count);
 }
-// The consumer disconnects with messages in flight, and another one takes its place.
+// The consumer disconnects with messages in flight, and another one takes its place. One acknowledgement arrives in between.
 static void replace_consumer(queue *q) {
-    clients[q->number].in_flight = 0;
+    client *c = &clients[q->number];
+    c->in_flight = 0;
     on_last_consumer_gone(q);
+    on_ack(q, c->sequences[0]);
+    c->acknowledged += 1;
+    acknowledged += 1;
     on_credit(q, WINDOW);
 }
 
@@ -317,7 +325,7 @@ int main(void) {
     expect(failed_reads > 0, "a failed read");
     expect(failed_writes > 0, "a failed write");
     expect(failed_deletes > 0, "a failed delete");
-    expect_equal(redelivered, WINDOW, "redelivered messages");
+    expect_equal(redelivered, WINDOW - 1, "redelivered messages");
     expect_equal(acknowledged, (long)QUEUES * MESSAGES, "acknowledged messages");
     expect_equal(count_rows(), 0, "rows left");
     expect_equal(qc_usage_bytes(memory), 0, "bytes in use");
@@ -329,4 +337,4 @@ int main(void) {
     close_database();
     return 0;
 }
-// prints: 200000 messages, 20 redelivered
+// prints: 200000 messages, 19 redelivered

@@ -24,7 +24,7 @@ int main() {
     std::uint64_t position = 0;
     for (std::uint64_t copied = 0; copied < stats.live + stats.remembered; copied += 100) {
         if (!primary.scan(position, 100, copy)) break;
-        // Between two parts, the primary can do other work.
+        // Between two parts, the primary can do other work. The replica applies new messages only after the copy.
     }
 
     for (qc_entry entry = replica.next(); entry != 0; entry = replica.next(entry)) std::cout << replica[entry] << '\n';

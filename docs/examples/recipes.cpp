@@ -41,7 +41,7 @@ struct Broker {
     }
     void ack(Queue& queue, std::uint64_t sequence) {
         queue.rows.erase(sequence);
-        group.ack(queue.id, sequence);
+        if (group.ack(queue.id, sequence) == queuecore::owning::Settled::not_in_flight) group.remove_message(queue.id, sequence);
     }
     // Prints and acknowledges messages until the credit is used up or a pull returns nothing. Returns the rest of the credit.
     std::size_t print(Queue& queue, std::size_t credit) {

@@ -1,0 +1,279 @@
+// Steps that the manual asks of a host. Each load runs without its step and with it, on the owning group.
+#include "../harness/dice.hpp"
+#include "../owning/host.hpp"
+#include "schedule.hpp"
+
+#include <cstring>
+#include <deque>
+#include <iostream>
+
+namespace {
+
+struct Damaged {
+    std::uint64_t sequence;
+};
+
+// Its consumers take 1 ms for a message.
+struct Host {
+    Host() {
+        schedule.every(10 * millisecond, [this] { group.tick(); });
+    }
+
+    qc_queue_id add_backlog(Count messages) {
+        const auto journal = std::make_shared<Journal>();
+        for (Count sequence = 1; sequence <= messages; ++sequence) journal->rows.insert(journal->rows.end(), sequence);
+        const qc_queue_id queue = group.add_queue(journal);
+        group.open(queue, 1, messages);
+        return queue;
+    }
+
+    void remove(qc_queue_id queue, std::uint64_t sequence) {
+        group.store(queue)->rows.erase(sequence);
+        group.remove_message(queue, sequence);
+    }
+
+    std::size_t pull_and_hold(qc_queue_id queue, std::size_t credit) {
+        return group.pull(queue, credit, [](const Delivery& /*delivery*/) {});
+    }
+
+    void dispatch(qc_queue_id queue) {
+        constexpr Count prefetch = 32;
+        try {
+            group.pull(queue, prefetch - in_flight[queue], [&](const Delivery& delivery) {
+                schedule.after(++in_flight[queue] * millisecond, [this, queue, sequence = delivery.sequence] {
+                    group.ack(queue, sequence);
+                    group.store(queue)->rows.erase(sequence);
+                    in_flight[queue] -= 1;
+                    acknowledged += 1;
+                    dispatch(queue);
+                });
+            });
+        } catch (const DiskError&) {
+            failed_reads += 1;
+        } catch (const Damaged& damaged) {
+            remove(queue, damaged.sequence);
+            if (pulls_after_removal) schedule.after(100 * microsecond, [this, queue] { dispatch(queue); });
+        }
+    }
+
+    void run(Nanoseconds time) {
+        const Nanoseconds end = schedule.now() + time;
+        do {
+            while (const auto ready = group.next_ready()) dispatch(ready.queue);
+        } while (schedule.advance(end));
+    }
+
+    Count percent_lost(Nanoseconds time) {
+        acknowledged = 0;
+        run(time);
+        return 100 - std::min<Count>(100, 100 * acknowledged * millisecond / time / in_flight.size());
+    }
+
+    Schedule schedule;
+    queuecore::Usage memory{256 * MiB};
+    Group group{memory};
+    std::map<qc_queue_id, Count> in_flight;
+    Count acknowledged = 0, failed_reads = 0;
+    bool pulls_after_removal = false;
+};
+
+Count ack_after_timeout(bool removes) {
+    Host host;
+    const qc_queue_id queue = host.add_backlog(100);
+    host.pull_and_hold(queue, 100);
+    host.group.requeue_all(queue);
+    for (Count sequence = 1; sequence <= 100; ++sequence) {
+        host.group.store(queue)->rows.erase(sequence);
+        if (host.group.ack(queue, sequence) == Settled::not_in_flight && removes) host.group.remove_message(queue, sequence);
+    }
+    return host.pull_and_hold(queue, 100);
+}
+
+Count poll_at_end_of_page(bool pulls_until_nothing) {
+    Host host;
+    const qc_queue_id queue = host.add_backlog(1'000);
+    host.pull_and_hold(queue, 190);
+    std::size_t credit = 100;
+    while (const std::size_t count = host.pull_and_hold(queue, credit)) {
+        credit -= count;
+        if (!pulls_until_nothing) break;
+    }
+    return credit;
+}
+
+// 20 queues share three connections, which whole pages would leave idle for a third of the time.
+Count busy_store(bool lets_reads_wait) {
+    Host host;
+    Dice dice(1);
+    std::multiset<Nanoseconds> free_at{0, 0, 0};
+    for (int i = 0; i < 20; ++i) {
+        const qc_queue_id queue = host.add_backlog(10'000);
+        host.group.store(queue)->on_read = [&, &journal = *host.group.store(queue)](Page& page) {
+            const Nanoseconds start = std::max(*free_at.begin(), host.schedule.now());
+            if (start > host.schedule.now() && !lets_reads_wait) throw DiskError();
+            free_at.erase(free_at.begin());
+            journal.fill(page);
+            const Nanoseconds end = *free_at.insert(start + (15 + dice.below(11)) * millisecond);
+            host.schedule.at(end, [deferred = page.defer()] { deferred->finish(); });
+        };
+        host.dispatch(queue);
+    }
+    host.run(4 * second);
+    return host.percent_lost(2 * second);
+}
+
+// A read takes 30 ms, in which three pages expire.
+Count consumer_at_expiry_edge(bool sweeps_seldom) {
+    Host host;
+    const qc_queue_id queue = host.add_backlog(150'000);
+    Journal& journal = *host.group.store(queue);
+    journal.on_read = [&](Page& page) {
+        journal.fill(page);
+        host.schedule.after(30 * millisecond, [deferred = page.defer()] { deferred->finish(); });
+    };
+    host.schedule.every((sweeps_seldom ? 70 : 10) * millisecond, [&] {
+        while (*journal.rows.begin() <= 20 * host.schedule.now() / millisecond) host.remove(queue, *journal.rows.begin());
+    });
+    host.dispatch(queue);
+    return host.percent_lost(5 * second);
+}
+
+Count lost_file_of_store(bool pulls_again) {
+    constexpr Count first_lost = 1'001, last_lost = 51'000;
+    Host host;
+    host.pulls_after_removal = pulls_again;
+    const qc_queue_id queue = host.add_backlog(last_lost + 1'000);
+    Journal& journal = *host.group.store(queue);
+    journal.on_read = [&](Page& page) {
+        const Count first = *journal.rows.lower_bound(page.first());
+        if (first + page.max_messages() <= first_lost || first > last_lost) return journal.fill(page);
+        if (page.max_messages() == 1) throw Damaged{first};
+        throw DiskError();
+    };
+    host.dispatch(queue);
+    while (host.acknowledged < 2'000) host.run(second);
+    return host.schedule.now() / second;
+}
+
+Count retries_during_outage(bool backs_off) {
+    constexpr Count queues = 200, seconds = 10;
+    Host host;
+    std::deque<Nanoseconds> delays(queues);
+    for (Nanoseconds& delay : delays) {
+        const qc_queue_id queue = host.add_backlog(200);
+        host.group.store(queue)->on_read = [&, queue](Page& page) {
+            host.schedule.after(delay + millisecond, [&, queue, deferred = page.defer()] {
+                const bool is_down = host.schedule.now() < seconds * second;
+                delay = is_down && backs_off ? std::clamp(2 * delay, 100 * millisecond, second) : 0;
+                if (is_down) return deferred->fail(std::make_exception_ptr(DiskError()));
+                host.group.store(queue)->fill(*deferred);
+                deferred->finish();
+            });
+        };
+        host.dispatch(queue);
+    }
+    host.run(second);
+    CHECK_AT_MOST(host.memory.percent(), 5); // the pages that wait leave the memory to producers
+    host.run((seconds + 1) * second);
+    CHECK_EQUAL(host.acknowledged, queues * 200);
+    return host.failed_reads / queues / seconds;
+}
+
+// One message in 100 is not acknowledged, and is evicted. The log still has the others.
+Count ack_holes_in_log(bool skips_acknowledged) {
+    Host host;
+    const qc_queue_id queue = host.add_backlog(20'000);
+    const auto consumer = [&](const Delivery& delivery) {
+        if (delivery.sequence % 100 == 1) return;
+        host.group.ack(queue, delivery.sequence);
+        if (skips_acknowledged) host.group.store(queue)->rows.erase(delivery.sequence);
+    };
+    while (host.group.pull(queue, 100, consumer) > 0) {}
+    host.memory.increase(230 * MiB);
+    host.group.consumers_left(queue);
+    host.memory.decrease(230 * MiB);
+    CHECK_EQUAL(host.group.stats().evicted, 200);
+
+    const Count reads_before = host.group.stats().fetches;
+    host.dispatch(queue);
+    host.run(second);
+    CHECK_EQUAL(host.acknowledged, 200);
+    return host.group.stats().fetches - reads_before;
+}
+
+Count bounded_replica_joins_under_traffic(bool copies_first) {
+    using History = queuecore::History<std::uint64_t>;
+    constexpr std::int64_t keys = 10'000; // one comes in each nanosecond of the window
+    const auto key_of = [](std::int64_t number) {
+        qc_key key{};
+        std::memcpy(key.bytes, &number, sizeof number);
+        return key;
+    };
+    qc_history_options options{};
+    options.max_remembered = keys + keys / 4;
+    History leader(keys, options), replica(keys, options);
+    std::int64_t now = 0;
+    const auto apply = [&](History& history, const qc_key& key, std::int64_t time) { history.erase(history.readmit(key, 0, time, now).entry); };
+
+    for (; now < keys; ++now) apply(leader, key_of(now), now);
+    std::uint64_t position = 0;
+    for (int part = 0; part < keys / 100; ++part) {
+        leader.scan(position, 100, [&](const qc_record& record, const std::uint64_t* /*value*/) { apply(replica, record.key, record.inserted_at); });
+        for (int i = 0; i < 10; ++i, ++now) {
+            apply(leader, key_of(now), now);
+            if (!copies_first) apply(replica, key_of(now), now);
+        }
+    }
+    for (std::int64_t held_back = keys; copies_first && held_back < now; ++held_back) apply(replica, key_of(held_back), held_back);
+
+    Count forgotten = 0;
+    for (const std::int64_t end = now + keys; now < end; ++now) {
+        replica.erase(replica.insert(key_of(now), 0, now).entry);
+        if (!replica.find(key_of(now - keys + 10), now).is_duplicate()) forgotten += 1;
+    }
+    return forgotten;
+}
+
+// The consumer seeks back to message 101, with messages in flight and a read in progress.
+Count seek(bool adds_queue_anew) {
+    Host host;
+    qc_queue_id queue = host.add_backlog(1'000);
+    const auto journal = host.group.store(queue);
+    host.group.pull(queue, 190, [&](const Delivery& delivery) { host.group.ack(queue, delivery.sequence); });
+    DeferredPage old_read;
+    const auto read_at_once = std::exchange(journal->on_read, [&](Page& page) { old_read = page.defer(); });
+    while (host.pull_and_hold(queue, 20) > 0) {}
+    journal->on_read = read_at_once;
+
+    if (adds_queue_anew) {
+        host.group.remove_queue(queue);
+        queue = host.group.add_queue(journal);
+    }
+    CHECK_EQUAL(status_of([&] { host.group.open(queue, 101, 1'000); }), adds_queue_anew ? QC_OK : QC_ERR_INVALID);
+    journal->fill(*old_read);
+    old_read->finish();
+    host.dispatch(queue);
+    host.run(2 * second);
+    return 900 - host.acknowledged;
+}
+
+void check(const char* name, Count (*harm)(bool takes_step), Count max, const char* unit) {
+    const Count without_step = harm(false), with_step = harm(true);
+    std::cout << name << ": " << with_step << ' ' << unit << ", and " << without_step << " without the step" << std::endl;
+    CHECK_AT_MOST(with_step, max);
+    CHECK(without_step > max);
+}
+
+} // namespace
+
+int main() {
+    check("ack_after_timeout", ack_after_timeout, 0, "deleted messages come again");
+    check("poll_at_end_of_page", poll_at_end_of_page, 0, "messages too few");
+    check("busy_store", busy_store, 10, "% of the throughput lost");
+    check("consumer_at_expiry_edge", consumer_at_expiry_edge, 50, "% of the throughput lost");
+    check("lost_file_of_store", lost_file_of_store, 10, "seconds");
+    check("retries_during_outage", retries_during_outage, 2, "failed reads a second at each queue");
+    check("ack_holes_in_log", ack_holes_in_log, 2, "reads");
+    check("bounded_replica_joins_under_traffic", bounded_replica_joins_under_traffic, 0, "IDs forgotten early");
+    check("seek", seek, 0, "messages missing");
+}
