@@ -121,9 +121,8 @@ class Group {
     // Otherwise next_ready() returns the queue when it can go on; after an exception, within two ticks.
     std::size_t pull(qc_queue_id queue, qc_message* out, std::size_t max) {
         std::size_t count = 0;
-        if (state_ && state_->error) forget_error_of_read_ahead();
         const qc_status status = qc_group_pull(c_ptr(), queue, max, out, &count);
-        if (status != QC_OK) throw_error_of_pull(status);
+        if (status != QC_OK || state_->error) handle_error_of_pull(status);
         return count;
     }
     // Finishes a read that the store has started. The group takes over the bodies, unless this throws, as for a removed queue. If the
@@ -204,9 +203,9 @@ class Group {
         if (!contains(queue)) queue_stats(queue); // throws the library's error
         return state_->queues.at(queue);
     }
-    // The group keeps one exception for all queues, so a later pull could take it for its own.
-    [[gnu::cold, gnu::noinline]] void forget_error_of_read_ahead() noexcept { state_->error = nullptr; }
-    [[gnu::cold, gnu::noinline]] void throw_error_of_pull(qc_status status) {
+    [[gnu::cold, gnu::noinline]] void handle_error_of_pull(qc_status status) {
+        // A read-ahead has thrown. The group keeps one exception for all queues, so the pull of another could take it for its own.
+        if (status == QC_OK) state_->error = nullptr;
         if (status == QC_ERR_STORE && state_->error) std::rethrow_exception(std::exchange(state_->error, nullptr));
         detail::check(status);
     }

@@ -293,7 +293,11 @@ class Group {
             } catch (...) {
                 // The raw group would not keep it beyond this pull, and a read-ahead fails for a later one.
                 error = std::current_exception();
-                throw Error(QC_ERR_STORE, "read() has thrown");
+            }
+            try {
+                throw Error(QC_ERR_STORE, "read() has thrown"); // pull() replaces it with `error`
+            } catch (const std::bad_alloc&) {
+                std::rethrow_exception(error);
             }
         }
         std::size_t read(Page<Body>& page, qc_message* out) {

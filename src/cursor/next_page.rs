@@ -4,7 +4,7 @@ use super::backlog::Range;
 use super::end_of_call::Notify;
 use super::policy::{lending, reading};
 use super::pull::NextRange;
-use super::{Cursor, Store};
+use super::{Cursor, Message, Store};
 use crate::usage::Source;
 
 /// What the next read would ask for, if memory were no concern. It holds until the cursor changes.
@@ -15,6 +15,8 @@ pub(crate) struct NextPage {
     pub bytes: u64,
     /// The likely size of all that the read could reach, if the host has deleted none of it.
     pub max_range_bytes: u64,
+    /// The last read has brought all that the backlog had then.
+    pub follows_end: bool,
     /// A read has failed lately, or has brought a message that did not fit.
     pub follows_setback: bool,
     range: Range,
@@ -33,6 +35,7 @@ impl<S: Store> Cursor<S> {
             messages,
             bytes: max_bytes.max(message_bytes),
             max_range_bytes: range.sequences().min(range.max_messages).saturating_mul(message_bytes),
+            follows_end: self.reader.has_reached_end(),
             follows_setback: self.reader.has_failed()
                 || self.reader.most_messages() < self.options.page_messages
                 || self.reader.refused().is_some(),
@@ -43,7 +46,9 @@ impl<S: Store> Cursor<S> {
 
     /// Reads the page if the queue is not full, and all its bytes are free now. An error waits for the pull that
     /// needs the page. Call it only after a pull that has delivered: the cursor has no requests then.
-    pub(crate) fn read_if_free(&mut self, page: &NextPage) {
+    ///
+    /// A store returns its first message at any size. One above `spare_bytes` is dropped, unless it is the next.
+    pub(crate) fn read_if_free(&mut self, page: &NextPage, spare_bytes: u64) {
         self.call(Notify::IfReady, |cursor| {
             let usage = cursor.account.usage();
             let is_reserved = usage.is_below(cursor.fill.watermark(&cursor.options))
@@ -54,13 +59,21 @@ impl<S: Store> Cursor<S> {
             }
             let max_messages = page.messages.min(page.range.sequences()) as usize;
             let fetches_before = cursor.reader.totals().fetches;
-            let read = cursor.ask_store(page.range, max_messages, page.max_bytes, cursor.account.reserved());
+            let read = cursor.new_read(page.range, max_messages, page.max_bytes).ahead(spare_bytes);
             // If an allocation has failed before the store was asked, there was no read.
-            if let Err(error) = read
+            if let Err(error) = cursor.ask_store(read, cursor.account.reserved())
                 && cursor.reader.totals().fetches > fetches_before
             {
                 cursor.reader.keep_failure(error);
             }
         });
+    }
+
+    /// Returns whether a page that nobody needs yet is paid for. It never borrows.
+    pub(super) fn reserve_rest_if_free(&mut self, page: &[Message], spare_bytes: u64) -> bool {
+        let bytes: u64 = page.iter().map(|message| u64::from(message.size_bytes)).sum();
+        let missing = bytes.saturating_sub(self.account.reserved().bytes());
+        bytes <= spare_bytes
+            && (missing == 0 || self.account.try_reserve(Source::Free, lending::free_page_goal(missing)))
     }
 }

@@ -224,28 +224,26 @@ impl<S: Store> Cursor<S> {
             self.has_hard_limit,
         );
         let reserved_for_page = self.account.reserved().without(reserved_before);
-        self.ask_store(range, plan.max_messages, max_bytes, reserved_for_page)
+        self.ask_store(self.new_read(range, plan.max_messages, max_bytes), reserved_for_page)
+    }
+
+    #[inline(always)]
+    pub(super) fn new_read(&self, range: Range, max_messages: usize, max_bytes: u64) -> Read {
+        // Some stores take 0 bytes for "no limit".
+        let fetch = Fetch { first: range.first, last: range.last, max_bytes: max_bytes.max(1) };
+        let end_of_committed = self.uncommitted.first_position().unwrap_or(self.backlog.end());
+        Read::new(fetch, max_messages, end_of_committed, &self.heap)
     }
 
     /// Begins a read whose bytes are reserved, and finishes it if the store answers at once.
     #[inline(always)]
-    pub(super) fn ask_store(
-        &mut self,
-        range: Range,
-        max_messages: usize,
-        max_bytes: u64,
-        reserved_for_page: Reservations,
-    ) -> Result<()> {
-        // Some stores take 0 bytes for "no limit".
-        let fetch = Fetch { first: range.first, last: range.last, max_bytes: max_bytes.max(1) };
-        let end_of_committed = self.uncommitted.first_position().unwrap_or(self.backlog.end());
-        let read = Read::new(fetch, max_messages, end_of_committed, &self.heap);
+    pub(super) fn ask_store(&mut self, read: Read, reserved_for_page: Reservations) -> Result<()> {
         let mut page = Vec::new_in(self.heap.for_one_call());
-        reserve(&mut page, max_messages)?;
-        page.resize(max_messages, Message::default());
+        reserve(&mut page, read.max_messages())?;
+        page.resize(read.max_messages(), Message::default());
 
         self.reader.begin_fetch(&self.heap)?;
-        let count = self.store.fetch(&fetch, &mut page).map_err(Error::Store);
+        let count = self.store.fetch(read.fetch(), &mut page).map_err(Error::Store);
         if count == Ok(FETCH_STARTED) {
             self.reader.keep(read);
             return Ok(());
@@ -331,7 +329,11 @@ impl<S: Store> Cursor<S> {
         let is_next_read = self.cache.first_evicted() >= first;
         let is_next_message = is_next_read && self.cache.first_ready() >= first;
         let need = self.need();
-        let paid_for = if borrowing::reserve_rest(&mut self.account, &need, &messages) {
+        let is_paid_for = match read.spare_bytes() {
+            Some(spare_bytes) if !is_next_message => self.reserve_rest_if_free(&messages, spare_bytes),
+            _ => borrowing::reserve_rest(&mut self.account, &need, &messages),
+        };
+        let paid_for = if is_paid_for {
             &messages[..]
         } else {
             &messages[..reading::unpaid_messages(&need, is_next_message)]
@@ -359,6 +361,7 @@ impl<S: Store> Cursor<S> {
             return Err(error);
         }
         self.backlog.remove_loaded(end, messages.len());
+        self.reader.note_read_of_backlog(end > last);
         if self.account.is_in_group() && self.has_read_all_committed(read, end) {
             self.backlog.note_caught_up();
         }

@@ -17,6 +17,8 @@ pub(super) struct Read {
     /// Where the committed messages of the queue ended when the read began.
     end_of_committed: Position,
     deleted: Deleted,
+    /// For a read-ahead: the most bytes that its page may take while earlier messages are cached.
+    spare_bytes: Option<u64>,
 }
 
 /// The messages that the host has deleted during a read. The store may have read them before.
@@ -28,7 +30,17 @@ enum Deleted {
 
 impl Read {
     pub fn new(fetch: Fetch, max_messages: usize, end_of_committed: Position, heap: &Heap) -> Read {
-        Read { fetch, max_messages, end_of_committed, deleted: Deleted::These(Vec::new_in(heap.clone())) }
+        let deleted = Deleted::These(Vec::new_in(heap.clone()));
+        Read { fetch, max_messages, end_of_committed, deleted, spare_bytes: None }
+    }
+
+    /// Makes it a read that no pull waits for.
+    pub fn ahead(self, spare_bytes: u64) -> Read {
+        Read { spare_bytes: Some(spare_bytes), ..self }
+    }
+
+    pub fn spare_bytes(&self) -> Option<u64> {
+        self.spare_bytes
     }
 
     pub fn fetch(&self) -> &Fetch {
@@ -130,6 +142,8 @@ pub(super) struct Reader {
     refused: Option<Refused>,
     /// See [`reading::most_messages_after`].
     most_messages: usize,
+    /// The last read of the backlog has brought all that its range had.
+    has_reached_end: bool,
     totals: ReadTotals,
     /// See `Cursor::paging_revision`. A read begins with `begin_fetch` and ends with `note_outcome`, which both count.
     revision: u64,
@@ -143,6 +157,7 @@ impl Reader {
             sizes: None,
             refused: None,
             most_messages: usize::MAX,
+            has_reached_end: false,
             totals: ReadTotals::default(),
             revision: 0,
         }
@@ -269,6 +284,14 @@ impl Reader {
 
     pub fn refused(&self) -> Option<Refused> {
         self.refused
+    }
+
+    pub fn has_reached_end(&self) -> bool {
+        self.has_reached_end
+    }
+
+    pub fn note_read_of_backlog(&mut self, has_reached_end: bool) {
+        self.has_reached_end = has_reached_end;
     }
 
     /// Whether the read in progress is likely to bring so many messages.

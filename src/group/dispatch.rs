@@ -152,7 +152,7 @@ impl<S: Store> Group<S> {
             Deadline::Reminder => self.follow_reminders(slot),
             Deadline::Notice => self.evict_for_own_notices(slot),
             Deadline::Quiet => {
-                queue.is_quiet = true;
+                queue.become_quiet();
                 self.ledger.update(queue);
             }
             Deadline::Absence => {

@@ -12,7 +12,8 @@
 
 use super::Group;
 use super::lists::Slot;
-use super::rules::{self, EVICTION_PERCENT};
+use super::queue::Queue;
+use super::rules::{self, EVICTION_PERCENT, NO_QUOTA, QUIET_TICKS};
 use crate::cursor::{NextPage, Store};
 use crate::usage::{Usage, Watch};
 
@@ -23,26 +24,49 @@ const MAX_PAGES: u64 = 3;
 /// Whether the queue itself has a use for the page.
 fn is_due(page: &NextPage, cached_messages: u64, cached_bytes: u64) -> bool {
     let runs_low = cached_messages < page.messages && cached_bytes < page.bytes;
-    // Near the tail of a queue, each few new messages would get a read of their own.
-    let may_be_whole = page.max_range_bytes >= page.bytes;
+    // Near the tail of a queue, each few new messages would get a read of their own. With gaps in the
+    // sequences, only the last read tells that the tail is near.
+    let may_be_whole = page.max_range_bytes >= page.bytes && !page.follows_end;
     // After a failure, pulls narrow their pages down to the unreadable message. A whole page would start that
     // over. A message that has not fitted would be read again at each pull.
     runs_low && may_be_whole && !page.follows_setback
 }
 
-/// Whether a tracker can spare the memory for a cache of `bytes`.
-fn has_room(level: &Usage, bytes: u64) -> bool {
-    // The quota applies in a calm broker too. Otherwise the second pages of slow consumers would fill it, be
-    // evicted unused, and be read again.
-    let fits_quota = bytes <= rules::base_quota(level.limit(), level.quota_claims());
-    // Evictions leave a quota alone, so they could not free the rest of the limit again.
-    fits_quota && level.is_below(EVICTION_PERCENT)
+/// Returns the size up to which read-ahead may fill a cache below a tracker.
+///
+/// The quota applies in a calm broker too. Otherwise the second pages of slow consumers would fill it, be evicted
+/// unused, and be read again. Evictions leave a quota alone, so there is none where they have to make room.
+fn max_cache_bytes(level: &Usage) -> u64 {
+    let quota = rules::base_quota(level.limit(), level.quota_claims());
+    if level.is_below(EVICTION_PERCENT) { quota } else { 0 }
 }
 
 /// Whether a reservation or a notice lacks bytes at a tracker. A cache that never runs empty could keep it
 /// waiting for ever. One that waits at another queue's limit gains nothing here, and does not count.
-fn is_awaited(level: &Watch) -> bool {
-    level.shortage().is_some() || level.usage().notice().is_some()
+fn is_awaited(level: &Watch, pause: Pause, now: u64) -> bool {
+    // The last two take the tracker's lock.
+    now < pause.end || level.shortage().is_some() || level.usage().notice().is_some()
+}
+
+/// A producer that has lacked bytes counts as waiting for a while longer. One that does not wait, but tries
+/// again, would otherwise find the caches full each time.
+#[derive(Clone, Copy, Default)]
+pub struct Pause {
+    end: u64,
+}
+
+impl Pause {
+    pub fn starting_at(now: u64) -> Pause {
+        Pause { end: now + QUIET_TICKS }
+    }
+}
+
+impl<S: Store> Queue<S> {
+    /// Whether the cache may have a second page that its consumers will never use. Then it keeps neither a window
+    /// nor a quota from a notice, or that page could pause a producer for good.
+    pub fn has_read_ahead_in_vain(&self) -> bool {
+        self.reads_ahead && self.is_quiet && !self.has_open_pull()
+    }
 }
 
 impl<S: Store> Group<S> {
@@ -53,20 +77,25 @@ impl<S: Store> Group<S> {
         let Some(queue) = self.queues.at(slot).filter(|queue| queue.has_delivered()) else { return };
         let Some(page) = queue.cursor.next_page(queue.page_bytes) else { return };
         let cached_bytes = queue.cursor.evictable_bytes();
-        // They count as cached, since consumers may put them back.
-        let pulled_bytes = queue.cursor.in_flight_bytes() - in_flight_bytes_before;
-        let bytes_with_page = pulled_bytes + cached_bytes + page.bytes;
-        let levels = || self.parents.iter().map(|parent| &parent.watch).chain([queue.watch()]);
-        let limits = || levels().filter(|level| level.usage().limit() > 0);
+        if !is_due(&page, queue.cursor.cached_messages(), cached_bytes) {
+            return;
+        }
 
-        // `is_awaited` comes last, since it takes the trackers' locks.
-        if is_due(&page, queue.cursor.cached_messages(), cached_bytes)
-            && bytes_with_page <= MAX_PAGES * page.bytes
-            && limits().all(|level| has_room(level.usage(), bytes_with_page))
-            && !limits().any(is_awaited)
+        // The pulled messages count as cached, since consumers may put them back.
+        let bytes_before_pull = cached_bytes + queue.cursor.in_flight_bytes() - in_flight_bytes_before;
+        let limits = || {
+            let parents = self.parents.iter().map(|parent| (&parent.watch, parent.read_ahead_pause));
+            parents
+                .chain([(queue.watch(), queue.read_ahead_pause)])
+                .filter(|(level, _)| level.usage().limit() > 0)
+        };
+        let max_bytes = limits().map(|(level, _)| max_cache_bytes(level.usage())).min().unwrap_or(NO_QUOTA);
+
+        if bytes_before_pull + page.bytes <= max_bytes.min(MAX_PAGES * page.bytes)
+            && !limits().any(|(level, pause)| is_awaited(level, pause, self.timer.now()))
         {
             let before = queue.cursor.read_totals();
-            queue.cursor.read_if_free(&page);
+            queue.cursor.read_if_free(&page, max_bytes - bytes_before_pull);
             self.ledger.counters().count_reads(before, queue.cursor.read_totals());
             self.ledger.update(queue);
         }

@@ -8,6 +8,8 @@ namespace {
 constexpr std::uint32_t message_bytes = 100;
 constexpr int plain_error = -1;
 
+bool is_out_of_memory = false;
+
 struct DiskError {
     int disk;
 };
@@ -77,9 +79,59 @@ void test_the_owning_group_throws_the_exception_of_each_queue() {
                  [&](qc_queue_id queue) { return group.pull(queue, 100, [](const auto& /*delivery*/) {}); });
 }
 
+void test_an_exception_needs_no_memory_to_reach_its_pull() {
+    struct Exhausted {
+        void read(queuecore::owning::Page<int>& /*page*/) {
+            is_out_of_memory = true;
+            throw DiskError{1};
+        }
+    };
+    queuecore::owning::Group<int, Exhausted> group(queuecore::Usage(1 << 20));
+    const qc_queue_id queue = group.add_queue(std::make_shared<Exhausted>());
+    group.open(queue, 1, 1'000);
+    CHECK_EQUAL(error_of([&] { group.pull(queue, 1, [](const auto& /*delivery*/) {}); }), 1);
+    is_out_of_memory = false;
+}
+
+// The failed read frees the bytes of its page, which runs a producer's callback.
+void test_a_refused_pull_leaves_the_exception_of_the_running_one() {
+    struct Host : queuecore::Store {
+        std::size_t fetch(std::uint64_t, std::uint64_t, std::size_t, std::uint64_t, qc_message* out) override {
+            memory.notify_below(10, [this, out](qc_status /*status*/) {
+                try {
+                    group.pull(queue, out, 1);
+                } catch (const queuecore::Error& error) {
+                    nested = error.status();
+                }
+            });
+            CHECK_EQUAL(nested, QC_OK);
+            throw DiskError{1};
+        }
+
+        queuecore::Usage memory{2 << 20};
+        queuecore::Group group{memory};
+        qc_queue_id queue = group.add_queue(*this);
+        qc_status nested = QC_OK;
+    } host;
+    qc_message message;
+    host.group.open(host.queue, 1, 1'000);
+    CHECK_EQUAL(error_of([&] { host.group.pull(host.queue, &message, 1); }), 1);
+    CHECK_EQUAL(host.nested, QC_ERR_MISUSE);
+}
+
 } // namespace
+
+// Not inlined, or GCC takes the pairs for mismatched.
+[[gnu::noinline]] void* operator new(std::size_t size) {
+    if (void* block = is_out_of_memory ? nullptr : malloc(size)) return block;
+    throw std::bad_alloc();
+}
+[[gnu::noinline]] void operator delete(void* block) noexcept { free(block); }
+[[gnu::noinline]] void operator delete(void* block, std::size_t /*size*/) noexcept { free(block); }
 
 int main() {
     test_the_raw_group_throws_no_exception_of_another_queue();
     test_the_owning_group_throws_the_exception_of_each_queue();
+    test_a_refused_pull_leaves_the_exception_of_the_running_one();
+    test_an_exception_needs_no_memory_to_reach_its_pull();
 }

@@ -55,6 +55,8 @@ class Broker {
         return added;
     }
 
+    const queuecore::Group& first_group() const { return groups_.front(); }
+
     void run(Nanoseconds time) {
         const Nanoseconds end = world.schedule.now() + time;
         do {

@@ -53,6 +53,8 @@ class Queue : public queuecore::Store {
         if (world.reads_ahead) group_.set_read_ahead(id_, true);
     }
 
+    qc_queue_id id() const { return id_; }
+
     queuecore::Usage& usage() const { return *group_.usage(id_); }
 
     qc_cursor_stats stats() const { return group_.queue_stats(id_); }
@@ -71,6 +73,8 @@ class Queue : public queuecore::Store {
     void push_committed(std::uint64_t count) {
         for (std::uint64_t i = 0; i < count; ++i) group_.push(id_, append(false));
     }
+
+    void resize_stored(std::uint64_t sequence, std::uint32_t bytes) { rows_.at(row_from(sequence)).bytes = bytes; }
 
     void expire_oldest(std::uint64_t count) {
         for (std::uint64_t i = 0; i < count; ++i) {

@@ -129,12 +129,14 @@ Result beside_producer_at_limit_of_other_queue() {
 
 // ---- Only whole pages
 
+// With gaps in the sequences, the backlog from before the restart looks longer than it is.
+template <Count sequence_step>
 Result consumer_at_the_tail() {
     const auto reads = [](bool reads_ahead) {
         SlowBroker broker(64 * MiB);
         broker.world.reads_ahead = reads_ahead;
         broker.world.queue_options.bypass_cache = 1;
-        Queue& queue = broker.add({}, 100);
+        Queue& queue = broker.add({KiB, sequence_step}, 100);
         queue.produce(1'000, false);
         queue.consume(10, 900 * microsecond);
         return broker.measure({&queue}, 20 * second).reads;
@@ -172,6 +174,24 @@ Result consumer_that_puts_most_back() {
     broker.world.schedule.every(30 * millisecond, [&] { queue.pull_all_and_put_back(); });
     broker.run(second);
     return {queue.stats().in_memory, 3 * page_messages, "cached messages"};
+}
+
+// The second page has one message, which is larger than the queue expects.
+template <Bytes size, bool is_own_limit>
+Result large_message() {
+    constexpr Bytes limit = 4 * MiB;
+    SlowBroker broker(is_own_limit ? 64 * MiB : limit);
+    broker.world.queue_options.limit_bytes = is_own_limit ? limit : 0;
+    Queue& queue = broker.add({}, page_messages + 1'000);
+    queue.resize_stored(page_messages + 1, size);
+    queue.consume(1, millisecond);
+    broker.run(200 * millisecond);
+    CHECK_EQUAL(queue.counts.reads, 2);
+    const Bytes used = queue.stats().bytes;
+    broker.run(5 * second);
+    CHECK_EQUAL(queue.counts.acknowledged, page_messages + 1'000);
+    CHECK_AT_MOST(queue.counts.discarded, size > limit / 4 ? 1 : 0);
+    return {used / KiB, limit / 4 / KiB, "KiB before its turn"};
 }
 
 // ---- Only from spare memory
@@ -212,12 +232,51 @@ Result producer_at_own_limit() {
     return wait_of(broker, queue.usage(), call, amount, 400 * millisecond);
 }
 
+// The pull comes before the group's next tick. A second page would double the wait.
+Result reservation_just_before_pull() {
+    SlowBroker broker(2 * MiB);
+    Queue& queue = broker.add({}, 2'000);
+    queue.stall(1);
+    queue.stall(0);
+    broker.run(35 * millisecond);
+    broker.world.schedule.after(0, [&] { queue.consume(1, 0); });
+    return wait_of(broker, broker.memory, Call::reserve, 2 * MiB - 20 * KiB, 250 * millisecond);
+}
+
 Result watermark_in_two_groups() {
     SlowBroker broker(20 * MiB, 2);
     broker.memory.increase(10 * MiB);
     broker.add_readers(10, 10, millisecond);
     broker.run(second);
     return wait_of(broker, broker.memory, Call::notify_below, 59, 400 * millisecond);
+}
+
+// Returns the tracker with a limit of 2 MiB: that of the queue, or of the broker.
+queuecore::Usage& limit_one_level(Broker& broker, const Queue& queue, bool is_own_limit) {
+    queuecore::Usage& usage = is_own_limit ? queue.usage() : broker.memory;
+    usage.set_limit(2 * MiB);
+    return usage;
+}
+
+template <bool is_own_limit>
+Result producer_that_tries_again() {
+    SlowBroker broker(1'024 * MiB);
+    queuecore::Usage& usage = limit_one_level(broker, *broker.add_readers(1, 10, millisecond).front(), is_own_limit);
+    broker.run(second);
+    Count refusals = 0;
+    for (; refusals < 200 && !usage.try_acquire(2 * MiB * 95 / 100); ++refusals) broker.run(130 * millisecond);
+    return {refusals, 10, "refusals"};
+}
+
+// The messages in flight take 34 %, the rest of their page 5 %, and the page ahead 10 %.
+template <bool is_own_limit>
+Result watermark_beside_stalled_consumer() {
+    SlowBroker broker(1'024 * MiB);
+    Queue& queue = broker.add({}, 2'000);
+    queuecore::Usage& usage = limit_one_level(broker, queue, is_own_limit);
+    queue.stall(700);
+    broker.run(200 * millisecond);
+    return wait_of(broker, usage, Call::notify_below, 45, 3 * second);
 }
 
 } // namespace
@@ -229,14 +288,23 @@ int main() {
         {"very_slow_store_with_large_pages", very_slow_store_with_large_pages},
         {"beside_idle_stalled_and_slow_queues_in_two_groups", beside_idle_stalled_and_slow_queues_in_two_groups},
         {"beside_producer_at_limit_of_other_queue", beside_producer_at_limit_of_other_queue},
-        {"consumer_at_the_tail", consumer_at_the_tail},
+        {"consumer_at_the_tail", consumer_at_the_tail<1>},
+        {"consumer_at_the_tail_with_gaps", consumer_at_the_tail<1'000>},
         {"unreadable_message", unreadable_message},
         {"fast_consumers_among_many_slow_ones", fast_consumers_among_many_slow_ones},
         {"consumer_that_puts_most_back", consumer_that_puts_most_back},
+        {"large_message_within_quota", large_message<500 * KiB, false>},
+        {"large_message_beyond_quota", large_message<3 * MiB, false>},
+        {"large_message_beyond_own_limit", large_message<5 * MiB, true>},
         {"producer_at_nearly_full_broker", producer_at_nearly_full_broker},
         {"producers_keep_the_last_five_percent", producers_keep_the_last_five_percent},
         {"reservation_at_own_limit", producer_at_own_limit<Call::reserve, 2 * MiB * 9 / 10>},
         {"watermark_at_own_limit", producer_at_own_limit<Call::notify_below, 10>},
+        {"reservation_just_before_pull", reservation_just_before_pull},
         {"watermark_in_two_groups", watermark_in_two_groups},
+        {"producer_that_tries_again", producer_that_tries_again<false>},
+        {"producer_that_tries_again_at_own_limit", producer_that_tries_again<true>},
+        {"watermark_beside_stalled_consumer", watermark_beside_stalled_consumer<false>},
+        {"watermark_beside_stalled_consumer_at_own_limit", watermark_beside_stalled_consumer<true>},
     });
 }

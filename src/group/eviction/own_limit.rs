@@ -4,12 +4,14 @@
 use crate::cursor::Store;
 use crate::group::Group;
 use crate::group::lists::Slot;
+use crate::group::read_ahead::Pause;
 use crate::group::rules::{self, Reach};
 use crate::group::timer::{Deadline, Reminder};
 
 impl<S: Store> Group<S> {
     pub(in crate::group) fn evict_for_own_reservations(&mut self, slot: Slot, reach: Reach) {
         let Some(queue) = self.queues.at(slot) else { return };
+        queue.read_ahead_pause = Pause::starting_at(self.timer.now());
         while let Some(shortage) = queue.watch().shortage_within(queue.cursor.evictable_bytes()) {
             let limit = queue.cursor.usage().limit();
             let evicted = if reach == Reach::StalledQueuesToo && queue.is_stalled(self.timer.now()) {
@@ -34,7 +36,11 @@ impl<S: Store> Group<S> {
         let Some(queue) = self.queues.at(slot) else { return };
         loop {
             let Some(notice) = queue.cursor.usage().notice() else { return };
-            let base_quota = rules::base_quota_for_own_notice(queue.cursor.usage().limit(), queue.is_quiet);
+            let base_quota = if queue.has_read_ahead_in_vain() {
+                0
+            } else {
+                rules::base_quota_for_own_notice(queue.cursor.usage().limit(), queue.is_quiet)
+            };
             if queue.cursor.evictable_bytes().saturating_sub(queue.quota(base_quota)) < notice.missing_bytes {
                 break;
             }

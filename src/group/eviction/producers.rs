@@ -16,6 +16,7 @@
 use crate::cursor::Store;
 use crate::group::Group;
 use crate::group::parent::Parent;
+use crate::group::read_ahead::Pause;
 use crate::group::rules::{self, Reach};
 use crate::group::timer::Reminder;
 use crate::usage::Shortage;
@@ -117,6 +118,7 @@ impl<S: Store> Group<S> {
             let Some(shortage) = progress.next_shortage(&mut self.parents[level]) else {
                 return Attempt::AllFit;
             };
+            self.parents[level].read_ahead_pause = Pause::starting_at(self.timer.now());
             match self.evict_step_for_reservation(level, shortage, reach) {
                 Step::Free => {}
                 Step::Costly => progress.note_costly_step(),

@@ -8,6 +8,7 @@ pub use standing::{Roles, Standing, Surplus};
 
 use super::inbox::{Inbox, Post};
 use super::options::QueueOptions;
+use super::read_ahead::Pause;
 use super::rules;
 use super::slots::QueueId;
 use super::timer::{Deadline, Timer};
@@ -40,6 +41,8 @@ pub struct Queue<S: Store> {
     pub page_bytes: u64,
     /// The host has turned read-ahead on.
     pub reads_ahead: bool,
+    /// The pause for producers at the queue's own limit.
+    pub read_ahead_pause: Pause,
     /// What consumers held and asked for at the last pull.
     window_bytes: u64,
     /// The part of the cache that the last eviction had to leave beyond the quota, since it takes only whole messages.
@@ -90,6 +93,7 @@ impl<S: Store> Queue<S> {
             id,
             page_bytes: cursor.page_bytes(),
             reads_ahead: false,
+            read_ahead_pause: Pause::default(),
             cursor,
             consumers: Consumers::NoneYet,
             report: Report::NotDue,
@@ -150,6 +154,14 @@ impl<S: Store> Queue<S> {
         self.cursor.follow(Directive::Rest(false));
         timer.cancel(Deadline::Quiet, self.id.slot());
         timer.start(Deadline::Quiet, self.id.slot());
+    }
+
+    pub fn become_quiet(&mut self) {
+        self.is_quiet = true;
+        if self.has_read_ahead_in_vain() {
+            self.window_bytes = 0;
+            self.forget_overhang();
+        }
     }
 
     /// Begins or ends the rest of a quiet queue, after a change.
