@@ -80,6 +80,8 @@ void stall_a_socket(Demo& demo) {
     assert(demo.clients[1].acknowledged == demo.published);
     assert(demo.broker->subscriber(0).unsent_bytes() == body_bytes - 1000);
     assert(demo.database.count_bodies() == 100); // they wait for their last subscriber
+    demo.broker->subscriber(0).ack(demo.published); // it has not got this one yet
+    assert(demo.database.count_bodies() == 100);
 }
 
 // The cache has dropped the bodies that the stalled subscriber needs next.

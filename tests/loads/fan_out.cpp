@@ -55,10 +55,22 @@ void run(std::uint64_t seed) {
     failed_reads_of_bodies += clients.broker->shared().failed_reads_of_bodies;
 }
 
+// The windows of these topics exceed the cache, and each socket takes one body at a time.
+void slow_sockets_do_not_load_a_window_for_each_message() {
+    constexpr Count topics = 8;
+    Clients<fan_out::Broker> clients({7 * MiB, 128 * KiB}, 20);
+    for (Count i = 0; i < 8 * topics; ++i) clients.add(1, Kind::slow_socket, i % topics);
+    for (Count topic = 0; topic < topics; ++topic) clients.publish(100, 3 * KiB, topic);
+    for (int step = 0; step < 200; ++step) clients.step();
+    CHECK_EQUAL(clients.database.count_bodies(), 0);
+    CHECK_AT_MOST(clients.broker->shared().loaded_bodies, 2 * clients.broker->shared().sent_bodies);
+}
+
 } // namespace
 
 int main(int count, char** arguments) {
     CHECK_EQUAL(count, 3);
+    slow_sockets_do_not_load_a_window_for_each_message();
     for_each_seed(arguments[1], arguments[2], run);
     std::cout << "real memory: at most " << highest_percent << " % of the limit, and one message for each queue" << std::endl;
     CHECK(failed_reads_of_entries > 0);

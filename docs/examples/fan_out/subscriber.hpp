@@ -20,6 +20,8 @@ struct Shared {
     Database& database;
     BodyCache cache;
     std::set<SubscriberId> postponed{}; // the broker resumes them from its timer
+    std::uint64_t sent_bodies = 0;
+    std::uint64_t loaded_bodies = 0;
     std::uint64_t failed_reads_of_entries = 0;
     std::uint64_t failed_reads_of_bodies = 0;
 };
@@ -50,6 +52,7 @@ class Subscriber : public std::enable_shared_from_this<Subscriber> {
 
     // If the database fails, this throws and changes nothing.
     void ack(MessageId id) {
+        if (id > highest_sent_) return; // It is wrong, or from before a restart: then the message comes again.
         shared_.database.delete_entry(id_, id);
         if (group_.ack(queue_, id) == owning::Settled::not_in_flight) return group_.remove_message(queue_, id);
         credit_ += 1;
@@ -121,6 +124,9 @@ class Subscriber : public std::enable_shared_from_this<Subscriber> {
             return owning::Flow::stop;
         }
         credit_ -= 1;
+        highest_sent_ = std::max(highest_sent_, message.sequence);
+        sent_since_miss_ += 1;
+        shared_.sent_bodies += 1;
         return flush() ? owning::Flow::go_on : owning::Flow::stop;
     }
 
@@ -138,12 +144,15 @@ class Subscriber : public std::enable_shared_from_this<Subscriber> {
         Body wanted = cache.find(id);
         if (wanted) return wanted;
         has_missed_cache_ = true;
+        // A slow socket takes few of them before other subscribers have pushed the rest out. So read at most twice what it has taken.
+        const std::size_t max_rows = std::clamp<std::size_t>(2 * std::exchange(sent_since_miss_, 0), 1, credit_);
         std::size_t bytes = 0;
-        shared_.database.read_shared_bodies(id_, id, credit_, [&](const Database::Row& row) {
+        shared_.database.read_shared_bodies(id_, id, max_rows, [&](const Database::Row& row) {
             if (row.is_null(1) || cache.find(row.number(0))) return true;
             const Body body = std::make_shared<std::string>(row.bytes(1));
             if (row.number(0) == id) wanted = body;
             cache.add(row.number(0), body);
+            shared_.loaded_bodies += 1;
             bytes += size_of(body);
             return bytes < cache.budget() / 2;
         });
@@ -165,6 +174,8 @@ class Subscriber : public std::enable_shared_from_this<Subscriber> {
     std::size_t window_ = 0;
     std::size_t credit_ = 0;
     Unsent unsent_;
+    MessageId highest_sent_ = 0;
+    std::size_t sent_since_miss_ = 0;
     bool has_missed_cache_ = false; // in the last pull
     bool is_backing_off_ = false;
 };
