@@ -162,6 +162,17 @@ is_due() {
     esac
 }
 
+# Applies each patch whose name has $release, or a range with it.
+apply_patches() {
+    local changes range
+    for changes in tests/compat/*.patch; do
+        range=$(basename "$changes" .patch | cut -d - -f 1)
+        if printf '%s\n' "${range%..*}" "$release" "${range#*..}" | sort --version-sort --check=quiet; then
+            sed "s/@RELEASE@/$release/" "$changes" | patch --quiet --force --no-backup-if-mismatch -p1 -d "$sources"
+        fi
+    done
+}
+
 while read -r -u 3 release commit; do
     [[ " ${RELEASES:-$release} " == *" $release "* ]] || continue
     cd "$today"
@@ -174,10 +185,7 @@ while read -r -u 3 release commit; do
     rm -rf "$sources"
     mkdir -p "$sources"
     git archive "$commit" | tar -x -C "$sources"
-    for changes in tests/compat/"$release"{,-*}.patch; do
-        [[ ! -e $changes ]] || patch --quiet --force -p1 -d "$sources" <"$changes"
-    done
-    [[ $release != 0.2.[0-5] ]] || patch --quiet --force -p1 -d "$sources" <tests/compat/until-0.2.5.patch
+    apply_patches
     cd "$sources"
     for check in "$@"; do
         is_due "$check" || continue

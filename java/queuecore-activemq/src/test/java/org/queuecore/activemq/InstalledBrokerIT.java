@@ -18,6 +18,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.EnabledOnOs;
 import org.junit.jupiter.api.io.CleanupMode;
 import org.junit.jupiter.api.io.TempDir;
+import org.queuecore.NativeLibrary;
 
 /** ActiveMQ as its users run it: an unpacked archive of 5.18, its own scripts, and the commands in docs/activemq.md. */
 @Timeout(300)
@@ -62,7 +63,7 @@ class InstalledBrokerIT {
         broker = builder.start();
         url = "tcp://127.0.0.1:" + awaitLog("Listening for connections at: tcp://\\S+:(\\d+)").group(1);
         String text = Files.readString(log);
-        assertTrue(Pattern.compile("INFO .* queuecore 0.2.6 counts the memory .* Paging is active in mode consumers")
+        assertTrue(Pattern.compile("INFO .* queuecore " + NativeLibrary.version() + " counts the memory .* Paging is active in mode consumers")
                 .matcher(text).find(), text);
     }
 

@@ -18,12 +18,13 @@ import org.apache.activemq.broker.BrokerService;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.queuecore.NativeLibrary;
 
 /** A broker starts whatever is wrong with the agent, and its log says why. Each one has a virtual machine of its own. */
 @Timeout(300)
 class StartIT {
     private static final String AGENT = "-javaagent:" + System.getProperty("agent");
-    private static final String ACTIVE = "INFO org.queuecore - queuecore 0.2.6 counts the memory of this broker";
+    private static final String ACTIVE = "INFO org.queuecore - queuecore " + NativeLibrary.version() + " counts the memory of this broker";
     private static final String NOT_ACTIVE = "WARN org.queuecore - queuecore is not active";
 
     @TempDir
