@@ -1,5 +1,7 @@
 package org.queuecore.activemq;
 
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.activemq.usage.MemoryUsage;
 import org.apache.activemq.usage.Usage;
@@ -47,6 +49,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     private volatile long turnEndNanos;
     /** Only the timer of the top level is in use. */
     private WaitTimer ownWaitTimer;
+    /** The timer that runs for each queued callback. Whoever removes an entry ends it. */
+    private Map<Object, WaitTimer> callbackTimers;
 
     private MemoryUsageMethods() {
         super(null, null, 1);
@@ -72,6 +76,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         if (tracker == null && MemoryUsage.class.equals(getClass())) {
             step = 1;
             waits = new AtomicInteger();
+            callbackTimers = new ConcurrentHashMap<>();
             turnEndNanos = System.nanoTime();
             listenerMark = NO_LISTENER;
             unwatchedMark = NO_LISTENER;
@@ -248,6 +253,10 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         } else if (percentUsage < 100 && hasWaitingProducer) {
             turnEndNanos = System.nanoTime() + TURN_NANOS;
             hasWaitingProducer = false;
+            if (!isStarted()) {
+                // ActiveMQ runs no callback of a stopped level, such as that of a deleted queue.
+                callbackTimers.keySet().forEach(this::endTimerOfCallback);
+            }
         }
         // The field may have changed again by now: the executor may run callbacks in this thread.
         // At 100, a later producer would wait for ever if the field did not fall again.
@@ -326,14 +335,31 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     @Override
     public boolean notifyCallbackWhenNotFull(Runnable callback) {
         WaitTimer timer = beginWait();
+        if (timer == null) {
+            return super.notifyCallbackWhenNotFull(callback);
+        }
+        Object key = new Object();
+        callbackTimers.put(key, timer);
         boolean isQueued = super.notifyCallbackWhenNotFull(() -> {
-            endWait(timer);
+            endWaitOfCallback(key);
             callback.run();
         });
         if (!isQueued) {
-            endWait(timer);
+            endWaitOfCallback(key);
         }
         return isQueued;
+    }
+
+    private void endWaitOfCallback(Object key) {
+        endTimerOfCallback(key);
+        waits.decrementAndGet();
+    }
+
+    private void endTimerOfCallback(Object key) {
+        WaitTimer timer = callbackTimers.remove(key);
+        if (timer != null) {
+            timer.end();
+        }
     }
 
     @Override

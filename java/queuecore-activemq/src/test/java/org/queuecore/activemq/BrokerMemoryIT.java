@@ -12,6 +12,9 @@ import java.lang.ref.WeakReference;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import javax.management.JMException;
 import javax.management.JMX;
@@ -102,6 +105,39 @@ class BrokerMemoryIT {
             System.gc();
             return memory.get() == null;
         });
+    }
+
+    /** An open transaction keeps the deleted queue full. ActiveMQ moves the callback there, and never runs it. */
+    @Test
+    void aWaitAtADeletedQueueEndsWhenItsMemoryHasRoom() throws Exception {
+        MemoryUsage brokerMemory = startBroker();
+        ActiveMQDestination queue = ActiveMQDestination.createDestination("A", ActiveMQDestination.QUEUE_TYPE);
+        MemoryUsage queueMemory = brokers.get(0).getDestination(queue).getMemoryUsage();
+        queueMemory.setLimit(LIMIT / 2);
+        queueMemory.increaseUsage(LIMIT / 2);
+        brokerMemory.increaseUsage(LIMIT / 2);
+        assertTrue(queueMemory.notifyCallbackWhenNotFull(() -> { }));
+        brokers.get(0).removeDestination(queue);
+
+        ThreadPoolExecutor callbacks = new ThreadPoolExecutor(1, 1, 0, TimeUnit.SECONDS, new LinkedBlockingQueue<>());
+        brokerMemory.setExecutor(callbacks);
+        try {
+            brokerMemory.decreaseUsage(LIMIT / 2);
+            callbacks.submit(() -> { }).get();
+            assertTrue(bean.isProducerWaiting());
+            queueMemory.decreaseUsage(LIMIT / 2);
+            assertFalse(bean.isProducerWaiting());
+        } finally {
+            callbacks.shutdown();
+        }
+    }
+
+    @Test
+    void aBlockedSendStopsCountingAtItsTimeout() throws Exception {
+        MemoryUsage memory = startBroker();
+        memory.increaseUsage(LIMIT);
+        assertFalse(memory.waitForSpace(10));
+        assertFalse(bean.isProducerWaiting());
     }
 
     /** A synchronous send waits through a callback. An asynchronous one blocks the thread of its connection. */
