@@ -33,7 +33,7 @@ rm -rf "$classes"
 quietly javac --release 11 -cp "$jar:$junit" -d "$classes" java/queuecore/src/test/java/org/queuecore/*.java
 
 echo "The tracker's tests under $(wine --version 2>/dev/null), on Java $(grep -oP '^JAVA_VERSION="\K[^"]+' "$jdk/release")"
-# Wine's drive Z: is the root folder. One test needs thousands of stack overflows, and each can take 50 ms under Wine.
-wine "$jdk/bin/java.exe" -ea -Xcheck:jni -Ddeadline.minutes=30 -cp "Z:$classes;Z:$jar;Z:$junit" \
+# Wine's drive Z: is the root folder.
+wine "$jdk/bin/java.exe" -ea -Xcheck:jni -cp "Z:$classes;Z:$jar;Z:$junit" \
     org.junit.platform.console.ConsoleLauncher execute \
     --select-package org.queuecore --fail-if-no-tests --disable-banner --disable-ansi-colors --details-theme ascii

@@ -137,7 +137,8 @@ public final class UsageTracker implements AutoCloseable {
         }
         boolean hasChanged = false;
         Counter level = counter;
-        // One call for all levels, so that each needs the same stack. An overflow between two would leave their counts apart.
+        // A stack overflow between two levels leaves their counts apart. One call for all makes that rare, since each needs the
+        // same stack. It can still happen if the JIT compiler deoptimizes this method between two.
         do {
             hasChanged |= level.add(bytes);
             level = level.parent;

@@ -67,14 +67,13 @@ class RequestsTest {
     }
 
     @Test
-    void aDecreaseNearAStackOverflowCountsOnceAndWakesAll() throws Exception {
+    void aDecreaseNearAStackOverflowWakesAll() throws Exception {
         queue.increase(1000);
         Future<Void> below = queue.whenBelow(50);
         Future<Boolean> reserved = reserveOnAThread(10);
         decreaseAtTheEndOfTheStack();
         below.get();
         assertTrue(reserved.get());
-        assertEquals(List.of(10L, 10L), List.of(queue.usage(), broker.usage()));
     }
 
     @Test

@@ -15,7 +15,7 @@ import java.util.concurrent.FutureTask;
 /** For tests that need options of the JVM, or a library that nobody has used yet. */
 final class SeparateJvm {
     /** It only turns a hang into a failure. */
-    private static final long DEADLINE_MINUTES = Long.getLong("deadline.minutes", 2);
+    private static final long DEADLINE_MINUTES = 2;
 
     private SeparateJvm() {
     }
