@@ -27,11 +27,17 @@ promtool check metrics <"$work/metrics.txt"
 pass "the exporter's text is valid, and follows the conventions for names"
 
 quietly promtool check rules "$rules"
+quietly promtool check config docs/examples/scrape.yml
 grep -oP 'queuecore_\w+' "$rules" | while read -r metric; do
     grep --quiet "^$metric{" "$work/metrics.txt" || { echo "The exporter has no $metric" >&2 && exit 1; }
 done
-pass "the rules are valid, and use only the exporter's metrics"
+pass "the scrape configuration and the rules are valid, and use only the exporter's metrics"
 
 quietly promtool test rules tests/monitoring/alerts_test.yml
-pass "each incident raises its alert, and healthy brokers raise none"
+pass "alerts have their texts, end with their causes, and ignore a restart"
+
+g++ -std=c++17 -O2 -Wall -Wextra -Werror -Iinclude tests/monitoring/brokers.cpp -L"$target/release" -lqueuecore -pthread -o "$work/brokers"
+LD_LIBRARY_PATH=$target/release timeout 600 "$work/brokers" >"$work/scrapes.txt"
+tests/monitoring/judge.py "$rules" "$work/scrapes.txt"
+pass "each simulated broker raises exactly its alerts"
 echo "$passed passed, 0 failed"

@@ -1,76 +1,11 @@
-// Exports the statistics of groups, their tracker and a history in Prometheus's text format. Call scrape() from the HTTP server that
-// your broker has, on any thread. alerts.yml has alert rules for these metrics.
+// A broker that exports its statistics with the two headers in the folder prometheus. Call scrape() from the HTTP server that your
+// broker has, on any thread. alerts.yml has alert rules for these metrics.
+#include "prometheus/exporter.hpp"
 #include <queuecore/owning.hpp>
 
 #include <future>
 #include <iostream>
-#include <map>
 #include <sstream>
-
-// ---- The exporter
-
-// The name must be UTF-8. Otherwise Prometheus refuses the whole text.
-std::string escaped(const std::string& name) {
-    std::string text;
-    for (const char letter : name) {
-        if (letter == '\\' || letter == '"' || letter == '\n') text += '\\';
-        text += letter == '\n' ? 'n' : letter;
-    }
-    return text;
-}
-
-// The metrics of all objects of one kind, each with its name as a label. The format wants all lines of one metric together.
-template <typename Stats>
-struct Metrics {
-    std::ostream& out;
-    const char* kind;
-    const std::map<std::string, Stats>& objects;
-
-    template <typename Value>
-    void write(const char* type, const char* name, Value value, const char* help) const {
-        const std::string metric = std::string("queuecore_") + kind + '_' + name;
-        out << "# HELP " << metric << ' ' << help << "\n# TYPE " << metric << ' ' << type << '\n';
-        for (const auto& [label, stats] : objects) {
-            out << metric << '{' << kind << "=\"" << escaped(label) << "\"} " << std::invoke(value, stats) << '\n';
-        }
-    }
-};
-
-void write_groups(std::ostream& out, const std::map<std::string, qc_group_stats>& groups) {
-    const Metrics<qc_group_stats> metrics{out, "group", groups};
-    metrics.write("gauge", "queues", &qc_group_stats::queues, "Queues.");
-    metrics.write("gauge", "reading_queues", &qc_group_stats::reading, "Queues with consumers and a backlog.");
-    metrics.write("gauge", "waiting_queues", &qc_group_stats::waiting, "Queues that wait for memory.");
-    metrics.write("counter", "reads_total", &qc_group_stats::fetches, "Reads of the store.");
-    metrics.write("counter", "failed_reads_total", &qc_group_stats::failed_fetches, "Reads that have failed.");
-    metrics.write("counter", "loaded_messages_total", &qc_group_stats::loaded, "Messages that reads have loaded.");
-    metrics.write("counter", "evicted_messages_total", &qc_group_stats::evicted, "Messages that were evicted.");
-    metrics.write("counter", "ticks_total", &qc_group_stats::ticks, "Ticks of the dispatcher.");
-}
-
-void write_trackers(std::ostream& out, const std::map<std::string, qc_usage_stats>& trackers) {
-    const Metrics<qc_usage_stats> metrics{out, "tracker", trackers};
-    const auto oldest_wait = [](const qc_usage_stats& stats) { return static_cast<double>(stats.oldest_age_ns) / 1e9; };
-    metrics.write("gauge", "used_bytes", &qc_usage_stats::bytes, "Bytes in use.");
-    metrics.write("gauge", "limit_bytes", &qc_usage_stats::limit_bytes, "The limit, or 0.");
-    metrics.write("gauge", "borrowed_bytes", &qc_usage_stats::borrowed_bytes, "Bytes from the reserve pool.");
-    metrics.write("gauge", "waiting_requests", &qc_usage_stats::waiting, "Requests that wait for memory.");
-    metrics.write("gauge", "oldest_request_seconds", oldest_wait, "How long the oldest request has waited.");
-    metrics.write("gauge", "oldest_request_bytes", &qc_usage_stats::oldest_bytes, "The size of the oldest request.");
-    metrics.write("gauge", "held_bytes", &qc_usage_stats::held_bytes, "Free bytes that are set aside for the oldest request.");
-    metrics.write("counter", "waits_total", &qc_usage_stats::waits, "Waits that have ended.");
-    metrics.write("counter", "refusals_total", &qc_usage_stats::refusals, "Reservations that were not granted at once.");
-}
-
-void write_histories(std::ostream& out, const std::map<std::string, qc_history_stats>& histories) {
-    const Metrics<qc_history_stats> metrics{out, "history", histories};
-    metrics.write("gauge", "live_messages", &qc_history_stats::live, "Messages that have not been erased.");
-    metrics.write("gauge", "remembered_ids", &qc_history_stats::remembered, "IDs of erased messages.");
-    metrics.write("counter", "duplicates_total", &qc_history_stats::duplicates, "Duplicates that were rejected.");
-    metrics.write("counter", "forgotten_early_total", &qc_history_stats::forgotten_early, "IDs that were forgotten within their window.");
-}
-
-// ---- A broker to look at
 
 constexpr std::uint64_t backlog = 10'000;
 
@@ -88,12 +23,14 @@ struct Broker {
     queuecore::Usage memory{64 << 20};
     queuecore::owning::Group<std::string, Journal> group{memory};
     queuecore::ChronoHistory<std::uint64_t> history{std::chrono::hours(1)};
+    StallWatch stalls;
 
     // Any thread, while the broker exists. It answers even if the dispatcher hangs in a read.
     std::string scrape() const {
         std::ostringstream text;
         text.imbue(std::locale::classic());
         write_groups(text, {{"dispatcher-1", group.stats()}});
+        write_stalls(text, {{"dispatcher-1", stalls.longest()}});
         write_trackers(text, {{"broker", memory.stats()}});
         write_histories(text, {{"orders", history.stats()}});
         return text.str();
@@ -108,11 +45,16 @@ struct Broker {
     }
 
     void deliver_two_backlogs() {
-        for (int added = 0; added < 2; ++added) group.open(group.add_queue(std::make_shared<Journal>()), 1, backlog);
+        for (const char* name : {"books", "games"}) {
+            const qc_queue_id queue = group.add_queue(std::make_shared<Journal>());
+            stalls.add(group, queue, name);
+            group.open(queue, 1, backlog);
+        }
         std::uint64_t delivered = 0;
         for (const qc_queue_id queue : group.queues()) delivered += deliver(queue);
         while (delivered < 2 * backlog) {
             group.tick(); // from a timer in a real broker, also while it is idle
+            stalls.tick(group);
             while (const auto ready = group.next_ready()) delivered += deliver(ready.queue);
         }
     }
@@ -163,6 +105,11 @@ int main() {
 // prints: # HELP queuecore_group_ticks_total Ticks of the dispatcher.
 // prints: # TYPE queuecore_group_ticks_total counter
 // prints: queuecore_group_ticks_total{group="dispatcher-1"} 2
+// prints: # HELP queuecore_group_longest_stall_seconds How long a queue has stood still.
+// prints: # TYPE queuecore_group_longest_stall_seconds gauge
+// prints: queuecore_group_longest_stall_seconds{group="dispatcher-1",cause="read"} 0
+// prints: queuecore_group_longest_stall_seconds{group="dispatcher-1",cause="write"} 0
+// prints: queuecore_group_longest_stall_seconds{group="dispatcher-1",cause="memory"} 0
 // prints: # HELP queuecore_tracker_used_bytes Bytes in use.
 // prints: # TYPE queuecore_tracker_used_bytes gauge
 // prints: queuecore_tracker_used_bytes{tracker="broker"} 0

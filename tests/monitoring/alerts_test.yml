@@ -87,7 +87,7 @@ tests:
         eval_time: 9m
         exp_alerts:
           - exp_labels: {group: '1', severity: critical}
-            exp_annotations: {summary: The dispatcher of group 1 does not tick}
+            exp_annotations: {summary: The dispatcher of group 1 hardly ticks}
 
   - name: one burst exceeds max_remembered
     interval: 1m
@@ -100,3 +100,27 @@ tests:
           - exp_labels: {history: orders, severity: warning}
             exp_annotations: {summary: 'History orders forgets IDs within their window, so duplicates can get through'}
       - {alertname: QueuecoreIdsForgottenEarly, eval_time: 15m, exp_alerts: []}
+
+  - name: one broker is down, and another restarts
+    interval: 1m
+    input_series:
+      - {series: 'up{job="queuecore", instance="a"}', values: 1x4 0x10}
+      - {series: 'up{job="queuecore", instance="b"}', values: 1x7 0 0 1x5}
+      - {series: 'up{job="other", instance="c"}', values: 0x15}
+    alert_rule_test:
+      - alertname: QueuecoreScrapeFails
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {job: queuecore, instance: a, severity: critical}
+            exp_annotations: {summary: Prometheus cannot scrape the broker at a}
+
+  - name: the alert for a stall names the queue and the cause
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_longest_stall_seconds{group="1", cause="read", queue="orders"}', values: 60+60x10}
+    alert_rule_test:
+      - alertname: QueuecoreQueueStandsStill
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {group: '1', cause: read, queue: orders, severity: critical}
+            exp_annotations: {summary: Queue orders of group 1 has waited 6m 0s for a read}

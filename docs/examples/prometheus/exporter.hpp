@@ -1,0 +1,89 @@
+// Writes the statistics of groups, trackers and histories in Prometheus's text format.
+#ifndef EXAMPLE_EXPORTER_HPP
+#define EXAMPLE_EXPORTER_HPP
+
+#include "stall_watch.hpp"
+
+#include <functional>
+#include <map>
+#include <ostream>
+
+// Send it as the Content-Type of the text. Prometheus 3 fails a scrape whose type is missing or unknown.
+inline constexpr const char* content_type = "text/plain; version=0.0.4; charset=utf-8";
+
+// The name must be UTF-8. Otherwise Prometheus refuses the whole text.
+inline std::string escaped(const std::string& name) {
+    std::string text;
+    for (const char letter : name) {
+        if (letter == '\\' || letter == '"' || letter == '\n') text += '\\';
+        text += letter == '\n' ? 'n' : letter;
+    }
+    return text;
+}
+
+// The metrics of all objects of one kind, each with its name as a label. The format wants all lines of one metric together.
+template <typename Stats>
+struct Metrics {
+    std::ostream& out;
+    const char* kind;
+    const std::map<std::string, Stats>& objects;
+
+    template <typename Value>
+    void write(const char* type, const char* name, Value value, const char* help) const {
+        const std::string metric = std::string("queuecore_") + kind + '_' + name;
+        out << "# HELP " << metric << ' ' << help << "\n# TYPE " << metric << ' ' << type << '\n';
+        for (const auto& [label, stats] : objects) {
+            out << metric << '{' << kind << "=\"" << escaped(label) << "\"} " << std::invoke(value, stats) << '\n';
+        }
+    }
+};
+
+inline void write_groups(std::ostream& out, const std::map<std::string, qc_group_stats>& groups) {
+    const Metrics<qc_group_stats> metrics{out, "group", groups};
+    metrics.write("gauge", "queues", &qc_group_stats::queues, "Queues.");
+    metrics.write("gauge", "reading_queues", &qc_group_stats::reading, "Queues with consumers and a backlog.");
+    metrics.write("gauge", "waiting_queues", &qc_group_stats::waiting, "Queues that wait for memory.");
+    metrics.write("counter", "reads_total", &qc_group_stats::fetches, "Reads of the store.");
+    metrics.write("counter", "failed_reads_total", &qc_group_stats::failed_fetches, "Reads that have failed.");
+    metrics.write("counter", "loaded_messages_total", &qc_group_stats::loaded, "Messages that reads have loaded.");
+    metrics.write("counter", "evicted_messages_total", &qc_group_stats::evicted, "Messages that were evicted.");
+    metrics.write("counter", "ticks_total", &qc_group_stats::ticks, "Ticks of the dispatcher.");
+}
+
+// Only a stall of a minute or more names its queue. Otherwise each queue would get a series in time.
+inline void write_stalls(std::ostream& out, const std::map<std::string, Stalls>& groups) {
+    const char* metric = "queuecore_group_longest_stall_seconds";
+    out << "# HELP " << metric << " How long a queue has stood still.\n# TYPE " << metric << " gauge\n";
+    for (const auto& [group, stalls] : groups) {
+        for (std::size_t cause = 0; cause < stalls.size(); ++cause) {
+            const Stall& stall = stalls[cause];
+            out << metric << "{group=\"" << escaped(group) << "\",cause=\"" << stall_causes[cause] << '"';
+            if (stall.duration >= std::chrono::minutes(1)) out << ",queue=\"" << escaped(stall.queue) << '"';
+            out << "} " << stall.duration.count() << '\n';
+        }
+    }
+}
+
+inline void write_trackers(std::ostream& out, const std::map<std::string, qc_usage_stats>& trackers) {
+    const Metrics<qc_usage_stats> metrics{out, "tracker", trackers};
+    const auto oldest_wait = [](const qc_usage_stats& stats) { return static_cast<double>(stats.oldest_age_ns) / 1e9; };
+    metrics.write("gauge", "used_bytes", &qc_usage_stats::bytes, "Bytes in use.");
+    metrics.write("gauge", "limit_bytes", &qc_usage_stats::limit_bytes, "The limit, or 0.");
+    metrics.write("gauge", "borrowed_bytes", &qc_usage_stats::borrowed_bytes, "Bytes from the reserve pool.");
+    metrics.write("gauge", "waiting_requests", &qc_usage_stats::waiting, "Requests that wait for memory.");
+    metrics.write("gauge", "oldest_request_seconds", oldest_wait, "How long the oldest request has waited.");
+    metrics.write("gauge", "oldest_request_bytes", &qc_usage_stats::oldest_bytes, "The size of the oldest request.");
+    metrics.write("gauge", "held_bytes", &qc_usage_stats::held_bytes, "Free bytes that are set aside for the oldest request.");
+    metrics.write("counter", "waits_total", &qc_usage_stats::waits, "Waits that have ended.");
+    metrics.write("counter", "refusals_total", &qc_usage_stats::refusals, "Reservations that were not granted at once.");
+}
+
+inline void write_histories(std::ostream& out, const std::map<std::string, qc_history_stats>& histories) {
+    const Metrics<qc_history_stats> metrics{out, "history", histories};
+    metrics.write("gauge", "live_messages", &qc_history_stats::live, "Messages that have not been erased.");
+    metrics.write("gauge", "remembered_ids", &qc_history_stats::remembered, "IDs of erased messages.");
+    metrics.write("counter", "duplicates_total", &qc_history_stats::duplicates, "Duplicates that were rejected.");
+    metrics.write("counter", "forgotten_early_total", &qc_history_stats::forgotten_early, "IDs that were forgotten within their window.");
+}
+
+#endif

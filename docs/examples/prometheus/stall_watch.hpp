@@ -1,0 +1,118 @@
+// Finds the queues of a group that have stood still longest, without a long pause of the dispatcher.
+#ifndef EXAMPLE_STALL_WATCH_HPP
+#define EXAMPLE_STALL_WATCH_HPP
+
+#include <queuecore.h>
+
+#include <array>
+#include <chrono>
+#include <deque>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <utility>
+
+struct Stall {
+    std::string queue;
+    std::chrono::seconds duration{};
+};
+
+// The longest stall for each cause, so that a long wait for memory hides no read that hangs.
+inline constexpr std::array stall_causes{"read", "write", "memory"};
+using Stalls = std::array<Stall, stall_causes.size()>;
+
+// It keeps its own list of the queues: the group's queues() would take milliseconds for 100,000. `Group` is a raw or an owning one.
+// Call add() and tick() on that group's thread, or inside with() of a SharedGroup.
+class StallWatch {
+  public:
+    // Call it after each add_queue(). A removed queue needs no call.
+    template <typename Group>
+    void add(const Group& group, qc_queue_id id, std::string name) {
+        queues_.push_back({id, std::move(name)});
+        visit(group, 2); // so that removed queues leave the list at least as fast as new ones come
+    }
+
+    // Call it with each tick of the group.
+    template <typename Group>
+    void tick(const Group& group) {
+        if (left_in_sweep_ > 0 || Clock::now() >= next_sweep_) visit(group, max_visits);
+    }
+
+    // Returns the result of the last sweep over all queues. Any thread may call it.
+    Stalls longest() const {
+        const std::lock_guard lock(mutex_);
+        return published_;
+    }
+
+  private:
+    using Clock = std::chrono::steady_clock;
+    // Two numbers that stay the same for as long as a wait gets no further. Empty: the queue does not wait for that.
+    using Wait = std::optional<std::pair<std::uint64_t, std::uint64_t>>;
+    using Waits = std::array<Wait, stall_causes.size()>;
+    using Times = std::array<Clock::time_point, stall_causes.size()>;
+
+    static constexpr std::size_t max_visits = 500;
+    static constexpr std::chrono::seconds between_sweeps{5};
+
+    struct Watched {
+        qc_queue_id id;
+        std::string name;
+        std::uint64_t failed_reads = 0;
+        Waits waits{};
+        Times since{};
+    };
+
+    // `last_wait` alone would not do. A poll resets it, and it outlasts its cause if the consumer has no credit to pull again.
+    static Waits waits_of(const qc_cursor_stats& stats, bool has_failed_again) {
+        Wait read, write, memory;
+        const bool is_reading = stats.pending_read != 0;
+        const std::uint64_t good_reads = stats.fetches - stats.failed_fetches - (is_reading ? 1 : 0);
+        if (is_reading || has_failed_again) read = {good_reads, 0};
+        if (stats.last_wait == QC_WAIT_COMMIT && stats.oldest_open_write != 0) write = {stats.oldest_open_write, stats.loaded};
+        if (stats.last_wait == QC_WAIT_PARENT || (stats.last_wait == QC_WAIT_MEMORY && stats.held > 0)) memory = {stats.held, stats.loaded};
+        return {read, write, memory};
+    }
+
+    template <typename Group>
+    void visit(const Group& group, std::size_t count) {
+        const Clock::time_point now = Clock::now();
+        if (left_in_sweep_ == 0) left_in_sweep_ = queues_.size();
+        for (; count > 0 && left_in_sweep_ > 0; --count, --left_in_sweep_) {
+            Watched& queue = queues_.front();
+            if (group.contains(queue.id)) {
+                update(queue, group.queue_stats(queue.id), now);
+                queues_.push_back(std::move(queue));
+            }
+            queues_.pop_front();
+        }
+        if (left_in_sweep_ > 0) return;
+        next_sweep_ = now + between_sweeps;
+        const std::lock_guard lock(mutex_);
+        published_ = std::exchange(longest_, {});
+    }
+
+    void update(Watched& queue, const qc_cursor_stats& stats, Clock::time_point now) {
+        const Waits waits = waits_of(stats, stats.failed_fetches != queue.failed_reads);
+        for (std::size_t cause = 0; cause < waits.size(); ++cause) {
+            if (!waits[cause] || waits[cause] != queue.waits[cause]) {
+                queue.since[cause] = now;
+            } else if (longest_[cause].duration.count() == 0 || queue.since[cause] < earliest_[cause]) {
+                // By their beginnings, so that the alert keeps naming the same one of many.
+                earliest_[cause] = queue.since[cause];
+                longest_[cause] = {queue.name, std::chrono::duration_cast<std::chrono::seconds>(now - queue.since[cause])};
+            }
+        }
+        queue.waits = waits;
+        queue.failed_reads = stats.failed_fetches;
+    }
+
+    std::deque<Watched> queues_; // the next to visit comes first
+    std::size_t left_in_sweep_ = 0;
+    Clock::time_point next_sweep_{};
+    Stalls longest_{}; // in this sweep so far
+    Times earliest_{};
+    mutable std::mutex mutex_; // guards the next member
+    Stalls published_{};
+};
+
+#endif
