@@ -23,6 +23,7 @@ add_custom_target(queuecore_build ALL
   COMMAND "${CMAKE_COMMAND}" -E env --unset=MAKEFLAGS --unset=MFLAGS --unset=CARGO_BUILD_TARGET
           "${QUEUECORE_CARGO}" build --release --locked --quiet --target-dir "${PROJECT_BINARY_DIR}/target"
   COMMAND bash scripts/hide-symbols.sh "${built}/libqueuecore.a"
+  COMMAND bash scripts/link-soname.sh "${built}"
   BYPRODUCTS "${built}/libqueuecore.so" "${built}/libqueuecore.a"
   WORKING_DIRECTORY "${PROJECT_SOURCE_DIR}"
   COMMENT "Building queuecore with cargo"

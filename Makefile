@@ -35,6 +35,7 @@ build: ## Build the shared and the static library: target/release/libqueuecore.{
 	@scripts/install-deps.sh
 	@cargo build --release --locked --quiet
 	@scripts/hide-symbols.sh $(target)/release/libqueuecore.a
+	@scripts/link-soname.sh $(target)/release
 
 build-demo: ## Build the program of `make demo`: target/demo-build/queuecore-demo
 	@scripts/install-deps.sh cpp demo
@@ -80,6 +81,7 @@ test-trace: build ## The rules of cursors and groups: seeded brokers give the di
 	@scripts/trace.sh check
 	@# Again with a library that checks their invariants after each call.
 	@cargo build --profile test --locked --quiet --features async
+	@scripts/link-soname.sh $(target)/debug
 	@LIBRARY=$(target)/debug/libqueuecore.so scripts/trace.sh check
 
 test-group: build ## Seeded brokers with groups against bare cursors. BROKERS sets their number
@@ -110,8 +112,8 @@ test-docs: build ## Build and run the programs in docs/, and compare them with t
 	@scripts/build-java.sh package -DskipTests --projects queuecore
 	@scripts/test-docs.sh
 
-test-monitoring: build ## The exporter's text and the alert rules, with promtool
-	@scripts/install-deps.sh cpp
+test-monitoring: build ## The exporter's text and the alert rules for simulated brokers, with promtool
+	@scripts/install-deps.sh cpp python
 	@scripts/test-monitoring.sh
 
 test-demo: build-demo ## The demo's options and results, and the README's figures
@@ -143,7 +145,7 @@ test-compat: build ## The programs of earlier releases, with today's libraries a
 	@scripts/test-compat.sh
 
 test-install: build ## Install from the sources with the lines of docs/packages.md
-	@scripts/install-deps.sh cpp install
+	@scripts/install-deps.sh cpp demo install
 	@scripts/test-install.sh
 
 ##@ Long test runs
@@ -174,6 +176,7 @@ test-tsan: nightly ## ThreadSanitizer: usage
 test-asan: nightly ## AddressSanitizer and leaks: history, cursor, the owning group, and the C and C++ tests
 	@scripts/install-deps.sh cpp
 	@cargo +nightly build $(asan)
+	@scripts/link-soname.sh $(target)/asan/$(host)/release
 	@# The skipped test measures the memory of the process.
 	@cargo +nightly test $(asan) --test history --test history_field_cases --test cursor --test owning -- --skip drained_memory_goes_back
 	@$(call cmake,tests,asan/tests,-DQUEUECORE_TARGET_DIR=$(target)/asan/$(host) \
@@ -206,7 +209,7 @@ nightly:
 .PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-fan-out bench-blazingmq bench-java
 bench: bench-history bench-usage bench-cursor bench-owning bench-fan-out bench-blazingmq ## All of these except Java, 15 minutes
 
-bench-history: bench-deps ## Against BlazingMQ's map, std, boost and hashbrown
+bench-history: build bench-deps ## Against BlazingMQ's map, std, boost and hashbrown
 	@benches/history/run.sh
 
 bench-usage: build bench-deps ## Against an atomic number and a lock; the limit, waiters, single calls. THREADS=1,8,32,64 sets the threads
@@ -218,9 +221,11 @@ bench-usage: build bench-deps ## Against an atomic number and a lock; the limit,
 	@cargo bench --locked --quiet --bench semaphore --features async
 	@cargo bench --locked --quiet --package queuecore-usage-calls
 
-bench-cursor: build bench-deps ## Whole pages against one message at a time, and against the report's fix at a full broker; read-ahead against a double buffer
+bench-cursor: build bench-deps ## Whole pages against one message at a time, and against the report's fix at a full broker; read-ahead; the search for stalls
 	@$(call cmake,benches/cursor,bench-build/cursor)
 	@$(target)/bench-build/cursor/bench-cursor $(target)/bench/cursor.json
+	@$(call cmake,benches/monitoring,bench-build/monitoring)
+	@$(target)/bench-build/monitoring/bench-stall-watch | tee $(target)/bench/stall-watch.txt
 
 bench-owning: build bench-deps ## The owning group against a host that frees its bodies by hand, in C++ and Rust; a shared group on two threads
 	@scripts/install-deps.sh python valgrind

@@ -34,9 +34,14 @@ library_of() {
     folder=$target/commits/$(git rev-parse --short "$1^{commit}")
     mkdir -p "$folder"
     git archive "$1" | tar -x -C "$folder"
-    cargo build --release --locked --quiet --manifest-path "$folder/Cargo.toml" --target-dir "$folder/target" || return
+    # A build folder that the user has set would be shared with today's sources, and would get the link with the soname.
+    CARGO_BUILD_BUILD_DIR=$folder/target \
+        cargo build --release --locked --quiet --manifest-path "$folder/Cargo.toml" --target-dir "$folder/target" || return
     echo "$folder/target/release/libqueuecore.so"
 }
+
+# rust_dependencies: prints the folder with the crates that libqueuecore.rlib of `make build` needs.
+rust_dependencies() { echo "$(cargo metadata --no-deps --format-version 1 | grep -oP '"build_directory":"\K[^"]+')/release/deps"; }
 
 soname() { readelf --dynamic "$1" | sed -n 's/.*(SONAME).*\[\(.*\)\]/\1/p'; }
 
@@ -60,7 +65,7 @@ page_script() {
 new_project() {
     mkdir -p "$1"
     cp docs/examples/history.cpp "$1/broker.cpp"
-    printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' 'project(broker CXX)' 'set(CMAKE_CXX_STANDARD 17)' \
+    printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' 'project(broker CXX)' \
         'add_executable(broker broker.cpp)' "$(cat)" >"$1/CMakeLists.txt"
 }
 

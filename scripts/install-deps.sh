@@ -48,6 +48,7 @@ for part in "$@"; do
         ;;
     install)
         command -v git >/dev/null || missing+=(git)
+        command -v clang++ >/dev/null || missing+=(clang)
         command -v ninja >/dev/null || missing+=(ninja-build)
         command -v pkg-config >/dev/null || missing+=(pkg-config)
         ;;

@@ -2,7 +2,7 @@
 # Checks everything that can be checked without running it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-target=${CARGO_TARGET_DIR:-target}
+source scripts/common.sh
 
 echo "format" && cargo fmt --all --check
 echo "clippy" && cargo clippy --workspace --all-targets --features async --locked --quiet -- -D warnings
@@ -14,7 +14,7 @@ for source in docs/examples/*.rs; do
     [[ -e $source ]] || continue
     rustfmt --edition 2024 --check "$source"
     clippy-driver --edition 2024 -D warnings --emit metadata --out-dir "$target/lint" "$source" \
-        --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$target/release/deps"
+        --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$(rust_dependencies)"
 done
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
 echo "shell scripts" && shellcheck -x scripts/*.sh benches/{instructions,usage}/*.sh .ci/run
@@ -24,7 +24,7 @@ else
     echo "SKIPPED: the workflows, since actionlint is not installed"
 fi
 echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,mutants,seeded_groups,summary}/*.py
-mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" benches/owning/run.py scripts/run_suites.py
+mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" benches/owning/run.py scripts/run_suites.py tests/monitoring/judge.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

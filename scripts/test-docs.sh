@@ -6,11 +6,11 @@
 # Those in C and C++ run with AddressSanitizer, which also finds leaks.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-target=${CARGO_TARGET_DIR:-target}
-version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+source scripts/common.sh
+trap - ERR # it counts failures itself
 programs=$target/docs-test
 mkdir -p "$programs"
-passed=0 failed=0
+failed=0
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
 fixed_addresses=()
 if setarch -R true 2>/dev/null; then fixed_addresses=(setarch -R); fi
@@ -37,7 +37,7 @@ build_and_run() {
     *.cpp) g++ -std=c++17 "$source" "${flags[@]}" ;;
     *.rs)
         rustc --edition 2024 -D warnings "$source" -o "$program" \
-            --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$target/release/deps"
+            --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$(rust_dependencies)"
         ;;
     *.java)
         java -cp "java/queuecore/target/queuecore-$version.jar" "$source"

@@ -13,6 +13,30 @@ pass "make install: find_package, pkg-config, static library"
 nm --dynamic --undefined-only "$target/release/libqueuecore.so" | awk '/pthread_create/ { exit 1 }'
 pass "the C library cannot start a thread"
 
+readme_lines() { awk '/^```/ { inside = /cmake/; next } inside' README.md; }
+installed=-DCMAKE_PREFIX_PATH=$scratch/root/usr/local
+for compiler in g++ clang++; do
+    readme_lines | new_project "$scratch/$compiler"
+    build_and_run "$scratch/$compiler" "$installed" -DCMAKE_CXX_COMPILER=$compiler
+done
+pass "the README's lines, with GCC and Clang"
+
+# check_older_host LANGUAGE SOURCE: the host uses only queuecore.h. C++17 would refuse its exception specification.
+check_older_host() {
+    local project=$scratch/older-$1
+    mkdir "$project"
+    printf '%s\n' '#include <queuecore.h>' '#ifdef __cplusplus' 'void send() throw(int);' '#endif' \
+        'int main(void) { return qc_version() != QC_VERSION; }' >"$project/$2"
+    printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' "project(broker $1)" 'set(CMAKE_CXX_STANDARD 11)' "add_executable(broker $2)" \
+        "$(readme_lines | grep -v 'only for the C++ headers')" >"$project/CMakeLists.txt"
+    quietly cmake -S "$project" -B "$project/build" "$installed"
+    quietly cmake --build "$project/build"
+    "$project/build/broker"
+}
+check_older_host C broker.c
+check_older_host CXX broker.cpp
+pass "hosts in C and C++11"
+
 # A repository with the files as they are now, committed or not.
 sources=$scratch/vendored/third_party/queuecore
 mkdir -p "$sources"
@@ -21,22 +45,28 @@ git -C "$sources" init --quiet --initial-branch=main
 git -C "$sources" add .
 git -C "$sources" -c user.name=test -c user.email= -c commit.gpgsign=false commit --quiet -m Sources
 
-# Makes the next two builds quicker.
+# Makes the next builds quicker.
 export CARGO_PROFILE_RELEASE_OPT_LEVEL=0
 page_lines FetchContent cmake "$sources" | new_project "$scratch/fetched"
-build_and_run "$scratch/fetched"
-pass FetchContent
+build_and_run "$scratch/fetched" -DCMAKE_CXX_COMPILER=clang++
+pass "FetchContent, with Clang"
 
 {
     page_lines add_subdirectory cmake
     echo 'add_executable(static_broker broker.cpp)'
     echo 'target_link_libraries(static_broker queuecore::static)'
+    echo 'target_compile_features(static_broker PRIVATE cxx_std_17)'
 } | new_project "$scratch/vendored"
-build_and_run "$scratch/vendored" -G Ninja
+CARGO_BUILD_BUILD_DIR=$scratch/cargo-build build_and_run "$scratch/vendored" -G Ninja
 run_broker "$scratch/vendored/build/static_broker"
 check_static_library "$scratch/vendored/build/third_party/queuecore/target/release/libqueuecore.a"
 [[ -z $(git -C "$sources" status --porcelain --ignored) ]]
-pass "add_subdirectory, which writes nothing to the sources"
+pass "add_subdirectory with Cargo's build.build-dir, which writes nothing to the sources"
+
+CARGO_BUILD_BUILD_DIR=$scratch/cargo-build CARGO_TARGET_DIR=$scratch/target DESTDIR=$scratch/other-root \
+    quietly make -C "$sources" build install demo ARGS=--version
+check_installed "$scratch/other-root/usr/local" "$scratch/other-installed"
+pass "make build, make install and the start of the demo, with Cargo's build.build-dir"
 
 crate=$scratch/crate
 mkdir -p "$crate/src"

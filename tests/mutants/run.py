@@ -15,7 +15,7 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", TOP / "target")).resolve()
 COPY = TARGET / "mutants"
 DIGESTS = "tests/trace/group_digests.txt"
 
-BUILD = "cargo build --profile test --locked --quiet"
+BUILD = "cargo build --profile test --locked --quiet && scripts/link-soname.sh target/debug"
 QUICK_TESTS = {
     "the digests": f'LD_LIBRARY_PATH=target/debug timeout 300 ../trace/groups digests 0 "$(wc -l <{DIGESTS})" | cmp - {DIGESTS}',
     "tests/group": "timeout 600 cargo test --locked --quiet --test group",
