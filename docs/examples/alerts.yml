@@ -54,8 +54,8 @@ groups:
         annotations:
           summary: 'History {{ $labels.history }} forgets IDs within their window, so duplicates can get through'
 
-      # A queue has had no good read for five minutes although it tries, or its consumers have waited so long for one commit.
-      # Raise the 300 if a transaction may hold them up for longer.
+      # A queue has had no good read for five minutes, although it tries at least every two. Or a write that consumers have reached
+      # has stayed uncommitted so long: raise the 300 if a transaction may take longer.
       - alert: QueuecoreQueueStandsStill
         expr: queuecore_group_longest_stall_seconds{cause!="memory"} > 300
         labels:

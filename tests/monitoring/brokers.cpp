@@ -147,6 +147,7 @@ void simulate_healthy_loads() {
     simulate("consumer_pauses_during_read", [](Watched& broker) {
         broker.world.disk.read_time = second;
         Queue& queue = broker.add_victim(1'000);
+        queue.write(hour); // far behind the consumer
         queue.stall(10);
         queue.stall(0);
     });
@@ -191,11 +192,24 @@ void simulate_queues_that_stand_still() {
         broker.every(second, [&queue] { queue.poll(50); });
         broker.every(tick, [&queue] { queue.write(2 * tick); });
     });
+    simulate("each_rare_retry_fails", [](Watched& broker) {
+        Queue& queue = broker.add_victim(1'000);
+        queue.reads_fail_after = millisecond;
+        broker.every(20 * second, [&queue] { queue.poll(50); });
+    });
     simulate("lost_commit", [](Watched& broker) {
         Queue& queue = broker.add_victim(0);
         broker.every(tick, [&queue] { queue.write(2 * tick); });
         broker.acknowledge_every(queue, tick, 10, 50);
         broker.at_onset([&queue] { queue.write(hour); });
+    });
+    simulate("lost_commit_beside_long_polls", [](Watched& broker) {
+        Queue& queue = broker.add_victim(0);
+        queue.write(hour);
+        broker.every(30 * second, [&broker, &queue] {
+            queue.stall(10);
+            broker.world.schedule.after(20 * second, [&queue] { queue.detach(); });
+        });
     });
     simulate("batch_above_own_limit", [](Watched& broker) { broker.add_victim(1'000, 100'000).consume_batches(200, 200, tick); });
 }
@@ -230,9 +244,18 @@ void simulate_brokers_that_stand_still() {
     });
 }
 
+void check_names() {
+    CHECK(escaped("Grüße 注文 \xF0\x9F\x93\xA6") == "Grüße 注文 \xF0\x9F\x93\xA6");
+    CHECK(escaped("\"\\\n") == R"(\"\\\n)");
+    for (const std::string wrong : {"\xFC", "\x80", "\xE6\xB3", "\xC0\xAF", "\xE0\x80\xAF", "\xED\xA0\x80", "\xF4\x90\x80\x80"}) {
+        CHECK(escaped(wrong + "x" + wrong) == std::string(wrong.size(), '?') + "x" + std::string(wrong.size(), '?'));
+    }
+}
+
 } // namespace
 
 int main() {
+    check_names();
     simulate_healthy_loads();
     simulate_wasteful_reads();
     simulate_queues_that_stand_still();

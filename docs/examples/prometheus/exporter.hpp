@@ -11,12 +11,32 @@
 // Send it as the Content-Type of the text. Prometheus 3 fails a scrape whose type is missing or unknown.
 inline constexpr const char* content_type = "text/plain; version=0.0.4; charset=utf-8";
 
-// The name must be UTF-8. Otherwise Prometheus refuses the whole text.
+// Returns the length of the UTF-8 character at a place of the text, or 0 if there is no valid one.
+inline std::size_t utf8_length(const std::string& text, std::size_t place) {
+    const unsigned lead = static_cast<unsigned char>(text[place]);
+    if (lead < 0x80) return 1;
+    if (lead < 0xC0 || lead > 0xF4) return 0;
+    const std::size_t length = lead < 0xE0 ? 2 : lead < 0xF0 ? 3 : 4;
+    unsigned code = lead & (0x7FU >> length);
+    for (std::size_t i = 1; i < length; ++i) {
+        const unsigned next = static_cast<unsigned char>(text[place + i]); // the 0 after the text ends the loop
+        if ((next & 0xC0) != 0x80) return 0;
+        code = code << 6 | (next & 0x3F);
+    }
+    constexpr unsigned lowest_code[] = {0, 0, 0x80, 0x800, 0x10000};
+    const bool is_surrogate = code >= 0xD800 && code < 0xE000;
+    return code >= lowest_code[length] && code <= 0x10FFFF && !is_surrogate ? length : 0;
+}
+
+// Each byte that is not UTF-8 becomes a question mark. Clients choose the names of queues, and Prometheus would refuse the whole text.
 inline std::string escaped(const std::string& name) {
     std::string text;
-    for (const char letter : name) {
-        if (letter == '\\' || letter == '"' || letter == '\n') text += '\\';
-        text += letter == '\n' ? 'n' : letter;
+    for (std::size_t place = 0; place < name.size();) {
+        const std::size_t length = utf8_length(name, place);
+        const std::string letter = length == 0 ? "?" : name.substr(place, length);
+        if (letter == "\\" || letter == "\"" || letter == "\n") text += '\\';
+        text += letter == "\n" ? "n" : letter;
+        place += letter.size();
     }
     return text;
 }

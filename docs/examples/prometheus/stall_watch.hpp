@@ -51,26 +51,38 @@ class StallWatch {
     using Waits = std::array<Wait, stall_causes.size()>;
     using Times = std::array<Clock::time_point, stall_causes.size()>;
 
-    static constexpr std::size_t max_visits = 500;
+    static constexpr std::size_t max_visits = 250;
     static constexpr std::chrono::seconds between_sweeps{5};
+    static constexpr std::chrono::minutes max_pause_between_retries{2};
 
     struct Watched {
         qc_queue_id id;
         std::string name;
         std::uint64_t failed_reads = 0;
+        Clock::time_point retries_until{};
         Waits waits{};
         Times since{};
     };
 
-    // `last_wait` alone would not do. A poll resets it, and it outlasts its cause if the consumer has no credit to pull again.
-    static Waits waits_of(const qc_cursor_stats& stats, bool has_failed_again) {
-        Wait read, write, memory;
+    // A failed read is no progress.
+    static Wait wait_for_read(const qc_cursor_stats& stats, bool has_failed_lately) {
         const bool is_reading = stats.pending_read != 0;
         const std::uint64_t good_reads = stats.fetches - stats.failed_fetches - (is_reading ? 1 : 0);
-        if (is_reading || has_failed_again) read = {good_reads, 0};
-        if (stats.last_wait == QC_WAIT_COMMIT && stats.oldest_open_write != 0) write = {stats.oldest_open_write, stats.loaded};
-        if (stats.last_wait == QC_WAIT_PARENT || (stats.last_wait == QC_WAIT_MEMORY && stats.held > 0)) memory = {stats.held, stats.loaded};
-        return {read, write, memory};
+        return is_reading || (has_failed_lately && stats.first_stored != 0) ? Wait({good_reads, 0}) : std::nullopt;
+    }
+
+    // The end of a poll resets `last_wait`, so a wait that was seen lasts as long as its write.
+    static Wait wait_for_write(const qc_cursor_stats& stats, const Wait& before) {
+        const bool is_behind_backlog = stats.first_stored != 0 && stats.first_stored < stats.oldest_open_write;
+        if (stats.oldest_open_write == 0 || is_behind_backlog) return std::nullopt;
+        const Wait wait({stats.oldest_open_write, stats.loaded});
+        return stats.last_wait == QC_WAIT_COMMIT || wait == before ? wait : std::nullopt;
+    }
+
+    // `last_wait` outlasts its cause if the consumer has no credit to pull again.
+    static Wait wait_for_memory(const qc_cursor_stats& stats) {
+        const bool waits = stats.last_wait == QC_WAIT_PARENT || (stats.last_wait == QC_WAIT_MEMORY && stats.held > 0);
+        return waits ? Wait({stats.held, stats.loaded}) : std::nullopt;
     }
 
     template <typename Group>
@@ -92,7 +104,8 @@ class StallWatch {
     }
 
     void update(Watched& queue, const qc_cursor_stats& stats, Clock::time_point now) {
-        const Waits waits = waits_of(stats, stats.failed_fetches != queue.failed_reads);
+        if (stats.failed_fetches != queue.failed_reads) queue.retries_until = now + max_pause_between_retries;
+        const Waits waits{wait_for_read(stats, now < queue.retries_until), wait_for_write(stats, queue.waits[1]), wait_for_memory(stats)};
         for (std::size_t cause = 0; cause < waits.size(); ++cause) {
             if (!waits[cause] || waits[cause] != queue.waits[cause]) {
                 queue.since[cause] = now;
