@@ -49,7 +49,7 @@ header: ## Write include/queuecore.h from src/ffi
 install: ## Install what `make build` built into $(DESTDIR)$(PREFIX), /usr/local by default
 	@scripts/install.sh
 
-clean: ## Remove everything that was built
+clean: ## Remove everything that was built, except in a build.build-dir of Cargo
 	@rm -rf $(target) java/*/target
 
 deps: ## Install the Debian packages for all targets. The targets install what they need by themselves

@@ -3,6 +3,5 @@
 #
 # build.rs does the same. But with Cargo's `build.build-dir`, it cannot find the folder that gets the library.
 set -euo pipefail
-version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$(dirname "$0")/../Cargo.toml")
-link=$1/libqueuecore.so.${version%.*}
+link=$1/$(readelf --dynamic "$1/libqueuecore.so" | grep -o 'libqueuecore\.so\.[0-9.]*')
 [[ -L $link ]] || ln -sf libqueuecore.so "$link"
