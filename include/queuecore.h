@@ -803,7 +803,7 @@ qc_status qc_group_add_queue(qc_group *group,
 
 // Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that returns
 // QC_FETCH_STARTED. A pull that leaves less than a page in the cache then starts the next read, if there is memory
-// to spare. If that read fails, the pull that needs its page says so.
+// to spare. If that read fails, the next pull that has to read says so.
 // QC_ERR_INVALID: on is not 0, and the queue has lazy_dispatch.
 qc_status qc_group_set_read_ahead(qc_group *group, qc_queue_id queue, int on);
 

@@ -45,7 +45,7 @@ class Group {
     // Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that reads in the background. A pull that
     // leaves less than a page in the cache then starts the next read, if there is memory to spare. Turning it on fails with
     // QC_ERR_INVALID if the queue has lazy_dispatch.
-    // If fetch() throws in such a read, the pull that needs the page throws an Error with QC_ERR_STORE instead of that exception.
+    // If fetch() throws in such a read, the next pull that has to read throws an Error with QC_ERR_STORE instead of that exception.
     void set_read_ahead(qc_queue_id queue, bool is_on) { detail::check(qc_group_set_read_ahead(c_ptr(), queue, static_cast<int>(is_on))); }
 
     // Discards its cached messages; the bodies of those in flight are yours, and so is the result of a read in progress. Reservations
@@ -122,7 +122,7 @@ class Group {
     std::size_t pull(qc_queue_id queue, qc_message* out, std::size_t max) {
         std::size_t count = 0;
         const qc_status status = qc_group_pull(c_ptr(), queue, max, out, &count);
-        if (status != QC_OK || state_->error) handle_error_of_pull(status);
+        if (status != QC_OK || (state_ && state_->error)) handle_error_of_pull(status);
         return count;
     }
     // Finishes a read that the store has started. The group takes over the bodies, unless this throws, as for a removed queue. If the

@@ -62,7 +62,7 @@ class Group {
     // Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that reads in the background. A pull that
     // leaves less than a page in the cache then starts the next read, if there is memory to spare. Turning it on fails with
     // QC_ERR_INVALID if the queue has lazy_dispatch.
-    // If such a read fails, the pull that needs the page throws the store's exception.
+    // If such a read fails, the next pull that has to read throws the store's exception.
     void set_read_ahead(qc_queue_id queue, bool is_on) { raw().set_read_ahead(queue, is_on); }
 
     // Removes a queue, and destroys its bodies, those in flight too. Producers that wait at its tracker get QC_ERR_STOPPED.

@@ -15,7 +15,7 @@ pub(crate) struct NextPage {
     pub bytes: u64,
     /// The likely size of all that the read could reach, if the host has deleted none of it.
     pub max_range_bytes: u64,
-    /// The last read has brought all that the backlog had then.
+    /// The last read has brought all that its range had.
     pub follows_end: bool,
     /// A read has failed lately, or has brought a message that did not fit.
     pub follows_setback: bool,

@@ -65,7 +65,7 @@ impl<S: Store> Queue<S> {
     /// Whether the cache may have a second page that its consumers will never use. Then it keeps neither a window
     /// nor a quota from a notice, or that page could pause a producer for good.
     pub fn has_read_ahead_in_vain(&self) -> bool {
-        self.reads_ahead && self.is_quiet && !self.has_open_pull()
+        self.has_read_ahead && self.is_quiet && !self.is_next_message_awaited()
     }
 }
 
@@ -96,6 +96,7 @@ impl<S: Store> Group<S> {
         {
             let before = queue.cursor.read_totals();
             queue.cursor.read_if_free(&page, max_bytes - bytes_before_pull);
+            queue.has_read_ahead = true;
             self.ledger.counters().count_reads(before, queue.cursor.read_totals());
             self.ledger.update(queue);
         }

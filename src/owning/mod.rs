@@ -144,7 +144,7 @@ impl<S: Store> Group<S> {
 
     /// Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that reads in the
     /// background. A pull that leaves less than a page in the cache then starts the next read, if there is memory
-    /// to spare. If that read fails, the pull that needs its page says so.
+    /// to spare. If that read fails, the next pull that has to read says so.
     ///
     /// # Errors
     /// - [`Error::Invalid`] if `is_on` is true, and the queue has `lazy_dispatch`.

@@ -50,12 +50,14 @@ class Queue : public queuecore::Store {
         : world_(world), group_(group), messages_(messages), id_(group.add_queue(*this, world.queue_options)) {
         for (std::uint64_t i = 0; i < stored; ++i) append(false);
         group_.open(id_, messages_.sequence_step, stored * messages_.sequence_step);
-        if (world.reads_ahead) group_.set_read_ahead(id_, true);
+        if (world.reads_ahead) set_read_ahead(true);
     }
 
     qc_queue_id id() const { return id_; }
 
     queuecore::Usage& usage() const { return *group_.usage(id_); }
+
+    void set_read_ahead(bool is_on) { group_.set_read_ahead(id_, is_on); }
 
     qc_cursor_stats stats() const { return group_.queue_stats(id_); }
 

@@ -279,6 +279,29 @@ Result watermark_beside_stalled_consumer() {
     return wait_of(broker, usage, Call::notify_below, 45, 3 * second);
 }
 
+// The host has turned the option off again, and the mark needs the last cached message too.
+Result watermark_just_above_stalled_window() {
+    SlowBroker broker(1'024 * MiB);
+    broker.world.queue_options.limit_bytes = 2'001 * KiB;
+    Queue& queue = broker.add({}, 2'000);
+    queue.stall(200);
+    broker.run(200 * millisecond);
+    queue.set_read_ahead(false);
+    return wait_of(broker, queue.usage(), Call::notify_below, 10, 3 * second);
+}
+
+// Each notice is answered at once, so read-ahead has no reason to pause.
+Result brief_notices_at_own_limit() {
+    SlowBroker broker(1'024 * MiB);
+    const auto queues = broker.add_readers(1, 32, fast_work);
+    queuecore::Usage& usage = limit_one_level(broker, *queues.front(), true);
+    broker.world.schedule.every(300 * millisecond, [&] {
+        const queuecore::Reservation write = usage.try_acquire(MiB);
+        usage.notify_below(50, [](qc_status /*status*/) {});
+    });
+    return broker.loss_of(queues, 10);
+}
+
 } // namespace
 
 int main() {
@@ -306,5 +329,7 @@ int main() {
         {"producer_that_tries_again_at_own_limit", producer_that_tries_again<true>},
         {"watermark_beside_stalled_consumer", watermark_beside_stalled_consumer<false>},
         {"watermark_beside_stalled_consumer_at_own_limit", watermark_beside_stalled_consumer<true>},
+        {"watermark_just_above_stalled_window", watermark_just_above_stalled_window},
+        {"brief_notices_at_own_limit", brief_notices_at_own_limit},
     });
 }

@@ -138,7 +138,7 @@ class Subscriber : public std::enable_shared_from_this<Subscriber> {
         return !unsent_.body;
     }
 
-    // After a miss, one read gets the bodies for the rest of the credit. It ends before they push each other out of the cache.
+    // After a miss, one read gets the next bodies, up to the credit. It ends before they push each other out of the cache.
     Body shared_body(MessageId id) {
         BodyCache& cache = shared_.cache;
         Body wanted = cache.find(id);

@@ -11,7 +11,9 @@ use crate::group::timer::{Deadline, Reminder};
 impl<S: Store> Group<S> {
     pub(in crate::group) fn evict_for_own_reservations(&mut self, slot: Slot, reach: Reach) {
         let Some(queue) = self.queues.at(slot) else { return };
-        queue.read_ahead_pause = Pause::starting_at(self.timer.now());
+        if queue.reads_ahead && queue.watch().shortage().is_some() {
+            queue.read_ahead_pause = Pause::starting_at(self.timer.now());
+        }
         while let Some(shortage) = queue.watch().shortage_within(queue.cursor.evictable_bytes()) {
             let limit = queue.cursor.usage().limit();
             let evicted = if reach == Reach::StalledQueuesToo && queue.is_stalled(self.timer.now()) {
@@ -36,15 +38,15 @@ impl<S: Store> Group<S> {
         let Some(queue) = self.queues.at(slot) else { return };
         loop {
             let Some(notice) = queue.cursor.usage().notice() else { return };
-            let base_quota = if queue.has_read_ahead_in_vain() {
-                0
+            let base_quota = rules::base_quota_for_own_notice(queue.cursor.usage().limit(), queue.is_quiet);
+            let evictable_bytes = queue.cursor.evictable_bytes();
+            let evicted = if queue.has_read_ahead_in_vain() && evictable_bytes >= notice.missing_bytes {
+                queue.evict_within_quota(notice.missing_bytes)
+            } else if evictable_bytes.saturating_sub(queue.quota(base_quota)) >= notice.missing_bytes {
+                queue.evict_beyond_quota(base_quota, notice.missing_bytes)
             } else {
-                rules::base_quota_for_own_notice(queue.cursor.usage().limit(), queue.is_quiet)
-            };
-            if queue.cursor.evictable_bytes().saturating_sub(queue.quota(base_quota)) < notice.missing_bytes {
                 break;
-            }
-            let evicted = queue.evict_beyond_quota(base_quota, notice.missing_bytes);
+            };
             queue.forget_overhang();
             self.ledger.count_eviction(queue, evicted);
             if evicted.messages == 0 {

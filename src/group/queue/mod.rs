@@ -41,6 +41,8 @@ pub struct Queue<S: Store> {
     pub page_bytes: u64,
     /// The host has turned read-ahead on.
     pub reads_ahead: bool,
+    /// It stays set when the host turns read-ahead off, since the page stays too.
+    pub has_read_ahead: bool,
     /// The pause for producers at the queue's own limit.
     pub read_ahead_pause: Pause,
     /// What consumers held and asked for at the last pull.
@@ -93,6 +95,7 @@ impl<S: Store> Queue<S> {
             id,
             page_bytes: cursor.page_bytes(),
             reads_ahead: false,
+            has_read_ahead: false,
             read_ahead_pause: Pause::default(),
             cursor,
             consumers: Consumers::NoneYet,
@@ -159,8 +162,7 @@ impl<S: Store> Queue<S> {
     pub fn become_quiet(&mut self) {
         self.is_quiet = true;
         if self.has_read_ahead_in_vain() {
-            self.window_bytes = 0;
-            self.forget_overhang();
+            self.forget_window();
         }
     }
 
@@ -192,7 +194,7 @@ impl<S: Store> Queue<S> {
     }
 
     #[inline]
-    fn is_next_message_awaited(&self) -> bool {
+    pub fn is_next_message_awaited(&self) -> bool {
         self.has_open_pull() || self.consumers.are_owed_a_message()
     }
 
@@ -229,13 +231,17 @@ impl<S: Store> Queue<S> {
         self.window_bytes = rules::window(self.cursor.in_flight_bytes(), asked_bytes, self.page_bytes);
     }
 
+    fn forget_window(&mut self) {
+        self.window_bytes = 0;
+        self.forget_overhang();
+    }
+
     pub fn note_departure(&mut self, now: u64) {
         let is_during_read = self.has_open_pull() && self.cursor.has_read_or_next();
         self.consumers.leave(Departure { tick: now, is_during_read });
         self.report = Report::NotDue;
         self.grant_handed_out_at = None;
-        self.window_bytes = 0;
-        self.forget_overhang();
+        self.forget_window();
         self.cursor.requeue_all();
         // A pull of 0 messages cannot fail.
         _ = self.cursor.pull(0, |_| {});
