@@ -60,6 +60,7 @@ impl<S: Store> Group<S> {
         // First, so that the queue counts as a reader, and does not evict as one without consumers.
         let queue = self.queues.get_mut(id)?;
         queue.note_window(max);
+        queue.has_read_ahead = false;
         self.ledger.update(queue);
 
         self.evict_above_threshold();

@@ -124,6 +124,9 @@ impl Ledger {
     /// Adds an eviction to the statistics, and updates the queue's entry.
     pub fn count_eviction<S: Store>(&mut self, queue: &mut Queue<S>, evicted: Evicted) {
         self.counters.count_eviction(evicted);
+        if evicted.messages > 0 {
+            queue.pause_if_read_ahead_was_wasted();
+        }
         self.update(queue);
     }
 

@@ -43,13 +43,12 @@ fn max_cache_bytes(level: &Usage) -> u64 {
 
 /// Whether a reservation or a notice lacks bytes at a tracker. A cache that never runs empty could keep it
 /// waiting for ever. One that waits at another queue's limit gains nothing here, and does not count.
-fn is_awaited(level: &Watch, pause: Pause, now: u64) -> bool {
-    // The last two take the tracker's lock.
-    now < pause.end || level.shortage().is_some() || level.usage().notice().is_some()
+fn is_awaited(level: &Watch) -> bool {
+    level.has_refusal_or_shortage() || level.usage().notice().is_some()
 }
 
-/// A producer that has lacked bytes counts as waiting for a while longer. One that does not wait, but tries
-/// again, would otherwise find the caches full each time.
+/// A time without read-ahead. One follows each shortage of a producer: if that does not wait, but tries again, it
+/// would otherwise find the caches full each time.
 #[derive(Clone, Copy, Default)]
 pub struct Pause {
     end: u64,
@@ -67,6 +66,20 @@ impl<S: Store> Queue<S> {
     pub fn has_read_ahead_in_vain(&self) -> bool {
         self.has_read_ahead && self.is_quiet && !self.is_next_message_awaited()
     }
+
+    /// Follows an eviction. Very slow consumers and rare polls would otherwise lose a page after each pull.
+    pub fn pause_if_read_ahead_was_wasted(&mut self) {
+        if self.has_read_ahead_in_vain() {
+            self.read_ahead_pause = Pause::starting_at(self.used_at);
+        }
+    }
+
+    /// Comes before a use of the queue. A pause starts over unless its consumers have worked through it.
+    pub fn renew_pause_if_quiet(&mut self, now: u64) {
+        if self.is_quiet && !self.has_open_pull() && self.used_at < self.read_ahead_pause.end {
+            self.read_ahead_pause = Pause::starting_at(now);
+        }
+    }
 }
 
 impl<S: Store> Group<S> {
@@ -83,20 +96,20 @@ impl<S: Store> Group<S> {
 
         // The pulled messages count as cached, since consumers may put them back.
         let bytes_before_pull = cached_bytes + queue.cursor.in_flight_bytes() - in_flight_bytes_before;
-        let limits = || {
-            let parents = self.parents.iter().map(|parent| (&parent.watch, parent.read_ahead_pause));
-            parents
-                .chain([(queue.watch(), queue.read_ahead_pause)])
-                .filter(|(level, _)| level.usage().limit() > 0)
-        };
-        let max_bytes = limits().map(|(level, _)| max_cache_bytes(level.usage())).min().unwrap_or(NO_QUOTA);
+        let levels = || self.parents.iter().map(|parent| &parent.watch).chain([queue.watch()]);
+        let limits = || levels().filter(|level| level.usage().limit() > 0);
+        let max_bytes = limits().map(|level| max_cache_bytes(level.usage())).min().unwrap_or(NO_QUOTA);
+        let pauses = self.parents.iter().map(|parent| parent.read_ahead_pause);
+        let is_paused = pauses.chain([queue.read_ahead_pause]).any(|pause| self.timer.now() < pause.end);
 
+        // `is_awaited` comes last, since it takes the trackers' locks.
         if bytes_before_pull + page.bytes <= max_bytes.min(MAX_PAGES * page.bytes)
-            && !limits().any(|(level, pause)| is_awaited(level, pause, self.timer.now()))
+            && !is_paused
+            && !limits().any(is_awaited)
         {
             let before = queue.cursor.read_totals();
             queue.cursor.read_if_free(&page, max_bytes - bytes_before_pull);
-            queue.has_read_ahead = true;
+            queue.has_read_ahead |= queue.cursor.read_totals().fetches > before.fetches;
             self.ledger.counters().count_reads(before, queue.cursor.read_totals());
             self.ledger.update(queue);
         }

@@ -302,6 +302,32 @@ Result brief_notices_at_own_limit() {
     return broker.loss_of(queues, 10);
 }
 
+// The refused size fits again by the time that the group looks.
+template <bool is_own_limit>
+Result refusal_that_fits_a_moment_later() {
+    SlowBroker broker(1'024 * MiB);
+    Queue& queue = broker.add({}, 2'000);
+    queuecore::Usage& usage = limit_one_level(broker, queue, is_own_limit);
+    usage.increase(MiB);
+    CHECK(!usage.try_reserve(MiB + 1));
+    usage.decrease(MiB);
+    broker.run(10 * millisecond);
+    queue.stall(1);
+    return {broker.measure({&queue}, 200 * millisecond).reads, 0, "reads ahead before the producer tries again"};
+}
+
+// The queue is quiet between any two pulls, so each page ahead would be evicted.
+template <Bytes room>
+Result very_slow_consumer_beside_standing_notice() {
+    SlowBroker broker(1'024 * MiB);
+    Queue& queue = *broker.add_readers(1, 1, 1'500 * millisecond).front();
+    queuecore::Usage& usage = limit_one_level(broker, queue, true);
+    usage.increase(MiB - room);
+    broker.run(100 * millisecond);
+    const Producer producer(broker.world, usage, {Call::notify_below, 50, 200 * millisecond});
+    return {broker.measure({&queue}, 300 * second).reads, 5, "reads for 200 messages"};
+}
+
 } // namespace
 
 int main() {
@@ -331,5 +357,9 @@ int main() {
         {"watermark_beside_stalled_consumer_at_own_limit", watermark_beside_stalled_consumer<true>},
         {"watermark_just_above_stalled_window", watermark_just_above_stalled_window},
         {"brief_notices_at_own_limit", brief_notices_at_own_limit},
+        {"refusal_that_fits_a_moment_later", refusal_that_fits_a_moment_later<false>},
+        {"refusal_that_fits_a_moment_later_at_own_limit", refusal_that_fits_a_moment_later<true>},
+        {"very_slow_consumer_beside_standing_notice", very_slow_consumer_beside_standing_notice<40 * KiB>},
+        {"very_slow_consumer_beside_tight_notice", very_slow_consumer_beside_standing_notice<2 * KiB>},
     });
 }

@@ -59,6 +59,7 @@ class StallWatch {
         qc_queue_id id;
         std::string name;
         std::uint64_t failed_reads = 0;
+        std::uint64_t loaded = 0;
         Clock::time_point retries_until{};
         Waits waits{};
         Times since{};
@@ -105,6 +106,7 @@ class StallWatch {
 
     void update(Watched& queue, const qc_cursor_stats& stats, Clock::time_point now) {
         if (stats.failed_fetches != queue.failed_reads) queue.retries_until = now + max_pause_between_retries;
+        if (stats.loaded != queue.loaded) queue.retries_until = {};
         const Waits waits{wait_for_read(stats, now < queue.retries_until), wait_for_write(stats, queue.waits[1]), wait_for_memory(stats)};
         for (std::size_t cause = 0; cause < waits.size(); ++cause) {
             if (!waits[cause] || waits[cause] != queue.waits[cause]) {
@@ -116,6 +118,7 @@ class StallWatch {
             }
         }
         queue.waits = waits;
+        queue.loaded = stats.loaded;
         queue.failed_reads = stats.failed_fetches;
     }
 

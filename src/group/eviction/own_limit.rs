@@ -11,7 +11,7 @@ use crate::group::timer::{Deadline, Reminder};
 impl<S: Store> Group<S> {
     pub(in crate::group) fn evict_for_own_reservations(&mut self, slot: Slot, reach: Reach) {
         let Some(queue) = self.queues.at(slot) else { return };
-        if queue.reads_ahead && queue.watch().shortage().is_some() {
+        if queue.reads_ahead && queue.watch().has_refusal_or_shortage() {
             queue.read_ahead_pause = Pause::starting_at(self.timer.now());
         }
         while let Some(shortage) = queue.watch().shortage_within(queue.cursor.evictable_bytes()) {

@@ -41,16 +41,16 @@ pub struct Queue<S: Store> {
     pub page_bytes: u64,
     /// The host has turned read-ahead on.
     pub reads_ahead: bool,
-    /// It stays set when the host turns read-ahead off, since the page stays too.
+    /// Its last read was a read-ahead, even if the host has turned that off since.
     pub has_read_ahead: bool,
-    /// The pause for producers at the queue's own limit.
+    /// The pause after a shortage at the queue's own limit, or after a wasted page.
     pub read_ahead_pause: Pause,
     /// What consumers held and asked for at the last pull.
     window_bytes: u64,
     /// The part of the cache that the last eviction had to leave beyond the quota, since it takes only whole messages.
     overhang_bytes: u64,
     /// The tick of its last pull, or of the end of its last read.
-    used_at: u64,
+    pub used_at: u64,
     /// Its last use was `QUIET_TICKS` ago, or more.
     pub is_quiet: bool,
     /// The tick at which the host has learnt that the queue is ready, if bytes are reserved for a pull that has not come since.
@@ -152,6 +152,7 @@ impl<S: Store> Queue<S> {
 
     #[cold]
     fn note_first_use_of_tick(&mut self, timer: &mut Timer) {
+        self.renew_pause_if_quiet(timer.now());
         self.used_at = timer.now();
         self.is_quiet = false;
         self.cursor.follow(Directive::Rest(false));

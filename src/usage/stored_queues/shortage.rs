@@ -157,9 +157,19 @@ impl Watch {
         })
     }
 
+    /// Whether this watcher has a refusal, even one that would fit by now.
+    pub fn has_refusal(&self) -> bool {
+        self.watcher.refusals.sizes().next().is_some()
+    }
+
+    /// Unlike `shortage`, this forgets no refusal. It takes the tracker's lock.
+    pub fn has_refusal_or_shortage(&self) -> bool {
+        self.has_refusal() || self.usage.shortage_of_oldest().is_some()
+    }
+
     /// Whether any request waits for space, here or below, or this watcher has a refusal. This takes the tracker's lock.
     pub fn has_request_or_refusal(&self) -> bool {
-        self.watcher.refusals.sizes().next().is_some() || self.usage.lock().waiters.waiting > 0
+        self.has_refusal() || self.usage.lock().waiters.waiting > 0
     }
 
     /// Tells the other watchers that an eviction has made a reservation of `bytes` fit. Each of them may have done a part of the work.
