@@ -126,6 +126,7 @@ impl<S: Store> Group<S> {
             }
         }
         self.evict_for_reservations_in_tick();
+        self.pause_read_ahead_for_producers();
         self.evict_above_threshold();
         self.evict_for_notices();
         self.repay_short_pools();

@@ -31,6 +31,8 @@ pub enum Post {
 /// Each post is there once at most.
 struct Posts {
     has_shortage: bool,
+    /// A parent has refused a reservation since the last tick. This is no post, and wakes nobody.
+    has_refusal: bool,
     requests: Lists<1>,
     ready: Lists<1>,
     /// The highest rank of the group's caches when the signal was armed.
@@ -41,6 +43,7 @@ impl Posts {
     fn new(heap: &Heap) -> Posts {
         Posts {
             has_shortage: false,
+            has_refusal: false,
             requests: Lists::new(heap),
             ready: Lists::new(heap),
             highest_rank: Rank::UNLISTED,
@@ -92,6 +95,7 @@ impl Inbox {
         }
         let mut posts = sync::lock(&self.posts);
         posts.has_shortage = true;
+        posts.has_refusal |= cause == Cause::Refusal;
         let can_help = self.signal.is_waiting()
             && exceeds_quota(posts.highest_rank, base_quota(parent.limit(), parent.quota_claims()));
         drop(posts);
@@ -125,11 +129,17 @@ impl Inbox {
 
         let mut posts = sync::lock(&self.posts);
         larger.has_shortage = posts.has_shortage;
+        larger.has_refusal = posts.has_refusal;
         larger.requests.copy_from(&posts.requests);
         larger.ready.copy_from(&posts.ready);
         let _dropped_after_the_lock = replace(&mut *posts, larger);
         drop(posts);
         Ok(())
+    }
+
+    /// Returns whether a parent has refused a reservation since the last call.
+    pub fn take_refusal(&self) -> bool {
+        take(&mut sync::lock(&self.posts).has_refusal)
     }
 
     /// Returns the next post, or else arms the signal. Ready queues come last, unless `prefers_ready`.

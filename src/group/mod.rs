@@ -126,6 +126,7 @@ use call::{Checks, Evictions};
 use ledger::Ledger;
 use parent::Parent;
 use queue::Queue;
+use read_ahead::Pause;
 use slots::Slots;
 use timer::{Deadline, Timer};
 
@@ -185,6 +186,8 @@ pub struct Group<S: Store> {
     may_have_shortage: bool,
     /// How many short pages the parents' pools had counted at the last tick.
     short_pages: u64,
+    /// The pause after a shortage at a parent.
+    read_ahead_pause: Pause,
     timer: Timer,
     checks: Checks,
     heap: Heap,
@@ -214,6 +217,7 @@ impl<S: Store> Group<S> {
             has_future: false,
             parents,
             may_have_shortage: true,
+            read_ahead_pause: Pause::default(),
             timer: Timer::new(heap),
             checks: Checks::default(),
             heap: heap.clone(),

@@ -1,6 +1,5 @@
 //! The tracker of a group, or one above it, with what the group remembers of shortages there.
 
-use super::read_ahead::Pause;
 use super::rules::{self, Backoff, EVICTION_PERCENT, Patience, QUOTA_PERCENT};
 use crate::memory::Shared;
 use crate::usage::{OwnOffer, Usage, Watch};
@@ -14,7 +13,6 @@ pub struct Parent {
     pub patience: Patience,
     /// Until this tick, quotas apply even while the parent is calm.
     pub quotas_until: u64,
-    pub read_ahead_pause: Pause,
 }
 
 impl Parent {
@@ -26,7 +24,6 @@ impl Parent {
             backoff: Backoff::default(),
             patience: Patience::default(),
             quotas_until: 0,
-            read_ahead_pause: Pause::default(),
         }
     }
 

@@ -83,6 +83,14 @@ impl<S: Store> Queue<S> {
 }
 
 impl<S: Store> Group<S> {
+    /// Follows a tick's evictions for producers. The parents would not tell of each refusal: they forget one as
+    /// soon as any group finds that it would fit.
+    pub(super) fn pause_read_ahead_for_producers(&mut self) {
+        if self.inbox.take_refusal() || self.parents.iter().any(|parent| parent.was_short) {
+            self.read_ahead_pause = Pause::starting_at(self.timer.now());
+        }
+    }
+
     /// Follows each pull at a queue that has the option.
     #[cold]
     #[inline(never)]
@@ -99,8 +107,7 @@ impl<S: Store> Group<S> {
         let levels = || self.parents.iter().map(|parent| &parent.watch).chain([queue.watch()]);
         let limits = || levels().filter(|level| level.usage().limit() > 0);
         let max_bytes = limits().map(|level| max_cache_bytes(level.usage())).min().unwrap_or(NO_QUOTA);
-        let pauses = self.parents.iter().map(|parent| parent.read_ahead_pause);
-        let is_paused = pauses.chain([queue.read_ahead_pause]).any(|pause| self.timer.now() < pause.end);
+        let is_paused = self.timer.now() < self.read_ahead_pause.end.max(queue.read_ahead_pause.end);
 
         // `is_awaited` comes last, since it takes the trackers' locks.
         if bytes_before_pull + page.bytes <= max_bytes.min(MAX_PAGES * page.bytes)

@@ -302,11 +302,11 @@ Result brief_notices_at_own_limit() {
     return broker.loss_of(queues, 10);
 }
 
-// The refused size fits again by the time that the group looks.
+// The refused size fits again by the time that the groups look. The one without queues looks first.
 template <bool is_own_limit>
 Result refusal_that_fits_a_moment_later() {
-    SlowBroker broker(1'024 * MiB);
-    Queue& queue = broker.add({}, 2'000);
+    SlowBroker broker(1'024 * MiB, 2);
+    Queue& queue = broker.add({}, 2'000, 1);
     queuecore::Usage& usage = limit_one_level(broker, queue, is_own_limit);
     usage.increase(MiB);
     CHECK(!usage.try_reserve(MiB + 1));

@@ -16,7 +16,6 @@
 use crate::cursor::Store;
 use crate::group::Group;
 use crate::group::parent::Parent;
-use crate::group::read_ahead::Pause;
 use crate::group::rules::{self, Reach};
 use crate::group::timer::Reminder;
 use crate::usage::Shortage;
@@ -113,17 +112,11 @@ impl<S: Store> Group<S> {
     }
 
     fn evict_at_parent(&mut self, level: usize, reach: Reach) -> Attempt {
-        let pause = Pause::starting_at(self.timer.now());
-        // First: `next_shortage` forgets a refusal that would fit by now, but its producer has yet to try again.
-        if self.parents[level].watch.has_refusal() {
-            self.parents[level].read_ahead_pause = pause;
-        }
         let mut progress = Progress::default();
         for _ in 0..reach.max_steps() {
             let Some(shortage) = progress.next_shortage(&mut self.parents[level]) else {
                 return Attempt::AllFit;
             };
-            self.parents[level].read_ahead_pause = pause;
             match self.evict_step_for_reservation(level, shortage, reach) {
                 Step::Free => {}
                 Step::Costly => progress.note_costly_step(),

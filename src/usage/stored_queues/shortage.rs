@@ -158,7 +158,7 @@ impl Watch {
     }
 
     /// Whether this watcher has a refusal, even one that would fit by now.
-    pub fn has_refusal(&self) -> bool {
+    fn has_refusal(&self) -> bool {
         self.watcher.refusals.sizes().next().is_some()
     }
 
