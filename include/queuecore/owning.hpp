@@ -296,7 +296,7 @@ class Group {
             }
             try {
                 throw Error(QC_ERR_STORE, "read() has thrown"); // pull() replaces it with `error`
-            } catch (const std::bad_alloc&) {
+            } catch (const std::bad_alloc&) { // from the text of that Error
                 std::rethrow_exception(error);
             }
         }

@@ -44,8 +44,8 @@ impl<S: Store> Cursor<S> {
         })
     }
 
-    /// Reads the page if the queue is not full, and all its bytes are free now. An error waits for the pull that
-    /// needs the page. Call it only after a pull that has delivered: the cursor has no requests then.
+    /// Reads the page if the queue is not full, and all its bytes are free now. An error waits for the next pull
+    /// that has to read. Call it only after a pull that has delivered: the cursor has no requests then.
     ///
     /// A store returns its first message at any size. One above `spare_bytes` is dropped, unless it is the next.
     pub(crate) fn read_if_free(&mut self, page: &NextPage, spare_bytes: u64) {

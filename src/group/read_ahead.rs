@@ -35,7 +35,8 @@ fn is_due(page: &NextPage, cached_messages: u64, cached_bytes: u64) -> bool {
 /// Returns the size up to which read-ahead may fill a cache below a tracker.
 ///
 /// The quota applies in a calm broker too. Otherwise the second pages of slow consumers would fill it, be evicted
-/// unused, and be read again. Evictions leave a quota alone, so there is none where they have to make room.
+/// unused, and be read again. From the threshold of evictions on, the size is 0: they leave a quota alone, so
+/// second pages would keep the memory that they should free.
 fn max_cache_bytes(level: &Usage) -> u64 {
     let quota = rules::base_quota(level.limit(), level.quota_claims());
     if level.is_below(EVICTION_PERCENT) { quota } else { 0 }
