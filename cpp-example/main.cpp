@@ -8,6 +8,7 @@
 
 #include <cstdio>
 #include <filesystem>
+#include <iostream>
 #include <stdexcept>
 
 namespace {
@@ -24,13 +25,14 @@ void run(const Options& options) {
         throw std::runtime_error("--json " + options.json_file + " would replace a file that the demo writes. Choose another name.");
     }
 
+    std::FILE* const terminal = options.prints_json ? stderr : stdout;
     std::vector<Report> reports;
     const auto add = [&](Report report) {
-        print_report(report);
+        print_report(terminal, report);
         reports.push_back(std::move(report));
     };
-    std::puts(about_the_rivals);
-    std::fflush(stdout);
+    std::fprintf(terminal, "%s\n", about_the_rivals);
+    std::fflush(terminal);
     if (options.history) add(replay_history(*options.history));
     if (options.usage) add(replay_usage(*options.usage));
     if (options.cursor) add(replay_cursor(*options.cursor, options.folder));
@@ -40,7 +42,11 @@ void run(const Options& options) {
     }
     write_file(page, to_page(reports));
     if (!options.json_file.empty()) write_file(options.json_file, to_json(reports));
-    std::printf("\nWith charts: %s\n", page.c_str());
+    if (options.prints_json && !(std::cout << to_json(reports) << std::flush)) {
+        throw std::runtime_error("cannot write the JSON to standard output");
+    }
+    std::fprintf(terminal, "\nWith charts: %s\n", page.c_str());
+    print_summary(terminal, reports);
 }
 
 } // namespace

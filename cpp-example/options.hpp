@@ -11,6 +11,7 @@
 struct Options {
     std::string folder;
     std::string json_file; // empty: none
+    bool prints_json = false;
     // The incidents to replay.
     std::optional<HistorySettings> history;
     std::optional<UsageSettings> usage;

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-// Charts and conclusions name the two main rivals by their roles. Tables and JSON name them by what they do.
+// The names of the two main rivals, wherever a person reads them.
 inline constexpr const char* the_incident = "the incident";
 inline constexpr const char* the_fix = "the report's fix";
 
@@ -16,8 +16,13 @@ struct Column {
     int decimals = 0;
 };
 
-struct Row {
+struct Label {
+    std::string key; // in JSON; programs depend on it
     std::string name;
+};
+
+struct Row {
+    Label label;
     std::vector<std::optional<double>> values; // one for each column
 };
 
@@ -52,11 +57,20 @@ struct BarChart {
     std::vector<std::vector<Bar>> groups;
 };
 
+// A row of the summary.
+struct Finding {
+    std::string measure;
+    std::string incident, fix, queuecore;
+    std::string verdict; // on queuecore, against the report's fix
+};
+
 struct Report {
     std::string name; // of the part of queuecore
     std::string title;
     std::string url; // of the incident's report
+    std::vector<Finding> findings;
     std::string conclusion;
+    std::vector<std::pair<std::string, std::string>> legend; // each name in the tables, and what stands behind it
     std::string setup;
     std::string simulated; // what is not real
     std::vector<std::pair<std::string, double>> settings;
@@ -70,12 +84,13 @@ struct Report {
 inline constexpr const char* about_the_rivals =
     "The rivals are our reimplementations, written from the reports. No code of BlazingMQ or ActiveMQ runs here.";
 
-// One column of a table, as a group of bars. `names` has one for each row.
-inline std::vector<Bar> bars_of(const Table& table, std::size_t column,
-                                const std::vector<std::string>& names = {the_incident, the_fix, "queuecore"}) {
+inline constexpr const char* about_the_verdicts = "The verdict compares queuecore with the fix that the incident's report proposes.";
+
+// One column of a table, as a group of bars.
+inline std::vector<Bar> bars_of(const Table& table, std::size_t column) {
     std::vector<Bar> bars;
-    for (std::size_t row = 0; row < table.rows.size(); ++row) {
-        if (const auto value = table.rows[row].values[column]) bars.push_back({names.at(row), *value});
+    for (const Row& row : table.rows) {
+        if (const auto value = row.values[column]) bars.push_back({row.label.name, *value});
     }
     return bars;
 }

@@ -4,6 +4,7 @@
 
 #include "../../cpp-example/cursor/bare_queue.hpp"
 #include "../../cpp-example/cursor/database.hpp"
+#include "../../cpp-example/cursor/owning_queue.hpp"
 #include "../../cpp-example/cursor/rivals.hpp"
 #include "samples.hpp"
 #include "setups.hpp"
@@ -23,14 +24,17 @@ class RepeatingStore : public queuecore::Store {
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                       qc_message* out) override {
-        const std::uint64_t offset = (first - 1) / rows_ * rows_;
+        const std::uint64_t offset = offset_of(first);
         const std::size_t count = database_.fetch(first - offset, last - offset, max_messages, max_bytes, out);
         for (std::size_t i = 0; i < count; ++i) out[i].sequence += offset;
         return count;
     }
     void discard(const qc_message& message) noexcept override { database_.discard(message); }
+    void read(queuecore::owning::Page<std::string>& page) { database_.read(page, offset_of(page.first())); }
 
   private:
+    std::uint64_t offset_of(std::uint64_t sequence) const { return (sequence - 1) / rows_ * rows_; }
+
     std::uint64_t rows_;
     Database database_;
 };
@@ -61,7 +65,7 @@ class GroupOfOne {
 
 // Returns the messages per second.
 template <typename Engine>
-double drain(queuecore::Store& store, const CursorSettings& settings) {
+double drain(RepeatingStore& store, const CursorSettings& settings) {
     const std::uint64_t messages = settings.messages_per_queue();
     typename Engine::Memory broker(settings.limit);
     Engine queue(broker, store, settings);
@@ -105,17 +109,19 @@ FullBroker measure_full_broker(const std::string& file) {
     for (const std::uint64_t factor : {1, 10}) {
         CursorSettings settings;
         settings.limit *= factor;
-        Rounds fix, cursor, group;
+        Rounds fix, cursor, group, owning;
         for (int round = 0; round < rounds; ++round) {
             const double of_fix = drain<Fix>(store, settings);
             fix.add(of_fix, of_fix);
-            cursor.add(drain<QueuecoreQueue>(store, settings), of_fix);
+            cursor.add(drain<BareQueue>(store, settings), of_fix);
             group.add(drain<GroupOfOne>(store, settings), of_fix);
+            owning.add(drain<OwningQueue<RepeatingStore>>(store, settings), of_fix);
         }
         std::printf("A full broker of %u MiB, with six times that in SQLite\n", static_cast<unsigned>(settings.limit >> 20));
         fix.print("the report's fix");
         cursor.print("bare cursor");
-        group.print("group");
+        group.print("raw group");
+        owning.print("owning group");
         lowest = {std::min(lowest.cursor, cursor.relative.median()), std::min(lowest.group, group.relative.median())};
     }
     return lowest;

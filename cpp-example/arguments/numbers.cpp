@@ -41,10 +41,11 @@ std::optional<Quantity> read_quantity(const std::string& typed, const Units& uni
 }
 
 Units size_units() {
-    Units units{{"", 1}, {"b", 1}};
+    Units units{{"", 1}, {"b", 1}, {"byte", 1}, {"bytes", 1}};
     double decimal = 1, binary = 1;
-    for (const std::string prefix : {"k", "m", "g", "t"}) {
-        units[prefix] = units[prefix + "b"] = decimal *= 1000;
+    for (const std::string name : {"kilobyte", "megabyte", "gigabyte", "terabyte"}) {
+        const std::string prefix = name.substr(0, 1);
+        units[prefix] = units[prefix + "b"] = units[name] = units[name + "s"] = decimal *= 1000;
         units[prefix + "i"] = units[prefix + "ib"] = binary *= 1024;
     }
     return units;
@@ -53,7 +54,7 @@ Units size_units() {
 } // namespace
 
 std::optional<double> read_count(const std::string& text) {
-    const auto count = read_quantity(text, {{"", 1}, {"k", 1e3}, {"m", 1e6}});
+    const auto count = read_quantity(text, {{"", 1}, {"k", 1e3}, {"thousand", 1e3}, {"m", 1e6}, {"million", 1e6}});
     if (!count || count->is_unclear_as_whole_number()) return std::nullopt;
     constexpr double rounding_error = 1e-6;
     const double whole = std::round(count->value());
@@ -71,10 +72,12 @@ std::optional<double> read_bytes(const std::string& text) {
 }
 
 std::optional<double> read_seconds(const std::string& text) {
-    Units units{{"ms", 0.001}};
+    Units units;
+    for (const char* name : {"ms", "msec", "millisecond", "milliseconds"}) units[name] = 0.001;
     for (const char* name : {"", "s", "sec", "secs", "second", "seconds"}) units[name] = 1;
     for (const char* name : {"m", "min", "mins", "minute", "minutes"}) units[name] = 60;
-    for (const char* name : {"h", "hr", "hour", "hours"}) units[name] = 3600;
+    for (const char* name : {"h", "hr", "hrs", "hour", "hours"}) units[name] = 3600;
+    for (const char* name : {"day", "days"}) units[name] = 86'400;
     const auto time = read_quantity(text, units);
     return time ? std::optional(time->value()) : std::nullopt;
 }

@@ -5,11 +5,11 @@
 #include <queuecore.hpp>
 
 // As in the report, a queue has no limit of its own.
-class QueuecoreQueue : public queuecore::Cursor {
+class BareQueue : public queuecore::Cursor {
   public:
     using Memory = queuecore::Usage;
 
-    QueuecoreQueue(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
+    BareQueue(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
         : Cursor(queuecore::Usage(0, &broker), store, options(settings)) {}
 
   private:

@@ -28,8 +28,8 @@ Database::Database(const std::string& file, std::uint64_t messages, std::uint64_
     select_.reset(select);
 }
 
-std::size_t Database::fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
-                            qc_message* out) {
+template <typename Take>
+void Database::read_rows(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes, Take take) {
     ++reads;
     sqlite3_stmt* select = select_.get();
     sqlite3_bind_int64(select, 1, static_cast<sqlite3_int64>(first));
@@ -43,14 +43,34 @@ std::size_t Database::fetch(std::uint64_t first, std::uint64_t last, std::size_t
         bytes += size;
         if (count > 0 && bytes > max_bytes) break;
         const auto sequence = static_cast<std::uint64_t>(sqlite3_column_int64(select, 0));
-        auto* body = new std::string(static_cast<const char*>(sqlite3_column_blob(select, 1)), size);
-        out[count++] = {sequence, reinterpret_cast<std::uintptr_t>(body), size, 0};
+        take(sequence, std::string(static_cast<const char*>(sqlite3_column_blob(select, 1)), size));
+        ++count;
     }
     sqlite3_reset(select);
-    if (status != SQLITE_DONE && status != SQLITE_ROW) {
+    if (status != SQLITE_DONE && status != SQLITE_ROW) check(status);
+    if (count == 1) ++single_reads;
+}
+
+void Database::read(queuecore::owning::Page<std::string>& page, std::uint64_t offset) {
+    const auto add = [&](std::uint64_t sequence, std::string&& body) {
+        const std::size_t size = body.size();
+        page.add(sequence + offset, size, std::move(body));
+    };
+    read_rows(page.first() - offset, page.last() - offset, page.max_messages(), page.max_bytes(), add);
+}
+
+std::size_t Database::fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
+                            qc_message* out) {
+    std::size_t count = 0;
+    try {
+        read_rows(first, last, max_messages, max_bytes, [&](std::uint64_t sequence, std::string&& body) {
+            const auto* kept = new std::string(std::move(body));
+            out[count++] = {sequence, reinterpret_cast<std::uintptr_t>(kept), static_cast<std::uint32_t>(kept->size()), 0};
+        });
+    } catch (...) {
         // The cursor does not get these.
         for (std::size_t i = 0; i < count; ++i) discard(out[i]);
-        check(status);
+        throw;
     }
     return count;
 }

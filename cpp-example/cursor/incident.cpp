@@ -3,9 +3,11 @@
 #include "../conclusions.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
+#include "../summary.hpp"
 #include "bare_queue.hpp"
 #include "database.hpp"
 #include "many_queues.hpp"
+#include "owning_queue.hpp"
 #include "rivals.hpp"
 
 #include <deque>
@@ -23,7 +25,7 @@ void fill(Queue& idle, const CursorSettings& settings) {
 // The queues take turns. A consumer takes all that it can get, and acknowledges a message when it gets nothing. A broker would
 // pull only after on_ready, and delete the message from the store; here it stays for the next run.
 template <typename Queue>
-Row drain(const std::string& name, Database& database, const CursorSettings& settings, bool has_idle_queue) {
+Row drain(const Label& label, Database& database, const CursorSettings& settings, bool has_idle_queue) {
     typename Queue::Memory broker(settings.limit);
     std::optional<Queue> idle;
     if (has_idle_queue) fill(idle.emplace(broker, database, settings), settings);
@@ -36,7 +38,7 @@ Row drain(const std::string& name, Database& database, const CursorSettings& set
     std::vector<qc_message> page(settings.page);
     std::uint64_t delivered = 0;
     double most_bytes = 0;
-    Progress progress("cursor, " + name);
+    Progress progress("cursor, " + label.name);
     database.reads = 0;
     const auto begin = std::chrono::steady_clock::now();
     for (bool is_moving = true; std::exchange(is_moving, false);) {
@@ -55,16 +57,17 @@ Row drain(const std::string& name, Database& database, const CursorSettings& set
     const std::chrono::duration<double> seconds = std::chrono::steady_clock::now() - begin;
     const auto messages = static_cast<double>(delivered);
     const double most_percent = 100 * most_bytes / static_cast<double>(settings.limit);
-    return {name, {messages, static_cast<double>(database.reads), messages / seconds.count(), most_percent}};
+    return {label, {messages, static_cast<double>(database.reads), messages / seconds.count(), most_percent}};
 }
 
 Table compare(const std::string& key, const std::string& caption, Database& database, const CursorSettings& settings, bool has_idle_queue) {
     return {key,
             caption,
             {{"delivered", "delivered"}, {"reads", "reads"}, {"messages_per_second", "messages a second"}, {"most_percent", "most memory, %"}},
-            {drain<RivalQueue<Reads::what_is_free>>("what an ack has freed", database, settings, has_idle_queue),
-             drain<RivalQueue<Reads::whole_pages>>("whole pages below 70 %", database, settings, has_idle_queue),
-             drain<QueuecoreQueue>("queuecore", database, settings, has_idle_queue)}};
+            {drain<RivalQueue<Reads::what_is_free>>({"what an ack has freed", the_incident}, database, settings, has_idle_queue),
+             drain<RivalQueue<Reads::whole_pages>>({"whole pages below 70 %", the_fix}, database, settings, has_idle_queue),
+             drain<BareQueue>({"queuecore", our_bare_cursors}, database, settings, has_idle_queue),
+             drain<OwningQueue<Database>>({"a group", our_group}, database, settings, has_idle_queue)}};
 }
 
 // From a row of compare_many_queues.
@@ -79,8 +82,7 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
         throw std::runtime_error("--limit: the backlog of " + size_text(stored) + " may not fit into " + folder);
     }
     Database database(folder + "/backlog.db", messages, settings.message_size);
-    const Table alone = compare("backlog", "As in the incident, the first rival reads whatever fits below the limit. The second is the report's fix.",
-                                database, settings, false);
+    const Table alone = compare("backlog", "Alone, as in the report: no other queue holds memory.", database, settings, false);
     const Table beside = compare("beside_an_idle_queue", "The same beside an idle queue that holds 70 % of the limit.",
                                  database, settings, true);
     const Table many = compare_many_queues(database, settings.with_many_queues());
@@ -92,7 +94,13 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
     report.name = "cursor";
     report.title = "A stored queue loads one message at a time, or starves";
     report.url = "https://issues.apache.org/jira/browse/AMQ-4495";
-    report.conclusion = conclude_cursor(outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(alone, 2), outcome_of(beside, 0)) + " " +
+    report.legend = {{the_incident, "reads after each ack, as much as fits below the limit"},
+                     {the_fix, "reads whole pages, but only below 70 % of the limit"},
+                     {our_bare_cursors, "queuecore without a group"},
+                     {our_group, "the owning group, which the manual teaches and the summary shows"}};
+    const CursorOutcomes outcomes{outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(alone, 2), outcome_of(beside, 0)};
+    report.findings = summarize_cursor(outcomes);
+    report.conclusion = conclude_cursor(outcomes) + " " +
                         conclude_group(many_queues, drain_of(many.rows.front()), drain_of(many.rows.back()));
     report.setup = "A backlog of " + count_of(static_cast<double>(messages), "message") + " of " + size_text(message_size) + " in " +
                    count_of(queues, "queue") + " is read in pages of up to " + with_commas(settings.page) + ", within a limit of " +
@@ -103,11 +111,10 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
     report.settings = {{"queues", queues}, {"limit", limit}, {"page", settings.page}, {"message_size", message_size}};
     report.tables = {alone, beside, many};
     const std::string with_many = "With " + count_of(many_queues, "queue");
-    const std::vector<std::string> names_with_many{the_fix, many.rows[1].name, many.rows[2].name};
     report.bar_charts = {{"Reads from the store", {bars_of(alone, 1)}},
                          {"Throughput: messages a second", {bars_of(alone, 2)}},
                          {"Beside an idle queue that holds 70 %: messages a second", {bars_of(beside, 2)}},
-                         {with_many + ": round trips to deliver the backlog (fewer is faster)", {bars_of(many, 3, names_with_many)}},
-                         {with_many + ": reads from the store", {bars_of(many, 1, names_with_many)}}};
+                         {with_many + ": round trips to deliver the backlog (fewer is faster)", {bars_of(many, 3)}},
+                         {with_many + ": reads from the store", {bars_of(many, 1)}}};
     return report;
 }

@@ -11,6 +11,9 @@
 #include <cstdint>
 #include <string>
 
+inline constexpr const char* our_bare_cursors = "bare cursors";
+inline constexpr const char* our_group = "queuecore's group";
+
 struct CursorSettings {
     std::uint64_t queues = 1;
     std::uint64_t limit = 16 << 20;

@@ -3,6 +3,7 @@
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "bare_queue.hpp"
+#include "owning_queue.hpp"
 #include "rivals.hpp"
 
 #include <array>
@@ -10,28 +11,7 @@
 
 namespace {
 
-// Each engine has queues by number, and the same calls.
-
-// Queues that nothing connects but their memory.
-template <typename Queue>
-class Separate {
-  public:
-    Separate(queuecore::Store& store, const CursorSettings& settings) : broker(settings.limit), store_(store), settings_(settings) {}
-
-    void add(std::uint64_t first, std::uint64_t last) { queues_.emplace_back(broker, store_, settings_).open(first, last); }
-    // To a bare cursor, a pull of 0 would say that the consumers have left.
-    std::size_t pull(std::size_t queue, qc_message* out, std::size_t credit) { return credit == 0 ? 0 : queues_[queue].pull(out, credit); }
-    void ack(std::size_t queue, std::uint64_t sequence) { queues_[queue].ack(sequence); }
-
-    typename Queue::Memory broker;
-
-  private:
-    queuecore::Store& store_;
-    const CursorSettings& settings_;
-    std::deque<Queue> queues_;
-};
-
-// The report's resolution reads a whole page whatever the credit is, and keeps the rest.
+// The report's fix reads a whole page whatever the credit is, and keeps the rest.
 class PagedRival {
   public:
     using Memory = RivalMemory;
@@ -59,64 +39,29 @@ class PagedRival {
     std::vector<qc_message> page_;
 };
 
-class Grouped {
-  public:
-    Grouped(queuecore::Store& store, const CursorSettings& settings) : broker(settings.limit), store_(store) {
-        options_.page_messages = settings.page;
-        options_.page_bytes = settings.page * settings.message_size;
-    }
-
-    void add(std::uint64_t first, std::uint64_t last) { group_.open(ids_.emplace_back(group_.add_queue(store_, options_)), first, last); }
-    std::size_t pull(std::size_t queue, qc_message* out, std::size_t credit) { return group_.pull(ids_[queue], out, credit); }
-    void ack(std::size_t queue, std::uint64_t sequence) { group_.ack(ids_[queue], sequence); }
-
-    queuecore::Usage broker;
-
-  private:
-    queuecore::Store& store_;
-    queuecore::Group group_{broker};
-    qc_queue_options options_{};
-    std::vector<qc_queue_id> ids_;
-};
-
-// Counts the reads that bring one message.
-class CountedStore : public queuecore::Store {
-  public:
-    explicit CountedStore(Database& database) : database_(database) {}
-
-    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes, qc_message* out) override {
-        const std::size_t count = database_.fetch(first, last, max_messages, max_bytes, out);
-        reads += 1;
-        single_reads += count == 1 ? 1 : 0;
-        return count;
-    }
-    void discard(const qc_message& message) noexcept override { database_.discard(message); }
-
-    double reads = 0, single_reads = 0;
-
-  private:
-    Database& database_;
-};
-
 // In one round trip, each consumer acknowledges what it had when that began, one message after the other, and asks for another one
 // each time. A broker would pull only where a queue is ready.
-template <typename Engine>
-Row drain(const std::string& name, Database& database, const CursorSettings& settings) {
-    CountedStore store(database);
-    Engine engine(store, settings);
+template <typename Queue>
+Row drain(const Label& label, Database& database, const CursorSettings& settings) {
+    typename Queue::Memory broker(settings.limit);
+    std::deque<Queue> queues;
+    database.reads = database.single_reads = 0;
     const std::uint64_t each = CursorSettings::messages_per_small_queue;
     std::vector<std::deque<qc_message>> held(settings.queues);
-    for (std::uint64_t i = 0; i < held.size(); ++i) engine.add(i * each + 1, (i + 1) * each);
+    for (std::uint64_t i = 0; i < held.size(); ++i) queues.emplace_back(broker, database, settings).open(i * each + 1, (i + 1) * each);
 
     double delivered = 0, round_trips = 0, most_bytes = 0;
     const auto fill_window = [&](std::size_t queue) {
         std::array<qc_message, CursorSettings::window> out{};
-        while (const std::size_t count = engine.pull(queue, out.data(), out.size() - held[queue].size())) {
+        // To a bare cursor, a pull of 0 would say that the consumers have left.
+        while (const std::size_t credit = out.size() - held[queue].size()) {
+            const std::size_t count = queues[queue].pull(out.data(), credit);
+            if (count == 0) break;
             held[queue].insert(held[queue].end(), out.data(), out.data() + count);
-            most_bytes = std::max(most_bytes, static_cast<double>(engine.broker.bytes()));
+            most_bytes = std::max(most_bytes, static_cast<double>(broker.bytes()));
         }
     };
-    Progress progress("cursor, many queues, " + name);
+    Progress progress("cursor, many queues, " + label.name);
     for (;; ++round_trips) {
         std::vector<std::size_t> arrived;
         for (std::size_t queue = 0; queue < held.size(); ++queue) {
@@ -126,15 +71,16 @@ Row drain(const std::string& name, Database& database, const CursorSettings& set
         if (*std::max_element(arrived.begin(), arrived.end()) == 0) break;
         for (std::size_t queue = 0; queue < held.size(); ++queue) {
             for (; arrived[queue] > 0; --arrived[queue], ++delivered) {
-                engine.ack(queue, held[queue].front().sequence);
-                store.discard(held[queue].front());
+                queues[queue].ack(held[queue].front().sequence);
+                database.discard(held[queue].front());
                 held[queue].pop_front();
                 fill_window(queue);
             }
         }
         progress.update(delivered / static_cast<double>(each * held.size()));
     }
-    return {name, {delivered, store.reads, store.single_reads, round_trips, 100 * most_bytes / static_cast<double>(settings.limit)}};
+    const auto reads = static_cast<double>(database.reads), single_reads = static_cast<double>(database.single_reads);
+    return {label, {delivered, reads, single_reads, round_trips, 100 * most_bytes / static_cast<double>(settings.limit)}};
 }
 
 } // namespace
@@ -142,8 +88,7 @@ Row drain(const std::string& name, Database& database, const CursorSettings& set
 Table compare_many_queues(Database& database, const CursorSettings& settings) {
     const std::string caption = count_of(static_cast<double>(settings.queues), "queue") + " within " +
                                 size_text(static_cast<double>(settings.limit)) + ". Each has a consumer with a window of " +
-                                with_commas(CursorSettings::window) + " messages, so fewer round trips mean a higher throughput. "
-                                "The first row is the report's fix.";
+                                with_commas(CursorSettings::window) + " messages, so fewer round trips mean a higher throughput.";
     return {"many_queues",
             caption,
             {{"delivered", "delivered"},
@@ -151,7 +96,7 @@ Table compare_many_queues(Database& database, const CursorSettings& settings) {
              {"single_reads", "of one message"},
              {"round_trips", "round trips"},
              {"most_percent", "most memory, %"}},
-            {drain<Separate<PagedRival>>("whole pages below 70 %", database, settings),
-             drain<Separate<QueuecoreQueue>>("bare cursors", database, settings),
-             drain<Grouped>("a group", database, settings)}};
+            {drain<PagedRival>({"whole pages below 70 %", the_fix}, database, settings),
+             drain<BareQueue>({"bare cursors", our_bare_cursors}, database, settings),
+             drain<OwningQueue<Database>>({"a group", our_group}, database, settings)}};
 }

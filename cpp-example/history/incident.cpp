@@ -3,6 +3,7 @@
 #include "../conclusions.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
+#include "../summary.hpp"
 #include "maps.hpp"
 #include "stopwatch.hpp"
 
@@ -31,16 +32,16 @@ double stall_begin(const HistorySettings& settings) {
 
 // The dispatcher's loop. It adds a row to the table, and a line to the chart.
 template <typename Map>
-void replay(const std::string& name, Map map, const HistorySettings& settings, Table& table, LineChart& chart) {
+void replay(const Label& label, Map map, const HistorySettings& settings, Table& table, LineChart& chart) {
     const auto rate = static_cast<double>(settings.rate);
     const auto in_flight = static_cast<std::size_t>(rate * until_acknowledged);
     std::deque<typename Map::Message> unacknowledged;
     std::optional<std::uint64_t> cleanup_before; // the cleanup event waits in the FIFO, ahead of this message
     double next_cleanup = cleanup_interval, next_point = 0;
     MapSize most{};
-    Line line{name, {}};
+    Line line{label.name, {}};
     Stopwatch stopwatch;
-    Progress progress("history, " + name);
+    Progress progress("history, " + label.name);
 
     for (std::uint64_t message = 0;; ++message) {
         // The dispatcher is just as fast as the producers, so what has piled up during the stall never gets less.
@@ -76,7 +77,7 @@ void replay(const std::string& name, Map map, const HistorySettings& settings, T
             progress.update(second / settings.duration);
         }
     }
-    table.rows.push_back({name, {static_cast<double>(most.ids), static_cast<double>(most.bytes) / 1e6, stopwatch.longest_milliseconds()}});
+    table.rows.push_back({label, {static_cast<double>(most.ids), static_cast<double>(most.bytes) / 1e6, stopwatch.longest_milliseconds()}});
     chart.lines.push_back(line);
 }
 
@@ -84,23 +85,20 @@ void replay(const std::string& name, Map map, const HistorySettings& settings, T
 
 Report replay_history(const HistorySettings& settings) {
     Table table{"maps",
-                "In the incident, BlazingMQ cleaned up in batches of 1,000. The other rivals are the report's alternatives 1 and 2. "
-                "Cleanup on insert is the report's fix.",
+                "The highest figures of the run.",
                 {{"most_ids", "most IDs"}, {"megabytes", "memory, MB", 1}, {"longest_pause_ms", "longest pause, ms", 1}},
                 {}};
     LineChart chart{"Message IDs in memory", {}, "stall of " + short_decimal(settings.stall) + " s", stall_begin(settings)};
     const std::int64_t window = nanoseconds(settings.window);
-    replay("batches of 1,000", RivalMap(window, 1'000, false), settings, table, chart);
-    replay("batches of 1,000,000", RivalMap(window, 1'000'000, false), settings, table, chart);
-    replay("cleanup on insert", RivalMap(window, 1'000, true), settings, table, chart);
-    replay("queuecore", QueuecoreMap(window), settings, table, chart);
+    const std::string large_batches = "batches of 1,000,000";
+    replay({"batches of 1,000", the_incident}, RivalMap(window, 1'000, false), settings, table, chart);
+    replay({large_batches, large_batches}, RivalMap(window, 1'000'000, false), settings, table, chart);
+    replay({"cleanup on insert", the_fix}, RivalMap(window, 1'000, true), settings, table, chart);
+    replay({"queuecore", "queuecore"}, QueuecoreMap(window), settings, table, chart);
     constexpr std::size_t incident = 0, fix = 2;
-    const std::string conclusion = conclude_history(outcome_of(table, 1, incident, fix), outcome_of(table, 2, incident, fix));
-    const std::vector<std::string> names{the_incident, table.rows[1].name, the_fix, "queuecore"};
-    for (std::size_t i = 0; i < names.size(); ++i) chart.lines[i].name = names[i];
-    const std::vector<Bar> pauses = bars_of(table, 2, names);
+    const Outcome megabytes = outcome_of(table, 1, incident, fix), pauses = outcome_of(table, 2, incident, fix);
     if (settings.rate == 80'000 && settings.duration == 300) {
-        table.rows.insert(table.rows.begin(), {"the report's broker", {20e6, 3060, std::nullopt}});
+        table.rows.insert(table.rows.begin(), {{"the report's broker", "the report's broker"}, {20e6, 3060, std::nullopt}});
     }
 
     const auto rate = static_cast<double>(settings.rate);
@@ -108,7 +106,11 @@ Report replay_history(const HistorySettings& settings) {
     report.name = "history";
     report.title = "The cleanup of old message IDs falls behind";
     report.url = "https://github.com/bloomberg/blazingmq/pull/498";
-    report.conclusion = conclusion;
+    report.findings = summarize_history(megabytes, pauses);
+    report.conclusion = conclude_history(megabytes, pauses);
+    report.legend = {{the_incident, "BlazingMQ's cleanup, in batches of 1,000"},
+                     {large_batches, "the report's other alternative"},
+                     {the_fix, "cleanup on insert"}};
     report.setup = "A broker gets " + count_of(rate, "message") + " a second for " + short_decimal(settings.duration) +
                    " s, as many as it can just handle, and remembers their IDs for " + short_decimal(settings.window) + " s. After " +
                    short_decimal(stall_begin(settings)) + " s, its dispatcher stalls for " + short_decimal(settings.stall) + " s.";
@@ -118,6 +120,6 @@ Report replay_history(const HistorySettings& settings) {
     report.settings = {{"rate", rate}, {"stall", settings.stall}, {"duration", settings.duration}, {"window", settings.window}};
     report.tables = {table};
     report.line_chart = chart;
-    report.bar_charts = {{"The longest pause of the dispatcher, in milliseconds", {pauses}}};
+    report.bar_charts = {{"The longest pause of the dispatcher, in milliseconds", {bars_of(table, 2)}}};
     return report;
 }

@@ -15,7 +15,7 @@ Json rows_of(const Table& table) {
     Json rows;
     for (const Row& row : table.rows) {
         for (std::size_t i = 0; i < row.values.size(); ++i) {
-            if (const auto value = row.values[i]) rows[row.name][table.columns[i].key] = number(*value);
+            if (const auto value = row.values[i]) rows[row.label.key][table.columns[i].key] = number(*value);
         }
     }
     return rows;

@@ -3,6 +3,8 @@
 #include "chart.hpp"
 #include "text.hpp"
 
+#include <sstream>
+
 namespace {
 
 const char* const head = R"(<!doctype html>
@@ -19,13 +21,20 @@ svg { display: block; width: 100%; max-width: 30em; height: auto; margin: 1.5em 
 table { border-collapse: collapse; font-variant-numeric: tabular-nums }
 tr { border-bottom: 1px solid #8884 }
 td, th { padding: .2em .5em; text-align: right; vertical-align: bottom } th:first-child { text-align: left; white-space: nowrap }
-/* Six columns do not fit on a phone, so each row becomes a list. */
+#summary { width: 100% }
+#summary [scope=row] { font-weight: normal } #summary [colspan] { padding-top: .8em; white-space: normal }
+.better td:last-child { background: #2da44e33 } .worse td:last-child { background: #d9770633 }
 @media (max-width: 45em) {
   table, tbody, tr, th { display: block }
-  tr:first-child, td:empty { display: none }
-  tr { padding: .4em 0 } td, th { padding: 0 }
-  td { display: flex; justify-content: space-between; gap: 1em; padding-left: 1em }
-  td::before { content: attr(data-title); text-align: left }
+  /* Six columns do not fit on a phone, so each row becomes a list. */
+  .details tr:first-child, .details td:empty { display: none }
+  .details tr { padding: .4em 0 } .details th { padding: 0 }
+  .details td { display: flex; justify-content: space-between; gap: 1em; padding: 0 0 0 1em }
+  .details td::before { content: attr(data-title); text-align: left }
+  /* The summary keeps its columns, below the name of each row. */
+  #summary { font-size: 14px }
+  #summary tr { display: grid; grid-template-columns: repeat(3, minmax(0, 5fr)) minmax(0, 4fr); align-items: end }
+  #summary td, #summary th { padding: .1em .2em } #summary th:first-child { grid-column: 1 / -1 }
 }
 </style>
 <h1>Broker incidents, with queuecore and without</h1>
@@ -35,7 +44,7 @@ std::string paragraph(const std::string& text) { return "<p>" + text + "</p>\n";
 
 std::string to_html(const Table& table) {
     const auto cells = cells_of(table);
-    std::string html = "<table>\n";
+    std::string html = "<table class=\"details\">\n";
     for (std::size_t row = 0; row < cells.size(); ++row) {
         html += "<tr>";
         for (std::size_t column = 0; column < cells[row].size(); ++column) {
@@ -48,16 +57,44 @@ std::string to_html(const Table& table) {
     return html + "</table>\n";
 }
 
+std::string warning_of(const Report& report) {
+    return report.warning.empty() ? "" : "<p class=\"warning\"><b>Warning:</b> " + report.warning + "</p>\n";
+}
+
+std::string legend_of(const Report& report) {
+    std::ostringstream html;
+    for (const auto& [name, meaning] : report.legend) html << "<li><b>" << name << ":</b> " << meaning << "\n";
+    return "<ul>\n" + html.str() + "</ul>\n";
+}
+
+std::string summary_of(const std::vector<Report>& reports) {
+    std::ostringstream html;
+    html << "<table id=\"summary\">\n<tr>";
+    for (const std::string& title : summary_titles) html << "<th>" << title << "</th>";
+    for (const Report& report : reports) {
+        html << "\n<tr><th colspan=\"" << summary_titles.size() << "\"><a href=\"#" << report.name << "\">" << report.name
+             << "</a>: " << report.title << "</th>";
+        for (const Finding& finding : report.findings) {
+            const std::vector<std::string> cells = cells_of(finding);
+            html << "\n<tr class=\"" << finding.verdict << R"("><th scope="row">)" << cells[0] << "</th>";
+            for (std::size_t i = 1; i < cells.size(); ++i) html << "<td>" << cells[i] << "</td>";
+        }
+    }
+    html << "\n</table>\n";
+    for (const Report& report : reports) html << warning_of(report);
+    return html.str();
+}
+
 } // namespace
 
 std::string to_page(const std::vector<Report>& reports) {
-    std::string page = head + paragraph(about_the_rivals);
+    std::string page = head + summary_of(reports) + paragraph(std::string(about_the_verdicts) + " " + about_the_rivals);
     for (const Report& report : reports) {
-        page += "<h2>" + report.name + ": " + report.title + "</h2>\n";
-        if (!report.warning.empty()) page += "<p class=\"warning\"><b>Warning:</b> " + report.warning + "</p>\n";
+        page += "<h2 id=\"" + report.name + "\">" + report.name + ": " + report.title + "</h2>\n";
+        page += warning_of(report);
         page += paragraph("<b>Conclusion:</b> " + report.conclusion);
         page += paragraph("<a href=\"" + report.url + "\">The report of the incident</a>");
-        page += paragraph(report.setup) + paragraph("<b>Simulated:</b> " + report.simulated);
+        page += paragraph(report.setup) + legend_of(report) + paragraph("<b>Simulated:</b> " + report.simulated);
         if (report.line_chart) page += to_svg(*report.line_chart);
         for (const BarChart& chart : report.bar_charts) page += to_svg(chart);
         for (const Table& table : report.tables) page += paragraph(table.caption) + to_html(table);

@@ -1,6 +1,9 @@
-// A report on standard output.
+// Reports as plain text.
 #pragma once
 
 #include "../report.hpp"
 
-void print_report(const Report& report);
+#include <cstdio>
+
+void print_report(std::FILE* out, const Report& report);
+void print_summary(std::FILE* out, const std::vector<Report>& reports);

@@ -54,11 +54,15 @@ std::vector<std::vector<std::string>> cells_of(const Table& table) {
     std::vector<std::vector<std::string>> cells{{""}};
     for (const Column& column : table.columns) cells.back().push_back(column.title);
     for (const Row& row : table.rows) {
-        cells.push_back({row.name});
+        cells.push_back({row.label.name});
         for (std::size_t i = 0; i < row.values.size(); ++i) {
             const std::optional<double> value = row.values[i];
             cells.back().push_back(value ? with_commas(*value, table.columns[i].decimals) : "");
         }
     }
     return cells;
+}
+
+std::vector<std::string> cells_of(const Finding& finding) {
+    return {finding.measure, finding.incident, finding.fix, finding.queuecore, finding.verdict};
 }

@@ -20,3 +20,7 @@ std::vector<std::string> wrapped(const std::string& text, std::size_t width);
 
 // The text of each cell, row by row. The first row has the titles, and the first column the names.
 std::vector<std::vector<std::string>> cells_of(const Table& table);
+
+// The titles of the summary's columns, and the cells of one of its rows.
+inline const std::vector<std::string> summary_titles{"", the_incident, the_fix, "queuecore", "verdict"};
+std::vector<std::string> cells_of(const Finding& finding);

@@ -42,7 +42,7 @@ double context_switches() {
 struct Runs {
     std::vector<double> rates, switches;
 
-    Row row(const std::string& name) const { return {name, {median(rates), median(switches)}}; }
+    Row row(const Label& label) const { return {label, {median(rates), median(switches)}}; }
 };
 
 template <typename Counter>
@@ -105,5 +105,5 @@ Table run_at_limit() {
     return {"at_the_limit",
             "At the limit, which the report never reached: 16 producers wait for 4 consumers to free some of 64 MiB.",
             {{"messages_per_second", "messages a second"}, {"switches_per_1000", "context switches per 1,000", 1}},
-            {lock.row("lock"), atomic.row("atomic"), ours.row("queuecore")}};
+            {lock.row({"lock", the_incident}), atomic.row({"atomic", the_fix}), ours.row({"queuecore", "queuecore"})}};
 }

@@ -5,6 +5,7 @@
 #include "../conclusions.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
+#include "../summary.hpp"
 #include "at_limit.hpp"
 #include "disturbance.hpp"
 #include "median.hpp"
@@ -29,10 +30,14 @@ Outcome measure(int threads) {
 
 Report replay_usage(const UsageSettings& settings) {
     Table table{"below_the_limit",
-                "Far below the limit: millions of messages a second. The pull request measured in Java on 64 cores: with 1, 8, 32 "
-                "and 64 threads, 19.4, 6.3, 5.5 and 5.8 for the lock, and 93.8, 34.5, 14.3 and 24.3 for its atomic.",
-                {{"lock", "lock", 1}, {"atomic", "atomic", 1}, {"queuecore", "queuecore", 1},
-                 {"times_lock", "times the lock", 1}, {"times_atomic", "times the atomic", 1}},
+                "Far below the limit: millions of messages a second, and queuecore's as a multiple. The report measured in Java on 64 "
+                "cores: with 1, 8, 32 and 64 threads, 19.4, 6.3, 5.5 and 5.8 for the incident, and 93.8, 34.5, 14.3 and 24.3 for the "
+                "report's fix.",
+                {{"lock", the_incident, 1},
+                 {"atomic", the_fix, 1},
+                 {"queuecore", "queuecore", 1},
+                 {"times_lock", std::string("x ") + the_incident, 1},
+                 {"times_atomic", std::string("x ") + the_fix, 1}},
                 {}};
     BarChart chart{"Far below the limit: millions of messages a second", {}};
     std::vector<CounterRates> rates;
@@ -52,7 +57,7 @@ Report replay_usage(const UsageSettings& settings) {
             const auto [lock, atomic, ours] = watched([&] { return measure(threads); });
             rates.push_back({threads, {lock, atomic, ours}});
             const std::string name = count_of(threads, "thread");
-            table.rows.push_back({name, {lock, atomic, ours, ours / lock, ours / atomic}});
+            table.rows.push_back({{name, name}, {lock, atomic, ours, ours / lock, ours / atomic}});
             chart.groups.push_back({{name + ", " + the_incident, lock}, {name + ", " + the_fix, atomic}, {name + ", queuecore", ours}});
         }
     }
@@ -62,9 +67,12 @@ Report replay_usage(const UsageSettings& settings) {
     report.name = "usage";
     report.title = "Threads queue on the lock of one memory counter";
     report.url = "https://github.com/apache/activemq/pull/2671";
-    report.conclusion = conclude_usage(rates, outcome_of(at_limit, 0), !disturbance.warning().empty());
+    const bool is_disturbed = !disturbance.warning().empty();
+    report.findings = summarize_usage(rates, outcome_of(at_limit, 0), is_disturbed);
+    report.conclusion = conclude_usage(rates, outcome_of(at_limit, 0), is_disturbed);
+    report.legend = {{the_incident, "ActiveMQ's read-write lock"}, {the_fix, "an atomic number"}};
     report.setup = "16 destinations share a limit of 123 GB, which is 48 % used. For each message, a thread counts 1 KiB, asks for "
-                   "the state of both levels, and frees it. The incident has ActiveMQ's lock; the report's fix is an atomic number.";
+                   "the state of both levels, and frees it.";
     report.simulated = "the broker. Threads, counters and times are real; each figure is the median of " + with_commas(rounds) +
                        " rounds. The threads share " + count_of(processors, "processor") + ", and only so many contend at once.";
     report.settings = {{"processors", processors}};

@@ -32,6 +32,12 @@ def charts_of(page: Path) -> dict[str, list[str]]:
     return {chart.findtext("{*}title", ""): [label.text for label in chart.findall("{*}text") if label.text] for chart in charts}
 
 
+def tables_of(page: Path) -> list[list[list[str]]]:
+    """The text of each table's cells, row by row."""
+    return [[[re.sub("<.*?>", "", cell) for cell in re.findall(r"<t[hd].*?>(.*?)</t[hd]>", row)] for row in table.split("<tr")[1:]]
+            for table in re.findall(r"(?s)<table.*?</table>", page.read_text())]
+
+
 class DemoTest(unittest.TestCase):
     def setUp(self) -> None:
         scratch = tempfile.TemporaryDirectory()
@@ -53,7 +59,7 @@ class DemoTest(unittest.TestCase):
         results = self.results("out")
         self.assertEqual(sorted(file.name for file in (self.folder / "out").iterdir()), ["incident.svg", "index.html"])
         xml.etree.ElementTree.parse(self.folder / "out/incident.svg")
-        opening, *parts = (self.folder / "out/index.html").read_text().split("<h2>")
+        opening, *parts = (self.folder / "out/index.html").read_text().split("<h2 ")
         self.assertIn("reimplementations", opening)
         self.assertEqual(["<svg" in part and "Simulated:" in part for part in parts], [True] * 3)
         self.assertEqual(list(results["usage"]["tables"]["below_the_limit"]), ["1 thread", "8 threads", "32 threads", "64 threads"])
@@ -63,17 +69,18 @@ class DemoTest(unittest.TestCase):
             self.assertIn(result["conclusion"], self.printed)
             self.assertIn(f'<a href="{result["report"]}">', part)
         self.assertEqual([result["report"] for result in results.values()], re.findall(r"(?m)^\| \[\w+\].*\((https://.*?)\)", README.read_text())[:3])
-        incident, _, fix, ours = (f"{row['megabytes']:.1f} MB" for row in results["history"]["tables"]["maps"].values())
-        self.assertIn(f"needs {ours}: less than the incident ({incident}) and less than the report's fix ({fix})", results["history"]["conclusion"])
+        ours = results["history"]["tables"]["maps"]["queuecore"]["megabytes"]
+        self.assertIn(f"needs {ours:.1f} MB: less than the incident and less than the report's fix", results["history"]["conclusion"])
 
         tables = {**results["history"]["tables"], **results["cursor"]["tables"]}
-        del tables["maps"]["batches of 1,000,000"]
+        del tables["maps"]["batches of 1,000,000"], tables["backlog"]["queuecore"], tables["beside_an_idle_queue"]["queuecore"]
         for table, column, form in [("maps", "megabytes", "{:.0f} MB"), ("backlog", "reads", "{:,}"), ("beside_an_idle_queue", "delivered", "{:,}")]:
             cells = [form.format(row[column]) for row in tables[table].values()]
             self.assertIn(f"| {' | '.join(cells)} |", README.read_text().replace("**", ""))
         pages, bare, group = results["cursor"]["tables"]["many_queues"].values()
         self.assertEqual([row["delivered"] for row in (pages, bare, group)], [96_000] * 3)
         self.assertEqual((group["single_reads"], group["round_trips"]), (0, 5))  # 96 messages in windows of 20
+        self.assertIn("fewer round trips and more reads", results["cursor"]["conclusion"])
         self.assertTrue(bare["single_reads"] > 0 and min(pages["round_trips"], bare["round_trips"]) > 5)
 
     def test_batches_of_1000_fall_behind_only_if_more_messages_wait(self) -> None:
@@ -97,11 +104,11 @@ class DemoTest(unittest.TestCase):
     def test_only_the_second_rival_starves_and_only_the_first_reads_singly(self) -> None:
         tables = self.results("out cursor --queues 3 --limit 2MiB --page 16 --message-size 512")["cursor"]["tables"]
         messages = 6 * 4096
-        self.assertEqual([row["delivered"] for row in tables["backlog"].values()], [messages] * 3)
-        self.assertEqual([row["delivered"] for row in tables["beside_an_idle_queue"].values()], [messages, 0, messages])
-        singly, pages, ours = (row["reads"] for row in tables["backlog"].values())
+        self.assertEqual([row["delivered"] for row in tables["backlog"].values()], [messages] * 4)
+        self.assertEqual([row["delivered"] for row in tables["beside_an_idle_queue"].values()], [messages, 0, messages, messages])
+        singly, *others = (row["reads"] for row in tables["backlog"].values())
         self.assertGreater(singly, messages / 4)
-        self.assertEqual((pages, ours), (messages / 16, messages / 16))
+        self.assertEqual(others, [messages / 16] * 3)
 
     def test_a_bad_value_is_named_before_anything_runs(self) -> None:
         bad_values = {
@@ -137,11 +144,60 @@ class DemoTest(unittest.TestCase):
         # A run with 1.5 GiB would write 9 GiB. A tenth of 0.5 GiB is 53,687,091 bytes.
         self.assertIn("a tenth of --limit", self.run_demo("cursor --limit 0.5GiB --message-size 53687092").stderr)
 
+    def names(self) -> list[str]:
+        return sorted(file.name for file in self.folder.iterdir())
+
+    def test_a_unit_after_a_space_belongs_to_its_number(self) -> None:
+        cases: list[tuple[str, dict[str, float]]] = [
+            ("history --rate 10 --duration 2 min", {"duration": 120}),
+            ("history --duration=2 Minutes --rate 0.1 k --stall 5 ms --window 1 day", {"duration": 120, "rate": 100, "stall": 0.005, "window": 86_400}),
+            ("cursor --limit 0.25 MiB --message-size 512 bytes", {"limit": 1 << 18, "message_size": 512}),
+        ]
+        for arguments, expected in cases:
+            with self.subTest(arguments):
+                settings = self.results(arguments)[arguments.split()[0]]["settings"]
+                self.assertEqual({name: settings[name] for name in expected}, expected)
+        self.assertEqual(self.names(), ["cursor", "history", "results.json"])
+
+    def test_another_word_after_a_number_is_the_folder_with_a_note_unless_it_is_a_path(self) -> None:
+        for folder in ["./min", "weeks", "30s", "MiB"]:
+            with self.subTest(folder):
+                run = self.run_demo(f"{SHORT_RUN} {folder}")
+                self.assertIn("for 10 s,", run.stdout)
+                self.assertTrue((self.folder / folder / "index.html").exists())
+                self.assertEqual('no part of "--duration 10"' in run.stderr, "/" not in folder)
+
+    def test_group_runs_the_incident_of_stored_queues(self) -> None:
+        for arguments in ["group", "out group"]:
+            self.assertEqual(list(self.results(f"{arguments} --limit 160KiB")), ["cursor"])
+        self.assertEqual(self.names(), ["cursor", "out", "results.json"])
+
+    def test_all_also_runs_the_incidents_that_are_not_named(self) -> None:
+        self.assertEqual(list(self.results(f"all {SHORT_RUN} usage --threads 1")), ["history", "usage", "cursor"])
+        self.assertEqual(self.names(), ["incidents", "results.json"])
+
+    def test_a_dash_leaves_standard_output_to_the_json(self) -> None:
+        run = self.run_demo(f"{SHORT_RUN} --json -")
+        self.assertEqual(json.loads(run.stdout)["history"]["settings"]["rate"], 100)
+        self.assertIn("Summary", run.stderr)
+        self.assertEqual(self.names(), ["history"])
+
+    def test_the_page_begins_and_the_terminal_ends_with_the_same_summary(self) -> None:
+        results = self.results(f"out {SHORT_RUN} usage --threads 1 cursor --limit 1MiB --queues 20")
+        page = self.folder / "out/index.html"
+        self.assertEqual(page.read_text().split("</h1>")[1].split()[0], "<table")
+        summary = tables_of(page)[0]
+        text = " ".join(cell for row in summary for cell in row)
+        self.assertEqual(self.printed[-len(text):], text)
+        self.assertEqual([row[0].split(":")[0] for row in summary if len(row) == 1], list(results))
+        incident, fix, _, group = (f"{row['reads']:,}" for row in results["cursor"]["tables"]["backlog"].values())
+        self.assertIn(["reads to load a backlog", incident, fix, group, "worse"], summary)
+
     def test_a_mistyped_incident_is_an_error_that_lists_the_incidents(self) -> None:
         # make passes a folder first.
         for word, arguments in [("histroy", "{}"), ("histroy", "{} --rate 80k"), ("histroy", "a/b {}"), ("histroy", "a/b {} --rate 80k"),
                                 ("History", "{}"), ("hsitroy", "{}"), ("useage", "cursor {}"), ("curser", "{}"), ("other", "out {}"),
-                                ("other", "history out {}"), ("--rate", "hist {} 80k")]:
+                                ("other", "history out {}"), ("--rate", "hist {} 80k"), ("ALL", "{}"), ("groups", "{}")]:
             with self.subTest(arguments.format(word)):
                 run = self.run_demo(arguments.format(word))
                 self.assertEqual((run.returncode, run.stdout, list(self.folder.iterdir())), (2, "", []))
@@ -160,7 +216,7 @@ class DemoTest(unittest.TestCase):
 
     def test_paths_existing_folders_and_other_words_are_folders(self) -> None:
         (self.folder / "curser").mkdir()
-        for folder in ["./histroy", "./help", "usgae/", "curser", "out", "history2", "stage", "story", str(self.folder / "a/b")]:
+        for folder in ["./histroy", "./help", "./all", "./group", "wall", "min", "usgae/", "curser", "out", "history2", "stage", "story", str(self.folder / "a/b")]:
             with self.subTest(folder):
                 self.results(f"{folder} {SHORT_RUN}")
                 self.assertTrue((self.folder / folder / "index.html").exists())
@@ -193,38 +249,39 @@ class DemoTest(unittest.TestCase):
                                              ("--queues 300", "more than", "more than")]:
             with self.subTest(options):
                 cursor = self.results(f"cursor --limit 1MiB {options}")["cursor"]
-                incident, fix, ours = (row["reads"] for row in cursor["tables"]["backlog"].values())
-                self.assertIn(f"in {ours:,} reads: {to_incident} the incident ({incident:,}) and {to_fix} the report's fix ({fix:,})",
-                              cursor["conclusion"])
-                self.assertRegex(cursor["conclusion"], r"messages: as many as the incident \(\S+\) and more than the report's fix \(0\)")
+                ours = cursor["tables"]["backlog"]["a group"]["reads"]
+                self.assertIn(f"{ours:,} reads: {to_incident} the incident and {to_fix} the report's fix", cursor["conclusion"])
+                self.assertIn("messages, and the report's fix 0.", cursor["conclusion"])
 
-    def test_the_cursors_conclusion_admits_its_memory_and_covers_the_group(self) -> None:
-        cursor = self.results("cursor --limit 10k --message-size 1k --queues 50")["cursor"]
-        self.assertIn("it takes up to 500 % of the limit: more than the incident (100 %)", cursor["conclusion"])
-        group = cursor["tables"]["many_queues"]["a group"]
-        self.assertIn(f"a group needs {group['round_trips']} round trips", cursor["conclusion"])
+    def test_the_summary_admits_the_cursors_memory(self) -> None:
+        self.results("cursor --limit 10k --message-size 1k --queues 50")
+        self.assertRegex(self.printed, r"limit 100 % \d+ % 500 % worse")
 
-    def test_the_cursors_conclusion_has_the_throughput_of_its_first_table(self) -> None:
+    def test_the_summary_has_the_groups_throughput_of_the_first_table(self) -> None:
         cursor = self.results("cursor --limit 1MiB")["cursor"]
-        incident, fix, ours = (f"{row['messages_per_second']:,.0f}" for row in cursor["tables"]["backlog"].values())
-        self.assertRegex(cursor["conclusion"], rf"throughput is {ours} messages a second: \D+ the incident \({incident}\) and \D+ fix \({fix}\)")
+        incident, fix, _, group = (f"{row['messages_per_second']:,.0f}" for row in cursor["tables"]["backlog"].values())
+        self.assertIn(f"messages a second {incident} {fix} {group}", self.printed)
 
     def test_the_group_has_charts_of_its_round_trips_and_reads(self) -> None:
         rows = self.results("out cursor --limit 160KiB")["cursor"]["tables"]["many_queues"].values()
         charts = charts_of(self.folder / "out/index.html")
         for column, caption in [("round_trips", "round trips to deliver the backlog (fewer is faster)"), ("reads", "reads from the store")]:
             labels = charts[f"With 10 queues: {caption}"]
-            self.assertEqual(labels[::2], ["the report's fix", "bare cursors", "a group"])
+            self.assertEqual(labels[::2], ["the report's fix", "bare cursors", "queuecore's group"])
             self.assertEqual(labels[1::2], [str(row[column]) for row in rows])
 
-    def test_charts_name_the_rivals_as_conclusions_do_and_json_keeps_its_keys(self) -> None:
+    def test_tables_and_charts_name_the_rivals_as_conclusions_do_and_json_keeps_its_keys(self) -> None:
         results = self.results(f"out {SHORT_RUN} usage --threads 1 cursor --limit 160KiB")
         charts = charts_of(self.folder / "out/index.html")
-        names = [[label for label in labels if re.search("the |batches|queuecore", label)] for labels in charts.values()]
+        names = [[label for label in labels if re.search("the |batches|bare|queuecore", label)] for labels in charts.values()]
         three = ["the incident", "the report's fix", "queuecore"]
         four = ["the incident", "batches of 1,000,000", "the report's fix", "queuecore"]
-        self.assertEqual(names[:7], [four, four, [f"1 thread, {name}" for name in three], three, three, three, three])
-        self.assertEqual(list(results["cursor"]["tables"]["backlog"]), ["what an ack has freed", "whole pages below 70 %", "queuecore"])
+        cursors = ["the incident", "the report's fix", "bare cursors", "queuecore's group"]
+        self.assertEqual(names[:7], [four, four, [f"1 thread, {name}" for name in three], three, cursors, cursors, cursors])
+        summary, maps, threads, *others = tables_of(self.folder / "out/index.html")
+        self.assertEqual([table[0][1:4] for table in (summary, threads)], [three, three])
+        self.assertEqual([[row[0] for row in table[1:]] for table in (maps, *others)], [four, three, cursors, cursors, cursors[1:]])
+        self.assertEqual(list(results["cursor"]["tables"]["backlog"]), ["what an ack has freed", "whole pages below 70 %", "queuecore", "a group"])
         self.assertEqual(list(results["cursor"]["tables"]["many_queues"]), ["whole pages below 70 %", "bare cursors", "a group"])
 
     def test_each_cell_has_its_columns_title_for_narrow_screens(self) -> None:
@@ -252,7 +309,7 @@ class DecisionsTest(unittest.TestCase):
         cls.folder = Path(scratch.name)
         # CMake has compiled these for the demo.
         objects = PROGRAM.parent / "CMakeFiles/queuecore-demo.dir"
-        parts = [objects / f"{name}.cpp.o" for name in ["conclusions", "usage/disturbance", "output/text"]]
+        parts = [objects / f"{name}.cpp.o" for name in ["conclusions", "summary", "usage/disturbance", "output/text"]]
         subprocess.run([os.environ.get("CXX", "c++"), "-std=c++17", TOP / "tests/demo/decisions.cpp", *parts, "-o", cls.folder / "decisions"],
                        check=True)
 
@@ -289,8 +346,8 @@ class DecisionsTest(unittest.TestCase):
 
     def test_the_historys_conclusion_admits_ties_and_losses(self) -> None:
         self.assertEqual(self.decide("history", 0.01, 9, 0.04, 2.1, 1, 2),
-                         "queuecore needs 0.0 MB: about as much as the incident (0.0 MB) and less than the report's fix (9.0 MB). "
-                         "queuecore's longest pause is 2.0 ms: about as long as the incident (2.1 ms) and longer than the report's fix (1.0 ms).")
+                         "queuecore needs 0.0 MB: about as much as the incident and less than the report's fix. "
+                         "queuecore's longest pause is 2.0 ms: about as long as the incident and longer than the report's fix.")
 
     def test_the_historys_conclusion_does_not_compare_tiny_figures(self) -> None:
         self.assertEqual(self.decide("history", 0.01, 0.9, 0.04, 0.0001, 0.0001, 0.02),
@@ -300,16 +357,35 @@ class DecisionsTest(unittest.TestCase):
     def test_the_counters_conclusion_names_each_run_that_is_not_won(self) -> None:
         wins, loses, ties = (5, 20, 60), (5, 90, 60), (58, 20, 60)
         self.assertEqual(self.decide("usage", *wins, *wins),
-                         "With 1 thread far below the limit, queuecore is 12.0 times as fast as the incident's lock and 3.0 times as fast as "
-                         "the report's fix, an atomic number. It is faster than both in every run, also at the limit.")
-        self.assertIn("lock and 0.7 times as fast as the report's fix", self.decide("usage", *wins, *loses))
+                         "With 1 thread far below the limit, queuecore is 12.0 times as fast as the incident and 3.0 times as fast as "
+                         "the report's fix. It is faster than both in every run, also at the limit.")
+        self.assertIn("incident and 0.7 times as fast as the report's fix", self.decide("usage", *wins, *loses))
         self.assertRegex(self.decide("usage", *loses, *loses, *ties, *wins),
                          "^With 3 threads .* slower than the report's fix with 1 thread and at the limit, and about as fast as the incident with 2 threads.$")
 
     def test_the_cursors_conclusion_admits_a_lower_throughput(self) -> None:
         for ours, to_fix in [(600, "slower than"), (950, "about as fast as"), (1200, "faster than")]:
-            self.assertIn(f"Its throughput is {ours:,} messages a second: faster than the incident (100) and {to_fix} the report's fix (1,000).",
+            self.assertIn(f"It is faster than the incident and {to_fix} the report's fix.",
                           self.decide("cursor", 9, 1, 2, 100, 70, 100, 100, 1000, ours, 9, 0, 9))
+
+    def verdicts(self, *arguments: object) -> list[str]:
+        return [line.split(": ")[1] for line in self.decide("summary", *arguments).splitlines()]
+
+    def test_the_summary_knows_whether_more_or_less_is_better(self) -> None:
+        more, less = (1, 20, 60), (1, 60, 20)
+        self.assertEqual(self.verdicts("history", *more, *less), ["worse", "better"])
+        self.assertEqual(self.verdicts("usage", *less, *more), ["better", "worse"])
+        self.assertEqual(self.verdicts("cursor", *more * 4), ["worse", "better", "worse", "better"])
+
+    def test_the_summary_claims_no_win_by_noise(self) -> None:
+        self.assertEqual(self.verdicts("history", 9, 5.01, 5, 9, 0.9, 0.1), ["tie", "tie"])
+        self.assertEqual(self.verdicts("usage", 5, 58, 60, 5, 58, 60), ["tie", "tie"])
+        self.assertEqual(self.verdicts("disturbed", 5, 20, 60, 5, 20, 60), ["unclear", "unclear"])
+
+    def test_the_summary_leaves_out_no_lost_run_of_the_counter(self) -> None:
+        wins, loses = (5, 20, 60), (5, 90, 60)
+        rows = self.decide("summary", "usage", *wins, *wins, *wins, *loses, *wins).replace("messages a second, ", "")
+        self.assertEqual(rows.splitlines(), ["1 thread: better", "3 threads: worse", "4 threads: better", "at the limit: better"])
 
     def test_a_disturbed_run_claims_no_figure(self) -> None:
         self.assertRegex(self.decide("disturbed", 5, 20, 60, 5, 20, 60), r"^This run does not show\D*$")

@@ -1,0 +1,55 @@
+// A queue of an owning group, with the calls of the rivals. The replays pull at each queue in turn and have no clock, so
+// they call neither next_ready() nor tick(). A broker needs both: see docs/cursor.md.
+#pragma once
+
+#include "incident.hpp"
+#include <queuecore/owning.hpp>
+
+// As in the report, a queue has no limit of its own. As with the rivals, a message counts only the bytes of its body.
+template <typename Store>
+class OwningQueue {
+    // All queues read from one store, which outlives them.
+    struct Reader {
+        Store& store;
+        void read(queuecore::owning::Page<std::string>& page) { store.read(page); }
+    };
+    using Group = queuecore::owning::Group<std::string, Reader>;
+
+  public:
+    struct Memory {
+        explicit Memory(std::uint64_t limit) : usage(limit), group(usage) {}
+        std::uint64_t bytes() const { return usage.bytes(); }
+
+        queuecore::Usage usage;
+        Group group;
+    };
+
+    OwningQueue(Memory& broker, Store& store, const CursorSettings& settings)
+        : group_(broker.group), id_(group_.add_queue(std::make_shared<Reader>(Reader{store}), options(settings))) {}
+
+    void open(std::uint64_t first, std::uint64_t last) { group_.open(id_, first, last); }
+
+    // Returns whether the new message stays in memory.
+    bool push(const qc_message& message) {
+        std::string body(message.size_bytes, '\0');
+        return group_.push(id_, message.sequence, message.size_bytes, std::move(body)) == queuecore::owning::Pushed::cached;
+    }
+
+    // The bodies stay with the group until ack(), so the messages in `out` have none to discard.
+    std::size_t pull(qc_message* out, std::size_t credit) {
+        return group_.pull(id_, credit, [&](const auto& message) { *out++ = {message.sequence, 0, message.size_bytes, 0}; });
+    }
+
+    void ack(std::uint64_t sequence) { group_.ack(id_, sequence); }
+
+  private:
+    static qc_queue_options options(const CursorSettings& settings) {
+        qc_queue_options options{};
+        options.page_messages = settings.page;
+        options.page_bytes = settings.page * settings.message_size;
+        return options;
+    }
+
+    Group& group_;
+    qc_queue_id id_;
+};

@@ -1,0 +1,31 @@
+// The figures that the summary and the conclusions judge.
+#pragma once
+
+#include "report.hpp"
+
+// One figure of a run.
+struct Outcome {
+    double incident, fix, queuecore;
+};
+
+// Takes one column of a table whose last row is queuecore's.
+inline Outcome outcome_of(const Table& table, std::size_t column, std::size_t incident_row = 0, std::size_t fix_row = 1) {
+    const auto value = [&](const Row& row) { return row.values[column].value_or(0); };
+    return {value(table.rows[incident_row]), value(table.rows[fix_row]), value(table.rows.back())};
+}
+
+struct CounterRates {
+    int threads;
+    Outcome millions_per_second;
+};
+
+inline bool has_fewer_threads(const CounterRates& first, const CounterRates& second) { return first.threads < second.threads; }
+
+struct CursorOutcomes {
+    Outcome reads, most_percent, messages_per_second, delivered_beside_idle_queue;
+};
+
+// What it took to deliver the backlogs of many queues.
+struct Drain {
+    double reads, round_trips;
+};

@@ -1,0 +1,41 @@
+#include "summary.hpp"
+
+#include "scales.hpp"
+
+namespace {
+
+Finding judge(const std::string& measure, const Outcome& outcome, const Scale& scale, Order better) {
+    const Order order = scale.order(outcome.queuecore, outcome.fix);
+    const char* verdict = order == Order::same ? "tie" : order == better ? "better" : "worse";
+    return {measure, scale.text(outcome.incident), scale.text(outcome.fix), scale.text(outcome.queuecore), verdict};
+}
+
+} // namespace
+
+std::vector<Finding> summarize_history(const Outcome& megabytes, const Outcome& pause_milliseconds) {
+    return {judge("memory", megabytes, scales::memory, Order::less),
+            judge("longest pause", pause_milliseconds, scales::pauses, Order::less)};
+}
+
+std::vector<Finding> summarize_usage(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit, bool is_disturbed) {
+    const auto [fewest, most] = std::minmax_element(below_the_limit.begin(), below_the_limit.end(), has_fewer_threads);
+    std::vector<Finding> findings;
+    for (const auto& [threads, rates] : below_the_limit) {
+        const bool has_lost = scales::millions.order(rates.queuecore, rates.fix) == Order::less;
+        if (threads == fewest->threads || threads == most->threads || has_lost) {
+            findings.push_back(judge("messages a second, " + count_of(threads, "thread"), rates, scales::millions, Order::more));
+        }
+    }
+    findings.push_back(judge("messages a second, at the limit", at_the_limit, scales::throughput, Order::more));
+    if (is_disturbed) {
+        for (Finding& finding : findings) finding.verdict = "unclear";
+    }
+    return findings;
+}
+
+std::vector<Finding> summarize_cursor(const CursorOutcomes& outcomes) {
+    return {judge("reads to load a backlog", outcomes.reads, scales::count, Order::less),
+            judge("messages a second", outcomes.messages_per_second, scales::throughput, Order::more),
+            judge("peak memory, of the limit", outcomes.most_percent, scales::percent, Order::less),
+            judge("delivered beside an idle queue", outcomes.delivered_beside_idle_queue, scales::count, Order::more)};
+}
