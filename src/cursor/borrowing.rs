@@ -27,10 +27,11 @@
 //!
 //! # Why nobody waits for ever
 //! Borrowed bytes come back when their messages are acknowledged, or when the consumers leave. That fails for two kinds of queues:
-//! - *Stalled* ones. Their consumers do not acknowledge, or they stop pulling without leaving, so that prefetched messages stay.
+//! - Those whose consumers are *stalled*: they do not acknowledge, or they stop pulling without leaving, so that
+//!   prefetched messages stay.
 //! - Those whose consumers wait for the rest of a batch.
 //!
-//! A queue whose consumers have left counts as stalled too with a first message that it keeps beyond its idle bytes. A group takes
+//! A queue whose consumers have left is of the first kind too with a first message that it keeps beyond its idle bytes. A group takes
 //! such bytes back when a pool is short; for a bare cursor, the host has to.
 //!
 //! The manual promises progress while the bytes of the first and the whole batches of the second take less than the FIFO half
@@ -53,7 +54,7 @@
 use super::account::Account;
 use super::consumers::Consumers;
 use super::policy::large_requests;
-use super::policy::lending::{self as rules, Offer, PoolGoal, PoolUsage, Shortfall};
+use super::policy::lending::{self as rules, PageRoom, PoolGoal, PoolUsage, Shortfall};
 use super::policy::reading::{self, Fit, Need};
 use super::policy::thresholds::FREE_END_PERCENT;
 use super::policy::{Demand, Parent};
@@ -133,9 +134,9 @@ pub(super) fn reserve_page(
         rules::borrowed_page_bytes(of_others, queue)
     });
     let returning_idle_bytes = consumers.are_returning().then(|| idle_bytes(account));
-    let offer = Offer { borrowed_bytes, reserved, returning_idle_bytes };
+    let room = PageRoom { borrowed_bytes, reserved, returning_idle_bytes };
     let wanted_bytes = bytes.min(queue.wanted_bytes.unwrap_or(0));
-    let bytes = bytes.min(rules::page_bytes(parent, queue, offer, has_hard_limit));
+    let bytes = bytes.min(rules::page_bytes(parent, queue, room, has_hard_limit));
 
     account.reserve_up_to(Source::Pool, bytes.saturating_sub(reserved.bytes()), 100);
     account.extend_turn();

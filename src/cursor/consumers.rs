@@ -36,8 +36,15 @@ impl Consumers {
         Consumers { state: State::Paused, last_offered_for_eviction: 0 }
     }
 
+    /// Whether consumers are there now. As in a group, those between two polls are not.
     #[inline]
     pub fn are_present(&self) -> bool {
+        matches!(self.state, State::Active | State::Returning)
+    }
+
+    /// Whether consumers are present or between two polls. This is what "has consumers" means in most rules.
+    #[inline]
+    pub fn are_expected(&self) -> bool {
         matches!(self.state, State::Active | State::BetweenPolls | State::Returning)
     }
 
@@ -80,7 +87,7 @@ impl Consumers {
 
     /// The group says whether the consumers that have left will poll again.
     pub fn expect_poll(&mut self, is_expected: bool) {
-        debug_assert!(self.have_left(), "only absent consumers are expected");
+        debug_assert!(self.have_left(), "only consumers that have left can be between polls");
         self.state = if is_expected { State::BetweenPolls } else { State::Left };
     }
 

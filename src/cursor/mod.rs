@@ -441,7 +441,7 @@ impl<S: Store> Cursor<S> {
     fn demand(&self) -> Demand {
         let in_flight_bytes = self.cache.in_flight_bytes();
         Demand {
-            has_consumers: self.consumers.are_present(),
+            has_consumers: self.consumers.are_expected(),
             cached_bytes: self.account.charged_bytes() - in_flight_bytes,
             held_bytes: in_flight_bytes,
             page_bytes: self.options.page_bytes,

@@ -2,7 +2,7 @@
 
 use super::backlog::Position;
 use super::policy::reading::{self, Outcome};
-use super::policy::thresholds::MOST_REMOVED_DURING_READ;
+use super::policy::thresholds::MAX_REMOVED_DURING_READ;
 use super::store::{Fetch, Message};
 use crate::error::{Error, Result};
 use crate::memory::{Empty, Heap, OnDemand, reserve};
@@ -77,7 +77,7 @@ impl Read {
         if sequence < self.fetch.first || sequence > self.fetch.last {
             return;
         }
-        if sequences.len() < MOST_REMOVED_DURING_READ && reserve(sequences, 1).is_ok() {
+        if sequences.len() < MAX_REMOVED_DURING_READ && reserve(sequences, 1).is_ok() {
             sequences.push(sequence);
         } else {
             self.deleted = Deleted::Unknown;

@@ -187,7 +187,7 @@ impl<S: Store> Group<S> {
         if reminders.contains(Reminder::OwnLimit) {
             if queue.cursor.usage().limit() > 0 {
                 queue.cursor.usage().tick();
-                self.evict_for_own_reservations(slot, Reach::StalledQueuesToo);
+                self.evict_for_own_reservations(slot, Reach::InactiveQueuesToo);
             } else {
                 // The host has lifted the limit.
                 queue.watch().forget_refusals();

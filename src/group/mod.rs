@@ -1,29 +1,41 @@
 //! The stored queues of one dispatcher thread, which share memory without tuning.
 //!
-//! A [`Cursor`](cursor::Cursor) cannot take memory back from another one. So the first queues fill a broker with prefetched
-//! pages, and the others read one message at a time. A [`Group`] owns the cursors of many queues, and divides the memory:
+//! A [`Group`] keeps as many messages in memory as the broker's limit allows, and reads the others from your
+//! store in whole pages. Here the host frees the bodies of its messages by hand. **Most hosts want
+//! [`owning::Group`](crate::owning::Group),** which does that, and has the same loop and guarantees.
 //!
-//! - From 70 % of the broker's limit on, a page is at most the queue's *quota*. That is its part of a quarter of the limit, among the
-//!   queues of all groups that have consumers, and a backlog or a large cache. It is at least its *window*: the bytes in flight
-//!   and those that the pull asks for.
-//! - Queues that *rest* lend their fair shares of the reserve pool to the others.
-//! - Cached messages are evicted for whoever needs their memory:
+//! # Use
+//! 1. Create a group below the broker's [`Usage`], and [add each queue](Group::add_queue) with its [`Store`].
+//! 2. Write each new message to the store, and [`push`](Group::push) it.
+//! 3. When a consumer arrives or gets credit, [`pull`](Group::pull). Later, [`ack`](Group::ack) or
+//!    [`requeue`](Group::requeue) each message. After the last consumer, call [`Group::consumers_left`].
+//! 4. Call [`tick`](Group::tick) every 10 to 100 ms. Before you sleep, pull at each queue that
+//!    [`next_ready`](Group::next_ready) returns, until there is none.
 //!
-//! | who needs memory | when | who yields, in this order | what stays |
-//! |---|---|---|---|
-//! | the next reads, from 85 % on | before a read; `next_ready`, `tick`, `consumers_left` | queues without consumers; then the largest caches | quotas |
-//! | a producer that waits or was refused at a parent | `next_ready`, `tick` | queues without consumers; the largest caches beyond their quotas; from the second tick on, stalled queues | the quotas of the others. During a backoff, all caches for consumers |
-//! | a producer at a queue's own limit | `next_ready`, then every second tick | that queue, if its cache is enough | its quota, until it has stalled |
-//! | `notify_below` at a parent | `next_ready`, `tick` | if that can reach the mark: queues without consumers; then the largest caches, once the usage is at 70 % or has stopped falling | windows; and a quarter of the limit in all, unless the caches of quiet queues cover what is missing |
-//! | `notify_below` at a queue's own limit | `next_ready`, then every second tick | that queue, if that can reach the mark, and it has no consumers or is quiet | its quota |
-//! | a queue for which the reserve pool is used up | `tick` | queues without consumers that have borrowed, in FIFO order | what is not borrowed |
-//! | a queue that waits for the pool, or got a short page from it | `tick` | all queues that have used lent shares, or whose consumers have left | their own shares; their windows, until they have stalled |
+//! [`Group`] has an example.
 //!
-//! Messages in flight and uncommitted writes always stay. A queue is *stalled* from the second tick after its last pull or finished
-//! read on, and *quiet* from the 100th. With several levels of parents, the strictest counts. Consumers that have come back within
-//! 1,000 ticks *poll*, and count as present between their polls.
+//! # Guarantees
+//! - **Order.** A queue delivers its messages in the order of their sequences, and each once unless you return
+//!   it. An evicted message is read again. Messages in flight and uncommitted writes are never evicted.
+//! - **Memory.** Queues take the broker to at most 110 % of its limit, plus one message for each queue without
+//!   `hard_limit`. Such a queue always gets its next message if it has nothing in flight.
+//! - **Progress.** No queue waits for the broker's memory for ever, if unfinished batches and what queues have
+//!   borrowed for stalled consumers take less than 5 % of the limit together.
+//! - **Producers keep the last 5 %** of the limit, unless a single message is larger. Caches make room for a
+//!   producer that waits or was refused.
+//! - **No cost in a calm broker.** Below 70 % of each limit, the group evicts nothing and shortens no page, unless
+//!   a producer or a read lacks memory, or a `notify_below` waits or has waited within 1,000 ticks.
+//!
+//! The repository's `docs/cursor.md` has each step, and the exact guarantees. `docs/policy.md` says who yields
+//! memory to whom.
 
 // # For those who change it
+// A cursor cannot take memory back from another one. So the first queues would fill a broker with prefetched
+// pages, and the others read one message at a time. A group owns the cursors, and divides the memory:
+// - From 70 % of the broker's limit on, a page is at most the queue's quota.
+// - Queues that rest lend their fair shares of the reserve pool to the others.
+// - Cached messages are evicted for whoever needs their memory: `eviction/mod.rs` has the table.
+//
 // ## One read at a full broker
 // The broker has 64 MiB, of which 86 % are in use, and two groups with 500 readers each. The base quota is 16 KiB.
 // 1. The host pulls 20 messages of 1 KiB at a queue whose cache is empty: `dispatch.rs`. Its window is 20 KiB.
@@ -50,6 +62,11 @@
 // ## Words
 // | word        | meaning                                                                                    |
 // |-------------|--------------------------------------------------------------------------------------------|
+// | present     | consumers, from their first pull until `consumers_left`                                    |
+// | expected    | consumers that are present, or between two polls                                           |
+// | stalled     | a consumer that does not acknowledge, or stops pulling without leaving; never a queue      |
+// | inactive    | a queue, from the second tick after its last pull or finished read on                      |
+// | quiet       | a queue, from the 100th such tick on                                                       |
 // | reader      | a queue that has consumers or expects them, and messages that are only in the store        |
 // | claim       | what each reader has to the quotas, and each large cache whose consumers pull              |
 // | window      | the bytes that a queue's consumers held and asked for at their last pull                   |
@@ -74,7 +91,7 @@
 // | `rules.rs`               | each rule as a pure function, and each number, with its reason         |
 // | `read_ahead.rs`          | the rule for reads that no pull waits for, with its reasons            |
 // | `dispatch.rs`            | the steps of the host's loop, and the order of a tick's jobs           |
-// | `eviction/`              | which queue yields, for each row of the table above                    |
+// | `eviction/`              | who yields memory to whom                                              |
 // | `queue/`, `slots.rs`     | one queue: its consumers, its standing, how it yields; all queues by ID |
 // | `parent.rs`              | one tracker above the queues                                           |
 // | `ledger.rs`, `caches.rs` | sums over all queues; their order for evictions                        |
@@ -424,7 +441,7 @@ impl<S: Store> Group<S> {
     /// queue's cache is now among the first to be evicted, unless its consumers are expected again. This may call
     /// [`Store::discard`] of any queue.
     ///
-    /// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again, and count as present so long.
+    /// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again for as long.
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.

@@ -1,4 +1,4 @@
-//! Each rule of a group, as a pure function or a number, with its reason. `mod.rs` has the table of when they apply.
+//! Each rule of a group, as a pure function or a number, with its reason. `eviction/mod.rs` has the table of when they apply.
 //!
 //! What a queue may cache and borrow is decided by its cursor, in `cursor/policy`. `cursor::Directive` lists what a group changes there.
 
@@ -26,9 +26,10 @@ pub const MAX_VISITS: usize = 1024;
 /// work too.
 pub const MAX_TRIMS: usize = 16;
 
-/// Whether a queue is *stalled*: from the second tick after its last pull or finished read on. Pushes and
-/// acknowledgements do not count. Its cache may never be used up.
-pub fn is_stalled(used_at: u64, now: u64) -> bool {
+/// Whether a queue is *inactive*: from the second tick after its last pull or finished read on. Pushes and
+/// acknowledgements do not count. Its cache may never be used up. The group cannot tell whether its consumers
+/// have stalled or are only slow.
+pub fn is_inactive(used_at: u64, now: u64) -> bool {
     used_at + TWO_TICKS <= now
 }
 
@@ -140,25 +141,25 @@ pub fn exceeds_quota(rank: Rank, base_quota: u64) -> bool {
 #[derive(Clone, Copy, PartialEq)]
 pub enum Reach {
     BeyondQuotas,
-    /// Stalled queues would keep the producer waiting for ever. The quotas of the others are being used up, and stay.
-    StalledQueuesToo,
+    /// Inactive queues would keep the producer waiting for ever. The quotas of the others are being used up, and stay.
+    InactiveQueuesToo,
 }
 
 impl Reach {
-    /// Stalled queues yield from the second tick in a row at which some reservation lacks bytes. Most waits end by themselves before.
+    /// Inactive queues yield from the second tick in a row at which some reservation lacks bytes. Most waits end by themselves before.
     pub fn in_tick(was_short_at_last_tick: bool) -> Reach {
-        if was_short_at_last_tick { Reach::StalledQueuesToo } else { Reach::BeyondQuotas }
+        if was_short_at_last_tick { Reach::InactiveQueuesToo } else { Reach::BeyondQuotas }
     }
 
-    /// With a bound, a tick might never come to the stalled queues: the caches of thousands of busy ones grow again between two ticks.
+    /// With a bound, a tick might never come to the inactive queues: the caches of thousands of busy ones grow again between two ticks.
     pub fn max_steps(self) -> usize {
-        if self == Reach::StalledQueuesToo { usize::MAX } else { MAX_VISITS }
+        if self == Reach::InactiveQueuesToo { usize::MAX } else { MAX_VISITS }
     }
 }
 
-/// What stalled queues yield to a reservation. For a small one they free a whole step, or each later message would wait two ticks
+/// What inactive queues yield to a reservation. For a small one they free a whole step, or each later message would wait two ticks
 /// again. For a large one, more than it lacks would only be read again.
-pub fn bytes_from_stalled(limit: u64, shortage: Shortage) -> u64 {
+pub fn bytes_from_inactive(limit: u64, shortage: Shortage) -> u64 {
     shortage.missing_bytes + eviction_step(limit).saturating_sub(shortage.bytes)
 }
 
@@ -251,6 +252,15 @@ pub fn rests(has_in_flight: bool, borrowed_bytes: u64, is_reader: bool) -> bool 
     !has_in_flight && borrowed_bytes == 0 && !is_reader
 }
 
+/// What a queue's consumers are doing, as far as a recall can tell.
+#[derive(Clone, Copy)]
+pub enum Activity {
+    Active,
+    /// The queue is inactive, but its last pull has returned nothing, and still waits.
+    OpenPull,
+    Inactive,
+}
+
 /// What a recall of lent shares leaves in a cache, in whole messages.
 #[derive(Clone, Copy)]
 pub enum Remainder {
@@ -265,14 +275,11 @@ pub fn remainder_after_recall(
     share_among_all: u64,
     window: u64,
     in_flight_bytes: u64,
-    is_stalled: bool,
-    has_open_pull: bool,
+    activity: Activity,
 ) -> Remainder {
-    if !is_stalled {
-        Remainder::AtLeast(share_among_all.max(window))
-    } else if has_open_pull {
-        Remainder::AtLeast(share_among_all.max(window).saturating_sub(in_flight_bytes))
-    } else {
-        Remainder::AtMost(share_among_all.saturating_sub(in_flight_bytes))
+    match activity {
+        Activity::Active => Remainder::AtLeast(share_among_all.max(window)),
+        Activity::OpenPull => Remainder::AtLeast(share_among_all.max(window).saturating_sub(in_flight_bytes)),
+        Activity::Inactive => Remainder::AtMost(share_among_all.saturating_sub(in_flight_bytes)),
     }
 }

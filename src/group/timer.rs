@@ -13,9 +13,9 @@ pub enum Reminder {
     FailedPull,
     /// Bytes are reserved for its pull: give them back if that has not come.
     UnusedGrant,
-    /// The ledger has passed it over: enter it again, since it may have stalled.
+    /// The ledger has passed it over: enter it again, since it may be inactive by now.
     PassedOver,
-    /// A reservation lacks bytes at its own limit: evict within its quota if it has stalled.
+    /// A reservation lacks bytes at its own limit: evict within its quota if it is inactive.
     OwnLimit,
 }
 

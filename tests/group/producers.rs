@@ -131,8 +131,8 @@ fn ticks_set_memory_aside_for_a_large_reservation() {
 fn the_ticks_of_one_group_do_not_hide_a_refusal_from_another() {
     let broker = tracker(LIMIT, None);
     let (mut first, mut second) = (Host::new(&broker), Host::new(&broker));
-    let stalled = second.add_backlog(KIB);
-    second.pull(stalled, 1);
+    let inactive = second.add_backlog(KIB);
+    second.pull(inactive, 1);
     assert!(broker.try_reserve(900 * KIB).is_err());
     first.tick(10);
     second.tick(2);
@@ -188,8 +188,8 @@ fn a_hopeless_request_at_a_queues_limit_hides_no_later_one() {
 fn a_small_refusal_that_soon_fits_hides_no_larger_one() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);
-    let stalled = host.add_backlog(KIB);
-    host.pull(stalled, 1);
+    let inactive = host.add_backlog(KIB);
+    host.pull(inactive, 1);
     assert!(broker.try_reserve(900 * KIB).is_err());
     let pieces: Vec<_> = std::iter::from_fn(|| broker.try_acquire(10 * KIB).ok()).collect();
     drop(pieces);
@@ -233,19 +233,19 @@ fn a_tick_ends_although_a_message_was_removed_during_its_write() {
 }
 
 #[test]
-fn thousands_of_busy_queues_do_not_hide_a_stalled_one() {
+fn thousands_of_busy_queues_do_not_hide_an_inactive_one() {
     let broker = tracker(100 * MIB, None);
     let mut host = Host::new(&broker);
     let busy: Vec<_> = (0..3000).map(|_| host.add_cached(7)).collect();
-    let stalled = host.add_cached(2);
-    host.pull(stalled, 1);
+    let inactive = host.add_cached(2);
+    host.pull(inactive, 1);
     busy.iter().for_each(|queue| _ = host.pull(*queue, 1));
     let producer = Producer::waits(&broker, 100 * MIB - broker.bytes() as u64 + 1);
     for _ in 0..2 {
         busy.iter().for_each(|queue| _ = host.pull(*queue, 1));
         host.tick(1);
     }
-    assert_eq!((producer.result(), host.cached(stalled)), (Some(Ok(())), 0));
+    assert_eq!((producer.result(), host.cached(inactive)), (Some(Ok(())), 0));
 }
 
 #[test]
@@ -274,13 +274,13 @@ fn it_yields_to_admit_too() {
 fn the_page_of_a_stalled_consumer_yields_after_two_ticks() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);
-    let stalled = host.add_backlog(KIB);
-    host.pull(stalled, 1);
+    let inactive = host.add_backlog(KIB);
+    host.pull(inactive, 1);
     let producer = Producer::waits(&broker, 900 * KIB);
     host.tick(1);
-    assert_eq!((producer.result(), host.cached(stalled)), (None, 199));
+    assert_eq!((producer.result(), host.cached(inactive)), (None, 199));
     host.tick(1);
-    assert_eq!((producer.result(), host.cached(stalled)), (Some(Ok(())), 99));
+    assert_eq!((producer.result(), host.cached(inactive)), (Some(Ok(())), 99));
 }
 
 #[test]
@@ -360,12 +360,12 @@ fn a_cache_yields_to_the_read_of_a_large_message() {
 }
 
 #[test]
-fn stalled_pages_yield_a_whole_step_however_small_each_is() {
+fn inactive_queues_yield_a_whole_step_however_small_each_page_is() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);
     for _ in 0..20 {
-        let stalled = host.add_cached(4);
-        host.pull(stalled, 1);
+        let inactive = host.add_cached(4);
+        host.pull(inactive, 1);
     }
     broker.increase(920 * KIB).unwrap();
     Producer::waits(&broker, KIB);
@@ -374,11 +374,11 @@ fn stalled_pages_yield_a_whole_step_however_small_each_is() {
 }
 
 #[test]
-fn for_a_request_above_a_step_stalled_pages_yield_only_what_it_lacks() {
+fn for_a_request_above_a_step_inactive_queues_yield_only_what_it_lacks() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);
-    let stalled = host.add_cached(100);
-    host.pull(stalled, 1);
+    let inactive = host.add_cached(100);
+    host.pull(inactive, 1);
     Producer::waits(&broker, 901 * KIB);
     host.tick(2);
     assert_eq!(host.group.stats().evicted, 1);

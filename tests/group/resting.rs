@@ -109,7 +109,7 @@ fn add_waiter_for_pool(host: &mut Host) -> QueueId {
 
 #[test]
 fn lent_shares_come_back_when_a_queue_of_any_group_waits_for_the_pool() {
-    for (window, kept, kept_when_stalled) in [(1, 10, 9), (30, 30, 0)] {
+    for (window, kept, kept_when_inactive) in [(1, 10, 9), (30, 30, 0)] {
         let (broker, mut host) = host_with_998_resting_queues();
         let debtor = host.add_backlog(KIB);
         host.pull(debtor, window);
@@ -118,7 +118,7 @@ fn lent_shares_come_back_when_a_queue_of_any_group_waits_for_the_pool() {
         host.tick(1);
         assert_eq!(host.cached(debtor), kept);
         host.tick(2);
-        assert_eq!(host.cached(debtor), kept_when_stalled);
+        assert_eq!(host.cached(debtor), kept_when_inactive);
     }
 }
 

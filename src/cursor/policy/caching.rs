@@ -8,8 +8,8 @@
 
 use super::reading::Fill;
 use super::thresholds::{
-    CACHE_ANY_PERCENT, FREE_START_PERCENT, KEEPING_UP_DIVISOR, MESSAGES_PER_UNCOMMITTED_WRITE,
-    MOST_BACKLOG_RANGES, POOL_DIVISOR, TAIL_MESSAGES_PER_WRITE,
+    CACHE_ANY_PERCENT, FREE_START_PERCENT, KEEPING_UP_DIVISOR, MAX_BACKLOG_RANGES,
+    MESSAGES_PER_UNCOMMITTED_WRITE, POOL_DIVISOR, TAIL_MESSAGES_PER_WRITE,
 };
 use super::{Demand, Options, Parent, bytes_below};
 
@@ -80,7 +80,7 @@ pub fn is_caching(
 
 /// Whether a message may be cached behind a backlog of so many ranges. The next one that is not cached begins another range.
 pub fn allows_another_range(ranges: usize) -> bool {
-    ranges <= MOST_BACKLOG_RANGES
+    ranges <= MAX_BACKLOG_RANGES
 }
 
 /// Whether a queue caches again although its last message is in the backlog. That needs a backlog of less than a page, which

@@ -162,7 +162,7 @@ pub fn max_page_without_lent_shares(parent: Parent, queue: &Demand) -> u64 {
 
 /// What the parents offer for a page that does not fit into their free bytes.
 #[derive(Clone, Copy, Debug)]
-pub struct Offer {
+pub struct PageRoom {
     /// The lowest [`borrowed_page_bytes`] of all parents.
     pub borrowed_bytes: u64,
     /// What the queue has for this read so far.
@@ -172,22 +172,22 @@ pub struct Offer {
 }
 
 /// The most bytes of that page.
-pub fn page_bytes(parent: Parent, queue: &Demand, offer: Offer, has_hard_limit: bool) -> u64 {
+pub fn page_bytes(parent: Parent, queue: &Demand, room: PageRoom, has_hard_limit: bool) -> u64 {
     // What is reserved may be read in any case. But with a hard limit, most of that only guards against a large message.
     let least = if has_hard_limit {
-        parent.share().min(offer.reserved.pool / HARD_LIMIT_PAGE_DIVISOR)
+        parent.share().min(room.reserved.pool / HARD_LIMIT_PAGE_DIVISOR)
     } else {
-        offer.reserved.bytes()
+        room.reserved.bytes()
     };
-    let mut borrowed = offer.borrowed_bytes.max(least);
+    let mut borrowed = room.borrowed_bytes.max(least);
 
     // These consumers will leave again, and all beyond the idle bytes would be evicted then.
-    if let Some(idle_bytes) = offer.returning_idle_bytes {
+    if let Some(idle_bytes) = room.returning_idle_bytes {
         borrowed = borrowed.min(idle_bytes.max(queue.wanted_bytes.unwrap_or(0)));
     }
 
     // A page is as large as the free or the borrowed one would be, not as both together.
-    borrowed.max(offer.reserved.free)
+    borrowed.max(room.reserved.free)
 }
 
 /// When consumers leave, the messages up to the returned sequence are not evicted. Those are the ones that an earlier departure

@@ -48,7 +48,7 @@ pub(super) mod thresholds;
 
 use crate::error::{Error, Result};
 use thresholds::{
-    MOST_PAGE_BYTES, MOST_PAGE_MESSAGES, POOL_DIVISOR, RESERVED_BEHIND_PERCENT, RESERVED_KEEPING_UP_PERCENT,
+    MAX_PAGE_BYTES, MAX_PAGE_MESSAGES, POOL_DIVISOR, RESERVED_BEHIND_PERCENT, RESERVED_KEEPING_UP_PERCENT,
 };
 
 /// How a cursor uses memory.
@@ -92,8 +92,8 @@ impl Options {
             return Err(Error::Invalid { argument: "page_messages", value: 0, expected: "at least 1" });
         }
         Ok(Options {
-            page_messages: self.page_messages.min(MOST_PAGE_MESSAGES),
-            page_bytes: self.page_bytes.min(MOST_PAGE_BYTES),
+            page_messages: self.page_messages.min(MAX_PAGE_MESSAGES),
+            page_bytes: self.page_bytes.min(MAX_PAGE_BYTES),
             ..self
         })
     }

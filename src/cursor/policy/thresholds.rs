@@ -45,7 +45,7 @@ pub const FIRST_PAGE_PERCENT: u32 = 90;
 // New messages behind a backlog
 
 /// With more ranges in the backlog than this, no message is cached behind one of them. Each range costs a read of its own.
-pub const MOST_BACKLOG_RANGES: usize = 64;
+pub const MAX_BACKLOG_RANGES: usize = 64;
 
 /// A reserved message stays beyond the thresholds only while the queue has at most so many undelivered messages for each
 /// uncommitted write. Then consumers wait for commits, and not the other way round.
@@ -73,12 +73,12 @@ pub const WORTHWHILE_READ_DIVISOR: u64 = 8;
 pub const LEAST_READ_CAP_DIVISOR: u64 = 100;
 
 /// The bounds of the options. The cursor allocates a place for each message of a page, and sums of pages must not overflow.
-pub const MOST_PAGE_MESSAGES: usize = 1 << 16;
-pub const MOST_PAGE_BYTES: u64 = 1 << 40;
+pub const MAX_PAGE_MESSAGES: usize = 1 << 16;
+pub const MAX_PAGE_BYTES: u64 = 1 << 40;
 
 /// A read remembers so many messages that were removed during it. A range can be far longer than a page, and beyond this
 /// it is cheaper to read again.
-pub const MOST_REMOVED_DURING_READ: usize = 1 << 16;
+pub const MAX_REMOVED_DURING_READ: usize = 1 << 16;
 
 // The reserve pool. The trackers enforce the first two, so those have their values from there.
 

@@ -1,5 +1,18 @@
-//! How a group takes memory back. Each file serves one kind of need from the table in `group/mod.rs`. This one has the steps that they
-//! share, and the evictions from 85 % on.
+//! How a group takes memory back. Each file serves one kind of need from this table. This one has the steps that
+//! they share, and the evictions from 85 % on. `group/mod.rs` defines the words.
+//!
+//! | who needs memory | when | who yields, in this order | what stays |
+//! |---|---|---|---|
+//! | the next reads, from 85 % on | before a read; `next_ready`, `tick`, `consumers_left` | queues without consumers; then the largest caches | quotas |
+//! | a producer that waits or was refused at a parent | `next_ready`, `tick` | queues without consumers; the largest caches beyond their quotas; from the second tick on, inactive queues | the quotas of the others. During a backoff, all caches for consumers |
+//! | a producer at a queue's own limit | `next_ready`, then every second tick | that queue, if its cache is enough | its quota, until it is inactive |
+//! | `notify_below` at a parent | `next_ready`, `tick` | if that can reach the mark: queues without consumers; then the largest caches, once the usage is at 70 % or has stopped falling | windows; and a quarter of the limit in all, unless the caches of quiet queues cover what is missing |
+//! | `notify_below` at a queue's own limit | `next_ready`, then every second tick | that queue, if that can reach the mark, and it has no consumers or is quiet | its quota |
+//! | a queue for which the reserve pool is used up | `tick` | queues without consumers that have borrowed, in FIFO order | what is not borrowed |
+//! | a queue that waits for the pool, or got a short page from it | `tick` | all queues that have used lent shares, or whose consumers have left | their own shares; their windows, until they are inactive |
+//!
+//! Messages in flight and uncommitted writes always stay. With several levels of parents, the strictest counts.
+//! Consumers that have come back within 1,000 ticks *poll*, and their queue has consumers between their polls too.
 
 mod notices;
 mod own_limit;

@@ -16,8 +16,8 @@ impl<S: Store> Group<S> {
         }
         while let Some(shortage) = queue.watch().shortage_within(queue.cursor.evictable_bytes()) {
             let limit = queue.cursor.usage().limit();
-            let evicted = if reach == Reach::StalledQueuesToo && queue.is_stalled(self.timer.now()) {
-                queue.evict_within_quota(rules::bytes_from_stalled(limit, shortage))
+            let evicted = if reach == Reach::InactiveQueuesToo && queue.is_inactive(self.timer.now()) {
+                queue.evict_within_quota(rules::bytes_from_inactive(limit, shortage))
             } else {
                 queue.evict_beyond_quota(rules::base_quota(limit, 1), shortage.missing_bytes)
             };
@@ -26,7 +26,7 @@ impl<S: Store> Group<S> {
                 break;
             }
         }
-        if reach == Reach::StalledQueuesToo {
+        if reach == Reach::InactiveQueuesToo {
             queue.watch().forget_refusals();
         }
         if queue.watch().has_request_or_refusal() {

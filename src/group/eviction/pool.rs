@@ -37,7 +37,7 @@ impl<S: Store> Group<S> {
             let evicted = queue.return_lent_shares(now);
             self.ledger.count_eviction(queue, evicted);
             self.ledger.pass_over_lent_shares(queue);
-            if !queue.is_stalled(now) {
+            if !queue.is_inactive(now) {
                 self.timer.remind(Reminder::PassedOver, queue.id.slot());
             }
         }

@@ -6,10 +6,10 @@
 //! |---|---|
 //! | the next `next_ready`, and each later one | caches of queues without consumers, then what exceeds a quota |
 //! | the first tick | the same. It notes that bytes are still missing |
-//! | the second tick, and each later one | also the quotas of stalled queues: the highest rank first, and within it the queue that has had it longest |
+//! | the second tick, and each later one | also the quotas of inactive queues: the highest rank first, and within it the queue that has had it longest |
 //!
-//! That search passes over a queue that has not stalled yet. No eviction by rank sees that queue until its next pull or push, or
-//! until its reminder within two ticks. So a producer can wait a tick longer than the queue takes to stall.
+//! That search passes over a queue that is still active. No eviction by rank sees that queue until its next pull or push, or
+//! until its reminder within two ticks. So a producer can wait a tick longer than the queue takes to become inactive.
 //!
 //! If queues with consumers have evicted and that was not enough, they yield nothing more during a backoff.
 
@@ -96,14 +96,14 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Evicts what reservations lack at each parent, also at stalled queues if the last tick has left a shortage there.
+    /// Evicts what reservations lack at each parent, also at inactive queues if the last tick has left a shortage there.
     pub(in crate::group) fn evict_for_reservations_in_tick(&mut self) {
         self.may_have_shortage = false;
         for level in 0..self.parents.len() {
             let reach = Reach::in_tick(self.parents[level].was_short);
             let attempt = self.evict_at_parent(level, reach);
             let parent = &mut self.parents[level];
-            if reach == Reach::StalledQueuesToo && attempt == Attempt::Exhausted {
+            if reach == Reach::InactiveQueuesToo && attempt == Attempt::Exhausted {
                 parent.watch.forget_refusals();
             }
             parent.was_short = attempt != Attempt::AllFit && parent.watch.shortage().is_some();
@@ -145,15 +145,15 @@ impl<S: Store> Group<S> {
             Some(evicted) if evicted.messages > 0 => Step::Costly,
             Some(_) => Step::Free,
             None if reach == Reach::BeyondQuotas => Step::NothingInReach,
-            None => self.evict_at_stalled_queues(rules::bytes_from_stalled(limit, shortage).min(step)),
+            None => self.evict_at_inactive_queues(rules::bytes_from_inactive(limit, shortage).min(step)),
         }
     }
 
-    /// Frees `bytes` of the parents at stalled queues, or all that these have.
+    /// Frees `bytes` of the parents at inactive queues, or all that these have.
     ///
-    /// It passes over any number of others, or busy queues could hide the stalled ones for ever. Each of them has had a call or a
+    /// It passes over any number of others, or busy queues could hide the inactive ones for ever. Each of them has had a call or a
     /// reminder since it was last passed over, so this adds only a constant to the cost of those.
-    fn evict_at_stalled_queues(&mut self, bytes: u64) -> Step {
+    fn evict_at_inactive_queues(&mut self, bytes: u64) -> Step {
         let (mut freed, mut messages) = (0, 0);
         while freed < bytes
             && let Some(queue) = self.ledger.caches().first().and_then(|slot| self.queues.at(slot))
@@ -161,13 +161,13 @@ impl<S: Store> Group<S> {
             let freed_before = freed;
             // Borrowed bytes would go to the reserve pool, where no producer gets them.
             let borrowed = queue.cursor.borrowed_bytes();
-            if queue.is_stalled(self.timer.now()) && queue.cursor.evictable_bytes() > borrowed {
+            if queue.is_inactive(self.timer.now()) && queue.cursor.evictable_bytes() > borrowed {
                 let evicted = queue.yield_to_others(borrowed + bytes - freed);
                 self.ledger.count_eviction(queue, evicted);
                 freed += evicted.bytes + queue.cursor.borrowed_bytes() - borrowed;
                 messages += evicted.messages;
             }
-            // Even a stalled queue may free nothing, while the cursor's count of evictable bytes is too low.
+            // Even an inactive queue may free nothing, while the cursor's count of evictable bytes is too low.
             if freed == freed_before {
                 self.ledger.pass_over_cache(queue);
                 self.timer.remind(Reminder::PassedOver, queue.id.slot());

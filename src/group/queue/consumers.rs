@@ -14,7 +14,7 @@ pub enum Consumers {
     Attached,
     /// Like `Attached`, after a short absence. So they will be expected back.
     Polling,
-    /// The rules treat them as present.
+    /// They are not present, but expected.
     BetweenPolls(Departure),
     Gone(Departure),
     NoneYet,

@@ -199,8 +199,8 @@ impl<S: Store> Queue<S> {
         self.has_open_pull() || self.consumers.are_owed_a_message()
     }
 
-    pub fn is_stalled(&self, now: u64) -> bool {
-        rules::is_stalled(self.used_at, now)
+    pub fn is_inactive(&self, now: u64) -> bool {
+        rules::is_inactive(self.used_at, now)
     }
 
     pub fn quota(&self, base_quota: u64) -> u64 {

@@ -2,7 +2,7 @@
 
 use super::Queue;
 use crate::cursor::{Directive, Evicted, Store};
-use crate::group::rules::{self, Remainder};
+use crate::group::rules::{self, Activity, Remainder};
 
 impl<S: Store> Queue<S> {
     /// Evicts about `bytes`, as far as they exceed the queue's quota.
@@ -42,6 +42,16 @@ impl<S: Store> Queue<S> {
         evicted
     }
 
+    fn activity(&self, now: u64) -> Activity {
+        if !self.is_inactive(now) {
+            Activity::Active
+        } else if self.has_open_pull() {
+            Activity::OpenPull
+        } else {
+            Activity::Inactive
+        }
+    }
+
     /// Gives back the cached bytes that the queue could borrow only because others rested.
     pub fn return_lent_shares(&mut self, now: u64) -> Evicted {
         // The page that a poll has asked for waits for the next poll. It has nothing of the FIFO half.
@@ -52,8 +62,7 @@ impl<S: Store> Queue<S> {
             self.cursor.share_among_all(),
             self.window_bytes,
             self.cursor.in_flight_bytes(),
-            self.is_stalled(now),
-            self.has_open_pull(),
+            self.activity(now),
         );
         let (remainder, floor) = match remainder {
             Remainder::AtLeast(bytes) => (bytes, bytes.max(1)),

@@ -58,7 +58,7 @@ fn up_to_half_a_fair_share_stays_in_memory_at_any_fill() {
     assert_eq!([500, 501].map(stays), [true, false]);
 }
 
-/// `MOST_BACKLOG_RANGES`
+/// `MAX_BACKLOG_RANGES`
 #[test]
 fn cached_messages_split_the_backlog_into_few_reads() {
     assert_eq!([64, 65].map(allows_another_range), [true, false]);

@@ -81,9 +81,9 @@ fn no_page_out_of_turn_takes_all_that_is_left() {
 #[test]
 fn reservations_against_large_messages_do_not_make_all_pages_tiny() {
     let reserved = Reservations { free: 0, pool: 800, turn: 0 };
-    let offer = Offer { borrowed_bytes: 1, reserved, returning_idle_bytes: None };
+    let room = PageRoom { borrowed_bytes: 1, reserved, returning_idle_bytes: None };
     assert_eq!(
-        [true, false].map(|has_hard_limit| page_bytes(PARENT, &queue(), offer, has_hard_limit)),
+        [true, false].map(|has_hard_limit| page_bytes(PARENT, &queue(), room, has_hard_limit)),
         [100, 800]
     );
 }

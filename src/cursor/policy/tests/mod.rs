@@ -44,7 +44,7 @@ fn cursors_add_at_most_a_tenth_to_a_full_broker() {
     assert_eq!((PARENT.budget(), PARENT.share()), (10_000, 1_000));
 }
 
-/// `MOST_PAGE_MESSAGES`, `MOST_PAGE_BYTES`
+/// `MAX_PAGE_MESSAGES`, `MAX_PAGE_BYTES`
 #[test]
 fn a_host_that_asks_for_endless_pages_gets_bounded_ones() {
     let options =

@@ -80,7 +80,7 @@ fn a_few_failed_reads_find_an_unreadable_message_and_a_few_good_ones_restore_the
     assert_eq!(most_messages_after(50, Outcome::Loaded { messages: 50 }), 200);
 }
 
-/// `MOST_REMOVED_DURING_READ`
+/// `MAX_REMOVED_DURING_READ`
 #[test]
 fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
     let is_stale_after = |removed: u64| {
