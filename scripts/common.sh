@@ -28,12 +28,19 @@ use_zig() {
     fi
 }
 
+# sources_of COMMIT: unpacks the files of a commit, and prints their folder.
+sources_of() {
+    local folder
+    folder=$target/commits/$(git rev-parse --short "$1^{commit}") || return
+    mkdir -p "$folder"
+    git archive "$1" | tar -x -C "$folder" || return
+    echo "$folder"
+}
+
 # library_of COMMIT: builds the shared library of a commit, and prints its path.
 library_of() {
     local folder
-    folder=$target/commits/$(git rev-parse --short "$1^{commit}")
-    mkdir -p "$folder"
-    git archive "$1" | tar -x -C "$folder"
+    folder=$(sources_of "$1") || return
     # A build folder that the user has set would be shared with today's sources, and would get the link with the soname.
     CARGO_BUILD_BUILD_DIR=$folder/target \
         cargo build --release --locked --quiet --manifest-path "$folder/Cargo.toml" --target-dir "$folder/target" || return

@@ -1,8 +1,6 @@
-// Loads for against.sh: Callgrind counts the instructions of each row.
+// Loads for compare.sh: Callgrind counts the instructions of each row.
+#include "../instructions/count.hpp"
 #include "engines.hpp"
-
-#include <string>
-#include <valgrind/callgrind.h>
 
 namespace {
 
@@ -11,14 +9,12 @@ void count(std::int64_t keys) {
     Queuecore history(keys);
     std::int64_t now = 0;
     const auto row = [&](const std::string& phase, std::int64_t messages) {
-        const std::string name = std::to_string(keys) + " keys, " + phase + "\t" + std::to_string(messages);
-        CALLGRIND_ZERO_STATS;
-        for (const std::int64_t end = now + messages; now < end; ++now) {
+        count_instructions(std::to_string(keys) + " keys, " + phase, messages, [&] {
             qc_key key{};
             std::memcpy(&key, &now, sizeof now);
             history.erase(history.insert(key, now), now);
-        }
-        CALLGRIND_DUMP_STATS_AT(name.c_str());
+            ++now;
+        });
     };
     row("growing", keys);
     row("steady", 100'000);

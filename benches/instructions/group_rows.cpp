@@ -1,7 +1,6 @@
-// The way of a cached message through a bare cursor and through a group, for group.sh: Callgrind counts the instructions of each row.
+// The way of a cached message through a bare cursor and through a group, for compare.sh: Callgrind counts each row's instructions.
 #include "../cursor/group_setups.hpp"
-
-#include <valgrind/callgrind.h>
+#include "count.hpp"
 
 namespace {
 
@@ -71,9 +70,7 @@ template <typename Engine, typename Step>
 void count(const char* name, Step step) {
     Engine engine;
     require(engine.consume(1) == 0); // a consumer arrives
-    CALLGRIND_ZERO_STATS;
-    for (int done = 0; done < 10'000; ++done) step(engine);
-    CALLGRIND_DUMP_STATS_AT(name);
+    count_instructions(name, 10'000, [&] { step(engine); });
 }
 
 template <typename Step>
@@ -96,6 +93,10 @@ int main() {
     compare("32 pushes, one pull, 32 acks", [](auto& engine) {
         for (std::size_t i = 0; i < batch_size; ++i) engine.push();
         require(engine.consume(batch_size) == batch_size);
+    });
+    compare("32 pushes, a pull for each ack", [](auto& engine) {
+        for (std::size_t i = 0; i < batch_size; ++i) engine.push();
+        for (std::size_t i = 0; i < batch_size; ++i) require(engine.consume(1) == 1);
     });
     compare("push to a consumer that waits", [](auto& engine) {
         engine.push();

@@ -1,7 +1,6 @@
-// The steps of the benchmarks, for against.sh: Callgrind counts the instructions of each row.
+// The steps of the benchmarks, for compare.sh: Callgrind counts the instructions of each row.
 #include "../cursor/setups.hpp"
-
-#include <valgrind/callgrind.h>
+#include "count.hpp"
 
 namespace {
 
@@ -9,9 +8,7 @@ template <typename Setup>
 void count(const char* name, void (Setup::*step)()) {
     constexpr int size = 1'000, steps = 10'000;
     Setup setup(size);
-    CALLGRIND_ZERO_STATS;
-    for (int done = 0; done < steps; ++done) (setup.*step)();
-    CALLGRIND_DUMP_STATS_AT(name);
+    count_instructions(name, steps, [&] { (setup.*step)(); });
 }
 
 // Consumers pull 32 messages at a time, and the store returns whole pages.

@@ -21,7 +21,7 @@ type Row = (String, f64, &'static str);
 
 fn main() {
     let counts = thread_counts(&[1, 2, 8]);
-    // For against_release.sh.
+    // For benches/compare.sh.
     if std::env::args().any(|argument| argument == "--tracker-only") {
         return counts
             .into_iter()

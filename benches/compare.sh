@@ -1,0 +1,110 @@
+#!/usr/bin/env bash
+# Compares today's library with that of a commit, or a group with a bare cursor.
+set -euo pipefail
+shopt -s inherit_errexit
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+
+usage() {
+    cat >&2 <<'END'
+usage: benches/compare.sh WHAT [COMMIT] [--quick]
+COMMIT is the latest release by default. Counts of instructions need valgrind.
+
+  cursor         instructions of the steps of bare cursors and trackers
+  group          instructions of a cached message in a group. Without COMMIT: against a bare cursor
+  history        instructions for each message of a history
+  history-times  nanoseconds of messages and of the slowest inserts, in three alternating rounds,
+                 with 20 million keys; with --quick, 1 million
+  usage-times    throughput of a tracker that is half full, in 31 alternating rounds; with --quick, 3
+END
+    exit 2
+}
+
+words=() quick=()
+for word in "$@"; do
+    if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
+done
+what=${words[0]:-}
+[[ $what =~ ^(cursor|group|history|history-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
+if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
+    echo "$commit is no commit of this clone." >&2
+    usage
+fi
+program=$target/bench-build/compare-$what
+
+# build SOURCE [FLAG...]: with lazy binding, the program also starts with a library that lacks the newer calls.
+build() {
+    mkdir -p "$target/bench-build"
+    cargo build --release --locked --quiet
+    scripts/link-soname.sh "$target/release"
+    g++ -std=c++17 -O2 -Wl,-z,lazy -Iinclude "$@" -L"$target/release" -lqueuecore -o "$program"
+}
+
+# These three print a name and a figure on each line, with a tab between them.
+count_instructions() {
+    valgrind --quiet --tool=callgrind --combine-dumps=yes --callgrind-out-file="$program.out" "$program"
+    awk -F ': |\t' '/Client Request/ { row = $(NF - 1); steps = $NF }
+                    /^summary/ && row { print row "\t" $2 / steps; row = "" }' "$program.out"
+}
+count_without_bare_rows() { count_instructions | sed -n 'n;p'; }
+time_history() { "$program" "$program.json" --alone "${quick[@]}" | awk '$3 == "ns" { print $1 "\t" $2 }'; }
+
+# print_ratios TITLE TITLE: each line of the input has two such pairs.
+print_ratios() {
+    printf '%-34s %10s %10s %6s\n' "" "$1" "$2" ratio
+    awk -F '\t' '{ printf "%-34s %10.0f %10.0f %6.3f\n", $1, $2, $4, $4 / $2 }'
+}
+
+# compare FUNCTION: runs it with each library.
+compare() {
+    old=${old:-$(library_of "$commit")}
+    LD_LIBRARY_PATH=${old%/*} "$1" >"$program-before.txt"
+    LD_LIBRARY_PATH=$target/release "$1" >"$program-today.txt"
+    paste "$program"-{before,today}.txt | print_ratios "$commit" today
+}
+
+time_tracker() { cargo bench --locked --quiet --bench usage -- --tracker-only; }
+
+# This benchmark is in Rust, so it is compiled with the commit's sources.
+compare_trackers() {
+    local sources round today rounds=$((${#quick[@]} ? 3 : 31))
+    sources=$(sources_of "$commit")
+    cp -p benches/usage/*.rs "$sources/benches/usage"
+    echo "today's throughput divided by that of $commit: median and range of $rounds rounds"
+    for ((round = 0; round < rounds; ++round)); do
+        today=$(time_tracker)
+        (cd "$sources" && CARGO_TARGET_DIR=$PWD/target CARGO_BUILD_BUILD_DIR=$PWD/target time_tracker) |
+            paste <(echo "$today") - | awk '{ print $1, $2 / $4, $2 }'
+    done | sort -k1,1n -k2,2g | awk -v rounds="$rounds" '
+        NR % rounds == 1 { least = $2 }
+        NR % rounds == (rounds + 1) / 2 { median = $2; today = $3 }
+        NR % rounds == 0 { printf "%d threads: %.2f (%.2f to %.2f), %.0f million a second\n", $1, median, least, $2, today }'
+}
+
+old=
+case $what in
+    cursor)
+        build benches/instructions/rows.cpp
+        compare count_instructions
+        ;;
+    group)
+        build benches/instructions/group_rows.cpp
+        if ((${#words[@]} == 2)); then
+            compare count_without_bare_rows
+        else
+            LD_LIBRARY_PATH=$target/release count_instructions | paste - - | print_ratios bare group
+        fi
+        ;;
+    history)
+        # Its shortest row would otherwise include the loader's work.
+        build benches/history/instructions.cpp -Wl,-z,now
+        compare count_instructions
+        ;;
+    history-times)
+        cargo build --release --locked --quiet --example hashbrown_history
+        build benches/history/main.cpp -O3 -DNDEBUG "$target/release/examples/libhashbrown_history.a"
+        for _ in 1 2 3; do compare time_history; done
+        ;;
+    usage-times) compare_trackers ;;
+esac
