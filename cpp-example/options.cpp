@@ -175,7 +175,7 @@ bool has_word(const CLI::App& app, const std::string& folder, const std::string&
 
 Options parse_options(int count, char** arguments) {
     CLI::App app("Replays three incidents of message brokers, with queuecore and with our reimplementations of its rivals.\n"
-                 "Without a subcommand it replays all three, in about 20 seconds.\n",
+                 "Without a subcommand it replays all three, in about half a minute.\n",
                  "queuecore-demo");
     app.option_defaults()->always_capture_default();
     app.set_help_flag();
@@ -195,7 +195,8 @@ Options parse_options(int count, char** arguments) {
     Options options;
     app.add_option("FOLDER", options.folder,
                    "Where to write index.html, with charts. By default the incident's name, or \"incidents\" for all");
-    app.add_option("--json", options.json_file, "Also write the results to this file. With -, to standard output, and the text to standard error")
+    app.add_option("--json", options.json_file,
+                   "Also write the results to this file. With -, to standard output, and the text to standard error")
         ->type_name("FILE");
     HistorySettings history;
     UsageSettings usage;

@@ -1,6 +1,7 @@
 #include "incident.hpp"
 
 #include "../conclusions.hpp"
+#include "../median.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "../summary.hpp"
@@ -10,6 +11,7 @@
 #include "owning_queue.hpp"
 #include "rivals.hpp"
 
+#include <array>
 #include <deque>
 #include <filesystem>
 
@@ -60,14 +62,32 @@ Row drain(const Label& label, Database& database, const CursorSettings& settings
     return {label, {messages, static_cast<double>(database.reads), messages / seconds.count(), most_percent}};
 }
 
+// The fix and queuecore are so close that noise would decide a single run. So these rows take turns for some rounds, and
+// each gets the median of its throughputs. Their counts are the same in each round.
+std::vector<Row> drain_in_turns(Database& database, const CursorSettings& settings, bool has_idle_queue) {
+    constexpr std::size_t throughput_column = 2;
+    const int max_rounds = has_idle_queue ? 1 : 9; // beside that queue, the fix has no throughput to compare
+    const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(6);
+    std::vector<Row> rows;
+    std::array<std::vector<double>, 3> throughputs;
+    int round = 0;
+    do {
+        rows = {drain<RivalQueue<Reads::whole_pages>>({"whole pages below 70 %", the_fix}, database, settings, has_idle_queue),
+                drain<BareQueue>({"queuecore", our_bare_cursors}, database, settings, has_idle_queue),
+                drain<OwningQueue<Database>>({"a group", our_group}, database, settings, has_idle_queue)};
+        for (std::size_t i = 0; i < rows.size(); ++i) throughputs[i].push_back(rows[i].values[throughput_column].value_or(0));
+    } while (++round < max_rounds && std::chrono::steady_clock::now() < end);
+    for (std::size_t i = 0; i < rows.size(); ++i) rows[i].values[throughput_column] = median(throughputs[i]);
+    return rows;
+}
+
 Table compare(const std::string& key, const std::string& caption, Database& database, const CursorSettings& settings, bool has_idle_queue) {
+    std::vector<Row> rows{drain<RivalQueue<Reads::what_is_free>>({"what an ack has freed", the_incident}, database, settings, has_idle_queue)};
+    for (const Row& row : drain_in_turns(database, settings, has_idle_queue)) rows.push_back(row);
     return {key,
             caption,
             {{"delivered", "delivered"}, {"reads", "reads"}, {"messages_per_second", "messages a second"}, {"most_percent", "most memory, %"}},
-            {drain<RivalQueue<Reads::what_is_free>>({"what an ack has freed", the_incident}, database, settings, has_idle_queue),
-             drain<RivalQueue<Reads::whole_pages>>({"whole pages below 70 %", the_fix}, database, settings, has_idle_queue),
-             drain<BareQueue>({"queuecore", our_bare_cursors}, database, settings, has_idle_queue),
-             drain<OwningQueue<Database>>({"a group", our_group}, database, settings, has_idle_queue)}};
+            rows};
 }
 
 // From a row of compare_many_queues.
@@ -107,7 +127,7 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
                    size_text(limit) + ". No queue has a limit of its own. Consumers hold all that they get, and "
                    "acknowledge one message after the other.";
     report.simulated = "the broker, on one thread, and its consumers, which take no time. The store is SQLite, and its reads and "
-                       "times are real, from one run each. queuecore may use 110 % of the limit, and one message for each queue.";
+                       "times are real. queuecore may use 110 % of the limit, and one message for each queue.";
     report.settings = {{"queues", queues}, {"limit", limit}, {"page", settings.page}, {"message_size", message_size}};
     report.tables = {alone, beside, many};
     const std::string with_many = "With " + count_of(many_queues, "queue");

@@ -32,7 +32,7 @@ td, th { padding: .2em .5em; text-align: right; vertical-align: bottom } th:firs
   .details td { display: flex; justify-content: space-between; gap: 1em; padding: 0 0 0 1em }
   .details td::before { content: attr(data-title); text-align: left }
   /* The summary keeps its columns, below the name of each row. */
-  #summary { font-size: 14px }
+  #summary { font-size: min(15px, 4vw) } #summary tr:first-child { font-size: .9em }
   #summary tr { display: grid; grid-template-columns: repeat(3, minmax(0, 5fr)) minmax(0, 4fr); align-items: end }
   #summary td, #summary th { padding: .1em .2em } #summary th:first-child { grid-column: 1 / -1 }
 }

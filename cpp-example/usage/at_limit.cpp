@@ -1,8 +1,8 @@
 #include "at_limit.hpp"
 
 #include "../../benches/activemq_counters.hpp"
+#include "../median.hpp"
 #include "../progress.hpp"
-#include "median.hpp"
 #include <queuecore.hpp>
 
 #include <array>

@@ -3,12 +3,12 @@
 #include "../../benches/activemq_counters.hpp"
 #include "../../benches/message_pattern.hpp"
 #include "../conclusions.hpp"
+#include "../median.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "../summary.hpp"
 #include "at_limit.hpp"
 #include "disturbance.hpp"
-#include "median.hpp"
 #include <queuecore.hpp>
 
 namespace {

@@ -1,10 +1,10 @@
-// The counters take turns, and the median of their rounds counts. So a short disturbance does not decide the result.
+// The rivals and queuecore take turns, and the median of their rounds counts. So a short disturbance does not decide the result.
 #pragma once
 
 #include <algorithm>
 #include <vector>
 
-inline constexpr int rounds = 5;
+inline constexpr int rounds = 5; // of the counters
 
 inline double median(std::vector<double> values) {
     std::sort(values.begin(), values.end());
