@@ -214,7 +214,7 @@ bench-history: build bench-deps ## Against BlazingMQ's map, std, boost and hashb
 
 bench-usage: build bench-deps ## Against an atomic number and a lock; the limit, waiters, single calls. THREADS=1,8,32,64 sets the threads
 	@$(call cmake,benches/usage,bench-build/usage)
-	@cd $(target)/bench-build/usage && { ./per-message && ./many-cpus && ./two-threads 717 && ./two-threads 7170 && \
+	@cd $(target)/bench-build/usage && { ./per-message && ./many-cpus && ./two-threads 717 && ./two-threads 7170 && ./two-threads --placement && \
 		printf '\nWithout rseq:' && GLIBC_TUNABLES=glibc.pthread.rseq=0 ./two-threads 717 && ./waiters && echo; } | \
 		tee $(target)/bench/usage.txt
 	@cargo bench --locked --quiet --bench usage

@@ -1,11 +1,12 @@
 // One thread adds and another subtracts, on a queue below a broker that is half full: the rate of queuecore through its shared
 // library, as a multiple of that of one inlined atomic number per level. The argument is the limit in MiB for each
-// such pair of threads.
+// such pair of threads. With --placement instead, it shows how the ratio depends on where one pair runs.
 #include "spread.hpp"
 #include "thread_counts.hpp"
 #include <queuecore.hpp>
 
 #include <atomic>
+#include <map>
 #include <thread>
 
 namespace {
@@ -35,7 +36,7 @@ class Atomic {
 };
 
 // Only `plain` leaves the threads to the scheduler. It may run both on one processor, where nothing contends.
-enum class Shape { plain, pinned, reserve, is_below, percent };
+enum class Shape { plain, pinned, one_processor, reserve, is_below, percent };
 
 // Pins the calling thread to one of its processors. The index wraps around.
 void pin(int index) {
@@ -72,7 +73,7 @@ void run_pair(int pair, Tracker& queue, Tracker& broker, std::uint64_t bytes) {
             }
         }
     });
-    if (shape != Shape::plain) pin(2 * pair + 1);
+    if (shape != Shape::plain) pin(shape == Shape::one_processor ? 2 * pair : 2 * pair + 1);
     for (int done = 0; done < batches; consumed.store(++done, std::memory_order_release)) {
         while (done == produced) std::this_thread::yield();
         for (int i = 0; i < batch; ++i) queue.decrease(bytes);
@@ -111,9 +112,67 @@ void row(const char* name, int pairs, std::uint64_t limit) {
     std::puts("");
 }
 
+// The nanoseconds in which a cache line moves from one thread of a pinned pair to the other.
+double transfer_time() {
+    constexpr int transfers = 40'000;
+    alignas(128) std::atomic<int> turn{0};
+    const auto pass_back_and_forth = [&](int side) {
+        pin(side);
+        for (int own = side; own < transfers; own += 2) {
+            while (turn != own) {
+            }
+            turn.store(own + 1, std::memory_order_release);
+        }
+    };
+    const auto start = Clock::now();
+    std::thread first(pass_back_and_forth, 0), second(pass_back_and_forth, 1);
+    first.join();
+    second.join();
+    return std::chrono::duration<double, std::nano>(Clock::now() - start).count() / transfers;
+}
+
+// A hypervisor may move virtual processors at any time. So each round is sorted by the transfer time before and after it.
+void print_placements() {
+    cpu_set_t permitted;
+    if (sched_getaffinity(0, sizeof permitted, &permitted) != 0 || CPU_COUNT(&permitted) < 2) {
+        std::puts("--placement needs two processors");
+        return;
+    }
+    constexpr std::uint64_t limit = 717 << 20, bytes = 1 << 10;
+    constexpr double far_nanoseconds = 150;
+    struct Rounds {
+        std::vector<double> transfer, atomic, tracker, ratio;
+    };
+    std::map<std::string, Rounds> placements;
+    const auto add = [&](const char* placement, double transfer, double atomic, double tracker) {
+        Rounds& rounds = placements[placement];
+        rounds.transfer.push_back(transfer);
+        rounds.atomic.push_back(1e9 / atomic);
+        rounds.tracker.push_back(1e9 / tracker);
+        rounds.ratio.push_back(tracker / atomic);
+    };
+    for (int round = 0; round < 500; ++round) {
+        add("one processor", 0, rate<Shape::one_processor, Atomic>(1, limit, bytes), rate<Shape::one_processor, queuecore::Usage>(1, limit, bytes));
+        const double before = transfer_time();
+        const double atomic = rate<Shape::pinned, Atomic>(1, limit, bytes), tracker = rate<Shape::pinned, queuecore::Usage>(1, limit, bytes);
+        const bool was_far = before > far_nanoseconds, is_far = transfer_time() > far_nanoseconds;
+        add(was_far != is_far ? "two, changing" : is_far ? "two, far" : "two, near", before, atomic, tracker);
+    }
+    std::puts("\nThe placement and its rounds; ns for a transfer, for the atomic's message and for the tracker's; their ratio");
+    for (const auto& [placement, rounds] : placements) {
+        std::printf("%-14s %4zu", placement.c_str(), rounds.ratio.size());
+        for (const auto& figures : {rounds.transfer, rounds.atomic, rounds.tracker, rounds.ratio}) print_spread(figures);
+        std::puts("");
+    }
+}
+
 } // namespace
 
 int main(int count, char** arguments) {
+    if (count > 1 && arguments[1] == std::string("--placement")) {
+        print_placements();
+        return 0;
+    }
     const std::uint64_t mib_per_pair = count > 1 ? std::stoull(arguments[1]) : 717;
     for (const int threads : thread_counts("2")) {
         const int pairs = (threads + 1) / 2;
