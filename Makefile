@@ -128,7 +128,7 @@ test-java-default: ## Java on the default JDK: the tracker, and ActiveMQ brokers
 	@scripts/install-deps.sh java
 	@scripts/build-java.sh verify
 
-test-java-newest: ## Java's tracker on the newest installed JDK, with virtual threads
+test-java-newest: ## Java's tracker on the newest installed JDK, with virtual threads. JDK names another
 	@scripts/install-deps.sh java
 	@scripts/test-newest-java.sh
 

@@ -484,7 +484,7 @@ typedef enum qc_wait {
 } qc_wait;
 
 // Decides which messages of a stored queue are in memory. Prefer a qc_group, which owns the cursors of many queues.
-// docs/cursor.md explains these words, and docs/reference.md has each threshold.
+// docs/cursor.md explains these words, and docs/policy.md has each threshold.
 //
 // - in flight: a pull has returned the message, and it is neither acknowledged nor requeued.
 // - cache: the messages in memory that wait for a consumer.

@@ -1,4 +1,4 @@
-# Alert rules for the metrics of prometheus.cpp. They need a scrape at least once a minute. docs/monitoring.md has the remedies.
+# Alert rules for the metrics of prometheus.cpp. They need a scrape at least once a minute. docs/troubleshooting.md has the remedies.
 groups:
   - name: queuecore
     rules:

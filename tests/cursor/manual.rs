@@ -1,4 +1,5 @@
-//! The worked cases of `docs/reference.md`, with the manual's numbers. Its case for whole pages is in `page_sizes.rs`.
+//! The worked cases of `policy.md`, `reference.md` and `bare-cursors.md` in `docs`, with their numbers.
+//! The case for whole pages is in `page_sizes.rs`.
 
 use crate::broker::{KIB, MIB, Queue, borrowed, empty_queues, holding};
 use crate::{bytes, tracker};

@@ -1,4 +1,5 @@
-//! The quota and the table of fills in `docs/cursor.md`. The pages at 70 % are in `pages.rs`, and the evictions at 85 % in `evictions.rs`.
+//! The quota in `docs/policy.md`, and the table of fills in `docs/cursor.md`.
+//! The pages at 70 % are in `pages.rs`, and the evictions at 85 % in `evictions.rs`.
 
 use crate::broker::{Host, KIB, MIB, filled};
 use queuecore::Shared;
