@@ -56,7 +56,7 @@ groups:
 
       # A queue has had no good read for five minutes, although it tries at least every two. Or a write that consumers have reached
       # has stayed uncommitted so long: raise the 300 if a transaction may take longer.
-      - alert: BareQueueStandsStill
+      - alert: QueuecoreQueueStandsStill
         expr: queuecore_group_longest_stall_seconds{cause!="memory"} > 300
         labels:
           severity: critical
@@ -65,7 +65,7 @@ groups:
 
       # Its consumers want more messages, and acknowledge none, as with a batch that does not fit.
       # A healthy load that raises it: jobs of over five minutes, with a prefetch that does not fit. Raise the 300 for those.
-      - alert: BareQueueWaitsForMemory
+      - alert: QueuecoreQueueWaitsForMemory
         expr: queuecore_group_longest_stall_seconds{cause="memory"} > 300
         labels:
           severity: warning

@@ -119,7 +119,7 @@ tests:
     input_series:
       - {series: 'queuecore_group_longest_stall_seconds{group="1", cause="read", queue="orders"}', values: 60+60x10}
     alert_rule_test:
-      - alertname: BareQueueStandsStill
+      - alertname: QueuecoreQueueStandsStill
         eval_time: 5m
         exp_alerts:
           - exp_labels: {group: '1', cause: read, queue: orders, severity: critical}
