@@ -765,7 +765,7 @@ typedef uint64_t qc_queue_id;
 typedef struct qc_group_stats {
     size_t struct_size;
     uint64_t queues;
-    // Those that have a backlog in the store, and consumers that are present or expected again.
+    // Those that have a backlog in the store, and consumers that are present or between two polls.
     uint64_t reading;
     // Those whose last pull waits for memory: QC_WAIT_MEMORY or QC_WAIT_PARENT.
     uint64_t waiting;

@@ -18,7 +18,7 @@ enum State {
     Active,
     /// Like `Paused`, and the queue keeps few borrowed bytes, also of a page that arrives later.
     Left,
-    /// Like `Left`, but new messages are cached as for consumers that are present.
+    /// Like `Left`, but new messages are cached as for consumers that are pulling.
     BetweenPolls,
     /// Like `Active`, but its borrowed page is small: these consumers may take one message and leave again.
     Returning,
@@ -36,13 +36,14 @@ impl Consumers {
         Consumers { state: State::Paused, last_offered_for_eviction: 0 }
     }
 
-    /// Whether consumers are there now. As in a group, those between two polls are not.
+    /// Whether consumers have asked for messages since the last pause, departure or eviction.
     #[inline]
-    pub fn are_present(&self) -> bool {
+    pub fn are_pulling(&self) -> bool {
         matches!(self.state, State::Active | State::Returning)
     }
 
-    /// Whether consumers are present or between two polls. This is what "has consumers" means in most rules.
+    /// Whether consumers are pulling or between two polls. This is what "has consumers" means in most rules.
+    /// A group's eviction ends it too, until the next pull, although the group still expects them.
     #[inline]
     pub fn are_expected(&self) -> bool {
         matches!(self.state, State::Active | State::BetweenPolls | State::Returning)

@@ -116,7 +116,7 @@ impl<S: Store> Cursor<S> {
 
     /// Beyond the thresholds, a message has the bytes of producers. It must not keep them until the next poll.
     fn demand_beyond_thresholds(&self) -> Demand {
-        Demand { has_consumers: self.consumers.are_present(), ..self.demand() }
+        Demand { has_consumers: self.consumers.are_pulling(), ..self.demand() }
     }
 
     #[inline(never)]

@@ -582,7 +582,7 @@ pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id
 pub struct qc_group_stats {
     pub struct_size: usize,
     pub queues: u64,
-    /// Those that have a backlog in the store, and consumers that are present or expected again.
+    /// Those that have a backlog in the store, and consumers that are present or between two polls.
     pub reading: u64,
     /// Those whose last pull waits for memory: QC_WAIT_MEMORY or QC_WAIT_PARENT.
     pub waiting: u64,

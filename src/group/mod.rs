@@ -1,11 +1,12 @@
 //! The stored queues of one dispatcher thread, which share memory without tuning.
 //!
 //! A [`Group`] keeps as many messages in memory as the broker's limit allows, and reads the others from your
-//! store in whole pages. Here the host frees the bodies of its messages by hand. **Most hosts want
+//! store in pages. Here the host frees the bodies of its messages by hand. **Most hosts want
 //! [`owning::Group`](crate::owning::Group),** which does that, and has the same loop and guarantees.
 //!
 //! # Use
 //! 1. Create a group below the broker's [`Usage`], and [add each queue](Group::add_queue) with its [`Store`].
+//!    If that has messages from before a restart, call [`open`](Group::open).
 //! 2. Write each new message to the store, and [`push`](Group::push) it.
 //! 3. When a consumer arrives or gets credit, [`pull`](Group::pull). Later, [`ack`](Group::ack) or
 //!    [`requeue`](Group::requeue) each message. After the last consumer, call [`Group::consumers_left`].
@@ -18,16 +19,17 @@
 //! - **Order.** A queue delivers its messages in the order of their sequences, and each once unless you return
 //!   it. An evicted message is read again. Messages in flight and uncommitted writes are never evicted.
 //! - **Memory.** Queues take the broker to at most 110 % of its limit, plus one message for each queue without
-//!   `hard_limit`. Such a queue always gets its next message if it has nothing in flight.
+//!   `hard_limit`. What you count beyond the limit yourself, with `increase` or `admit`, comes on top.
+//! - **A queue with nothing in flight gets its next message,** unless it has `hard_limit`.
 //! - **Progress.** No queue waits for the broker's memory for ever, if unfinished batches and what queues have
-//!   borrowed for stalled consumers take less than 5 % of the limit together.
-//! - **Producers keep the last 5 %** of the limit, unless a single message is larger. Caches make room for a
-//!   producer that waits or was refused.
+//!   borrowed for stalled consumers take less than 5 % of the limit together. A consumer is *stalled* if it does
+//!   not acknowledge, or stops pulling without leaving. With `hard_limit`, one message counts as a batch.
+//! - **Producers keep the last 5 %** of the limit: reads do not take it, unless a single message is larger.
 //! - **No cost in a calm broker.** Below 70 % of each limit, the group evicts nothing and shortens no page, unless
 //!   a producer or a read lacks memory, or a `notify_below` waits or has waited within 1,000 ticks.
 //!
-//! The repository's `docs/cursor.md` has each step, and the exact guarantees. `docs/policy.md` says who yields
-//! memory to whom.
+//! Caches also yield to a producer that waits or was refused, and to a `notify_below`. In the repository,
+//! `docs/policy.md` says which ones and how far, and `docs/cursor.md` has each step and the exact guarantees.
 
 // # For those who change it
 // A cursor cannot take memory back from another one. So the first queues would fill a broker with prefetched
@@ -67,7 +69,7 @@
 // | stalled     | a consumer that does not acknowledge, or stops pulling without leaving; never a queue      |
 // | inactive    | a queue, from the second tick after its last pull or finished read on                      |
 // | quiet       | a queue, from the 100th such tick on                                                       |
-// | reader      | a queue that has consumers or expects them, and messages that are only in the store        |
+// | reader      | a queue that expects consumers, and has messages that are only in the store                |
 // | claim       | what each reader has to the quotas, and each large cache whose consumers pull              |
 // | window      | the bytes that a queue's consumers held and asked for at their last pull                   |
 // | base quota  | a quarter of a parent's limit, divided by its claims; the whole quarter if there are none  |
@@ -441,7 +443,8 @@ impl<S: Store> Group<S> {
     /// queue's cache is now among the first to be evicted, unless its consumers are expected again. This may call
     /// [`Store::discard`] of any queue.
     ///
-    /// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again for as long.
+    /// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again.
+    /// Their queue then counts as having consumers, for 1,000 ticks.
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.

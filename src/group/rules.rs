@@ -256,9 +256,10 @@ pub fn rests(has_in_flight: bool, borrowed_bytes: u64, is_reader: bool) -> bool 
 #[derive(Clone, Copy)]
 pub enum Activity {
     Active,
-    /// The queue is inactive, but its last pull has returned nothing, and still waits.
-    OpenPull,
-    Inactive,
+    /// An open pull has returned nothing, and still waits.
+    Inactive {
+        has_open_pull: bool,
+    },
 }
 
 /// What a recall of lent shares leaves in a cache, in whole messages.
@@ -279,7 +280,11 @@ pub fn remainder_after_recall(
 ) -> Remainder {
     match activity {
         Activity::Active => Remainder::AtLeast(share_among_all.max(window)),
-        Activity::OpenPull => Remainder::AtLeast(share_among_all.max(window).saturating_sub(in_flight_bytes)),
-        Activity::Inactive => Remainder::AtMost(share_among_all.saturating_sub(in_flight_bytes)),
+        Activity::Inactive { has_open_pull: true } => {
+            Remainder::AtLeast(share_among_all.max(window).saturating_sub(in_flight_bytes))
+        }
+        Activity::Inactive { has_open_pull: false } => {
+            Remainder::AtMost(share_among_all.saturating_sub(in_flight_bytes))
+        }
     }
 }

@@ -15,7 +15,7 @@ use crate::sync::{AtomicU64, Ordering::*};
 pub struct Stats {
     /// The number of its queues.
     pub queues: u64,
-    /// The queues that have a backlog in the store, and consumers that are present or expected again.
+    /// The queues that have a backlog in the store, and consumers that are present or between two polls.
     pub reading: u64,
     /// The queues whose last pull waits for memory, of their own or of a parent.
     pub waiting: u64,

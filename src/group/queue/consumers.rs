@@ -24,8 +24,8 @@ use Consumers::*;
 #[derive(Clone, Copy)]
 pub struct Departure {
     pub tick: u64,
-    /// They have asked for a message, and left before its read could deliver it.
-    pub is_during_read: bool,
+    /// They have asked for a message, and left during its read or after its arrival, before a pull got it.
+    pub is_before_delivery: bool,
 }
 
 impl Consumers {
@@ -46,7 +46,7 @@ impl Consumers {
 
     #[inline]
     pub fn are_owed_a_message(&self) -> bool {
-        matches!(self, BetweenPolls(departure) | Gone(departure) if departure.is_during_read)
+        matches!(self, BetweenPolls(departure) | Gone(departure) if departure.is_before_delivery)
     }
 
     pub fn arrive(&mut self, now: u64) {

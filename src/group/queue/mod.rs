@@ -238,8 +238,8 @@ impl<S: Store> Queue<S> {
     }
 
     pub fn note_departure(&mut self, now: u64) {
-        let is_during_read = self.has_open_pull() && self.cursor.has_read_or_next();
-        self.consumers.leave(Departure { tick: now, is_during_read });
+        let is_before_delivery = self.has_open_pull() && self.cursor.has_read_or_next();
+        self.consumers.leave(Departure { tick: now, is_before_delivery });
         self.report = Report::NotDue;
         self.grant_handed_out_at = None;
         self.forget_window();

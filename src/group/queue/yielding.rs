@@ -43,12 +43,10 @@ impl<S: Store> Queue<S> {
     }
 
     fn activity(&self, now: u64) -> Activity {
-        if !self.is_inactive(now) {
-            Activity::Active
-        } else if self.has_open_pull() {
-            Activity::OpenPull
+        if self.is_inactive(now) {
+            Activity::Inactive { has_open_pull: self.has_open_pull() }
         } else {
-            Activity::Inactive
+            Activity::Active
         }
     }
 
