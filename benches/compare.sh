@@ -52,7 +52,7 @@ time_history() { "$program" "$program.json" --alone "${quick[@]}" | awk '$3 == "
 
 # print_ratios TITLE TITLE: each line of the input has two such pairs.
 print_ratios() {
-    printf '%-34s %10s %10s %6s\n' "" "$1" "$2" ratio
+    printf '%-34s %10s %10s %6s\n' "$unit" "$1" "$2" ratio
     awk -F '\t' '{ printf "%-34s %10.0f %10.0f %6.3f\n", $1, $2, $4, $4 / $2 }'
 }
 
@@ -82,7 +82,7 @@ compare_trackers() {
         NR % rounds == 0 { printf "%d threads: %.2f (%.2f to %.2f), %.0f million a second\n", $1, median, least, $2, today }'
 }
 
-old=
+old='' unit='instructions per step'
 case $what in
     cursor)
         build benches/instructions/rows.cpp
@@ -102,6 +102,7 @@ case $what in
         compare count_instructions
         ;;
     history-times)
+        unit=nanoseconds
         cargo build --release --locked --quiet --example hashbrown_history
         build benches/history/main.cpp -O3 -DNDEBUG "$target/release/examples/libhashbrown_history.a"
         for _ in 1 2 3; do compare time_history; done

@@ -47,12 +47,12 @@ std::vector<std::string> losses_and_ties(const std::vector<CounterRates>& below_
 
 std::string conclude_history(const Outcome& megabytes, const Outcome& pause_milliseconds) {
     const std::string all_three = "The incident, the report's fix and queuecore";
-    const std::string of_memory = largest(megabytes) < 1 ? all_three + " each need less than 1 MB."
-                                                         : "queuecore needs " + memory.text(megabytes.queuecore) + ": " +
-                                                               against_both(megabytes, memory) + ".";
-    const std::string of_pauses = largest(pause_milliseconds) < 1 ? all_three + " each pause for less than 1 ms."
-                                                                  : "queuecore's longest pause is " + pauses.text(pause_milliseconds.queuecore) +
-                                                                        ": " + against_both(pause_milliseconds, pauses) + ".";
+    const std::string of_memory = largest(megabytes) < memory.negligible
+        ? all_three + " each need less than 1 MB."
+        : "queuecore needs " + memory.text(megabytes.queuecore) + ": " + against_both(megabytes, memory) + ".";
+    const std::string of_pauses = largest(pause_milliseconds) < pauses.negligible
+        ? all_three + " each pause for less than 1 ms."
+        : "queuecore's longest pause is " + pauses.text(pause_milliseconds.queuecore) + ": " + against_both(pause_milliseconds, pauses) + ".";
     return of_memory + " " + of_pauses;
 }
 

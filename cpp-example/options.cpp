@@ -104,7 +104,7 @@ NumberReaders number_readers(const CLI::App& app) {
 // In "--threads 1 8", the 8 was hardly meant as a folder. But scripts do put one there, so this is no error.
 void point_out_folder_after_value(const std::string& folder, const JoinedWords& typed) {
     const auto value = typed.after_values.find(folder);
-    if (value == typed.after_values.end() || folder.find('/') != std::string::npos) return;
+    if (value == typed.after_values.end() || folder[0] == '.' || folder[0] == '/') return;
     std::cerr << "queuecore-demo: \"" << folder << "\" is the folder for the page, and no part of \"" << value->second
               << "\". If you mean that, ./" << folder << " turns this note off.\n";
 }
@@ -135,10 +135,14 @@ void refuse_mistyped_incident(const std::string& folder) {
     throw CLI::ValidationError(not_an_incident(folder) + "\nFor a new folder of that name, write ./" + folder);
 }
 
-void refuse_surplus(const std::vector<std::string>& words, const std::string& folder) {
+void refuse_surplus(const std::vector<std::string>& words, const std::string& folder, const JoinedWords& typed) {
     for (const std::string& word : words) {
         if (word == "--") continue;
-        if (word[0] != '-') throw CLI::ValidationError(not_an_incident(word) + "\nThe folder is already " + folder);
+        if (word[0] != '-') {
+            std::string message = not_an_incident(word);
+            if (typed.after_values.count(word) > 0) message += "\nNor is it a unit for " + typed.after_values.at(word);
+            throw CLI::ValidationError(message.append("\nThe folder is already ").append(folder));
+        }
         throw CLI::ValidationError(word + " is not an option here. An incident's options follow its name. " + the_incidents);
     }
 }
@@ -212,7 +216,7 @@ Options parse_options(int count, char** arguments) {
         if (has_word(app, options.folder, "help")) throw CLI::CallForAllHelp();
         if (has_word(app, options.folder, "version")) throw CLI::CallForVersion(app.version(), 0);
         refuse_mistyped_incident(options.folder);
-        refuse_surplus(app.remaining(true), options.folder);
+        refuse_surplus(app.remaining(true), options.folder, typed);
         if (options.folder.empty() && app.get_subcommands().empty()) {
             throw CLI::ValidationError("Name a folder or an incident. " + the_incidents);
         }

@@ -36,6 +36,6 @@ std::vector<Finding> summarize_usage(const std::vector<CounterRates>& below_the_
 std::vector<Finding> summarize_cursor(const CursorOutcomes& outcomes) {
     return {judge("reads to load a backlog", outcomes.reads, scales::count, Order::less),
             judge("messages a second", outcomes.messages_per_second, scales::throughput, Order::more),
-            judge("peak memory, of the limit", outcomes.most_percent, scales::percent, Order::less),
+            judge("most memory, of the limit", outcomes.most_percent, scales::percent, Order::less),
             judge("delivered beside an idle queue", outcomes.delivered_beside_idle_queue, scales::count, Order::more)};
 }

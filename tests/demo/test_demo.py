@@ -160,12 +160,13 @@ class DemoTest(unittest.TestCase):
         self.assertEqual(self.names(), ["cursor", "history", "results.json"])
 
     def test_another_word_after_a_number_is_the_folder_with_a_note_unless_it_is_a_path(self) -> None:
-        for folder in ["./min", "weeks", "30s", "MiB"]:
+        for folder in ["./min", "weeks", "30s", "MiB", "k/s"]:
             with self.subTest(folder):
                 run = self.run_demo(f"{SHORT_RUN} {folder}")
                 self.assertIn("for 10 s,", run.stdout)
                 self.assertTrue((self.folder / folder / "index.html").exists())
-                self.assertEqual('no part of "--duration 10"' in run.stderr, "/" not in folder)
+                self.assertEqual('no part of "--duration 10"' in run.stderr, folder != "./min")
+        self.assertIn("Nor is it a unit for --duration 10", self.run_demo(f"out {SHORT_RUN} weeks").stderr)
 
     def test_group_runs_the_incident_of_stored_queues(self) -> None:
         for arguments in ["group", "out group"]:
@@ -378,7 +379,7 @@ class DecisionsTest(unittest.TestCase):
         self.assertEqual(self.verdicts("cursor", *more * 4), ["worse", "better", "worse", "better"])
 
     def test_the_summary_claims_no_win_by_noise(self) -> None:
-        self.assertEqual(self.verdicts("history", 9, 5.01, 5, 9, 0.9, 0.1), ["tie", "tie"])
+        self.assertEqual(self.verdicts("history", 9, 0.1, 0.04, 9, 0.9, 0.1), ["tie", "tie"])
         self.assertEqual(self.verdicts("usage", 5, 58, 60, 5, 58, 60), ["tie", "tie"])
         self.assertEqual(self.verdicts("disturbed", 5, 20, 60, 5, 20, 60), ["unclear", "unclear"])
 
