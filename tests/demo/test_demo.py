@@ -159,7 +159,7 @@ class DemoTest(unittest.TestCase):
                 self.assertEqual({name: settings[name] for name in expected}, expected)
         self.assertEqual(self.names(), ["cursor", "history", "results.json"])
 
-    def test_another_word_after_a_number_is_the_folder_with_a_note_unless_it_is_a_path(self) -> None:
+    def test_another_word_after_a_number_is_the_folder_with_a_note_unless_it_begins_with_a_dot(self) -> None:
         for folder in ["./min", "weeks", "30s", "MiB", "k/s"]:
             with self.subTest(folder):
                 run = self.run_demo(f"{SHORT_RUN} {folder}")
