@@ -106,7 +106,7 @@ void point_out_folder_after_value(const std::string& folder, const JoinedWords& 
     const auto value = typed.after_values.find(folder);
     if (value == typed.after_values.end() || folder[0] == '.' || folder[0] == '/') return;
     std::cerr << "queuecore-demo: \"" << folder << "\" is the folder for the page, and no part of \"" << value->second
-              << "\". If you mean that, ./" << folder << " turns this note off.\n";
+              << "\". If you meant a folder, write ./" << folder << " to hide this note.\n";
 }
 
 const std::string the_incidents = "The incidents are history, usage and cursor.";

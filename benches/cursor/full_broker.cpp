@@ -45,20 +45,13 @@ class GroupOfOne {
     using Memory = queuecore::Usage;
 
     GroupOfOne(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
-        : group_(broker), id_(group_.add_queue(store, options(settings))) {}
+        : group_(broker), id_(group_.add_queue(store, settings.page_options<qc_queue_options>())) {}
 
     void open(std::uint64_t first, std::uint64_t last) { group_.open(id_, first, last); }
     std::size_t pull(qc_message* out, std::size_t max) { return group_.pull(id_, out, max); }
     void ack(std::uint64_t sequence) { require(group_.ack(id_, sequence)); }
 
   private:
-    static qc_queue_options options(const CursorSettings& settings) {
-        qc_queue_options options{};
-        options.page_messages = settings.page;
-        options.page_bytes = settings.page * settings.message_size;
-        return options;
-    }
-
     queuecore::Group group_;
     qc_queue_id id_;
 };

@@ -10,13 +10,5 @@ class BareQueue : public queuecore::Cursor {
     using Memory = queuecore::Usage;
 
     BareQueue(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
-        : Cursor(queuecore::Usage(0, &broker), store, options(settings)) {}
-
-  private:
-    static qc_cursor_options options(const CursorSettings& settings) {
-        qc_cursor_options options{};
-        options.page_messages = settings.page;
-        options.page_bytes = settings.page * settings.message_size;
-        return options;
-    }
+        : Cursor(queuecore::Usage(0, &broker), store, settings.page_options<qc_cursor_options>()) {}
 };

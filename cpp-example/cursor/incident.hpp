@@ -23,6 +23,15 @@ struct CursorSettings {
     // The backlog of all queues together is six times the limit.
     std::uint64_t messages_per_queue() const { return std::max<std::uint64_t>(6 * limit / message_size / queues, 1); }
 
+    // Returns qc_cursor_options or qc_queue_options with the same page as the rivals have.
+    template <typename QueueOptions>
+    QueueOptions page_options() const {
+        QueueOptions options{};
+        options.page_messages = page;
+        options.page_bytes = page * message_size;
+        return options;
+    }
+
     // The third table divides that backlog among 1,000 queues, or fewer if it is too small. Their consumers' windows take 42 % of
     // a limit of its own.
     static constexpr std::uint64_t window = 20, messages_per_small_queue = 96;

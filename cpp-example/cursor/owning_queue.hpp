@@ -25,7 +25,7 @@ class OwningQueue {
     };
 
     OwningQueue(Memory& broker, Store& store, const CursorSettings& settings)
-        : group_(broker.group), id_(group_.add_queue(std::make_shared<Reader>(Reader{store}), options(settings))) {}
+        : group_(broker.group), id_(group_.add_queue(std::make_shared<Reader>(Reader{store}), settings.page_options<qc_queue_options>())) {}
 
     void open(std::uint64_t first, std::uint64_t last) { group_.open(id_, first, last); }
 
@@ -43,13 +43,6 @@ class OwningQueue {
     void ack(std::uint64_t sequence) { group_.ack(id_, sequence); }
 
   private:
-    static qc_queue_options options(const CursorSettings& settings) {
-        qc_queue_options options{};
-        options.page_messages = settings.page;
-        options.page_bytes = settings.page * settings.message_size;
-        return options;
-    }
-
     Group& group_;
     qc_queue_id id_;
 };

@@ -256,8 +256,8 @@ pub fn rests(has_in_flight: bool, borrowed_bytes: u64, is_reader: bool) -> bool 
 #[derive(Clone, Copy)]
 pub enum Activity {
     Active,
-    /// An open pull has returned nothing, and still waits.
     Inactive {
+        /// The queue's last pull has returned nothing, and still waits.
         has_open_pull: bool,
     },
 }
