@@ -36,6 +36,11 @@
     <!-- Otherwise the agent's jar is made from the last one, and keeps its old classes and libraries. -->
     <maven.jar.forceCreation>true</maven.jar.forceCreation>
     <activemq.version>6.3.1</activemq.version>
+    <!-- Every test has a timeout. It runs on a separate thread, because an interrupt does not end every wait. -->
+    <junit.options>
+      junit.jupiter.execution.timeout.default = 5 m
+      junit.jupiter.execution.timeout.thread.mode.default = SEPARATE_THREAD
+    </junit.options>
   </properties>
 
   <dependencyManagement>
@@ -77,10 +82,16 @@
         <plugin>
           <artifactId>maven-surefire-plugin</artifactId>
           <version>3.5.6</version>
+          <configuration>
+            <properties><configurationParameters>${junit.options}</configurationParameters></properties>
+          </configuration>
         </plugin>
         <plugin>
           <artifactId>maven-failsafe-plugin</artifactId>
           <version>3.5.6</version>
+          <configuration>
+            <properties><configurationParameters>${junit.options}</configurationParameters></properties>
+          </configuration>
         </plugin>
         <plugin>
           <artifactId>maven-dependency-plugin</artifactId>

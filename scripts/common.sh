@@ -3,6 +3,7 @@
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 first_with_groups=4c9e2a2 # 0.2.4
+with_timeout=$PWD/scripts/with-timeout.sh
 
 passed=0
 set -o errtrace
@@ -13,6 +14,18 @@ pass() { passed=$((passed + 1)) && echo "ok  $1"; }
 quietly() {
     local output
     output=$("$@" 2>&1) || { printf '%s\n' "$*" "$output" >&2 && return 1; }
+}
+
+# play_seeds FILE COUNT COMMAND...: runs a program whose last arguments are FIRST_SEED and COUNT, for the seeds from 0. Two processes
+# share the work, and the file gets their output in the order of the seeds.
+play_seeds() {
+    local file=$1 count=$2 half=$(($2 / 2)) status=0
+    "$with_timeout" "${@:3}" 0 $half >"$file" &
+    "$with_timeout" "${@:3}" $half $((count - half)) >"$file.rest" || status=$?
+    wait $! || status=$?
+    cat "$file.rest" >>"$file"
+    rm "$file.rest"
+    return $status
 }
 
 # add_rust_target TRIPLE: installs Rust's standard library for it, if that is missing.
@@ -27,6 +40,9 @@ use_zig() {
         hash -r # The shell would go on using the system's python3, which has no ziglang.
     fi
 }
+
+# releases: prints the version and the commit of each release, oldest first.
+releases() { grep '^[0-9]' tests/compat/releases.txt; }
 
 # sources_of COMMIT: unpacks the files of a commit, and prints their folder.
 sources_of() {
@@ -77,7 +93,7 @@ new_project() {
 }
 
 # run_broker COMMAND...: the program of such a project must print what its source says.
-run_broker() { "$@" | diff <(sed -n 's|^// prints: ||p' docs/examples/history.cpp) -; }
+run_broker() { "$with_timeout" "$@" | diff <(sed -n 's|^// prints: ||p' docs/examples/history.cpp) -; }
 
 # build_and_run FOLDER [CMAKE OPTION...]
 build_and_run() {

@@ -17,7 +17,7 @@ for module in queuecore queuecore-activemq; do
 done
 javac -cp "$(jar_of queuecore)" -d "$scratch/classes" tests/dist/ChosenLibrary.java
 # chosen_library MODULE OS.NAME OS.ARCH PROGRAM: prints the path in the jar.
-chosen_library() { java -cp "$(jar_of "$1"):$scratch/classes" org.queuecore.ChosenLibrary "${@:2}"; }
+chosen_library() { "$with_timeout" java -cp "$(jar_of "$1"):$scratch/classes" org.queuecore.ChosenLibrary "${@:2}"; }
 
 # --- musl
 # unpack_musl ARCHITECTURE FOLDER: with package lists of its own, so that this system gets no new architecture.
@@ -31,7 +31,7 @@ unpack_musl() {
 }
 musl_cc() { quietly cargo-zigbuild zig cc -- -target "$machine-linux-musl" -dynamic -std=gnu99 -O1 -I"$prefix/include" "$@" -o "$program"; }
 # tests/played_cpus.h would restart the program to set the variable, without this loader.
-on_musl() { GLIBC_TUNABLES=glibc.pthread.rseq=0 "${emulator[@]}" "$loader" --library-path "$prefix/lib" "$program" "$@"; }
+on_musl() { GLIBC_TUNABLES=glibc.pthread.rseq=0 "$with_timeout" "${emulator[@]}" "$loader" --library-path "$prefix/lib" "$program" "$@"; }
 
 program=$scratch/program
 for machine in x86_64 aarch64; do

@@ -19,7 +19,7 @@ if ! command -v conan >/dev/null; then
 fi
 
 # tests/played_cpus.h would restart the program to set this, which an emulated program cannot do.
-on_aarch64() { qemu-aarch64-static -L /usr/aarch64-linux-gnu -E GLIBC_TUNABLES=glibc.pthread.rseq=0 "$@"; }
+on_aarch64=(qemu-aarch64-static -L /usr/aarch64-linux-gnu -E GLIBC_TUNABLES=glibc.pthread.rseq=0)
 
 # check_platform LIBRARY MACHINE
 check_platform() {
@@ -56,12 +56,12 @@ pass "archive in any folder: find_package, pkg-config, static library"
 arm=$scratch/queuecore-$version-linux-aarch64
 for source in tests/c/*.c; do
     aarch64-linux-gnu-gcc -std=gnu99 -O1 -I"$arm/include" "$source" -o "$scratch/arm-test" -L"$arm/lib" -lqueuecore -pthread
-    on_aarch64 -E LD_LIBRARY_PATH="$arm/lib" "$scratch/arm-test"
+    "$with_timeout" "${on_aarch64[@]}" -E LD_LIBRARY_PATH="$arm/lib" "$scratch/arm-test"
     pass "aarch64, $source"
 done
 CROSS_COMPILE=aarch64-linux-gnu- check_static_library "$arm/lib/libqueuecore.a"
 aarch64-linux-gnu-g++ -std=c++17 -I"$arm/include" docs/examples/history.cpp "$arm/lib/libqueuecore.a" -o "$scratch/arm-test"
-run_broker on_aarch64 "$scratch/arm-test"
+run_broker "${on_aarch64[@]}" "$scratch/arm-test"
 pass "aarch64, static library"
 
 # --- Conan
@@ -126,7 +126,7 @@ JAVA
 repository=$scratch/m2 # so that nothing comes from a local build
 mvn --batch-mode --quiet -f "$java/pom.xml" -Dmaven.repo.local="$repository" dependency:build-classpath -Dmdep.outputFile="$java/classpath"
 javac -cp "$(cat "$java/classpath")" -d "$java" "$java/Example.java"
-quietly java -javaagent:"$dist/maven/org/queuecore/queuecore-activemq/$version/queuecore-activemq-$version.jar" \
+quietly "$with_timeout" java -javaagent:"$dist/maven/org/queuecore/queuecore-activemq/$version/queuecore-activemq-$version.jar" \
     -cp "$java:$(cat "$java/classpath")" Example
 pass "Java artifacts, and a broker with the packaged agent"
 echo "$passed passed, 0 failed"

@@ -20,7 +20,7 @@ check() {
     local name=$1
     shift
     if "$@"; then
-        passed=$((passed + 1))
+        pass "$name"
     else
         failed=$((failed + 1))
         echo "FAILED: $name"
@@ -40,10 +40,10 @@ build_and_run() {
             --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$(rust_dependencies)"
         ;;
     *.java)
-        java -cp "java/queuecore/target/queuecore-$version.jar" "$source"
+        "$with_timeout" java -cp "java/queuecore/target/queuecore-$version.jar" "$source"
         return
         ;;
-    esac && LD_LIBRARY_PATH=$target/release "${fixed_addresses[@]}" "$program"
+    esac && LD_LIBRARY_PATH=$target/release "$with_timeout" "${fixed_addresses[@]}" "$program"
 }
 
 runs() {

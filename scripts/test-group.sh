@@ -12,10 +12,7 @@ export LD_LIBRARY_PATH=$target/release
 
 for variant in "$@"; do
     if [[ $variant == plain ]]; then seeds=${BROKERS:-1000}; else seeds=${BROKERS:-200}; fi
-    half=$((seeds / 2))
-    timeout 1800 "$folder/play" "$variant" 0 $half >"$folder/$variant-1.txt" &
-    timeout 1800 "$folder/play" "$variant" $half $((seeds - half)) >"$folder/$variant-2.txt"
-    wait $!
-    tests/seeded_groups/compare.py "$variant" "$folder/$variant"-{1,2}.txt
+    play_seeds "$folder/$variant.txt" "$seeds" "$folder/play" "$variant"
+    tests/seeded_groups/compare.py "$variant" "$folder/$variant.txt"
     pass "seeded brokers with groups: $variant"
 done

@@ -31,7 +31,7 @@ check_older_host() {
         "$(readme_lines | grep -v 'only for the C++ headers')" >"$project/CMakeLists.txt"
     quietly cmake -S "$project" -B "$project/build" "$installed"
     quietly cmake --build "$project/build"
-    "$project/build/broker"
+    "$with_timeout" "$project/build/broker"
 }
 check_older_host C broker.c
 check_older_host CXX broker.cpp

@@ -18,7 +18,7 @@ export MIRIFLAGS="-Zmiri-permissive-provenance -Zmiri-num-cpus=4 ${MIRIFLAGS:-}"
 # miri NAME ARGUMENT...: the arguments of `cargo test` must select a test.
 miri() {
     mkdir -p "$target/miri"
-    cargo +nightly miri test --locked --quiet --profile dev --features async "${@:2}" | tee "$target/miri/last.log"
+    TEST_TIMEOUT=${TEST_TIMEOUT:-7200} "$with_timeout" cargo +nightly miri test --locked --quiet --profile dev --features async "${@:2}" | tee "$target/miri/last.log"
     grep --quiet '^test result: ok. [1-9]' "$target/miri/last.log"
     pass "$1"
 }

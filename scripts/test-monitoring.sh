@@ -22,7 +22,7 @@ unpack_promtool() {
 command -v promtool >/dev/null || unpack_promtool
 
 g++ -std=c++17 -Iinclude docs/examples/prometheus.cpp -L"$target/release" -lqueuecore -pthread -o "$work/exporter"
-LD_LIBRARY_PATH=$target/release "$work/exporter" >"$work/metrics.txt"
+LD_LIBRARY_PATH=$target/release "$with_timeout" "$work/exporter" >"$work/metrics.txt"
 promtool check metrics <"$work/metrics.txt"
 pass "the exporter's text is valid, and follows the conventions for names"
 
@@ -37,7 +37,7 @@ quietly promtool test rules tests/monitoring/alerts_test.yml
 pass "alerts have their texts, end with their causes, and ignore a restart"
 
 g++ -std=c++17 -O2 -Wall -Wextra -Werror -Iinclude tests/monitoring/brokers.cpp -L"$target/release" -lqueuecore -pthread -o "$work/brokers"
-LD_LIBRARY_PATH=$target/release timeout 600 "$work/brokers" >"$work/scrapes.txt"
+LD_LIBRARY_PATH=$target/release "$with_timeout" "$work/brokers" >"$work/scrapes.txt"
 tests/monitoring/judge.py "$rules" "$work/scrapes.txt"
 pass "each simulated broker raises exactly its alerts"
 echo "$passed passed, 0 failed"

@@ -34,6 +34,6 @@ quietly javac --release 11 -cp "$jar:$junit" -d "$classes" java/queuecore/src/te
 
 echo "The tracker's tests under $(wine --version 2>/dev/null), on Java $(grep -oP '^JAVA_VERSION="\K[^"]+' "$jdk/release")"
 # Wine's drive Z: is the root folder.
-wine "$jdk/bin/java.exe" -ea -Xcheck:jni -cp "Z:$classes;Z:$jar;Z:$junit" \
+"$with_timeout" wine "$jdk/bin/java.exe" -ea -Xcheck:jni -cp "Z:$classes;Z:$jar;Z:$junit" \
     org.junit.platform.console.ConsoleLauncher execute \
     --select-package org.queuecore --fail-if-no-tests --disable-banner --disable-ansi-colors --details-theme ascii

@@ -31,7 +31,7 @@ choose_part() {
 }
 
 # play old|new ARGUMENT...
-play() { LD_LIBRARY_PATH=$work/$1 "$work/$part" "${@:2}"; }
+play() { LD_LIBRARY_PATH=$work/$1 "$with_timeout" "$work/$part" "${@:2}"; }
 
 # use_library old|new FILE
 use_library() {
