@@ -1,14 +1,21 @@
 #!/usr/bin/env bash
-# Checks include/queuecore.h: it is generated from the present code, compiles in all versions of C and C++, and describes the
-# same interface as tests/abi.txt. `check-header.sh --update` writes that file.
+# Checks that include/queuecore.h is generated from the current code, compiles in all versions of C and C++, and declares the
+# interface recorded in tests/abi.txt. `check-header.sh --update` rewrites that file.
 #
-# Old programs must keep working. So functions, options and statistics may only be added, the latter two
-# at the end of their struct.
+# Both modes fail if the interface breaks that of the latest release, so they need a clone with its history.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source scripts/common.sh
 
 # The header without comments, one declaration per line.
 interface() { grep -v '^#' include/queuecore.h | sed 's|//.*||' | gcc -fpreprocessed -E -P - | tr -s ' \n' ' ' | sed 's/; /;\n/g'; }
+
+read -r release commit < <(releases | tail -n 1)
+scripts/has-commit.sh "$commit"
+if ! tests/compat/compare_abi.py <(git show "$commit:tests/abi.txt") <(interface); then
+    echo "include/queuecore.h would break programs built against $release." >&2
+    exit 1
+fi
 
 if [[ ${1:-} == --update ]]; then
     interface >tests/abi.txt
@@ -16,7 +23,7 @@ if [[ ${1:-} == --update ]]; then
 fi
 
 before=$(cat include/queuecore.h)
-cargo build --features header --locked --quiet
+cargo check --features header --locked --quiet
 if [[ $before != "$(cat include/queuecore.h)" ]]; then
     echo "include/queuecore.h was out of date. It is written now: commit it." >&2
     exit 1
@@ -28,6 +35,6 @@ for standard in c++11 c++14 c++17 c++20; do
     g++ -std=$standard -Wall -Wextra -Wpedantic -Werror -fsyntax-only -x c++ include/queuecore.h
 done
 if ! diff tests/abi.txt <(interface); then
-    echo "The C interface has changed. If old programs keep working with it, run 'scripts/check-header.sh --update'." >&2
+    echo "tests/abi.txt does not match include/queuecore.h. Run 'scripts/check-header.sh --update' and commit the result." >&2
     exit 1
 fi
