@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # install-deps.sh [PART...]: installs the Debian packages that the library needs, and those of the parts that are named below.
-# Does nothing if all are there. If it cannot install them, it prints them and the command.
+# Does nothing if all are there. On a terminal it asks first, unless CI is set or DEBIAN_FRONTEND is noninteractive.
+# If it cannot or may not install them, it prints them and the command.
 set -euo pipefail
 
 if ! command -v cargo >/dev/null; then
@@ -43,8 +44,9 @@ for part in "$@"; do
     wine) command -v wine >/dev/null || missing+=(wine wine64) ;;
     compat)
         command -v patch >/dev/null || missing+=(patch)
-        # Without optimisation, since compiling takes far longer than its checks.
-        command -v cargo-semver-checks >/dev/null || CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug cargo-semver-checks
+        # Its checks take seconds, while an optimized build takes many minutes. Its own debug profile optimizes the dependencies.
+        command -v cargo-semver-checks >/dev/null || cargo install --quiet --locked --debug cargo-semver-checks \
+            --config profile.dev.debug=0 --config 'profile.dev.package."*".opt-level=0'
         ;;
     install)
         command -v git >/dev/null || missing+=(git)
@@ -78,11 +80,34 @@ ask_for_root() {
     exit 1
 } >&2
 
+# A background job that reads from the terminal would be suspended, so only a foreground job asks.
+is_interactive() {
+    local process_group foreground_group
+    [[ -t 0 && -z ${CI:-} && ${DEBIAN_FRONTEND:-} != noninteractive ]] || return 1
+    read -r _ _ _ _ process_group _ _ foreground_group _ </proc/$$/stat
+    [[ $process_group == "$foreground_group" ]]
+}
+
+# The question goes to the terminal itself, because `make test` and the user may redirect both output streams.
+user_agrees() {
+    local answer
+    echo "queuecore needs these packages: ${missing[*]}"
+    while printf 'Install them with %s? [Y/n] ' "${sudo[*]}${sudo:+ }apt-get" && read -r answer; do
+        case ${answer,,} in
+        '' | y | yes) return 0 ;;
+        n | no) return 1 ;;
+        esac
+    done
+    echo
+    return 1
+} >/dev/tty
+
 sudo=()
 if [[ $(id -u) != 0 ]]; then
     command -v sudo >/dev/null || ask_for_root
     sudo=(sudo)
 fi
+if is_interactive; then user_agrees || ask_for_root; fi
 echo "Installing ${missing[*]}"
 "${sudo[@]}" apt-get update -qq || ask_for_root
 "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" >/dev/null ||
