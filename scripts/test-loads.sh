@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# test-loads.sh [SUITE...]: runs the brokers of tests/loads. It needs `make build`. The suites for consumers also run with the library
-# of 0.2.4, which had no resting queues. `producers` stands for all suites that judge the waits of producers.
+# test-loads.sh [SUITE...]: runs the brokers of tests/loads. It needs `make build`. The suites for consumers replay some seeds with the
+# library of 0.2.4, which had no resting queues. `producers` stands for all suites that judge the waits of producers.
 # With +ahead after a suite's name, each of its queues reads ahead; `all_ahead` does that for 100 seeds of most suites.
 #
 # LOADS is the number of seeded loads in each suite. LIBRARY names another libqueuecore.so in place of today's.
@@ -21,24 +21,26 @@ build() {
     is_built[$1]=yes
 }
 
-# run_with LIBRARY PROGRAM [ARGUMENT...]
-run_with() { LD_LIBRARY_PATH=${1%/*} timeout 1800 "$folder/$2" "${@:3}"; }
+# run PROGRAM [ARGUMENT...]
+run() { LD_LIBRARY_PATH=${library%/*} "$with_timeout" "$folder/$1" "${@:2}"; }
+
+# play SUITE SEEDS
+play() {
+    build main
+    LD_LIBRARY_PATH=${library%/*} play_seeds "$folder/$1-today.txt" "$2" "$folder/main" "$1"
+}
 
 # judge_consumers SUITE SEEDS
 judge_consumers() {
     scripts/has-commit.sh $first_with_groups
     release=${release:-$(library_of $first_with_groups)}
-    build main
-    (unset READ_AHEAD && run_with "$release" main "$1" 0 "$2") >"$folder/$1-release.txt" &
-    run_with "$library" main "$1" 0 "$2" >"$folder/$1-today.txt"
-    wait $!
-    tests/loads/judge.py "$1" "$folder/$1"-{release,today}.txt
+    play "$@"
+    tests/loads/judge.py "$1" "$folder/$1-today.txt" "$folder/main" "$release"
 }
 
 # judge_producers SUITE SEEDS
 judge_producers() {
-    build main
-    run_with "$library" main "$1" 0 "$2" >"$folder/$1-today.txt"
+    play "$@"
     tests/loads/judge_waits.py "$1" "$folder/$1-today.txt"
 }
 
@@ -46,11 +48,11 @@ run_suite() {
     case $1 in
         cases | read_ahead | steps)
             build "$1"
-            run_with "$library" "$1"
+            run "$1"
             ;;
         fan_out)
             build fan_out -lsqlite3
-            run_with "$library" fan_out 0 "${LOADS:-300}"
+            run fan_out 0 "${LOADS:-300}"
             ;;
         reservations) judge_producers "$1" "${LOADS:-700}" ;;
         admissions | beside_caches | standing_notices) judge_producers "$1" "${LOADS:-300}" ;;

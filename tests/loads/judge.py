@@ -1,14 +1,23 @@
 #!/usr/bin/env python3
-"""judge.py SUITE RELEASE TODAY: judges two outputs of main.cpp, from the library of 0.2.4 and from today's."""
+"""judge.py SUITE OUTPUT PROGRAM BASELINE: judges the consumers in an output of main.cpp.
+
+Most workloads must meet an absolute standard. Where the verdict depends on how 0.2.4 behaved, this replays that one seed with
+PROGRAM and the library BASELINE.
+"""
+import os
+import subprocess
 import sys
+from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
-from runs import Run, read_runs
+from runs import Run, parse_run, read_runs
 
 # Some loads of these suites miss the standard, for the reasons in docs/benchmarks.md. None may be worse than with the release.
 MAY_MISS = ("reserved", "all_wake")
+TIMEOUT_SECONDS = 900
 
 
 def misses_standard(run: Run) -> bool:
@@ -22,13 +31,16 @@ def is_worse(old: Run, new: Run) -> bool:
     return has_more_reads or new["delivered"] < 0.9 * min(old["delivered"], old.get("alone", old["delivered"]))
 
 
-def fails(suite: str, old: Run, new: Run) -> bool:
+def fails(suite: str, run: Run, baseline: Callable[[int], Run]) -> bool:
+    seed = run["seed"]
     if suite == "batches":
-        return not new["ended"] and (bool(old["ended"]) or new["awaited"] < 5)
+        return not run["ended"] and (run["awaited"] < 5 or bool(baseline(seed)["ended"]))
     if suite == "slow_consumers":
-        return is_worse(old, new)
-    is_excused = suite in MAY_MISS and misses_standard(old) and not is_worse(old, new)
-    return misses_standard(new) and not is_excused
+        return is_worse(baseline(seed), run)
+    if not misses_standard(run):
+        return False
+    is_excused = suite in MAY_MISS and misses_standard(baseline(seed)) and not is_worse(baseline(seed), run)
+    return not is_excused
 
 
 def summary(suite: str, runs: list[Run]) -> str:
@@ -41,17 +53,20 @@ def summary(suite: str, runs: list[Run]) -> str:
     return f"{sum(map(misses_standard, runs))} of {len(runs)} loads miss, {single} with under two messages a read; {reads} reads"
 
 
-def main() -> int:
-    suite, release, today = sys.argv[1], read_runs(sys.argv[2]), read_runs(sys.argv[3])
-    pairs = list(zip(release, today, strict=True))
-    print(f"0.2.4: {summary(suite, release)}\ntoday: {summary(suite, today)}")
-    if suite != "batches":
-        print(f"seeds that are a tenth worse: {[new['seed'] for old, new in pairs if is_worse(old, new)]}")
-    failures = [(old, new) for old, new in pairs if fails(suite, old, new)]
-    for old, new in failures:
-        print(f"FAILED: {new}\n 0.2.4: {old}")
-    return int(bool(failures) or not pairs)
+def main(suite: str, output: str, program: str, baseline_library: str) -> int:
+    @cache
+    def baseline(seed: int) -> Run:
+        environment = {**os.environ, "LD_LIBRARY_PATH": str(Path(baseline_library).parent)}
+        environment.pop("READ_AHEAD", None)  # 0.2.4 has no read-ahead.
+        return parse_run(subprocess.check_output([program, suite, str(seed), "1"], env=environment, text=True, timeout=TIMEOUT_SECONDS))
+
+    runs = read_runs(output)
+    print(summary(suite, runs))
+    failures = [run for run in runs if fails(suite, run, baseline)]
+    for run in failures:
+        print(f"FAILED: {run}\n 0.2.4: {baseline(run['seed'])}")
+    return int(bool(failures) or not runs)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(*sys.argv[1:]) if len(sys.argv) == 5 else __doc__)
