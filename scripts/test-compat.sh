@@ -1,33 +1,43 @@
 #!/usr/bin/env bash
-# test-compat.sh [waits] [groups] [brokers] [abi] [headers] [layout] [api] [rust] [java]: checks that the programs of the releases in tests/compat/releases.txt keep
-# working. Without arguments, it runs all checks. They need `make build` and scripts/build-java.sh.
+# test-compat.sh [CHECK...]: checks that the programs of the releases in tests/compat/releases.txt keep working. Without arguments,
+# it runs all checks. They need `make build` and scripts/build-java.sh.
 #
-# By default, each release gets the checks abi, headers, layout and api, and only the first and the latest get the long ones: brokers, rust
-# and java. RELEASES=all runs them for each release, and RELEASES='0.2.1 0.2.2' checks only these, in full.
-# BROKERS is the number of random brokers of each kind, 2,000 by default.
+#   waits groups                    need no release
+#   abi layout                      run for every release
+#   brokers headers api rust java   run for the latest release
+#   examples demo                   run only with RELEASES
+#
+# So that CI does not grow with each release, the default run also takes two shortcuts. Older releases run only the main test of each
+# C++ header. And where a check uses today's headers or classes, it skips the tests that have not changed since the release, because
+# today's suites run the same code. RELEASES=all, or a list such as RELEASES='0.2.1 0.2.2', runs everything for those releases.
+# BROKERS is the number of random brokers of each kind, 500 by default and 2,000 with RELEASES.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 today=$PWD
-(($#)) || set -- waits groups brokers abi headers layout api rust java
+checks=(waits groups abi layout brokers examples demo headers api rust java)
+(($#)) || set -- "${checks[@]}"
+for check in "$@"; do
+    [[ " ${checks[*]} " == *" $check "* ]] || { echo "$check is none of the checks: ${checks[*]}" >&2 && exit 2; }
+done
+mkdir -p "$target/compat"
 
 # Large requests starve no more than the manual says. This needs no release.
 if [[ " $* " == *" waits "* ]]; then
-    mkdir -p "$target/compat"
     g++ -std=c++17 -O2 -rdynamic -Iinclude tests/compat/random_waits.cpp -L"$target/release" -lqueuecore -o "$target/compat/waits"
-    LD_LIBRARY_PATH=$target/release "$target/compat/waits"
+    LD_LIBRARY_PATH=$target/release "$with_timeout" "$target/compat/waits"
     pass "random waits"
 fi
 
 # play_brokers PROGRAM FOLDER OF A LIBRARY: prints the results of brokers with the calls of 0.2.0, and with all calls.
 play_brokers() {
-    local first
-    for first in 0 1000000; do LD_LIBRARY_PATH=$2 timeout 900 "$1" $first $((first + ${BROKERS:-2000})); done
+    local first count=500
+    [[ -z ${RELEASES:-} ]] || count=2000
+    for first in 0 1000000; do LD_LIBRARY_PATH=$2 "$with_timeout" "$1" $first $((first + ${BROKERS:-$count})); done
 }
 
 # Random brokers do no worse with groups than with bare cursors. This needs no release either.
 if [[ " $* " == *" groups "* ]]; then
-    mkdir -p "$target/compat"
     build=(g++ -std=c++17 -O2 -rdynamic -Iinclude tests/compat/random_brokers.cpp -L"$target/release" -lqueuecore)
     "${build[@]}" -o "$target/compat/bare"
     "${build[@]}" -o "$target/compat/groups" -DWITH_GROUPS
@@ -39,6 +49,13 @@ if [[ " $* " == *" groups "* ]]; then
 fi
 
 # Each other check runs in a copy of the release's sources.
+
+# is_repeat PATH...: whether these files or directories are the same today, and the run may therefore skip them.
+is_repeat() {
+    local path
+    [[ -z ${RELEASES:-} ]] || return 1
+    for path in "$@"; do diff --recursive --brief "$path" "$today/$path" &>/dev/null || return 1; done
+}
 
 # compare_brokers RULES [COMPILER FLAG]: random brokers do no worse with today's library than with the release's.
 compare_brokers() {
@@ -59,28 +76,64 @@ check_brokers() {
     fi
 }
 
-# Its C and C++ tests, examples and demo, built with its headers, run with today's library.
-check_abi() {
-    local project
-    [[ $(soname "$target/release/libqueuecore.so") == "libqueuecore.so.${release%.*}" ]]
-    for project in tests cpp-example; do
-        quietly cmake -S $project -B "../$project" -DCMAKE_CXX_FLAGS=-O1 -Dqueuecore_DIR="$PWD/cmake" -DQUEUECORE_TARGET_DIR="$target"
-        quietly cmake --build "../$project" -j "$(nproc)"
-    done
-    quietly ctest --test-dir ../tests --output-on-failure --no-tests=error -j "$(nproc)"
-    CARGO_TARGET_DIR=$target quietly scripts/test-docs.sh docs/examples/*.{c,cpp}
-    quietly ../cpp-example/queuecore-demo ../demo
+# build_and_run_test LEVEL SOURCE
+build_and_run_test() {
+    local program=../programs/${2##*/}.out compiler=(g++ -std=gnu++17)
+    [[ $2 != *.c ]] || compiler=(gcc -std=gnu99)
+    quietly "${compiler[@]}" "$1" -pthread -Iinclude -Ibindings/blazingmq -Itests/blazingmq/bde "$2" -L"$target/release" -lqueuecore -o "$program" &&
+        LD_LIBRARY_PATH=$target/release quietly "$with_timeout" "$program"
 }
 
-# They and its benchmarks compile with today's headers.
+# Its C and C++ tests, built with its headers, run with today's library.
+check_abi() {
+    local source name level=-O1 tests=()
+    [[ $(soname "$target/release/libqueuecore.so") == "libqueuecore.so.${release%.*}" ]]
+    is_checked_in_full || level=-O0
+    for source in tests/{blazingmq,cpp}/*.cpp; do
+        name=$(basename "$source" _test.cpp)
+        if is_checked_in_full || [[ $name == blazingmq || -e $today/include/queuecore/$name.hpp ]]; then tests+=("$source"); fi
+    done
+    ((${#tests[@]}))
+    mkdir -p ../programs
+    export -f build_and_run_test quietly
+    printf '%s\0' "${tests[@]}" tests/c/*.c |
+        target=$target with_timeout=$with_timeout xargs -0 -n 1 -P "$(nproc)" bash -c 'build_and_run_test "$@"' - $level
+}
+
+# So do the programs of its manual.
+check_examples() { CARGO_TARGET_DIR=$target quietly "$with_timeout" scripts/test-docs.sh docs/examples/*.{c,cpp}; }
+
+# So does its demo.
+check_demo() {
+    quietly cmake -S cpp-example -B ../demo-build -DCMAKE_CXX_FLAGS=-O1 -Dqueuecore_DIR="$PWD/cmake" -DQUEUECORE_TARGET_DIR="$target"
+    quietly cmake --build ../demo-build -j "$(nproc)"
+    quietly "$with_timeout" ../demo-build/queuecore-demo ../demo
+}
+
+# is_repeated_source SOURCE: whether it and the headers that it includes with quotes are repeats. No other suite compiles the benchmarks.
+is_repeated_source() {
+    local includes file
+    [[ $1 != benches/* ]] && includes=$(gcc -MM -MG -nostdinc -I. "$1" 2>/dev/null) || return 1
+    for file in $includes; do [[ ! -f $file ]] || is_repeat "$file" || return 1; done
+}
+
+# sources_to_compile FIND_TEST...: prints the matching sources that are no repeats, separated by NUL.
+sources_to_compile() {
+    local source
+    find tests docs/examples cpp-example benches "$@" | while read -r source; do
+        is_repeated_source "$source" || printf '%s\0' "$source"
+    done
+}
+
+# Its tests, examples, demo and benchmarks compile with today's headers.
 check_headers() {
-    local folders=(tests docs/examples cpp-example benches)
+    local each=(xargs -0 --no-run-if-empty -n 1 -P "$(nproc)")
     local flags=(-fsyntax-only -Wall -Wextra -Werror -Wno-deprecated-declarations
         -I"$today/include" -I"$today/bindings/blazingmq" -I"$today/tests/blazingmq/bde")
-    find "${folders[@]}" -name '*.c' -print0 | xargs -0 gcc -std=c99 "${flags[@]}"
-    find "${folders[@]}" -name '*.cpp' -not -path '*/backlog/*' -print0 | xargs -0 -n 1 -P "$(nproc)" g++ -std=c++17 "${flags[@]}"
+    sources_to_compile -name '*.c' | "${each[@]}" gcc -std=c99 "${flags[@]}"
+    sources_to_compile -name '*.cpp' -not -path '*/backlog/*' | "${each[@]}" g++ -std=c++17 "${flags[@]}"
     # The backlog header wraps one of BlazingMQ's, so it needs folders of its own.
-    find tests -path '*/backlog/*.cpp' -print0 | xargs -0 --no-run-if-empty g++ -std=c++17 \
+    find tests -path '*/backlog/*.cpp' -print0 | "${each[@]}" g++ -std=c++17 \
         -I"$today/bindings/blazingmq/backlog" -Itests/blazingmq/bmq "${flags[@]}"
 }
 
@@ -90,75 +143,123 @@ class_sizes() {
         awk '/^Class (queuecore::|qc_)/ && !/<lambda/ { name = $0; getline; size = $0; getline; print name size $0 }' | sort -u
 }
 
+# mix_builds LEVEL: runs a program with today's headers and a shared object with the release's. Today's half is compiled once per run.
+mix_builds() {
+    local mixed=$today/tests/compat/mixed build=(g++ -std=c++17 "$1" -Wall -Wextra -Werror -pthread -fPIC -L"$target/release")
+    [[ -e $todays_half/steps$1.o ]] || "${build[@]}" -I"$today/include" -c "$mixed/steps.cpp" -o "$todays_half/steps$1.o"
+    "${build[@]}" -Iinclude -DIS_RELEASE -shared "$mixed/steps.cpp" -lqueuecore -o "../plugin$1.so"
+    "${build[@]}" "$mixed/main.cpp" "$todays_half/steps$1.o" "../plugin$1.so" -lqueuecore -o "../mixed$1"
+    LD_LIBRARY_PATH=$target/release "$with_timeout" "../mixed$1"
+}
+todays_half=$target/compat/today
+rm -rf "$todays_half"
+mkdir "$todays_half"
+
+compare_class_sizes() {
+    [[ -e $todays_half/sizes.txt ]] || class_sizes "$today/include" >"$todays_half/sizes.txt"
+    class_sizes include >../sizes.txt
+    grep --quiet 'queuecore::Reservation ' ../sizes.txt
+    if comm -23 ../sizes.txt "$todays_half/sizes.txt" | grep .; then
+        echo "These classes of $release were removed, or have another size or alignment today." >&2
+        return 1
+    fi
+}
+
 # No C++ class has changed its layout: a shared object with its headers works in a program with today's.
 check_layout() {
-    local mixed=$today/tests/compat/mixed level build
-    class_sizes include >../sizes-release.txt
-    class_sizes "$today/include" >../sizes-today.txt
-    grep --quiet 'queuecore::Reservation ' ../sizes-release.txt
-    comm -23 ../sizes-{release,today}.txt | diff - /dev/null
     # At -O0, the loader picks one copy of each inline function. At -O2, each side has its own.
-    for level in -O0 -O2; do
-        build=(g++ -std=c++17 "$level" -Wall -Wextra -Werror -pthread -fPIC -L"$target/release")
-        "${build[@]}" -Iinclude -DIS_RELEASE -shared "$mixed/steps.cpp" -lqueuecore -o ../plugin.so
-        "${build[@]}" -I"$today/include" "$mixed"/{main,steps}.cpp ../plugin.so -lqueuecore -o ../mixed
-        LD_LIBRARY_PATH=$target/release timeout 60 ../mixed
+    mix_builds -O2 &
+    compare_class_sizes
+    mix_builds -O0
+    wait $!
+}
+
+# No public item of its crate or its jars has changed, and no Rust struct or enum has grown.
+check_api() {
+    local module
+    quietly cargo semver-checks --manifest-path "$today/Cargo.toml" --package queuecore --baseline-root "$PWD" \
+        --release-type minor --default-features --features async
+    quietly mvn --batch-mode -f "$today/tests/compat/japicmp.xml" -Dmdep.outputFile="$PWD/japicmp.txt" \
+        org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath
+    quietly mvn --batch-mode -f java/pom.xml package -Dmaven.test.skip
+    for module in queuecore queuecore-activemq; do
+        quietly java -cp "$(<japicmp.txt)" japicmp.JApiCmp --old "java/$module/target/$module-$release.jar" \
+            --new "$today/java/$module/target/$module-$version.jar" --exclude 'org.queuecore.activemq.internal;org.queuecore.activemq.asm' \
+            --ignore-missing-classes --only-incompatible --error-on-binary-incompatibility --error-on-source-incompatibility
     done
 }
 
-# No public item of its crate has changed, and no struct or enum has grown.
-check_api() {
-    quietly cargo semver-checks --manifest-path "$today/Cargo.toml" --package queuecore --baseline-root "$PWD" \
-        --release-type minor --all-features
+# rust_test_programs: prints the kind, the name and the directory of each target that has tests.
+rust_test_programs() {
+    cargo metadata --no-deps --format-version 1 | python3 -c '
+import json, os, sys
+for target in json.load(sys.stdin)["packages"][0]["targets"]:
+    if target["test"]:
+        print(target["kind"][0], target["name"], os.path.relpath(os.path.dirname(target["src_path"])))'
 }
 
 # Its Rust tests and benchmarks compile with today's crate: the old package becomes one that depends on it. If there is a file
 # VERSION-skipped.txt, the tests also run, except those that it names.
 check_rust() {
-    local skipped=$today/tests/compat/$release-skipped.txt skips
+    local skipped=$today/tests/compat/$release-skipped.txt skips kind name directory programs=()
     rm -r src build.rs
     sed -i -e 's/^name = "queuecore"$/name = "old-programs"/' -e '/^members = /d' -e '/^\[lib\]$/,/^$/d' \
         -e "/^\[dependencies\]$/a queuecore = { path = '$today', features = ['async'] }" Cargo.toml
+    # With today's profiles, Cargo reuses the crates that today's tests have compiled.
+    sed -i '/^\[profile\./,/^$/d' Cargo.toml
+    { echo && sed -n '/^\[profile\./,/^$/p' "$today/Cargo.toml"; } >>Cargo.toml
     cp "$today/Cargo.lock" .
     quietly cargo check --all-targets --all-features --target-dir "$target"
     [[ -e $skipped ]] || return 0
     mapfile -t skips < <(sed -n 's/^\([a-z][^ ]*\).*/--skip=\1/p' "$skipped")
-    quietly cargo test --tests --features async --target-dir "$target" -- --exact "${skips[@]}"
+    rust_test_programs >../rust-tests.txt
+    [[ -s ../rust-tests.txt ]]
+    while read -r kind name directory; do
+        is_repeat "$directory" tests/common || programs+=("--$kind" "$name")
+    done <../rust-tests.txt
+    ((${#programs[@]})) || return 0
+    quietly cargo test "${programs[@]}" --features async --target-dir "$target" \
+        --config "target.'cfg(all())'.runner=['$with_timeout']" -- --exact "${skips[@]}"
 }
 
 # Its Java tests, compiled with its classes, run with today's jars. They also compile with them.
 check_java() {
-    local module jar classpath options
+    local module jar classpath options modules=()
+    for module in queuecore queuecore-activemq; do is_repeat java/$module/src/test || modules+=("$module"); done
+    ((${#modules[@]})) || return 0
     quietly mvn --batch-mode -f java/pom.xml test-compile dependency:build-classpath \
         -Dmdep.outputFile=target/classpath -DexcludeGroupIds=org.queuecore,org.ow2.asm
     quietly mvn --batch-mode -f java/pom.xml --non-recursive dependency:copy -DoutputDirectory="$PWD" -Dmdep.stripVersion \
         -Dartifact=org.junit.platform:junit-platform-console-standalone:1.14.4
-    for module in queuecore queuecore-activemq; do
+    for module in "${modules[@]}"; do
         jar=$today/java/$module/target/$module-$version.jar
-        classpath=$jar:junit-platform-console-standalone.jar:$(<java/$module/target/classpath)
+        classpath=$jar:junit-platform-console-standalone.jar:$(<"java/$module/target/classpath")
         options=(-Xcheck:jni)
         [[ $module == queuecore ]] || options=("-javaagent:$jar" "-Dagent=$jar")
         # InstalledBrokerIT tests the release's manual, which names the release's jar.
-        quietly java -ea "${options[@]}" -cp "$PWD/java/$module/target/test-classes:$classpath" \
-            org.junit.platform.console.ConsoleLauncher execute --scan-classpath java/$module/target/test-classes \
+        TEST_TIMEOUT=${TEST_TIMEOUT:-1800} quietly "$with_timeout" java -ea "${options[@]}" -cp "$PWD/java/$module/target/test-classes:$classpath" \
+            org.junit.platform.console.ConsoleLauncher execute --scan-classpath "java/$module/target/test-classes" \
             --include-classname '.*(Test|IT)' --exclude-classname '.*InstalledBrokerIT' --fail-if-no-tests
-        find java/$module/src/test -name '*.java' -print0 | quietly xargs -0 javac -proc:none -cp "$classpath" -d recompiled
+        find "java/$module/src/test" -name '*.java' -print0 | quietly xargs -0 javac -proc:none -cp "$classpath" -d recompiled
     done
 }
 
-mapfile -t versions < <(awk '/^[0-9]/ { print $1 }' tests/compat/releases.txt)
+mapfile -t versions < <(releases | cut -d ' ' -f 1)
 [[ ${RELEASES:-} != all ]] || RELEASES=${versions[*]}
 for release in ${RELEASES:-}; do
     [[ " ${versions[*]} " == *" $release "* ]] || { echo "RELEASES: $release is none of: all ${versions[*]}" >&2 && exit 2; }
 done
 
+is_checked_in_full() { [[ -n ${RELEASES:-} || $release == "${versions[-1]}" ]]; }
+
 # is_due CHECK: whether $release gets it.
 is_due() {
     case $1 in
         waits | groups) false ;;
+        abi) true ;;
         layout) [[ $release != 0.2.[0-4] ]] ;; # their Usage and Reservation were smaller
-        brokers | rust | java) [[ " ${RELEASES:-${versions[0]} ${versions[-1]}} " == *" $release "* ]] ;;
-        *) true ;;
+        examples | demo) [[ -n ${RELEASES:-} ]] ;;
+        *) is_checked_in_full ;;
     esac
 }
 
@@ -189,7 +290,8 @@ while read -r -u 3 release commit; do
     cd "$sources"
     for check in "$@"; do
         is_due "$check" || continue
+        started=$SECONDS
         "check_$check"
-        pass "programs of $release: $check"
+        pass "programs of $release: $check ($((SECONDS - started)) s)"
     done
-done 3< <(grep '^[0-9]' tests/compat/releases.txt)
+done 3< <(releases)
