@@ -10,6 +10,12 @@ target := $(abspath $(or $(CARGO_TARGET_DIR),target))
 export CARGO_TARGET_DIR := $(target)
 jobs := -j $(shell nproc)
 cmake_flags := -DCMAKE_BUILD_TYPE=Release -DCMAKE_RULE_MESSAGES=OFF -DCMAKE_TARGET_MESSAGES=OFF -Dqueuecore_DIR=$(CURDIR)/cmake -DQUEUECORE_TARGET_DIR=$(target)
+with_timeout := $(CURDIR)/scripts/with-timeout.sh
+# Cargo has no timeout of its own, so it starts each test program through that script.
+cargo_test := test --locked --quiet --config 'target."cfg(all())".runner=["$(with_timeout)"]'
+# For tests that run far longer than they compile.
+optimized := CARGO_PROFILE_TEST_OPT_LEVEL=2 CARGO_PROFILE_TEST_LTO=false CARGO_INCREMENTAL=0
+has_nightly = $(shell rustup run nightly rustc --version >/dev/null 2>&1 && echo yes)
 
 # $(call cmake,SOURCE FOLDER,BUILD FOLDER,MORE FLAGS): configures and builds C++ programs against the library.
 define cmake
@@ -23,19 +29,27 @@ endef
 demo: build-demo ## Replay the three incidents; writes target/demo/index.html. ARGS=--help shows how to vary them
 	@$(target)/demo-build/queuecore-demo $(target)/demo $(ARGS)
 
-test: ## Run the quick tests
-	@scripts/install-deps.sh python
-	@scripts/run_suites.py test-rust test-cpp test-trace test-java-default test-java-newest
+test: ## Run the quick tests: Rust, C and C++
+	@scripts/install-deps.sh python cpp
+	@scripts/run_suites.py test-rust + test-cpp test-digests
 
-test-slow: test-summary test-docs test-monitoring test-demo test-group test-loads test-loom test-portable test-platforms test-sanitizers test-java-slow test-compat test-install ## Run the other tests of CI
+# The suites before and after the + run in parallel. All that run Maven share java/*/target, so they belong in the first lane.
+test-slow: deps build ## Run the other tests of CI
+	@LIBRARY_BUILT_IN=$(target) scripts/run_suites.py \
+		test-java-default test-java-newest test-docs test-compat test-summary + \
+		test-invariants test-demo test-group-sample test-loads-sample test-loom-sample test-sanitizers \
+		$(if $(has_nightly),test-asan,skip-asan) test-install test-monitoring
 
 ##@ Build
 .PHONY: build build-demo header install clean deps
 build: ## Build the shared and the static library: target/release/libqueuecore.{so,a}
+# Each build replaces the static library, so suites that run in parallel must not repeat it.
+ifneq ($(LIBRARY_BUILT_IN),$(target))
 	@scripts/install-deps.sh
 	@cargo build --release --locked --quiet
 	@scripts/hide-symbols.sh $(target)/release/libqueuecore.a
 	@scripts/link-soname.sh $(target)/release
+endif
 
 build-demo: ## Build the program of `make demo`: target/demo-build/queuecore-demo
 	@scripts/install-deps.sh cpp demo
@@ -53,57 +67,74 @@ clean: ## Remove everything that was built, except in a build.build-dir of Cargo
 	@rm -rf $(target) java/*/target
 
 deps: ## Install the Debian packages for all targets. The targets install what they need by themselves
-	@scripts/install-deps.sh cpp demo java bench lint valgrind compat install
+	@scripts/install-deps.sh python cpp demo java bench lint valgrind compat install
 
 ##@ Single test suites
 .PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-loads test-sanitizers test-docs test-monitoring test-demo test-java test-compat test-install
-.PHONY: test-summary test-java-default test-java-newest
+.PHONY: test-summary test-java-default test-java-newest test-digests test-invariants build-cpp-tests
+.PHONY: test-group-sample test-loads-sample test-loom-sample
 test-rust: ## Rust: unit tests, random tests against simple models, field cases
-	@cargo test --locked --quiet --features async --no-fail-fast
+	@cargo $(cargo_test) --features async --no-fail-fast
 
 test-portable: ## The same without the calls of Linux, as on other systems
-	@RUSTFLAGS="--cfg portable" CARGO_TARGET_DIR=$(target)/portable cargo test --locked --quiet --features async --tests
+	@RUSTFLAGS="--cfg portable" CARGO_TARGET_DIR=$(target)/portable cargo $(cargo_test) --features async --tests
 
 test-platforms: ## What Linux can check of macOS and Windows: the crate compiles, CMake stops, Java's portable library works
 	@scripts/install-deps.sh cpp java
 	@scripts/test-platforms.sh
 
 test-loom: ## Models of src/usage, src/cursor, src/group and src/owning, in every order of their threads with few preemptions
-	@RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR=$(target)/loom cargo test --lib --locked --quiet loom
+	@$(optimized) RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR=$(target)/loom cargo $(cargo_test) --lib loom
 
-test-cpp: build ## C and C++: the promises of the headers, through the shared library
+test-loom-sample: ## The part of it that CI runs: the first 5,000 orders of each model
+	@LOOM_MAX_PERMUTATIONS=5000 LOOM_CHECKPOINT_INTERVAL=1000 $(MAKE) test-loom
+
+build-cpp-tests: build
 	@scripts/install-deps.sh cpp
 	@$(call cmake,tests,test-build)
+
+test-cpp: build-cpp-tests ## C and C++: the promises of the headers, through the shared library
 	@ctest --test-dir $(target)/test-build --output-on-failure $(jobs)
 
-test-trace: build ## The rules of cursors and groups: seeded brokers give the digests in tests/trace
+test-digests: build ## The rules of cursors and groups: seeded brokers give the digests in tests/trace
 	@scripts/install-deps.sh cpp
 	@scripts/trace.sh check
-	@# Again with a library that checks their invariants after each call.
+
+test-invariants: ## The same with a library that checks its invariants after each call
+	@scripts/install-deps.sh cpp
 	@cargo build --profile test --locked --quiet --features async
 	@scripts/link-soname.sh $(target)/debug
 	@LIBRARY=$(target)/debug/libqueuecore.so scripts/trace.sh check
+
+test-trace: test-digests test-invariants ## Both of these
 
 test-group: build ## Seeded brokers with groups against bare cursors. BROKERS sets their number
 	@scripts/install-deps.sh cpp python
 	@scripts/test-group.sh
 
+test-group-sample: build ## The part of it that CI runs: 200 seeds of the plain variant
+	@scripts/install-deps.sh cpp python
+	@BROKERS=$${BROKERS:-200} scripts/test-group.sh plain
+
 test-loads: build ## The consumers and producers of groups against an absolute standard, in seeded loads. LOADS sets their number
 	@scripts/install-deps.sh cpp python
 	@scripts/test-loads.sh
 
+test-loads-sample: ## The part of it that CI runs: 50 seeds of each seeded suite
+	@LOADS=$${LOADS:-50} $(MAKE) test-loads
+
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
 fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)
-asan_flags := "-O1 -g1 -fsanitize=address"
+asan_flags := $(foreach language,C CXX,-DCMAKE_$(language)_FLAGS_RELEASE="-O1 -g1 -fsanitize=address")
 # AddressSanitizer runs threads in parallel, but of the library it sees only the calls of the C library. Valgrind sees each
 # access, but is slow and runs one thread at a time.
 valgrind_tests := $(foreach part,history usage cursor group,$(part)_test_c $(part)_test_cpp)
-test-sanitizers: test-cpp ## C and C++ programs with AddressSanitizer, Valgrind and ThreadSanitizer, on the ordinary library
+test-sanitizers: build-cpp-tests ## C and C++ programs with AddressSanitizer, Valgrind and ThreadSanitizer, on the ordinary library
 	@scripts/install-deps.sh valgrind
-	@$(call cmake,tests,asan-hosts,-DCMAKE_C_FLAGS_RELEASE=$(asan_flags) -DCMAKE_CXX_FLAGS_RELEASE=$(asan_flags))
+	@$(call cmake,tests,asan-hosts,$(asan_flags))
 	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure $(jobs)
 	@for test in $(valgrind_tests); do echo "Valgrind: $$test"; \
-		valgrind --quiet --error-exitcode=1 --fair-sched=yes $(target)/test-build/$$test; done
+		$(with_timeout) valgrind --quiet --error-exitcode=1 --fair-sched=yes $(target)/test-build/$$test; done
 	@$(call cmake,tests/tsan,tsan-hosts)
 	@$(fixed_addresses) ctest --test-dir $(target)/tsan-hosts --output-on-failure --no-tests=error $(jobs)
 
@@ -118,11 +149,11 @@ test-monitoring: build ## The exporter's text and the alert rules for simulated 
 
 test-demo: build-demo ## The demo's options and results, and the README's figures
 	@scripts/install-deps.sh python
-	@python3 tests/demo/test_demo.py $(target)/demo-build/queuecore-demo
+	@$(with_timeout) python3 tests/demo/test_demo.py $(target)/demo-build/queuecore-demo
 
-test-summary: ## The last lines of `make test` show each kind of failure
+test-summary: ## The build scripts: the table of results, timeouts, the ABI comparison, and the question before installing
 	@scripts/install-deps.sh python
-	@python3 tests/summary/test_summary.py
+	@$(with_timeout) python3 -B -m unittest discover --start-directory tests/scripts
 
 test-java-default: ## Java on the default JDK: the tracker, and ActiveMQ brokers with the agent
 	@scripts/install-deps.sh java
@@ -139,7 +170,7 @@ test-java-slow: ## The same with the slow scenarios
 	@scripts/build-java.sh verify -Pslow
 	@scripts/test-newest-java.sh
 
-test-compat: build ## The programs of earlier releases, with today's libraries and sources. RELEASES=all: the long suites of each
+test-compat: build ## The programs of earlier releases, with today's libraries and sources. RELEASES=all: every check for every release
 	@scripts/install-deps.sh cpp java bench compat
 	@scripts/build-java.sh
 	@scripts/test-compat.sh
@@ -149,39 +180,46 @@ test-install: build ## Install from the sources with the lines of docs/packages.
 	@scripts/test-install.sh
 
 ##@ Long test runs
-.PHONY: test-all test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq test-wine nightly
+.PHONY: test-all test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq test-wine nightly skip-asan
 host = $(shell rustc -vV | sed -n 's/^host: //p')
 test-asan: export RUSTFLAGS := -Zsanitizer=address
-asan = --release --locked --quiet --target $(host) --target-dir $(target)/asan
+test-asan: export CARGO_PROFILE_RELEASE_OPT_LEVEL := 1
+asan = --release --target $(host) --target-dir $(target)/asan
 fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
 test-all: export RELEASES := all
-test-all: test test-slow test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq ## All tests, and all of these except test-wine: over an hour on 2 cores
+test-all: export LINT := all
+test-all: nightly lint test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow
+test-all: test-loom-long test-mutants test-random test-tsan test-miri fuzz check-activemq ## The linters and every test in full, except test-wine and test-dist: several hours on 2 cores
 
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
-	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
+	@TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
 
 test-mutants: test-trace ## The quick tests notice each of 30 small faults in the group's code, and the loads each missing rule for producers or read-ahead
 	@scripts/install-deps.sh python
 	@tests/mutants/run.py
 
 test-random: ## A billion random operations, compared with simple models
-	@ROUNDS=130 cargo test --locked --quiet --lib --test history --test cursor
+	@TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} ROUNDS=130 $(optimized) cargo $(cargo_test) --lib --test history --test cursor
 
 test-tsan: nightly ## ThreadSanitizer: usage
-	@RUSTFLAGS=-Zsanitizer=thread cargo +nightly test --locked --quiet -Zbuild-std --target $(host) \
+	@RUSTFLAGS=-Zsanitizer=thread cargo +nightly $(cargo_test) -Zbuild-std --target $(host) \
 		--target-dir $(target)/tsan --lib --test usage -- usage:: field_cases::
 
 test-asan: nightly ## AddressSanitizer and leaks: history, cursor, the owning group, and the C and C++ tests
 	@scripts/install-deps.sh cpp
-	@cargo +nightly build $(asan)
+	@cargo +nightly build --locked --quiet $(asan)
 	@scripts/link-soname.sh $(target)/asan/$(host)/release
 	@# The skipped test measures the memory of the process.
-	@cargo +nightly test $(asan) --test history --test history_field_cases --test cursor --test owning -- --skip drained_memory_goes_back
-	@$(call cmake,tests,asan/tests,-DQUEUECORE_TARGET_DIR=$(target)/asan/$(host) \
-		-DCMAKE_C_FLAGS=-fsanitize=address -DCMAKE_CXX_FLAGS=-fsanitize=address)
-	@ctest --test-dir $(target)/asan/tests --output-on-failure --stop-on-failure $(jobs)
+	@$(fixed_addresses) cargo +nightly $(cargo_test) $(asan) \
+		--test history --test history_field_cases --test cursor --test owning -- --skip drained_memory_goes_back
+	@# This relinks the programs of test-sanitizers, if it has compiled them already.
+	@$(call cmake,tests,asan-hosts,$(asan_flags) -DQUEUECORE_TARGET_DIR=$(target)/asan/$(host))
+	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure --stop-on-failure $(jobs)
+
+skip-asan:
+	@echo "SKIPPED: test-asan, which requires a nightly toolchain: rustup toolchain install nightly"
 
 test-miri: nightly ## Miri: unsafe Rust in memory, history, usage and the owning group, with short random runs
 	@scripts/test-miri.sh
@@ -202,8 +240,7 @@ test-wine: dist ## Java's tracker for Windows, under Wine. Needs micromamba or W
 	@scripts/test-wine.sh
 
 nightly:
-	@rustup run nightly rustc --version >/dev/null 2>&1 || \
-		{ echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
+	@[[ -n "$(has_nightly)" ]] || { echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
 
 ##@ Benchmarks: results go to target/bench
 .PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-fan-out bench-blazingmq bench-java

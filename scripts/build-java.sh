@@ -18,4 +18,11 @@ scripts/notices.py queuecore-jni >"$native/../notices/THIRD-PARTY"
 rm -rf java/queuecore/target/classes/native
 
 (($#)) || set -- package -DskipTests
+started=$(mktemp)
+# Reports of earlier runs do not count.
+count_tests() {
+    find java -path '*/target/*-reports/TEST-*.xml' -newer "$started" -exec scripts/count_java_tests.py {} +
+    rm "$started"
+}
+trap count_tests EXIT
 mvn --batch-mode --quiet -Dstyle.color=never -f java/pom.xml -Dnative.dir="$native" "$@"

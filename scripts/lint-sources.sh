@@ -1,16 +1,30 @@
 #!/usr/bin/env bash
 # lint-sources.sh [FILE...]: checks C and C++ files with clang-tidy, and Java files with `javac -Xlint -Werror`.
-# Paths start at the top of the repository. Without any, it checks all files that were added after version 0.2.0.
+# Paths start at the top of the repository. Files that already existed in 0.2.0 are only checked if they are named.
+#
+# clang-tidy takes several seconds per file. So by default, it checks the files that have changed since the latest release, at which
+# all files passed. With LINT=all, or if .clang-tidy has changed, it checks the unchanged ones too.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-scratch=${CARGO_TARGET_DIR:-$PWD/target}/lint
+source scripts/common.sh
+scratch=$target/lint
 baseline=9f67689
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
-added_files() {
+# files_since COMMIT FILTER: prints the sources that match this --diff-filter of git, and the untracked ones.
+files_since() {
     local patterns=('*.c' '*.h' '*.cpp' '*.hpp' '*.java')
-    git diff --name-only --no-renames --diff-filter=A $baseline -- "${patterns[@]}"
+    git diff --name-only --no-renames --diff-filter="$2" "$1" -- "${patterns[@]}"
     git ls-files --others --exclude-standard -- "${patterns[@]}"
+}
+
+default_files() {
+    if [[ ${LINT:-} == all ]] || ! git diff --quiet "$latest" -- .clang-tidy; then
+        files_since $baseline A
+    else
+        # javac is quick, and a change to one Java class can cause a warning in another.
+        files_since $baseline A | grep --line-regexp --fixed-strings --file=<(files_since "$latest" AM && git ls-files '*.java')
+    fi
 }
 
 # tidy HEADERS FILE: also reports faults in the included headers that match the regular expression.
@@ -65,7 +79,10 @@ lint_java() {
 files=("$@") native=() java=()
 if (($# == 0)); then
     scripts/has-commit.sh $baseline
-    mapfile -t files < <(added_files)
+    [[ ${LINT:-all} == all ]] || { echo "LINT is \"$LINT\", but its only value is all" >&2 && exit 2; }
+    read -r _ latest < <(releases | tail -n 1)
+    scripts/has-commit.sh "$latest"
+    mapfile -t files < <(default_files)
 fi
 for file in "${files[@]}"; do
     [[ -f $file ]] || { echo "No such file: $file" >&2 && exit 1; }

@@ -23,8 +23,8 @@ if command -v actionlint >/dev/null; then
 else
     echo "SKIPPED: the workflows, since actionlint is not installed"
 fi
-echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,mutants,seeded_groups,summary}/*.py
-mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" benches/owning/run.py scripts/run_suites.py tests/monitoring/judge.py
+echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,mutants,scripts,seeded_groups}/*.py
+mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" benches/owning/run.py scripts/{count_java_tests,run_suites}.py tests/monitoring/judge.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

@@ -1,18 +1,27 @@
 #!/usr/bin/env python3
-"""run_suites.py TARGET...: runs make's test targets in the present folder, and ends with a line for each and a total.
+"""run_suites.py TARGET... [+ TARGET...]: runs make targets in the current directory, and ends with a table of results and durations.
 
-It counts what the tests report: the output of cargo, of ctest and of `pass` in common.sh, and the files that Maven writes.
+A `+` starts another lane. Lanes run in parallel, and the targets of one lane run in order, so targets that write to the same build
+directory belong in the same lane. A failure does not stop the remaining targets.
+
+The counts come from what the tests print: the output of cargo, ctest, unittest, count_java_tests.py and `pass` in common.sh.
+If SUITE_RESULTS names a file, the results accumulate there, and the table includes those of earlier runs.
 """
 
+import json
 import os
 import re
 import subprocess
 import sys
-from dataclasses import dataclass
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import astuple, dataclass
+from itertools import groupby
 from pathlib import Path
-from xml.etree import ElementTree
 
-MAVEN_REPORTS = "java/*/target/*-reports/TEST-*.xml"
+OUTPUT_LOCK = threading.Lock()
+INTERRUPTED = threading.Event()
 
 
 @dataclass(frozen=True)
@@ -25,11 +34,28 @@ class Counts:
         return Counts(self.passed + other.passed, self.failed + other.failed, self.skipped + other.skipped)
 
 
+@dataclass(frozen=True)
+class Result:
+    target: str
+    start: float
+    end: float
+    cpu_seconds: float
+    remark: str
+    counts: Counts
+
+
 def count_line(line: str) -> Counts:
     if cargo := re.match(r"test result: .* (\d+) passed; (\d+) failed; (\d+) ignored", line):
         return Counts(*map(int, cargo.groups()))
+    if junit := re.match(r"JUnit: (\d+) passed, (\d+) failed, (\d+) skipped", line):
+        return Counts(*map(int, junit.groups()))
     if re.match(r" *\d+/\d+ Test +#\d+: ", line):
         return Counts(passed=1) if " Passed " in line else Counts(failed=1)
+    if unittest := re.match(r"Ran (\d+) tests? in ", line):
+        return Counts(passed=int(unittest[1]))
+    if line.startswith("FAILED (") and (failures := sum(map(int, re.findall(r"(?:failures|errors)=(\d+)", line)))):
+        # The line "Ran N tests" came first, and counted these as passed.
+        return Counts(passed=-failures, failed=failures)
     if line.startswith("ok  "):
         return Counts(passed=1)
     if line.startswith("SKIPPED: "):
@@ -37,68 +63,88 @@ def count_line(line: str) -> Counts:
     return Counts()
 
 
-def count_java_test(case: ElementTree.Element) -> Counts:
-    tags = {child.tag for child in case}
-    if tags & {"failure", "error"}:
-        return Counts(failed=1)
-    return Counts(skipped=1) if "skipped" in tags else Counts(passed=1)
+def show(target: str, line: str) -> None:
+    with OUTPUT_LOCK:
+        print(f"[{target}] {line}", flush=True)
 
 
-def count_report(report: Path) -> Counts:
-    try:
-        return sum(map(count_java_test, ElementTree.parse(report).iter("testcase")), Counts())
-    except ElementTree.ParseError as error:
-        print(f"Cannot read {report}: {error}", flush=True)
-        return Counts(failed=1)
-
-
-def reports_with_times() -> set[tuple[Path, int]]:
-    return {(report, report.stat().st_mtime_ns) for report in Path().glob(MAVEN_REPORTS)}
-
-
-def make(target: str) -> tuple[int, str]:
-    """Shows the target's output as it comes. Returns its exit status and that output."""
+def make(target: str) -> tuple[bool, Counts, float]:
+    """Shows the target's output as it arrives. Returns whether make succeeded, the counts in that output, and the CPU time."""
     # Only the variables of the calling make. Its flags can hide errors, or name a job server that this one cannot reach.
     variables = os.environ.get("MAKEFLAGS", "").partition(" -- ")[2]
     environment = {**os.environ, "MAKEFLAGS": f"--no-print-directory -- {variables}"}
-    output = bytearray()
-    with subprocess.Popen(["make", target], env=environment, stdout=subprocess.PIPE, bufsize=0) as process:
+    environment.pop("SUITE_RESULTS", None)
+    counts = Counts()
+    with subprocess.Popen(["make", target], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace") as process:
         assert process.stdout
-        while chunk := process.stdout.read(4096):
-            sys.stdout.buffer.write(chunk)
-            sys.stdout.flush()
-            output += chunk
-    return process.returncode, output.decode(errors="replace")
+        for line in process.stdout:
+            show(target, line.rstrip())
+            counts += count_line(line)
+        _, status, usage = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+    return process.returncode == 0, counts, usage.ru_utime + usage.ru_stime
 
 
-def run_suite(target: str) -> tuple[Counts, str]:
-    """Returns its counts, and a remark. A build error, a crash and a suite without tests each count as one failure."""
-    print(f"==== make {target}", flush=True)
-    earlier_reports = reports_with_times()
-    status, output = make(target)
-    counts = sum(map(count_line, output.splitlines()), Counts())
-    for report, _ in reports_with_times() - earlier_reports:
-        counts += count_report(report)
-    if status != 0 and counts.failed == 0:
-        return counts + Counts(failed=1), ": it ended with an error"
-    if counts == Counts():
-        return Counts(failed=1), ": it ran no test"
-    return counts, f", {counts.skipped} skipped" if counts.skipped else ""
+def run_suite(target: str) -> Result:
+    """A build error, a crash and a `test-` target that runs no test each count as one failure."""
+    show(target, f"make {target}")
+    start = time.monotonic()
+    has_succeeded, counts, cpu_seconds = make(target)
+    remark = f", {counts.skipped} skipped" if counts.skipped else ""
+    if not has_succeeded and counts.failed == 0:
+        counts, remark = counts + Counts(failed=1), ": it ended with an error"
+    elif counts == Counts() and target.startswith("test-"):
+        counts, remark = Counts(failed=1), ": it ran no test"
+    return Result(target, start, time.monotonic(), cpu_seconds, remark, counts)
 
 
-def main(targets: list[str]) -> int:
-    results = {target: run_suite(target) for target in targets}
-    print()
-    total = Counts()
-    for target, (counts, remark) in results.items():
-        print(f"{target:<18}{counts.passed:>4} passed, {counts.failed} failed{remark}")
-        total += counts
+def run_lane(targets: list[str]) -> list[Result]:
+    return [run_suite(target) for target in targets if not INTERRUPTED.is_set()]
+
+
+def run_lanes(lanes: list[list[str]]) -> list[Result]:
+    with ThreadPoolExecutor(len(lanes)) as pool:
+        try:
+            return [result for lane in pool.map(run_lane, lanes) for result in lane]
+        except KeyboardInterrupt:
+            # Ctrl-C has stopped the running targets too.
+            INTERRUPTED.set()
+            raise
+
+
+def accumulate(file: Path, results: list[Result]) -> list[Result]:
+    """Appends the results to the file, and returns all that it holds."""
+    with file.open("a") as output:
+        output.writelines(json.dumps(astuple(result)) + "\n" for result in results)
+    rows = map(json.loads, file.read_text().splitlines())
+    return [Result(target, start, end, cpu, remark, Counts(*counts)) for target, start, end, cpu, remark, counts in rows]
+
+
+def print_table(results: list[Result]) -> None:
+    print(f"\n{'suite':<20}{'elapsed':>9}{'CPU':>9}")
+    for result in results:
+        counts = result.counts
+        outcome = f"{counts.passed:>6} passed, {counts.failed} failed{result.remark}" if counts != Counts() else ""
+        print(f"{result.target:<20}{result.end - result.start:>7.0f} s{result.cpu_seconds:>7.0f} s{outcome}")
+    elapsed = max(result.end for result in results) - min(result.start for result in results)
+    print(f"{'total':<20}{elapsed:>7.0f} s{sum(result.cpu_seconds for result in results):>7.0f} s")
+    total = sum((result.counts for result in results), Counts())
     print(f"{total.passed} passed, {total.failed} failed")
-    return 1 if total.failed else 0
+
+
+def main(arguments: list[str]) -> int | str | None:
+    lanes = [list(targets) for is_separator, targets in groupby(arguments, lambda word: word == "+") if not is_separator]
+    if not lanes:
+        return __doc__
+    results = run_lanes(lanes)
+    if file := os.environ.get("SUITE_RESULTS"):
+        results = accumulate(Path(file), results)
+    print_table(results)
+    return int(any(result.counts.failed for result in results))
 
 
 if __name__ == "__main__":
     try:
-        sys.exit(main(sys.argv[1:]) if sys.argv[1:] else __doc__)
+        sys.exit(main(sys.argv[1:]))
     except KeyboardInterrupt:
         sys.exit(130)

@@ -21,7 +21,16 @@ jobs:
         with:
           fetch-depth: 0 # The tests compare with earlier releases.
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt --no-self-update
+      - run: rustup toolchain install nightly --profile minimal --no-self-update # for AddressSanitizer
       - run: .ci/run
+
+  miri:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install nightly --profile minimal --component miri,rust-src --no-self-update
+      - run: make test-miri
 
   crate:
     strategy:

@@ -1,0 +1,80 @@
+"""The table at the end of `make test` and of CI must not hide a failure. These tests give scripts/run_suites.py their own Makefile."""
+
+import os
+import re
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
+MAKEFILE = f"""
+cargo: ; @echo 'test result: FAILED. 5 passed; 2 failed; 1 ignored; 0 measured'; false
+crash: ; @echo 'test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured'; false
+ctest: ; @echo ' 1/10 Test  #2: a.c ....   Passed    0.01 sec'; echo '10/10 Test #10: b.c ....***Timeout 120.00 sec'; false
+unittest: ; @echo 'Ran 7 tests in 0.1s' >&2; echo 'FAILED (failures=2, errors=1)' >&2; false
+maven: ; @'{SCRIPTS}/count_java_tests.py' report.xml truncated.xml; false
+script: ; @echo 'ok  one'; echo 'SKIPPED: another'
+word := default
+overridden: ; @test $(word) = other && echo 'ok  one'
+test-nothing lint: ; @true
+sender: ; @timeout 60 sh -c 'echo "ok  one" >pipe'
+receiver: ; @timeout 60 cat pipe
+"""
+REPORT = """<testsuite><testcase/><testcase><system-out/></testcase><testcase><skipped/></testcase>
+<testcase><failure/></testcase><testcase><error/></testcase></testsuite>"""
+
+
+class RunSuitesTest(unittest.TestCase):
+    def setUp(self) -> None:
+        scratch = tempfile.TemporaryDirectory()
+        self.addCleanup(scratch.cleanup)
+        self.directory = Path(scratch.name)
+        (self.directory / "Makefile").write_text(MAKEFILE)
+        (self.directory / "report.xml").write_text(REPORT)
+        (self.directory / "truncated.xml").write_text(REPORT[:20])
+
+    def check(self, targets: str, status: int, table: list[str], **variables: str) -> None:
+        """Every row of the table must have two durations, which the expected rows leave out."""
+        run = subprocess.run([SCRIPTS / "run_suites.py", *targets.split()], cwd=self.directory, env={**os.environ, **variables},
+                             capture_output=True, text=True, check=False)
+        _header, *rows, last_line = run.stdout.rpartition("\n\n")[2].splitlines()
+        durations = r" +\d+ s +\d+ s *"
+        for row in rows:
+            self.assertRegex(row, durations)
+        self.assertEqual([*(re.sub(durations, " ", row).strip() for row in rows), last_line], table)
+        self.assertEqual(run.returncode, status)
+
+    def test_a_skipped_test_is_shown_and_is_no_failure(self) -> None:
+        self.check("script", 0, ["script 1 passed, 0 failed, 1 skipped", "total", "1 passed, 0 failed"])
+
+    def test_later_suites_run_after_a_failure(self) -> None:
+        self.check("cargo ctest unittest", 1, ["cargo 5 passed, 2 failed, 1 skipped", "ctest 1 passed, 1 failed",
+                                               "unittest 4 passed, 3 failed", "total", "10 passed, 6 failed"])
+
+    def test_variables_from_the_command_line_reach_each_suite(self) -> None:
+        self.check("overridden", 0, ["overridden 1 passed, 0 failed", "total", "1 passed, 0 failed"],
+                   MAKEFLAGS="k -j2 --jobserver-auth=3,4 -- word=other")
+
+    def test_a_crash_is_a_failure(self) -> None:
+        self.check("crash", 1, ["crash 3 passed, 1 failed: it ended with an error", "total", "3 passed, 1 failed"])
+
+    def test_a_truncated_java_report_is_a_failure(self) -> None:
+        self.check("maven", 1, ["maven 2 passed, 3 failed, 1 skipped", "total", "2 passed, 3 failed"])
+
+    def test_only_a_test_suite_has_to_run_tests(self) -> None:
+        self.check("lint test-nothing", 1, ["lint", "test-nothing 0 passed, 1 failed: it ran no test", "total", "0 passed, 1 failed"])
+
+    def test_lanes_run_in_parallel(self) -> None:
+        os.mkfifo(self.directory / "pipe")
+        self.check("sender + receiver", 0, ["sender", "receiver 1 passed, 0 failed", "total", "1 passed, 0 failed"])
+
+    def test_a_failure_in_any_lane_fails_the_run(self) -> None:
+        failure = "ctest 1 passed, 1 failed"
+        self.check("ctest + lint", 1, [failure, "lint", "total", "1 passed, 1 failed"])
+        self.check("lint + ctest", 1, ["lint", failure, "total", "1 passed, 1 failed"])
+
+    def test_the_last_table_includes_the_failure_of_an_earlier_run(self) -> None:
+        file, failure = str(self.directory / "results"), "ctest 1 passed, 1 failed"
+        self.check("ctest", 1, [failure, "total", "1 passed, 1 failed"], SUITE_RESULTS=file)
+        self.check("lint", 1, [failure, "lint", "total", "1 passed, 1 failed"], SUITE_RESULTS=file)
