@@ -31,13 +31,14 @@ demo: build-demo ## Replay the three incidents; writes target/demo/index.html. A
 
 test: ## Run the quick tests: Rust, C and C++
 	@scripts/install-deps.sh python cpp
-	@scripts/run_suites.py test-rust + test-cpp test-digests
+	@scripts/run_suites.py test-crate + test-cpp
 
 # The suites before and after the + run in parallel. All that run Maven share java/*/target, so they belong in the first lane.
-test-slow: deps build ## Run the other tests of CI
+test-slow: build ## Run the other tests of CI
+	@scripts/install-deps.sh python cpp demo java bench valgrind compat install
 	@LIBRARY_BUILT_IN=$(target) scripts/run_suites.py \
 		test-java-default test-java-newest test-docs test-compat test-summary + \
-		test-invariants test-demo test-group-sample test-loads-sample test-loom-sample test-sanitizers \
+		test-rust-examples test-trace test-demo test-group-sample test-loads-sample test-loom-sample test-sanitizers \
 		$(if $(has_nightly),test-asan,skip-asan) test-install test-monitoring
 
 ##@ Build
@@ -71,10 +72,15 @@ deps: ## Install the Debian packages for all targets. The targets install what t
 
 ##@ Single test suites
 .PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-loads test-sanitizers test-docs test-monitoring test-demo test-java test-compat test-install
-.PHONY: test-summary test-java-default test-java-newest test-digests test-invariants build-cpp-tests
-.PHONY: test-group-sample test-loads-sample test-loom-sample
-test-rust: ## Rust: unit tests, random tests against simple models, field cases
-	@cargo $(cargo_test) --features async --no-fail-fast
+.PHONY: test-summary test-java-default test-java-newest test-crate test-rust-examples test-group-sample test-loads-sample test-loom-sample
+test-crate: ## Rust: unit tests, random tests against simple models, field cases, documentation tests
+	@cargo $(cargo_test) --features async --no-fail-fast --lib --test '*'
+	@cargo $(cargo_test) --features async --doc
+
+test-rust-examples: ## The brokers in examples/
+	@cargo $(cargo_test) --features async --no-fail-fast --examples
+
+test-rust: test-crate test-rust-examples ## Both of these
 
 test-portable: ## The same without the calls of Linux, as on other systems
 	@RUSTFLAGS="--cfg portable" CARGO_TARGET_DIR=$(target)/portable cargo $(cargo_test) --features async --tests
@@ -89,24 +95,18 @@ test-loom: ## Models of src/usage, src/cursor, src/group and src/owning, in ever
 test-loom-sample: ## The part of it that CI runs: the first 5,000 orders of each model
 	@LOOM_MAX_PERMUTATIONS=5000 LOOM_CHECKPOINT_INTERVAL=1000 $(MAKE) test-loom
 
-build-cpp-tests: build
+test-cpp: build ## C and C++: the promises of the headers, through the shared library
 	@scripts/install-deps.sh cpp
 	@$(call cmake,tests,test-build)
-
-test-cpp: build-cpp-tests ## C and C++: the promises of the headers, through the shared library
 	@ctest --test-dir $(target)/test-build --output-on-failure $(jobs)
 
-test-digests: build ## The rules of cursors and groups: seeded brokers give the digests in tests/trace
+test-trace: build ## The rules of cursors and groups: seeded brokers give the digests in tests/trace
 	@scripts/install-deps.sh cpp
 	@scripts/trace.sh check
-
-test-invariants: ## The same with a library that checks its invariants after each call
-	@scripts/install-deps.sh cpp
+	@# Again with a library that checks their invariants after each call.
 	@cargo build --profile test --locked --quiet --features async
 	@scripts/link-soname.sh $(target)/debug
 	@LIBRARY=$(target)/debug/libqueuecore.so scripts/trace.sh check
-
-test-trace: test-digests test-invariants ## Both of these
 
 test-group: build ## Seeded brokers with groups against bare cursors. BROKERS sets their number
 	@scripts/install-deps.sh cpp python
@@ -120,7 +120,7 @@ test-loads: build ## The consumers and producers of groups against an absolute s
 	@scripts/install-deps.sh cpp python
 	@scripts/test-loads.sh
 
-test-loads-sample: ## The part of it that CI runs: 50 seeds of each seeded suite
+test-loads-sample: ## The part of it that CI runs: 50 seeds of each random suite
 	@LOADS=$${LOADS:-50} $(MAKE) test-loads
 
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
@@ -129,7 +129,7 @@ asan_flags := $(foreach language,C CXX,-DCMAKE_$(language)_FLAGS_RELEASE="-O1 -g
 # AddressSanitizer runs threads in parallel, but of the library it sees only the calls of the C library. Valgrind sees each
 # access, but is slow and runs one thread at a time.
 valgrind_tests := $(foreach part,history usage cursor group,$(part)_test_c $(part)_test_cpp)
-test-sanitizers: build-cpp-tests ## C and C++ programs with AddressSanitizer, Valgrind and ThreadSanitizer, on the ordinary library
+test-sanitizers: test-cpp ## C and C++ programs with AddressSanitizer, Valgrind and ThreadSanitizer, on the ordinary library
 	@scripts/install-deps.sh valgrind
 	@$(call cmake,tests,asan-hosts,$(asan_flags))
 	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure $(jobs)
@@ -194,14 +194,14 @@ test-all: nightly lint test test-slow test-group test-loads test-loom test-porta
 test-all: test-loom-long test-mutants test-random test-tsan test-miri fuzz check-activemq ## The linters and every test in full, except test-wine and test-dist: several hours on 2 cores
 
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
-	@TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
+	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
 
 test-mutants: test-trace ## The quick tests notice each of 30 small faults in the group's code, and the loads each missing rule for producers or read-ahead
 	@scripts/install-deps.sh python
 	@tests/mutants/run.py
 
 test-random: ## A billion random operations, compared with simple models
-	@TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} ROUNDS=130 $(optimized) cargo $(cargo_test) --lib --test history --test cursor
+	@ROUNDS=130 $(optimized) cargo $(cargo_test) --lib --test history --test cursor
 
 test-tsan: nightly ## ThreadSanitizer: usage
 	@RUSTFLAGS=-Zsanitizer=thread cargo +nightly $(cargo_test) -Zbuild-std --target $(host) \

@@ -54,14 +54,17 @@ sources_of() {
 }
 
 # library_of COMMIT: builds the shared library of a commit, and prints its path.
-library_of() {
-    local folder
+library_of() (
+    # Suites that run in parallel may need the same commit.
+    mkdir -p "$target"
+    exec 9>"$target/commits.lock"
+    flock 9
     folder=$(sources_of "$1") || return
     # A build folder that the user has set would be shared with today's sources, and would get the link with the soname.
     CARGO_BUILD_BUILD_DIR=$folder/target \
         cargo build --release --locked --quiet --manifest-path "$folder/Cargo.toml" --target-dir "$folder/target" || return
     echo "$folder/target/release/libqueuecore.so"
-}
+)
 
 # rust_dependencies: prints the folder with the crates that libqueuecore.rlib of `make build` needs.
 rust_dependencies() { echo "$(cargo metadata --no-deps --format-version 1 | grep -oP '"build_directory":"\K[^"]+')/release/deps"; }

@@ -42,12 +42,7 @@ for part in "$@"; do
     python) command -v python3 >/dev/null || missing+=(python3) ;;
     valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;
     wine) command -v wine >/dev/null || missing+=(wine wine64) ;;
-    compat)
-        command -v patch >/dev/null || missing+=(patch)
-        # Its checks take seconds, while an optimized build takes many minutes. Its own debug profile optimizes the dependencies.
-        command -v cargo-semver-checks >/dev/null || cargo install --quiet --locked --debug cargo-semver-checks \
-            --config profile.dev.debug=0 --config 'profile.dev.package."*".opt-level=0'
-        ;;
+    compat) command -v patch >/dev/null || missing+=(patch) ;;
     install)
         command -v git >/dev/null || missing+=(git)
         command -v clang++ >/dev/null || missing+=(clang)
@@ -66,13 +61,6 @@ for part in "$@"; do
         ;;
     esac
 done
-((${#missing[@]})) || exit 0
-
-if ! command -v apt-get >/dev/null; then
-    echo "Please install these packages (the names are Debian's): ${missing[*]}" >&2
-    exit 1
-fi
-
 ask_for_root() {
     echo "These packages are missing: ${missing[*]}"
     echo "Install them as root, then try again:"
@@ -88,11 +76,11 @@ is_interactive() {
     [[ $process_group == "$foreground_group" ]]
 }
 
-# The question goes to the terminal itself, because `make test` and the user may redirect both output streams.
+# user_agrees COMMAND...: the question goes to the terminal itself, because `make test` and the user may redirect both output streams.
 user_agrees() {
     local answer
     echo "queuecore needs these packages: ${missing[*]}"
-    while printf 'Install them with %s? [Y/n] ' "${sudo[*]}${sudo:+ }apt-get" && read -r answer; do
+    while printf 'Install them with %s? [Y/n] ' "$*" && read -r answer; do
         case ${answer,,} in
         '' | y | yes) return 0 ;;
         n | no) return 1 ;;
@@ -102,13 +90,28 @@ user_agrees() {
     return 1
 } >/dev/tty
 
-sudo=()
-if [[ $(id -u) != 0 ]]; then
-    command -v sudo >/dev/null || ask_for_root
-    sudo=(sudo)
+install_packages() {
+    local sudo=()
+    if ! command -v apt-get >/dev/null; then
+        echo "Please install these packages (the names are Debian's): ${missing[*]}" >&2
+        exit 1
+    fi
+    if [[ $(id -u) != 0 ]]; then
+        command -v sudo >/dev/null || ask_for_root
+        sudo=(sudo)
+    fi
+    if is_interactive; then user_agrees "${sudo[@]}" apt-get || ask_for_root; fi
+    echo "Installing ${missing[*]}"
+    "${sudo[@]}" apt-get update -qq || ask_for_root
+    "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" >/dev/null ||
+        ask_for_root
+}
+
+((${#missing[@]} == 0)) || install_packages
+
+# This comes last because it needs a linker.
+if [[ " $* " == *" compat "* ]] && ! command -v cargo-semver-checks >/dev/null; then
+    echo "Building cargo-semver-checks, which takes a few minutes"
+    # An optimized build would take far longer than its checks do, and its own debug profile optimizes the dependencies.
+    cargo install --quiet --locked --debug cargo-semver-checks --config profile.dev.debug=0 --config 'profile.dev.package."*".opt-level=0'
 fi
-if is_interactive; then user_agrees || ask_for_root; fi
-echo "Installing ${missing[*]}"
-"${sudo[@]}" apt-get update -qq || ask_for_root
-"${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" >/dev/null ||
-    ask_for_root

@@ -18,15 +18,6 @@ files_since() {
     git ls-files --others --exclude-standard -- "${patterns[@]}"
 }
 
-default_files() {
-    if [[ ${LINT:-} == all ]] || ! git diff --quiet "$latest" -- .clang-tidy; then
-        files_since $baseline A
-    else
-        # javac is quick, and a change to one Java class can cause a warning in another.
-        files_since $baseline A | grep --line-regexp --fixed-strings --file=<(files_since "$latest" AM && git ls-files '*.java')
-    fi
-}
-
 # tidy HEADERS FILE: also reports faults in the included headers that match the regular expression.
 tidy() {
     local headers=$1 file=$2 flags=(-x c++ -std=c++17) output
@@ -50,8 +41,8 @@ tidy() {
 export -f tidy
 
 lint_native() {
-    local headers
-    headers=$(IFS='|' && echo "/(${*##*/})\$")
+    local headers names=("$@" "${reported_files[@]}")
+    headers=$(IFS='|' && echo "/(${names[*]##*/})\$")
     printf '%s\0' "$@" | xargs -0 -n 1 -P "$(nproc)" bash -c 'tidy "$@"' - "$headers"
 }
 
@@ -76,13 +67,20 @@ lint_java() {
     done
 }
 
-files=("$@") native=() java=()
+files=("$@") reported_files=() native=() java=()
 if (($# == 0)); then
     scripts/has-commit.sh $baseline
     [[ ${LINT:-all} == all ]] || { echo "LINT is \"$LINT\", but its only value is all" >&2 && exit 2; }
     read -r _ latest < <(releases | tail -n 1)
     scripts/has-commit.sh "$latest"
-    mapfile -t files < <(default_files)
+    list=$(files_since $baseline A)
+    mapfile -t reported_files <<<"$list"
+    if [[ ${LINT:-} != all ]] && git diff --quiet "$latest" -- .clang-tidy; then
+        # javac is quick, and a change to one Java class can cause a warning in another.
+        changed=$(files_since "$latest" AM && git ls-files '*.java')
+        list=$(grep --line-regexp --fixed-strings "$changed" <<<"$list")
+    fi
+    mapfile -t files <<<"$list"
 fi
 for file in "${files[@]}"; do
     [[ -f $file ]] || { echo "No such file: $file" >&2 && exit 1; }

@@ -5,18 +5,22 @@
 #   waits groups                    need no release
 #   abi layout                      run for every release
 #   brokers headers api rust java   run for the latest release
-#   examples demo                   run only with RELEASES
+#   examples demo                   run for the latest release, but only if they are named
 #
-# So that CI does not grow with each release, the default run also takes two shortcuts. Older releases run only the main test of each
-# C++ header. And where a check uses today's headers or classes, it skips the tests that have not changed since the release, because
+# So that CI does not grow with each release, the default run leaves out the slow Java scenarios, and older releases run only the main
+# test of each C++ header. A check that uses today's headers or classes skips the tests that have not changed since the release, because
 # today's suites run the same code. RELEASES=all, or a list such as RELEASES='0.2.1 0.2.2', runs everything for those releases.
 # BROKERS is the number of random brokers of each kind, 500 by default and 2,000 with RELEASES.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 today=$PWD
-checks=(waits groups abi layout brokers examples demo headers api rust java)
-(($#)) || set -- "${checks[@]}"
+usual_checks=(waits groups abi layout brokers headers api rust java)
+checks=("${usual_checks[@]}" examples demo)
+if (($# == 0)); then
+    set -- "${usual_checks[@]}"
+    [[ -z ${RELEASES:-} ]] || set -- "${checks[@]}"
+fi
 for check in "$@"; do
     [[ " ${checks[*]} " == *" $check "* ]] || { echo "$check is none of the checks: ${checks[*]}" >&2 && exit 2; }
 done
@@ -224,22 +228,22 @@ check_rust() {
 
 # Its Java tests, compiled with its classes, run with today's jars. They also compile with them.
 check_java() {
-    local module jar classpath options modules=()
-    for module in queuecore queuecore-activemq; do is_repeat java/$module/src/test || modules+=("$module"); done
-    ((${#modules[@]})) || return 0
+    local module jar classpath options selection=()
+    [[ -n ${RELEASES:-} ]] || selection=(--exclude-tag slow)
     quietly mvn --batch-mode -f java/pom.xml test-compile dependency:build-classpath \
         -Dmdep.outputFile=target/classpath -DexcludeGroupIds=org.queuecore,org.ow2.asm
     quietly mvn --batch-mode -f java/pom.xml --non-recursive dependency:copy -DoutputDirectory="$PWD" -Dmdep.stripVersion \
         -Dartifact=org.junit.platform:junit-platform-console-standalone:1.14.4
-    for module in "${modules[@]}"; do
+    for module in queuecore queuecore-activemq; do
+        ! is_repeat "java/$module/src/test" || continue
         jar=$today/java/$module/target/$module-$version.jar
         classpath=$jar:junit-platform-console-standalone.jar:$(<"java/$module/target/classpath")
         options=(-Xcheck:jni)
         [[ $module == queuecore ]] || options=("-javaagent:$jar" "-Dagent=$jar")
         # InstalledBrokerIT tests the release's manual, which names the release's jar.
-        TEST_TIMEOUT=${TEST_TIMEOUT:-1800} quietly "$with_timeout" java -ea "${options[@]}" -cp "$PWD/java/$module/target/test-classes:$classpath" \
+        quietly "$with_timeout" java -ea "${options[@]}" -cp "$PWD/java/$module/target/test-classes:$classpath" \
             org.junit.platform.console.ConsoleLauncher execute --scan-classpath "java/$module/target/test-classes" \
-            --include-classname '.*(Test|IT)' --exclude-classname '.*InstalledBrokerIT' --fail-if-no-tests
+            --include-classname '.*(Test|IT)' --exclude-classname '.*InstalledBrokerIT' "${selection[@]}" --fail-if-no-tests
         find "java/$module/src/test" -name '*.java' -print0 | quietly xargs -0 javac -proc:none -cp "$classpath" -d recompiled
     done
 }
@@ -258,7 +262,6 @@ is_due() {
         waits | groups) false ;;
         abi) true ;;
         layout) [[ $release != 0.2.[0-4] ]] ;; # their Usage and Reservation were smaller
-        examples | demo) [[ -n ${RELEASES:-} ]] ;;
         *) is_checked_in_full ;;
     esac
 }
@@ -290,6 +293,10 @@ while read -r -u 3 release commit; do
     cd "$sources"
     for check in "$@"; do
         is_due "$check" || continue
+        if [[ $check == java ]] && is_repeat java/queuecore{,-activemq}/src/test; then
+            echo "SKIPPED: the Java tests of $release, which are the same as today's"
+            continue
+        fi
         started=$SECONDS
         "check_$check"
         pass "programs of $release: $check ($((SECONDS - started)) s)"

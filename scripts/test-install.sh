@@ -90,7 +90,7 @@ mkdir "$scratch/bin"
 fake() { printf '#!/bin/sh\n%s\n' "$2" >"$scratch/bin/$1" && chmod +x "$scratch/bin/$1"; }
 prints_the_command() {
     local output
-    ! output=$(PATH=$scratch/bin "$BASH" scripts/install-deps.sh cpp 2>&1) &&
+    ! output=$(PATH=$scratch/bin "$BASH" scripts/install-deps.sh cpp </dev/null 2>&1) &&
         [[ $output == *"apt-get install "*"g++ cmake"* && $output != *"not found"* ]]
 }
 fake cargo true

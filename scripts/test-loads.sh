@@ -35,7 +35,7 @@ judge_consumers() {
     scripts/has-commit.sh $first_with_groups
     release=${release:-$(library_of $first_with_groups)}
     play "$@"
-    tests/loads/judge.py "$1" "$folder/$1-today.txt" "$folder/main" "$release"
+    "$with_timeout" tests/loads/judge.py "$1" "$folder/$1-today.txt" "$folder/main" "$release"
 }
 
 # judge_producers SUITE SEEDS

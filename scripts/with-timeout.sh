@@ -1,9 +1,17 @@
 #!/usr/bin/env bash
-# with-timeout.sh COMMAND...: runs a test program, and fails after TEST_TIMEOUT seconds (900 by default, 0 for no limit).
-# The timeout only turns a hang into a failure, so it is far longer than any test needs. It also ends the program's child processes.
+# with-timeout.sh COMMAND...: runs a test program, and ends it and its child processes after TEST_TIMEOUT seconds (0 for no limit).
+# The timeout only turns a hang into a failure, so the default is far longer than any test needs.
 set -euo pipefail
+
+default=1800
+# These variables make the Rust tests and the loom models run many times longer.
+[[ -z ${ROUNDS:-}${LOOM_MAX_PREEMPTIONS:-} ]] || default=86400
+seconds=${TEST_TIMEOUT:-$default}
 
 # `timeout` starts a process group of its own, which Ctrl-C does not reach unless this script forwards it.
 trap 'kill $!' HUP INT TERM
-timeout --verbose --kill-after=10 "${TEST_TIMEOUT:-900}" "$@" &
-wait $!
+timeout --kill-after=10 "$seconds" "$@" &
+status=0
+wait $! || status=$?
+((status != 124)) || echo "$1 timed out after $seconds seconds. If it needs longer, set TEST_TIMEOUT." >&2
+exit $status

@@ -17,7 +17,6 @@ from runs import Run, parse_run, read_runs
 
 # Some loads of these suites miss the standard, for the reasons in docs/benchmarks.md. None may be worse than with the release.
 MAY_MISS = ("reserved", "all_wake")
-TIMEOUT_SECONDS = 900
 
 
 def misses_standard(run: Run) -> bool:
@@ -58,7 +57,7 @@ def main(suite: str, output: str, program: str, baseline_library: str) -> int:
     def baseline(seed: int) -> Run:
         environment = {**os.environ, "LD_LIBRARY_PATH": str(Path(baseline_library).parent)}
         environment.pop("READ_AHEAD", None)  # 0.2.4 has no read-ahead.
-        return parse_run(subprocess.check_output([program, suite, str(seed), "1"], env=environment, text=True, timeout=TIMEOUT_SECONDS))
+        return parse_run(subprocess.check_output([program, suite, str(seed), "1"], env=environment, text=True))
 
     runs = read_runs(output)
     print(summary(suite, runs))

@@ -10,7 +10,7 @@ list(TRANSFORM folders PREPEND -I OUTPUT_VARIABLE include_flags)
 function(expect_compile_error macro message)
   add_test(NAME backlog_refuses_${macro} COMMAND "${CMAKE_CXX_COMPILER}" -std=c++17 -fsyntax-only ${include_flags}
            -D${macro} "${CMAKE_CURRENT_SOURCE_DIR}/compile_errors.cpp")
-  set_tests_properties(backlog_refuses_${macro} PROPERTIES ENVIRONMENT LC_ALL=C PASS_REGULAR_EXPRESSION "error[^\n]*${message}")
+  set_tests_properties(backlog_refuses_${macro} PROPERTIES TIMEOUT 120 ENVIRONMENT LC_ALL=C PASS_REGULAR_EXPRESSION "error[^\n]*${message}")
 endfunction()
 expect_compile_error(ASSIGN "deleted")
 expect_compile_error(ERASE_RANGE "no matching[^\n]*erase")
