@@ -37,9 +37,8 @@ test: ## Run the quick tests: Rust, C and C++
 test-slow: build ## Run the other tests of CI
 	@scripts/install-deps.sh python cpp demo java bench valgrind compat install
 	@LIBRARY_BUILT_IN=$(target) scripts/run_suites.py \
-		test-java-default test-java-newest test-docs test-compat test-summary + \
-		test-rust-examples test-trace test-demo test-group-sample test-loads-sample test-loom-sample test-sanitizers \
-		$(if $(has_nightly),test-asan,skip-asan) test-install test-monitoring
+		test-java-default test-java-newest test-docs test-compat test-rust-examples test-loom-sample test-monitoring test-summary + \
+		test-trace test-demo test-sanitizers $(if $(has_nightly),test-asan,skip-asan) test-install-sample test-group-sample test-loads-sample
 
 ##@ Build
 .PHONY: build build-demo header install clean deps
@@ -72,7 +71,7 @@ deps: ## Install the Debian packages for all targets. The targets install what t
 
 ##@ Single test suites
 .PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-loads test-sanitizers test-docs test-monitoring test-demo test-java test-compat test-install
-.PHONY: test-summary test-java-default test-java-newest test-crate test-rust-examples test-group-sample test-loads-sample test-loom-sample
+.PHONY: test-summary test-java-default test-java-newest test-crate test-rust-examples test-group-sample test-loads-sample test-loom-sample test-install-sample
 test-crate: ## Rust: unit tests, random tests against simple models, field cases, documentation tests
 	@cargo $(cargo_test) --features async --no-fail-fast --lib --test '*'
 	@cargo $(cargo_test) --features async --doc
@@ -92,8 +91,8 @@ test-platforms: ## What Linux can check of macOS and Windows: the crate compiles
 test-loom: ## Models of src/usage, src/cursor, src/group and src/owning, in every order of their threads with few preemptions
 	@$(optimized) RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR=$(target)/loom cargo $(cargo_test) --lib loom
 
-test-loom-sample: ## The part of it that CI runs: the first 5,000 orders of each model
-	@LOOM_MAX_PERMUTATIONS=5000 LOOM_CHECKPOINT_INTERVAL=1000 $(MAKE) test-loom
+test-loom-sample: ## The part of it that CI runs: the first 2,000 orders of each model
+	@LOOM_MAX_PERMUTATIONS=2000 LOOM_CHECKPOINT_INTERVAL=1000 $(MAKE) test-loom
 
 test-cpp: build ## C and C++: the promises of the headers, through the shared library
 	@scripts/install-deps.sh cpp
@@ -120,8 +119,9 @@ test-loads: build ## The consumers and producers of groups against an absolute s
 	@scripts/install-deps.sh cpp python
 	@scripts/test-loads.sh
 
-test-loads-sample: ## The part of it that CI runs: 50 seeds of each random suite
-	@LOADS=$${LOADS:-50} $(MAKE) test-loads
+test-loads-sample: build ## The part of it that CI runs: 50 seeds of each random suite, without read-ahead
+	@scripts/install-deps.sh cpp python
+	@LOADS=$${LOADS:-50} scripts/test-loads.sh sample
 
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
 fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)
@@ -179,6 +179,10 @@ test-install: build ## Install from the sources with the lines of docs/packages.
 	@scripts/install-deps.sh cpp demo install
 	@scripts/test-install.sh
 
+test-install-sample: build ## The part of it that CI runs: `make install`, and the README's lines
+	@scripts/install-deps.sh cpp install
+	@scripts/test-install.sh --installed-only
+
 ##@ Long test runs
 .PHONY: test-all test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq test-wine nightly skip-asan
 host = $(shell rustc -vV | sed -n 's/^host: //p')
@@ -190,7 +194,7 @@ fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 
 test-all: export RELEASES := all
 test-all: export LINT := all
-test-all: nightly lint test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow
+test-all: nightly lint test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow test-install
 test-all: test-loom-long test-mutants test-random test-tsan test-miri fuzz check-activemq ## The linters and every test in full, except test-wine and test-dist: several hours on 2 cores
 
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Installs from the sources in each way of docs/packages.md, with the lines of that page, and uses the result.
+# With --installed-only, it checks only `make install`, and not the ways that build the library again.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -36,6 +37,7 @@ check_older_host() {
 check_older_host C broker.c
 check_older_host CXX broker.cpp
 pass "hosts in C and C++11"
+[[ ${1:-} != --installed-only ]] || exit 0
 
 # A repository with the files as they are now, committed or not.
 sources=$scratch/vendored/third_party/queuecore

@@ -2,6 +2,7 @@
 # test-loads.sh [SUITE...]: runs the brokers of tests/loads. It needs `make build`. The suites for consumers replay some seeds with the
 # library of 0.2.4, which had no resting queues. `producers` stands for all suites that judge the waits of producers.
 # With +ahead after a suite's name, each of its queues reads ahead; `all_ahead` does that for 100 seeds of most suites.
+# `sample`, which CI runs, stands for all suites except `all_ahead`.
 #
 # LOADS is the number of seeded loads in each suite. LIBRARY names another libqueuecore.so in place of today's.
 set -euo pipefail
@@ -9,7 +10,7 @@ library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 library=${library:-$target/release/libqueuecore.so}
-(($#)) || set -- plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead all_ahead steps fan_out
+(($#)) || set -- sample all_ahead
 folder=$target/loads
 mkdir -p "$folder"
 
@@ -70,6 +71,7 @@ run_suites() {
         case $name in
             *+ahead) READ_AHEAD=1 run_suites "${name%+ahead}" ;;
             all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers}+ahead ;;
+            sample) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead steps fan_out ;;
             producers) run_suites cases beside_caches standing_notices reservations admissions ;;
             *) run_suite "$name" ;;
         esac
