@@ -33,12 +33,13 @@ test: ## Run the quick tests: Rust, C and C++
 	@scripts/install-deps.sh python cpp
 	@scripts/run_suites.py test-crate + test-cpp
 
-# The suites before and after the + run in parallel. All that run Maven share java/*/target, so they belong in the first lane.
-test-slow: build ## Run the other tests of CI
+# The suites before and after the + run in parallel. Those that write to java/*/target or target/debug belong in the first lane.
+test-slow: ## Run the other tests of CI
 	@scripts/install-deps.sh python cpp demo java bench valgrind compat install
+	@$(MAKE) build
 	@LIBRARY_BUILT_IN=$(target) scripts/run_suites.py \
-		test-java-default test-java-newest test-docs test-compat test-rust-examples test-loom-sample test-monitoring test-summary + \
-		test-trace test-demo test-sanitizers $(if $(has_nightly),test-asan,skip-asan) test-install-sample test-group-sample test-loads-sample
+		test-java-default test-java-newest test-docs test-compat test-rust-examples test-trace test-loom-sample test-summary + \
+		test-demo test-monitoring test-sanitizers $(if $(has_nightly),test-asan,skip-asan) test-install-sample test-group-sample test-loads-sample
 
 ##@ Build
 .PHONY: build build-demo header install clean deps
@@ -200,7 +201,7 @@ test-all: test-loom-long test-mutants test-random test-tsan test-miri fuzz check
 test-loom-long: ## The same models with two preemptions: the first 100,000 orders of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
 
-test-mutants: test-trace ## The quick tests notice each of 30 small faults in the group's code, and the loads each missing rule for producers or read-ahead
+test-mutants: test-trace ## The digests and the Rust tests notice each of 30 small faults in the group's code, and the loads each missing rule for producers or read-ahead
 	@scripts/install-deps.sh python
 	@tests/mutants/run.py
 

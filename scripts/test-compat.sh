@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# test-compat.sh [CHECK...]: checks that the programs of the releases in tests/compat/releases.txt keep working. Without arguments,
-# it runs all checks. They need `make build` and scripts/build-java.sh.
+# test-compat.sh [CHECK...]: checks that the programs of the releases in tests/compat/releases.txt keep working. The checks
+# need `make build` and scripts/build-java.sh.
 #
 #   waits groups                    need no release
 #   abi layout                      run for every release
 #   brokers headers api rust java   run for the latest release
-#   examples demo                   run for the latest release, but only if they are named
+#   examples demo                   run only if they are named, or with RELEASES
 #
 # So that CI does not grow with each release, the default run leaves out the slow Java scenarios, and older releases run only the main
 # test of each C++ header. A check that uses today's headers or classes skips the tests that have not changed since the release, because

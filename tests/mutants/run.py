@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""run.py [NUMBER...]: makes each change of mutants.txt in a copy of the sources, and says which quick test notices it.
+"""run.py [NUMBER...]: makes each change of mutants.txt in a copy of the sources, and says which test notices it.
 The changes of rules.txt and read_ahead.txt follow, which loads must notice: a digest would not show that anybody is worse off.
 
 It needs the program that `make test-trace` builds.

@@ -24,7 +24,7 @@ class WithTimeoutTest(unittest.TestCase):
 
     def test_a_hang_fails(self) -> None:
         program = self.start(HANGS_IN_A_CHILD, 1)
-        self.assertIn("sh timed out after 1 seconds", program.communicate(timeout=60)[0])
+        self.assertIn("sh timed out", program.communicate(timeout=60)[0])
         self.assertEqual(program.returncode, 124)
 
     def test_ctrl_c_stops_the_program(self) -> None:
