@@ -16,6 +16,12 @@ if ! tests/compat/compare_abi.py <(git show "$commit:tests/abi.txt") <(interface
     echo "include/queuecore.h would break programs built against $release." >&2
     exit 1
 fi
+# Programs compile these constants in, and tests/abi.txt does not list them.
+constants() { grep '^#define QC_' | grep -v '^#define QC_VERSION ' | sort; }
+if comm -23 <(git show "$commit:include/queuecore.h" | constants) <(constants <include/queuecore.h) | grep .; then
+    echo "include/queuecore.h no longer has these constants of $release." >&2
+    exit 1
+fi
 
 if [[ ${1:-} == --update ]]; then
     interface >tests/abi.txt

@@ -172,10 +172,13 @@ compare_class_sizes() {
 # No C++ class has changed its layout: a shared object with its headers works in a program with today's.
 check_layout() {
     # At -O0, the loader picks one copy of each inline function. At -O2, each side has its own.
+    local unoptimized status=0
+    (compare_class_sizes; mix_builds -O0) &
+    unoptimized=$!
     mix_builds -O2 &
-    compare_class_sizes
-    mix_builds -O0
-    wait $!
+    wait $! || status=$?
+    wait $unoptimized || status=$?
+    return $status
 }
 
 # No public item of its crate or its jars has changed, and no Rust struct or enum has grown.
