@@ -9,7 +9,8 @@ default=1800
 seconds=${TEST_TIMEOUT:-$default}
 
 # `timeout` starts a process group of its own, which Ctrl-C does not reach unless this script forwards it.
-trap 'kill $!' HUP INT TERM
+# The signal goes to the whole group, because `timeout` does not pass on one that arrives just after it has forked.
+trap 'kill -- -$! 2>/dev/null || kill $!' HUP INT TERM
 timeout --kill-after=10 "$seconds" "$@" &
 status=0
 wait $! || status=$?
