@@ -4,7 +4,7 @@
 // value instead. Objects can be moved, not copied. Options are those of queuecore.h; struct_size is set here.
 //
 // For stored queues, include <queuecore/owning.hpp>. It adds the group that owns its bodies. <queuecore/shared_group.hpp>
-// adds one that any thread may call.
+// adds one that any thread may call, and <queuecore/read_pool.hpp> runs the reads of a blocking store on worker threads.
 
 #ifndef QUEUECORE_HPP
 #define QUEUECORE_HPP

@@ -13,6 +13,12 @@ template <typename Body, typename Store>
 class Group;
 template <typename Body>
 class DeferredPage;
+inline namespace read_pool_v1 {
+namespace pool_detail {
+template <typename Body, typename Query>
+class PageRead;
+} // namespace pool_detail
+} // namespace read_pool_v1
 
 // One read from a store. Add the queue's messages from first() on, in order, until add() returns false or the store has no more.
 // You may stop early, but do not skip a message. A page that stays empty says that the store has none from first() to last().
@@ -57,6 +63,8 @@ class Page {
     template <typename, typename>
     friend class Group;
     friend class DeferredPage<Body>;
+    template <typename, typename>
+    friend class pool_detail::PageRead;
 
     using Mailbox = detail::ReadMailbox<Body>;
 

@@ -1,0 +1,180 @@
+// Decides which read of a ReadPool runs next. It has no threads and no clock. This header is internal.
+//
+// Reads start in FIFO order, with these exceptions. src/owning/read_pool has the same rules.
+// 1. A queue whose reads keep failing at the same message backs off, for up to a second.
+// 2. A worker that fails one healthy queue after another backs off too, for up to 100 ms. Its connection or the store is
+//    down, and each failure shrinks a queue's next page. Retries do not count, so unreadable queues pause no worker.
+// 3. Retries after a timeout get half of the workers, because each may well take the whole timeout again.
+// 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
+//    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
+
+#ifndef QUEUECORE_READ_POOL_SCHEDULE_HPP
+#define QUEUECORE_READ_POOL_SCHEDULE_HPP
+
+#include "read_pool_read.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+
+namespace queuecore::owning {
+inline namespace read_pool_v1 {
+namespace pool_detail {
+
+using Clock = std::chrono::steady_clock;
+using Milliseconds = std::chrono::milliseconds;
+
+// The delay after consecutive failures: none after the first, then 10 ms, which doubles up to `longest`.
+inline Milliseconds backoff(std::uint64_t failures, Milliseconds longest) noexcept {
+    if (failures < 2) return Milliseconds(0);
+    return std::min(Milliseconds(10 << std::min<std::uint64_t>(failures - 2, 10)), longest);
+}
+
+enum class Outcome : std::uint8_t { succeeded, failed, timed_out };
+
+// A read's place in the line: its earliest start, and a serial number.
+using Place = std::pair<Clock::time_point, std::uint64_t>;
+
+struct QueueState {
+    Outcome last_outcome = Outcome::succeeded;
+    std::uint64_t first = 0;     // where its last read began
+    std::uint64_t failures = 0;  // in a row, at that sequence
+    std::vector<Place> places{}; // of its waiting reads; more than one only after fail_read(), or in a shared store
+};
+
+struct Job {
+    std::shared_ptr<Read> read{}; // empty: there is no job
+    std::shared_ptr<QueueState> queue{};
+};
+
+class Schedule {
+  public:
+    explicit Schedule(std::size_t workers) : workers_(workers) {}
+
+    void add(const Job& job, Clock::time_point now) {
+        QueueState& queue = *job.queue;
+        if (std::exchange(queue.first, job.read->first) != job.read->first) queue.failures = 0;
+        const Place place{now + backoff(queue.failures, Milliseconds(1000)), ++added_};
+        queue.places.reserve(queue.places.size() + 1);
+        waiting_.emplace(place, job);
+        queue.places.push_back(place);
+    }
+
+    // Each removes one waiting read, if there is any.
+    std::shared_ptr<Read> take_waiting() noexcept { return waiting_.empty() ? nullptr : take(waiting_.begin()).read; }
+    std::shared_ptr<Read> take_waiting(const QueueState& queue) noexcept {
+        return queue.places.empty() ? nullptr : take(waiting_.find(queue.places.back())).read;
+    }
+
+    // Assigns the next read to an idle worker. Returns nullptr if none may start now.
+    std::shared_ptr<Read> start(std::size_t index, Clock::time_point now) noexcept {
+        for (auto next = waiting_.begin(); next != waiting_.end() && next->first.first <= now; ++next) {
+            if (!may_start(next->second)) continue;
+            Worker& worker = workers_[index];
+            worker.job = take(next);
+            worker.previous_outcome = worker.job.queue->last_outcome;
+            return worker.job.read;
+        }
+        return nullptr;
+    }
+
+    // When the next backoff of a queue ends.
+    std::optional<Clock::time_point> next_start_after(Clock::time_point now) const noexcept {
+        const auto next = waiting_.upper_bound({now, UINT64_MAX});
+        if (next == waiting_.end()) return std::nullopt;
+        return next->first.first;
+    }
+
+    // A worker's query has passed its deadline. Returns its read the first time.
+    std::shared_ptr<Read> time_out(std::size_t index) noexcept {
+        Worker& worker = workers_[index];
+        if (std::exchange(worker.is_overdue, true)) return nullptr;
+        record(worker, Outcome::timed_out);
+        return worker.job.read;
+    }
+
+    // A worker's query has returned. Returns false if it had timed out.
+    bool finish(std::size_t index, bool has_succeeded) noexcept {
+        Worker& worker = workers_[index];
+        if (!worker.is_overdue) record(worker, has_succeeded ? Outcome::succeeded : Outcome::failed);
+        worker.job = {};
+        return !std::exchange(worker.is_overdue, false);
+    }
+
+    // How long a worker pauses after its query has returned.
+    Milliseconds pause(std::size_t index) const noexcept {
+        const Worker& worker = workers_[index];
+        return backoff(worker.previous_outcome == Outcome::succeeded ? worker.failures : 0, Milliseconds(100));
+    }
+
+    bool is_running(std::size_t index) const noexcept { return workers_[index].job.read != nullptr; }
+    bool is_overdue(std::size_t index) const noexcept { return workers_[index].is_overdue; }
+    std::size_t waiting() const noexcept { return waiting_.size(); }
+    std::size_t running() const noexcept {
+        return count_busy([](const Worker& /*worker*/) { return true; });
+    }
+    std::uint64_t timeouts() const noexcept { return timeouts_; }
+    std::uint64_t failures() const noexcept { return failures_; }
+
+  private:
+    using Line = std::map<Place, Job>;
+
+    struct Worker {
+        Job job{};
+        Outcome previous_outcome = Outcome::succeeded; // of the job's queue
+        bool is_overdue = false;
+        std::uint64_t failures = 0; // at healthy queues, since its last success
+    };
+
+    template <typename Predicate>
+    std::size_t count_busy(const Predicate& predicate) const noexcept {
+        const auto matches = [&](const Worker& worker) { return worker.job.read && predicate(worker); };
+        return static_cast<std::size_t>(std::count_if(workers_.begin(), workers_.end(), matches));
+    }
+
+    std::size_t workers_of_queue(const Job& job) const noexcept {
+        return count_busy([&](const Worker& worker) { return worker.job.read->queue == job.read->queue; });
+    }
+
+    // Rules 3 and 4.
+    bool may_start(const Job& job) const noexcept {
+        if (job.queue->last_outcome == Outcome::timed_out) {
+            const std::size_t retries = count_busy(
+                [](const Worker& worker) { return worker.previous_outcome == Outcome::timed_out && !worker.is_overdue; });
+            if (retries >= std::max<std::size_t>(workers_.size() / 2, 1)) return false;
+        }
+        if (workers_of_queue(job) == 0) return true;
+        const std::size_t blocked = count_busy(
+            [&](const Worker& worker) { return worker.is_overdue || worker.job.read->queue == job.read->queue; });
+        return blocked + 1 < workers_.size() &&
+               count_busy([&](const Worker& worker) { return workers_of_queue(worker.job) > 1; }) == 0;
+    }
+
+    Job take(Line::iterator waiting) noexcept {
+        std::vector<Place>& places = waiting->second.queue->places;
+        places.erase(std::find(places.begin(), places.end(), waiting->first));
+        return std::move(waiting_.extract(waiting).mapped());
+    }
+
+    void record(Worker& worker, Outcome outcome) noexcept {
+        QueueState& queue = *worker.job.queue;
+        queue.last_outcome = outcome;
+        if (outcome == Outcome::succeeded) {
+            queue.failures = worker.failures = 0;
+            return;
+        }
+        queue.failures += 1;
+        if (worker.previous_outcome == Outcome::succeeded) worker.failures += 1;
+        (outcome == Outcome::timed_out ? timeouts_ : failures_) += 1;
+    }
+
+    Line waiting_{};
+    std::vector<Worker> workers_;
+    std::uint64_t added_ = 0, timeouts_ = 0, failures_ = 0;
+};
+
+} // namespace pool_detail
+} // namespace read_pool_v1
+} // namespace queuecore::owning
+
+#endif
