@@ -1,0 +1,22 @@
+// The errors of the examples' store, and the log that they go to.
+#ifndef EXAMPLE_STORE_ERRORS_HPP
+#define EXAMPLE_STORE_ERRORS_HPP
+
+#include <cstdio>
+#include <stdexcept>
+
+struct DatabaseError : std::runtime_error {
+    using std::runtime_error::runtime_error;
+};
+
+/// The store will never accept this message, so a retry would only block the writes behind it.
+struct Unstorable : DatabaseError {
+    using DatabaseError::DatabaseError;
+};
+
+/// Stands in for your logger. Any thread may call it.
+inline void (*log_error)(const char* operation, const char* reason) = [](const char* operation, const char* reason) {
+    std::fprintf(stderr, "%s failed: %s\n", operation, reason);
+};
+
+#endif

@@ -1,0 +1,88 @@
+// A SQLite connection that caches its statements and throws its errors. Link with -lsqlite3.
+#ifndef EXAMPLE_STORE_SQLITE_HPP
+#define EXAMPLE_STORE_SQLITE_HPP
+
+#include "errors.hpp"
+#include <sqlite3.h>
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+/// One thread at a time may use a connection, but any thread may interrupt it.
+class Sqlite {
+  public:
+    struct Row {
+        std::uint64_t number(int column) const { return sqlite3_column_int64(statement, column); }
+
+        bool is_null(int column) const { return sqlite3_column_type(statement, column) == SQLITE_NULL; }
+
+        std::string bytes(int column) const {
+            const auto* first = static_cast<const char*>(sqlite3_column_blob(statement, column));
+            if (sqlite3_errcode(sqlite3_db_handle(statement)) == SQLITE_NOMEM) throw DatabaseError("out of memory");
+            return {first, first + sqlite3_column_bytes(statement, column)};
+        }
+
+        sqlite3_stmt* statement;
+    };
+    /// Returns whether it wants another row.
+    using OnRow = std::function<bool(const Row&)>;
+
+    explicit Sqlite(const std::string& path) {
+        sqlite3* connection = nullptr;
+        const int status = sqlite3_open(path.c_str(), &connection);
+        connection_.reset(connection);
+        check(status);
+        // Without a busy timeout, a statement fails at once whenever another connection holds a lock.
+        check(sqlite3_busy_timeout(connection, 5000));
+        run("PRAGMA journal_mode = WAL"); // readers, such as a backup, then do not block the writer
+    }
+
+    template <typename... Values>
+    void run(const char* sql, const Values&... values) {
+        query(sql, [](const Row& /*row*/) { return true; }, values...);
+    }
+
+    template <typename... Values>
+    void query(const char* sql, const OnRow& on_row, const Values&... values) {
+        sqlite3_stmt* statement = prepared(sql);
+        const Statement reset_after_exception(statement, sqlite3_reset);
+        [[maybe_unused]] int place = 0;
+        (check(bind(statement, ++place, values)), ...);
+        while (sqlite3_step(statement) == SQLITE_ROW && on_row(Row{statement})) {}
+        check(sqlite3_reset(statement)); // returns the error of the last step
+    }
+
+    sqlite3* handle() const { return connection_.get(); }
+
+  private:
+    using Statement = std::unique_ptr<sqlite3_stmt, int (*)(sqlite3_stmt*)>;
+
+    sqlite3_stmt* prepared(const char* sql) {
+        if (const auto found = statements_.find(sql); found != statements_.end()) return found->second.get();
+        sqlite3_stmt* statement = nullptr;
+        check(sqlite3_prepare_v2(handle(), sql, -1, &statement, nullptr));
+        statements_.emplace(sql, Statement(statement, sqlite3_finalize));
+        return statement;
+    }
+
+    static int bind(sqlite3_stmt* statement, int place, std::uint64_t number) {
+        return sqlite3_bind_int64(statement, place, static_cast<sqlite3_int64>(number));
+    }
+
+    static int bind(sqlite3_stmt* statement, int place, const std::string& bytes) {
+        return sqlite3_bind_blob64(statement, place, bytes.data(), bytes.size(), SQLITE_STATIC);
+    }
+
+    void check(int status) const {
+        if (status == SQLITE_TOOBIG) throw Unstorable(sqlite3_errstr(status));
+        if (status != SQLITE_OK) throw DatabaseError(sqlite3_errmsg(handle()));
+    }
+
+    std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, sqlite3_close};
+    std::map<std::string, Statement, std::less<>> statements_;
+};
+
+#endif

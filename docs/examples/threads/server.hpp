@@ -1,0 +1,162 @@
+// Persistent queues for a multi-threaded server. Any thread may call the server, except from one of its callbacks.
+//
+// Invariants:
+// 1. The group's lock guards the queues, their consumers and last_sequence_. Nothing blocks under it.
+// 2. A message gets its sequence, is pushed and is submitted to the writer under one lock, so all three orders agree.
+// 3. The write budget counts only unfinished writes, so producers wait for the store, but never for a consumer's memory.
+// 4. Deletes have their own writer, so they can free a full store while an insert is being retried.
+// 5. Sequences rise across all queues, so a late delete cannot hit a new queue that has the name of a removed one.
+#ifndef EXAMPLE_THREADS_SERVER_HPP
+#define EXAMPLE_THREADS_SERVER_HPP
+
+#include "../store/message_store.hpp"
+#include "../store/writer.hpp"
+#include <queuecore/read_pool.hpp>
+#include <queuecore/shared_group.hpp>
+
+namespace owning = queuecore::owning;
+
+/// One subscription of a connection. Create a new one for each call of subscribe(), and then leave it to the server.
+struct Consumer {
+    std::size_t credit; ///< Initially the prefetch window.
+    /// Runs under the group's lock, so it only hands the message to the connection's thread. It must not throw.
+    std::function<void(std::uint64_t sequence, const Body& body)> send;
+    qc_queue_id queue = 0;
+};
+
+class Server {
+  public:
+    /// Recovers the queues in the store. Unfinished writes use up to `write_budget` bytes in addition to `memory`.
+    Server(MessageStore& store, const queuecore::Usage& memory, std::size_t write_budget, std::chrono::milliseconds read_timeout)
+        : store_(store), write_budget_(write_budget),
+          reads_(MessageStore::readers, read_timeout, [&store](std::size_t worker) { store.interrupt(worker); }),
+          shared_(memory, serve, [this] { loop_.post([this] { shared_.poll(); }); }) {
+        for (const auto& stored : store.last_sequences()) {
+            shared_.with([&](Group& group) { group.open(find_or_add(group, stored.first), 1, stored.second); });
+            last_sequence_ = std::max(last_sequence_, stored.second);
+        }
+        loop_.start_timer([this] {
+            if (!shared_.tick().empty()) log_error("dispatch", "unexpected exception");
+        });
+    }
+
+    /// To shut down, call this, join the threads that call the server, and destroy it. Every publish gets its outcome.
+    void unblock_producers() { write_budget_.stop(); }
+    ~Server() { loop_.stop(); }
+
+    /// Blocks while the write budget is full, so read the client's acknowledgements on another thread. An event loop
+    /// uses admit_async instead, as in broker/queue.hpp. `confirm` runs on any thread, and must not block or throw.
+    void publish(const std::string& name, const Body& body, const Confirm& confirm) {
+        if (write_budget_.admit(size_of(body)) != QC_OK) return confirm(Outcome::unknown);
+        const auto admitted = std::make_shared<queuecore::Reservation>(write_budget_.adopt(size_of(body)));
+        shared_.with([&](Group& group) {
+            const qc_queue_id id = find_or_add(group, name);
+            const std::uint64_t sequence = ++last_sequence_;
+            group.push(id, sequence, size_of(body), body, owning::Write::uncommitted);
+            const auto insert = [this, name, sequence, body] { store_.insert(name, sequence, body); };
+            inserts_.submit(insert, [this, name, id, sequence, admitted, confirm](Outcome outcome) {
+                admitted->release();
+                confirm(finish_write(name, id, sequence, outcome));
+            });
+        });
+    }
+
+    /// Replaces the queue's consumer. Unacknowledged messages are redelivered.
+    void subscribe(const std::string& name, const std::shared_ptr<Consumer>& consumer) {
+        shared_.with([&](Group& group) {
+            const qc_queue_id id = consumer->queue = find_or_add(group, name);
+            group.store(id)->consumer = consumer;
+            group.requeue_all(id);
+            serve(group, id, *group.store(id));
+        });
+    }
+
+    void unsubscribe(const Consumer& consumer) {
+        with_queue_of(consumer, [](Group& group, qc_queue_id id, Queue& queue) {
+            queue.consumer = nullptr;
+            group.consumers_left(id);
+        });
+    }
+
+    void acknowledge(const Consumer& consumer, std::uint64_t sequence) {
+        with_queue_of(consumer, [&](Group& group, qc_queue_id id, Queue& queue) {
+            if (group.ack(id, sequence) != owning::Settled::done) return;
+            erase(queue.name, sequence, sequence);
+            queue.consumer->credit += 1;
+            serve(group, id, queue);
+        });
+    }
+
+    void remove_queue(const std::string& name) {
+        shared_.with([&](Group& group) {
+            if (const auto removed = queues_.extract(name)) group.remove_queue(removed.mapped());
+            erase(name, 1, last_sequence_);
+        });
+    }
+
+  private:
+    struct Queue {
+        void read(owning::Page<Body>& page) {
+            reader.submit(page, [&store = store, name = name](auto& rows, std::size_t worker) { store.read(worker, name, rows); });
+        }
+
+        std::string name;
+        MessageStore& store;
+        owning::ReadPool::Reader reader;
+        std::shared_ptr<Consumer> consumer{};
+    };
+    using Group = owning::Group<Body, Queue>;
+
+    static void serve(Group& group, qc_queue_id id, Queue& queue) {
+        try {
+            group.pull(id, queue.consumer ? queue.consumer->credit : 0, [&](const owning::Delivery<Body>& message) {
+                queue.consumer->send(message.sequence, message.body);
+                queue.consumer->credit -= 1;
+            });
+        } catch (const std::exception& error) { // a DatabaseError, QC_ERR_TIMEOUT or QC_ERR_STORE
+            log_error("read", error.what());    // no message is lost, and the group reads the page again
+        }
+    }
+
+    qc_queue_id find_or_add(Group& group, const std::string& name) {
+        if (const auto found = queues_.find(name); found != queues_.end()) return found->second;
+        return queues_[name] = group.add_queue(std::make_shared<Queue>(Queue{name, store_, owning::ReadPool::Reader(reads_)}));
+    }
+
+    // Ignores a consumer that has lost its queue, because its successor may have the same message in flight.
+    void with_queue_of(const Consumer& consumer, const std::function<void(Group&, qc_queue_id, Queue&)>& work) {
+        shared_.with([&](Group& group) {
+            const qc_queue_id id = consumer.queue;
+            if (group.contains(id) && group.store(id)->consumer.get() == &consumer) work(group, id, *group.store(id));
+        });
+    }
+
+    Outcome finish_write(const std::string& name, qc_queue_id id, std::uint64_t sequence, Outcome outcome) {
+        return shared_.with([&](Group& group) {
+            if (!group.contains(id)) { // the removal's delete may have overtaken this insert
+                erase(name, sequence, sequence);
+                return Outcome::rejected;
+            }
+            if (outcome == Outcome::stored) group.committed(id, sequence);
+            else group.aborted(id, sequence);
+            return outcome;
+        });
+    }
+
+    // If the server crashes before the delete, the messages are redelivered after the restart.
+    void erase(const std::string& name, std::uint64_t first, std::uint64_t last) {
+        deletes_.submit([this, name, first, last] { store_.erase(name, first, last); });
+    }
+
+    // Members are destroyed from the bottom up: the inserts finish, then the deletes, and then the reads are cancelled.
+    MessageStore& store_;
+    std::map<std::string, qc_queue_id> queues_;
+    std::uint64_t last_sequence_ = 0;
+    queuecore::Usage write_budget_; // not a child of the memory tracker
+    EventLoop loop_;
+    owning::ReadPool reads_;
+    owning::SharedGroup<Body, Queue> shared_;
+    Writer deletes_, inserts_;
+};
+
+#endif
