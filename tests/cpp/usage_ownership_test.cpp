@@ -47,6 +47,96 @@ void moves_lose_nothing() {
     CHECK(!usage.cancel(request) && usage.cancel(other));
 }
 
+// Returns the status of the error, or QC_OK.
+qc_status merge(Reservation& target, Reservation& source) {
+    try {
+        target.merge(std::move(source));
+        return QC_OK;
+    } catch (const queuecore::Error& error) {
+        return error.status();
+    }
+}
+
+void resizing_keeps_the_count_exact() {
+    Usage usage(100);
+    Reservation whole = usage.acquire(100);
+    whole.shrink_to(101);
+    CHECK_EQUAL(whole.bytes(), 100);
+    whole.shrink_to(80);
+    Reservation part = whole.split(30);
+    CHECK_EQUAL(part.bytes(), 30);
+    CHECK_EQUAL(whole.bytes(), 50);
+    CHECK_EQUAL(usage.bytes(), 80);
+    CHECK_EQUAL(merge(whole, part), QC_OK);
+    CHECK(!part);
+    CHECK_EQUAL(whole.bytes(), 80);
+    CHECK_EQUAL(usage.bytes(), 80);
+    whole.shrink_to(0);
+    CHECK(whole.split(0));
+    CHECK_EQUAL(usage.bytes(), 0);
+}
+
+void a_failed_split_or_merge_loses_nothing() {
+    Usage parent(100), child(0, &parent);
+    Reservation held = parent.acquire(60), foreign = child.acquire(10), refused = parent.try_acquire(60);
+    CHECK(!held.split(61));
+    CHECK_EQUAL(held.split(61).status(), QC_ERR_INVALID);
+    CHECK_EQUAL(merge(held, foreign), QC_ERR_MISUSE);
+    CHECK_EQUAL(merge(held, refused), QC_ERR_MISUSE);
+    CHECK_EQUAL(held.bytes(), 60);
+    CHECK_EQUAL(foreign.bytes(), 10);
+    CHECK_EQUAL(parent.bytes(), 70);
+}
+
+void a_merged_reservation_is_never_too_large_to_release() {
+    constexpr std::uint64_t largest = std::uint64_t{1} << 56U;
+    Usage usage(0);
+    usage.increase(largest);
+    usage.increase(1);
+    Reservation huge = usage.adopt(largest - 1), fits = usage.adopt(1), excess = usage.adopt(1);
+    CHECK_EQUAL(merge(huge, fits), QC_OK);
+    CHECK_EQUAL(merge(huge, excess), QC_ERR_INVALID);
+    huge.release();
+    CHECK_EQUAL(usage.bytes(), 1);
+}
+
+void empty_reservations_and_self_merges_lose_nothing() {
+    Usage usage(100);
+    Reservation held = usage.acquire(60), refused = usage.try_acquire(60), empty;
+    empty.shrink_to(0);
+    CHECK_EQUAL(empty.split(0).status(), QC_ERR_INVALID);
+    CHECK_EQUAL(merge(held, empty), QC_OK);
+    CHECK_EQUAL(merge(held, held), QC_OK);
+    CHECK_EQUAL(merge(refused, held), QC_OK);
+    CHECK_EQUAL(refused.status(), QC_OK);
+    refused.release();
+    CHECK_EQUAL(usage.bytes(), 0);
+}
+
+void split_and_merged_reservations_keep_a_shared_tracker_alive() {
+    auto usage = Usage::shared(100);
+    const std::weak_ptr<Usage> observer = usage;
+    Reservation part = usage->acquire(60).split(20), total;
+    usage.reset();
+    CHECK_EQUAL(merge(total, part), QC_OK);
+    CHECK_EQUAL(observer.use_count(), 1);
+    total.release();
+    CHECK(observer.expired());
+}
+
+void a_callback_may_destroy_the_reservation_that_shrinks() {
+    auto usage = Usage::shared(100);
+    auto held = std::make_unique<Reservation>(usage->acquire(100));
+    usage->notify_below(50, [&](qc_status status) {
+        CHECK_EQUAL(status, QC_OK);
+        CHECK_EQUAL(held->bytes(), 10);
+        held.reset();
+    });
+    usage.reset();
+    held->shrink_to(10);
+    CHECK(!held);
+}
+
 void the_allocator_may_count_into_its_tracker() {
     static qc_usage* counted = nullptr;
     qc_usage_options options{};
@@ -102,6 +192,12 @@ void a_request_without_memory_changes_nothing() {
 int main() {
     a_reservation_gives_itself_back();
     moves_lose_nothing();
+    resizing_keeps_the_count_exact();
+    a_failed_split_or_merge_loses_nothing();
+    a_merged_reservation_is_never_too_large_to_release();
+    empty_reservations_and_self_merges_lose_nothing();
+    split_and_merged_reservations_keep_a_shared_tracker_alive();
+    a_callback_may_destroy_the_reservation_that_shrinks();
     the_allocator_may_count_into_its_tracker();
     a_request_without_memory_changes_nothing();
 }
