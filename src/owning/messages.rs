@@ -117,7 +117,8 @@ impl<S: Store> Group<S> {
     ///
     /// # Errors
     /// - [`PullError::Store`] or [`PullError::PageDropped`] if the read has failed.
-    /// - [`PullError::Group`] with the other errors of [the raw group's pull](crate::group::Group::pull).
+    /// - [`PullError::Group`] with the other errors of [the raw group's pull](crate::group::Group::pull), or if a
+    ///   [read pool](super::read_pool) has timed the read out or has stopped.
     ///
     /// # Panics
     /// If the store panics. That counts as a failed read, and the group stays usable.

@@ -61,6 +61,7 @@
 // | `page.rs`                  | what a store fills                              |
 // | `queue.rs`                 | the store that the raw group sees               |
 // | `mailbox.rs`               | all that other threads touch                    |
+// | `read_pool/`               | optional worker threads for blocking stores     |
 
 mod bodies;
 mod deliveries;
@@ -71,6 +72,7 @@ mod messages;
 mod outcomes;
 mod page;
 mod queue;
+pub mod read_pool;
 
 pub use crate::cursor::MESSAGE_OVERHEAD_BYTES;
 pub use crate::group::{DetailedGroupStats, Monitor, QueueId, QueueOptions, Stats};
@@ -96,7 +98,8 @@ pub trait Store {
     /// Why a read has failed. [`Group::pull`] returns it.
     type Error;
 
-    /// Fills a page. A store that must not block calls [`Page::defer`], and returns `Ok(())` at once.
+    /// Fills a page. To read in the background, submit the page to a [`read_pool`] or call [`Page::defer`], and return
+    /// `Ok(())` at once.
     fn read(&mut self, page: &mut Page<Self::Body, Self::Error>) -> std::result::Result<(), Self::Error>;
 }
 

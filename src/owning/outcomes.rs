@@ -65,9 +65,10 @@ impl<B> From<PushError<B>> for Error {
 pub enum PullError<E> {
     /// The store could not read, and has returned this error.
     Store(E),
-    /// A deferred page was dropped without [`finish`](super::Page::finish).
+    /// A deferred page was dropped without [`finish`](super::Page::finish), or a read pool's query panicked.
     PageDropped,
-    /// An error of the library, such as [`Error::BadPage`] or [`Error::NoMemory`].
+    /// An error of the library, such as [`Error::BadPage`] or [`Error::NoMemory`]. A
+    /// [read pool](super::read_pool) also reports [`Error::Timeout`] and [`Error::Stopped`] here.
     Group(Error),
 }
 

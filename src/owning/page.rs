@@ -32,7 +32,9 @@ pub struct Page<B, E> {
     rows: Rows<B, E>,
     bytes: u64,
     wants_more: bool,
-    /// `None` once the read is no longer this page's.
+    /// False once `defer` has moved the read to another page.
+    is_open: bool,
+    /// `None` once the read is no longer this page's, and in a draft.
     mailbox: Option<PageMailbox<B, E>>,
 }
 
@@ -65,7 +67,7 @@ impl<B, E> Page<B, E> {
     /// # Panics
     /// If the read has moved to another page with [`defer`](Page::defer).
     pub fn add(&mut self, sequence: u64, size_bytes: usize, body: B) -> bool {
-        assert!(self.mailbox.is_some(), "the page was deferred: fill the one that `defer` has returned");
+        assert!(self.is_open, "the page was deferred: fill the one that `defer` has returned");
         if self.wants_more {
             self.wants_more = self.append(sequence, size_bytes as u64, body).unwrap_or_else(|error| {
                 self.rows = Err(error.into());
@@ -79,7 +81,8 @@ impl<B, E> Page<B, E> {
     /// [`finish`](Page::finish). If that page is dropped instead, the read has failed. It may outlive its queue and its group.
     #[must_use = "a page that is dropped is a failed read"]
     pub fn defer(&mut self) -> Page<B, E> {
-        Page { rows: self.take_rows(), mailbox: self.mailbox.take(), ..*self }
+        let is_open = replace(&mut self.is_open, false);
+        Page { rows: self.take_rows(), is_open, mailbox: self.mailbox.take(), ..*self }
     }
 
     /// Ends a deferred read, on any thread. This gives the group's signal, and `next_ready` takes the result. After an error, the
@@ -99,13 +102,38 @@ impl<B, E> Page<B, E> {
     ) -> Result<Self> {
         mailbox.expect_result()?;
         let mailbox = Some(mailbox.clone());
-        Ok(Page { id, fetch, max_messages, rows: Ok(Vec::new()), bytes: 0, wants_more: true, mailbox })
+        Ok(Page {
+            id,
+            fetch,
+            max_messages,
+            rows: Ok(Vec::new()),
+            bytes: 0,
+            wants_more: true,
+            is_open: true,
+            mailbox,
+        })
     }
 
     /// Ends the read `id` when the store has returned. `None`: the store has deferred it, or has swapped this page for another.
     pub(super) fn into_rows(mut self, id: ReadId) -> Option<Rows<B, E>> {
         self.mailbox.take_if(|_| self.id == id)?.stop_expecting();
         Some(self.take_rows())
+    }
+
+    /// Moves the messages added so far to a draft: a page with the same bounds that reports nothing to the group.
+    pub(super) fn draft(&mut self) -> Page<B, E> {
+        assert!(self.is_open, "the page has already been deferred or submitted");
+        Page { rows: self.take_rows(), mailbox: None, ..*self }
+    }
+
+    /// Lets `query` fill a draft, and returns the result. The read fails if the query defers or replaces the draft.
+    pub(super) fn fill_draft(
+        mut self,
+        query: impl FnOnce(&mut Self) -> std::result::Result<(), E>,
+    ) -> Rows<B, E> {
+        let id = self.id;
+        query(&mut self).map_err(PullError::Store)?;
+        if self.id == id { self.take_rows() } else { Err(PullError::PageDropped) }
     }
 
     #[inline]
@@ -129,7 +157,7 @@ impl<B, E> Page<B, E> {
         replace(&mut self.rows, Err(PullError::PageDropped))
     }
 
-    fn post(&mut self, rows: Rows<B, E>) {
+    pub(super) fn post(&mut self, rows: Rows<B, E>) {
         if let Some(mailbox) = self.mailbox.take() {
             mailbox.post((self.id, rows));
         }

@@ -1,0 +1,245 @@
+//! Runs the reads of a blocking store on worker threads, with timeouts and retry backoff.
+//!
+//! Create one [`ReadPool`] with a connection per worker, give each queue's store a [`Reader`], and submit the page from
+//! [`Store::read`](super::Store::read). The pool never calls a group, so it can serve any number of groups, whether they
+//! run on their own threads, behind a mutex or in async tasks.
+//!
+//! ```
+//! use queuecore::owning::read_pool::{ReadPool, Reader};
+//! use queuecore::owning::{Group, MESSAGE_OVERHEAD_BYTES, Page, QueueOptions, Store};
+//! use queuecore::{Heap, usage::{self, Usage}};
+//! use std::{io, thread, time::Duration};
+//!
+//! /// Stands in for a connection to your database.
+//! struct Connection;
+//!
+//! impl Connection {
+//!     fn select(&mut self, page: &mut Page<u64, io::Error>) -> io::Result<()> {
+//!         for sequence in page.range() {
+//!             if !page.add(sequence, size_of::<u64>() + MESSAGE_OVERHEAD_BYTES, sequence) {
+//!                 break;
+//!             }
+//!         }
+//!         Ok(())
+//!     }
+//! }
+//!
+//! struct Queue(Reader<Connection>);
+//!
+//! impl Store for Queue {
+//!     type Body = u64;
+//!     type Error = io::Error;
+//!
+//!     fn read(&mut self, page: &mut Page<u64, io::Error>) -> io::Result<()> {
+//!         self.0.submit(page, |page, connection| connection.select(page));
+//!         Ok(())
+//!     }
+//! }
+//!
+//! let pool = ReadPool::new([Connection, Connection], Duration::from_secs(5))?;
+//! let memory = Usage::new(usage::Options { limit: 1 << 20, ..Default::default() }, &Heap::default())?;
+//! let mut group = Group::new(memory, &Heap::default())?;
+//! let queue = group.add_queue(Queue(pool.reader()), QueueOptions::default())?;
+//! group.open(queue, 1, 100)?;
+//!
+//! let mut received = Vec::new();
+//! let mut ready = Some(queue); // a consumer arrives
+//! while received.len() < 100 {
+//!     while let Some(queue) = ready.take().or_else(|| group.next_ready()) {
+//!         match group.pull(queue, 50) {
+//!             Ok(mut deliveries) => {
+//!                 while let Some(delivery) = deliveries.next() {
+//!                     received.push(delivery.ack());
+//!                 }
+//!             }
+//!             Err(error) => eprintln!("the read will be retried: {error}"),
+//!         }
+//!     }
+//!     thread::sleep(Duration::from_millis(10)); // a broker also wakes up through `on_signal` or `ready`
+//!     group.tick();
+//! }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! Reads start in FIFO order, except that repeated failures back off and unreadable queues get a limited share of the
+//! workers. The pool uses the global allocator, not a [`Heap`](crate::Heap).
+
+// `schedule.rs` decides which read runs next, `workers.rs` has the threads' loops and their invariants, and `read.rs`
+// separates a query from its page. `include/queuecore/read_pool*.hpp` is the same pool for C++.
+
+mod read;
+mod schedule;
+mod workers;
+
+use super::Page;
+use crate::sync::{Mutex, lock, next_number};
+use read::Read;
+use schedule::{ReaderId, Request};
+use std::sync::Arc;
+use std::thread::{self, JoinHandle, ThreadId};
+use std::time::Duration;
+use std::{fmt, io};
+use workers::Workers;
+
+/// A fixed number of worker threads, each of which owns a connection of type `C`.
+///
+/// Any thread may call it, and it may be dropped before or after its groups and readers. Dropping it calls
+/// [`stop`](ReadPool::stop), which blocks until the running queries have returned.
+pub struct ReadPool<C> {
+    workers: Arc<Workers<C>>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+    /// Outside the mutex, because a pool thread may call `stop` while another thread is joining it.
+    thread_ids: Vec<ThreadId>,
+}
+
+/// A snapshot of a pool's counters.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Stats {
+    /// Reads that wait for a worker, or for the end of their backoff.
+    pub waiting: u64,
+    /// Queries on a worker, including those that have timed out but not returned.
+    pub running: u64,
+    /// The total of queries that have timed out.
+    pub timeouts: u64,
+    /// The total of queries that have failed or panicked before their timeout.
+    pub failures: u64,
+}
+
+impl<C: Send + 'static> ReadPool<C> {
+    /// Starts one worker thread per connection, and one timer thread. For a store without connections, pass `[(); 4]`.
+    ///
+    /// A query's `timeout` begins when a worker starts it, so the time that it waits for a worker does not count. An
+    /// overdue query keeps its worker until it returns; use [`with_cancel`](ReadPool::with_cancel) to interrupt it.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::InvalidInput`] if there is no connection or `timeout` is below a millisecond, and the operating
+    /// system's error if a thread cannot be started.
+    pub fn new(connections: impl IntoIterator<Item = C>, timeout: Duration) -> io::Result<Self> {
+        Self::with_cancel(connections, timeout, |_| {})
+    }
+
+    /// Like [`new`](ReadPool::new), with a hook that makes a query return early, as `sqlite3_interrupt` does. The hook
+    /// receives the index of the query's connection in `connections`.
+    ///
+    /// The timer thread calls it when a query times out or the pool stops, and then every 100 ms until the query
+    /// returns. The query may just have returned, but its connection is neither reused nor dropped during the call.
+    /// Keep the hook short, because it delays the other timeouts. If it panics, the pool continues.
+    ///
+    /// # Errors
+    /// The same as for [`new`](ReadPool::new).
+    pub fn with_cancel(
+        connections: impl IntoIterator<Item = C>,
+        timeout: Duration,
+        cancel: impl FnMut(usize) + Send + 'static,
+    ) -> io::Result<Self> {
+        let invalid = |problem| Err(io::Error::new(io::ErrorKind::InvalidInput, problem));
+        let connections = Vec::from_iter(connections);
+        if connections.is_empty() {
+            return invalid("a read pool requires at least one connection");
+        }
+        if timeout < Duration::from_millis(1) {
+            return invalid("the timeout of a read pool must be at least a millisecond");
+        }
+        let workers = Arc::new(Workers::new(connections.len(), timeout));
+        let mut pool = ReadPool { workers, threads: Mutex::new(Vec::new()), thread_ids: Vec::new() };
+        pool.spawn("qc-read-timer".into(), |workers| workers.run_timer(cancel))?;
+        for (index, mut connection) in connections.into_iter().enumerate() {
+            pool.spawn(format!("qc-read-{index}"), move |workers| {
+                workers.run_worker(index, &mut connection)
+            })?;
+        }
+        Ok(pool)
+    }
+
+    fn spawn(&mut self, name: String, run: impl FnOnce(&Workers<C>) + Send + 'static) -> io::Result<()> {
+        let workers = self.workers.clone();
+        let thread = thread::Builder::new().name(name).spawn(move || run(&workers))?;
+        self.thread_ids.push(thread.thread().id());
+        lock(&self.threads).push(thread);
+        Ok(())
+    }
+}
+
+impl<C> ReadPool<C> {
+    /// Returns a new reader for the store of one queue.
+    pub fn reader(&self) -> Reader<C> {
+        Reader { workers: self.workers.clone(), id: ReaderId(next_number()) }
+    }
+
+    /// Returns the current counters.
+    pub fn stats(&self) -> Stats {
+        self.workers.stats()
+    }
+
+    /// Fails all current and future reads, cancels the running queries, and blocks until they have returned and the
+    /// connections are dropped. On one of the pool's own threads, it does not wait. It may be called more than once.
+    pub fn stop(&self) {
+        self.workers.stop();
+        if !self.thread_ids.contains(&thread::current().id()) {
+            for thread in lock(&self.threads).drain(..) {
+                // The destructor of a connection or of the hook may have panicked, which the panic hook has reported.
+                _ = thread.join();
+            }
+        }
+    }
+}
+
+impl<C> Drop for ReadPool<C> {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+impl<C> fmt::Debug for ReadPool<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReadPool").field("stats", &self.stats()).finish_non_exhaustive()
+    }
+}
+
+/// One queue's access to a [`ReadPool`]. Keep it in the queue's store.
+///
+/// Dropping it discards the queue's waiting read, and does not wait for a running one. If you keep the store that
+/// [`remove_queue`](super::Group::remove_queue) returns, the pool still runs that query, and the group ignores the result.
+pub struct Reader<C> {
+    workers: Arc<Workers<C>>,
+    id: ReaderId,
+}
+
+impl<C> Reader<C> {
+    /// Defers the page and returns at once. A worker later calls `query` with its connection, to fill the page as a
+    /// store's `read` would. The query must not call the group or defer the page.
+    ///
+    /// If the read fails, no message is lost. A [`pull`](super::Group::pull) reports the cause, and a later one reads again:
+    ///
+    /// | cause | [`PullError`](super::PullError) |
+    /// |---|---|
+    /// | the query returned `error` | `Store(error)` |
+    /// | the query timed out | `Group(Error::Timeout)` |
+    /// | the pool has stopped, or the reader was dropped before the query started | `Group(Error::Stopped)` |
+    /// | the query panicked; its worker continues with the same connection | `PageDropped` |
+    ///
+    /// # Panics
+    /// If the page has already been deferred or submitted.
+    pub fn submit<B: Send + 'static, E: Send + 'static>(
+        &mut self,
+        page: &mut Page<B, E>,
+        query: impl FnOnce(&mut Page<B, E>, &mut C) -> Result<(), E> + Send + 'static,
+    ) {
+        let request =
+            Request { reader: self.id, queue: page.queue().to_bits(), first: *page.range().start() };
+        self.workers.submit(request, Read::new(page, query));
+    }
+}
+
+impl<C> Drop for Reader<C> {
+    fn drop(&mut self) {
+        self.workers.remove_reader(self.id);
+    }
+}
+
+impl<C> fmt::Debug for Reader<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reader").finish_non_exhaustive()
+    }
+}

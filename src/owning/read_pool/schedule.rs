@@ -1,0 +1,209 @@
+//! Decides which read of a pool runs next. It has no threads and no clock, and never drops a read.
+//!
+//! Reads start in FIFO order, with these exceptions. `include/queuecore/read_pool_schedule.hpp` has the same rules.
+//! 1. A queue whose reads keep failing at the same message backs off, for up to a second.
+//! 2. A worker that fails one healthy queue after another backs off too, for up to 100 ms. Its connection or the store is
+//!    down, and each failure shrinks a queue's next page. Retries do not count, so unreadable queues pause no worker.
+//! 3. Retries after a timeout get half of the workers, because each may well take the whole timeout again.
+//! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
+//!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
+
+use super::Stats;
+use crate::sync::Instant;
+use std::collections::BTreeMap;
+use std::mem::{replace, take};
+use std::time::Duration;
+
+const MAX_QUEUE_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_WORKER_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The delay after consecutive failures: none after the first, then 10 ms, which doubles up to `longest`.
+fn backoff(failures: u64, longest: Duration) -> Duration {
+    match failures {
+        0 | 1 => Duration::ZERO,
+        _ => Duration::from_millis(10 << (failures - 2).min(10)).min(longest),
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ReaderId(pub u64);
+
+/// What the rules need to know about a read.
+#[derive(Clone, Copy)]
+pub struct Request {
+    pub reader: ReaderId,
+    pub queue: u64,
+    /// The sequence at which the page begins.
+    pub first: u64,
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Outcome {
+    #[default]
+    Succeeded,
+    Failed,
+    TimedOut,
+}
+
+/// A read's place in the line: its earliest start, and a serial number.
+type Place = (Instant, u64);
+
+#[derive(Default)]
+struct QueueState {
+    last_outcome: Outcome,
+    /// Where its last read began.
+    first: u64,
+    /// Consecutive failures at that sequence.
+    failures: u64,
+    /// Its waiting reads. There are several only after `fail_read`, or if queues share a reader.
+    places: Vec<Place>,
+}
+
+#[derive(Clone, Copy)]
+struct Job {
+    request: Request,
+    /// The queue's last outcome when this job started.
+    previous_outcome: Outcome,
+    is_overdue: bool,
+}
+
+#[derive(Clone, Default)]
+struct Worker {
+    job: Option<Job>,
+    /// Failures at healthy queues since its last success.
+    failures: u64,
+}
+
+pub struct Schedule<R> {
+    waiting: BTreeMap<Place, (Request, R)>,
+    queues: BTreeMap<ReaderId, QueueState>,
+    workers: Vec<Worker>,
+    added: u64,
+    timeouts: u64,
+    failures: u64,
+}
+
+impl<R> Schedule<R> {
+    pub fn new(workers: usize) -> Self {
+        Schedule {
+            waiting: BTreeMap::new(),
+            queues: BTreeMap::new(),
+            workers: vec![Worker::default(); workers],
+            added: 0,
+            timeouts: 0,
+            failures: 0,
+        }
+    }
+
+    pub fn add(&mut self, request: Request, read: R, now: Instant) {
+        let queue = self.queues.entry(request.reader).or_default();
+        if replace(&mut queue.first, request.first) != request.first {
+            queue.failures = 0;
+        }
+        self.added += 1;
+        let place = (now + backoff(queue.failures, MAX_QUEUE_BACKOFF), self.added);
+        queue.places.push(place);
+        self.waiting.insert(place, (request, read));
+    }
+
+    /// Forgets a reader, and returns its waiting reads.
+    pub fn remove_reader(&mut self, reader: ReaderId) -> Vec<R> {
+        let places = self.queues.remove(&reader).unwrap_or_default().places;
+        places.iter().filter_map(|place| self.waiting.remove(place)).map(|(_, read)| read).collect()
+    }
+
+    /// Forgets all readers, and returns their waiting reads.
+    pub fn remove_all_readers(&mut self) -> Vec<R> {
+        self.queues.clear();
+        take(&mut self.waiting).into_values().map(|(_, read)| read).collect()
+    }
+
+    /// Assigns the next read to an idle worker, if any may start now.
+    pub fn start(&mut self, worker: usize, now: Instant) -> Option<R> {
+        let mut due = self.waiting.range(..(now, u64::MAX));
+        let (&place, &(request, _)) = due.find(|(_, (request, _))| self.may_start(request))?;
+        let queue = self.queues.get_mut(&request.reader)?;
+        queue.places.retain(|other| *other != place);
+        self.workers[worker].job =
+            Some(Job { request, previous_outcome: queue.last_outcome, is_overdue: false });
+        self.waiting.remove(&place).map(|(_, read)| read)
+    }
+
+    /// When the next backoff of a queue ends.
+    pub fn next_start_after(&self, now: Instant) -> Option<Instant> {
+        self.waiting.range((now, u64::MAX)..).next().map(|((start, _), _)| *start)
+    }
+
+    /// Records that a worker's query has passed its deadline.
+    pub fn time_out(&mut self, worker: usize) {
+        self.record(worker, Outcome::TimedOut);
+    }
+
+    /// Records that a worker's query has returned, and returns how long the worker pauses.
+    pub fn finish(&mut self, worker: usize, has_succeeded: bool) -> Duration {
+        self.record(worker, if has_succeeded { Outcome::Succeeded } else { Outcome::Failed });
+        let worker = &mut self.workers[worker];
+        match worker.job.take() {
+            Some(job) if job.previous_outcome == Outcome::Succeeded => {
+                backoff(worker.failures, MAX_WORKER_BACKOFF)
+            }
+            _ => Duration::ZERO,
+        }
+    }
+
+    pub fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub fn stats(&self) -> Stats {
+        Stats {
+            waiting: self.waiting.len() as u64,
+            running: self.jobs().count() as u64,
+            timeouts: self.timeouts,
+            failures: self.failures,
+        }
+    }
+
+    fn jobs(&self) -> impl Iterator<Item = &Job> {
+        self.workers.iter().filter_map(|worker| worker.job.as_ref())
+    }
+
+    fn workers_of(&self, queue: u64) -> usize {
+        self.jobs().filter(|job| job.request.queue == queue).count()
+    }
+
+    /// Rules 3 and 4.
+    fn may_start(&self, request: &Request) -> bool {
+        if self.queues.get(&request.reader).is_some_and(|queue| queue.last_outcome == Outcome::TimedOut) {
+            let retries =
+                self.jobs().filter(|job| job.previous_outcome == Outcome::TimedOut && !job.is_overdue);
+            if retries.count() >= (self.workers.len() / 2).max(1) {
+                return false;
+            }
+        }
+        if self.workers_of(request.queue) == 0 {
+            return true;
+        }
+        let blocked = self.jobs().filter(|job| job.is_overdue || job.request.queue == request.queue).count();
+        blocked + 1 < self.workers.len() && self.jobs().all(|job| self.workers_of(job.request.queue) == 1)
+    }
+
+    /// Only a job's first outcome counts, so the result of an overdue query changes nothing.
+    fn record(&mut self, worker: usize, outcome: Outcome) {
+        let worker = &mut self.workers[worker];
+        let Some(job) = worker.job.as_mut().filter(|job| !job.is_overdue) else { return };
+        job.is_overdue = outcome == Outcome::TimedOut;
+        if let Some(queue) = self.queues.get_mut(&job.request.reader) {
+            queue.last_outcome = outcome;
+            queue.failures = if outcome == Outcome::Succeeded { 0 } else { queue.failures + 1 };
+        }
+        match outcome {
+            Outcome::Succeeded => worker.failures = 0,
+            Outcome::Failed => self.failures += 1,
+            Outcome::TimedOut => self.timeouts += 1,
+        }
+        if outcome != Outcome::Succeeded && job.previous_outcome == Outcome::Succeeded {
+            worker.failures += 1;
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! What the threads of a pool run and share.
+//!
+//! # Invariants
+//! 1. One mutex guards the state. No code of the broker runs under it: no query, no cancel hook, no wake-up callback of a
+//!    group, and no destructor of a query or a body. All of these run in `call_host`, which contains their panics.
+//! 2. Exactly one thread completes a read: the one that takes its `Reply` out of the state.
+//! 3. A query is cancelled only after its `Reply` has been taken. A cancelled query may return no rows, which the group
+//!    would mistake for an empty range.
+//! 4. A worker neither starts a query nor exits while the cancel hook runs for it, so the hook cannot hit another queue's
+//!    query or a closed connection.
+//! 5. Every change that could let a read start wakes one idle worker, and a worker that starts a read wakes the next.
+
+use super::Stats;
+use super::read::{Query, Read, Reply};
+use super::schedule::{ReaderId, Request, Schedule};
+use crate::error::Error;
+use crate::sync::{Condvar, Instant, Mutex, lock, now, wait};
+use crate::usage::call_host;
+use std::time::Duration;
+
+/// Keeps a deadline from overflowing.
+const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
+/// A cancellation can miss its query: `sqlite3_interrupt` does nothing between two statements.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub struct Workers<C> {
+    timeout: Duration,
+    state: Mutex<State<C>>,
+    /// Wakes idle workers.
+    has_work: Condvar,
+    /// Wakes the timer, and workers that pause.
+    has_changed: Condvar,
+}
+
+struct State<C> {
+    schedule: Schedule<Read<C>>,
+    /// Indexed by worker.
+    running: Vec<Option<Running>>,
+    /// The worker for which the cancel hook is running.
+    cancelling: Option<usize>,
+    is_stopping: bool,
+}
+
+struct Running {
+    /// `None` once the read has timed out or the pool has stopped.
+    reply: Option<Box<dyn Reply>>,
+    /// The deadline while there is a reply, and the time of the next cancellation afterwards.
+    alarm: Instant,
+}
+
+/// The calls of the pool and its readers.
+impl<C> Workers<C> {
+    pub fn new(count: usize, timeout: Duration) -> Self {
+        let running = (0..count).map(|_| None).collect();
+        let state = State { schedule: Schedule::new(count), running, cancelling: None, is_stopping: false };
+        Workers {
+            timeout: timeout.min(MAX_TIMEOUT),
+            state: Mutex::new(state),
+            has_work: Condvar::new(),
+            has_changed: Condvar::new(),
+        }
+    }
+
+    pub fn submit(&self, request: Request, read: Read<C>) {
+        let mut state = lock(&self.state);
+        if state.is_stopping {
+            drop(state);
+            return read.discard();
+        }
+        state.schedule.add(request, read, now());
+        self.wake_worker(&state);
+    }
+
+    pub fn remove_reader(&self, reader: ReaderId) {
+        let waiting = lock(&self.state).schedule.remove_reader(reader);
+        waiting.into_iter().for_each(Read::discard);
+    }
+
+    pub fn stop(&self) {
+        let mut state = lock(&self.state);
+        state.is_stopping = true;
+        let waiting = state.schedule.remove_all_readers();
+        let mut replies = Vec::new();
+        for running in state.running.iter_mut().flatten() {
+            replies.extend(running.reply.take());
+            running.alarm = now();
+        }
+        drop(state);
+        self.has_work.notify_all();
+        self.has_changed.notify_all();
+        waiting.into_iter().for_each(Read::discard);
+        for reply in replies {
+            call_host(|| reply.fail(Error::Stopped));
+        }
+    }
+
+    pub fn stats(&self) -> Stats {
+        lock(&self.state).schedule.stats()
+    }
+
+    fn wake_worker(&self, state: &State<C>) {
+        if state.schedule.has_waiting() {
+            self.has_work.notify_one();
+        }
+    }
+}
+
+/// The worker threads.
+impl<C> Workers<C> {
+    pub fn run_worker(&self, worker: usize, connection: &mut C) {
+        while let Some(query) = self.next_query(worker) {
+            let mut answer = None; // stays empty if the query panics
+            call_host(|| answer = Some(query(connection)));
+            let (reply, pause) =
+                self.finish(worker, answer.as_ref().is_some_and(|answer| answer.has_succeeded));
+            call_host(move || {
+                if let Some((reply, answer)) = reply.zip(answer) {
+                    reply.complete(answer);
+                }
+            });
+            self.pause(worker, pause);
+        }
+    }
+
+    /// Blocks until the worker may start a query. Returns `None` when the pool stops.
+    fn next_query(&self, worker: usize) -> Option<Query<C>> {
+        let mut state = lock(&self.state);
+        while !state.is_stopping {
+            let now = now();
+            if let Some(Read { query, reply }) = state.schedule.start(worker, now) {
+                state.running[worker] = Some(Running { reply: Some(reply), alarm: now + self.timeout });
+                self.wake_worker(&state);
+                return Some(query);
+            }
+            let next_start = state.schedule.next_start_after(now);
+            state = wait(&self.has_work, state, next_start);
+        }
+        None
+    }
+
+    /// Returns the reply unless the read has already failed, and the worker's backoff.
+    fn finish(&self, worker: usize, has_succeeded: bool) -> (Option<Box<dyn Reply>>, Duration) {
+        let mut state = lock(&self.state);
+        let pause = state.schedule.finish(worker, has_succeeded);
+        self.wake_worker(&state);
+        if state.is_stopping {
+            self.has_changed.notify_all();
+        }
+        (state.running[worker].take().and_then(|running| running.reply), pause)
+    }
+
+    /// Waits for the cancel hook to return, and for the end of the worker's backoff.
+    fn pause(&self, worker: usize, pause: Duration) {
+        let mut state = lock(&self.state);
+        while state.cancelling == Some(worker) {
+            state = wait(&self.has_changed, state, None);
+        }
+        let end = now() + pause;
+        while !state.is_stopping && now() < end {
+            state = wait(&self.has_changed, state, Some(end));
+        }
+    }
+}
+
+enum Alarm {
+    TimeOut(Box<dyn Reply>),
+    Cancel(usize),
+}
+
+/// The timer thread.
+impl<C> Workers<C> {
+    pub fn run_timer(&self, mut cancel: impl FnMut(usize)) {
+        while let Some(alarm) = self.next_alarm() {
+            match alarm {
+                Alarm::TimeOut(reply) => call_host(|| reply.fail(Error::Timeout)),
+                Alarm::Cancel(worker) => {
+                    call_host(|| cancel(worker));
+                    self.finish_cancelling(worker);
+                }
+            }
+        }
+    }
+
+    /// Blocks until the earliest alarm is due. Returns `None` when the pool has stopped and all queries have returned.
+    fn next_alarm(&self) -> Option<Alarm> {
+        let mut state = lock(&self.state);
+        loop {
+            let now = now();
+            // A query that starts during the wait is due after this time, so workers need not wake the timer.
+            let mut wake_up = now + self.timeout;
+            let running = state.running.iter_mut().enumerate();
+            let running = running.filter_map(|(worker, running)| Some((worker, running.as_mut()?)));
+            if let Some((worker, earliest)) = running.min_by_key(|(_, running)| running.alarm) {
+                if now < earliest.alarm {
+                    wake_up = wake_up.min(earliest.alarm);
+                } else if let Some(reply) = earliest.reply.take() {
+                    earliest.alarm = now; // other overdue reads fail before the hook runs
+                    state.schedule.time_out(worker);
+                    self.wake_worker(&state);
+                    return Some(Alarm::TimeOut(reply));
+                } else {
+                    state.cancelling = Some(worker);
+                    return Some(Alarm::Cancel(worker));
+                }
+            } else if state.is_stopping {
+                return None;
+            }
+            state = wait(&self.has_changed, state, Some(wake_up));
+        }
+    }
+
+    fn finish_cancelling(&self, worker: usize) {
+        let mut state = lock(&self.state);
+        if let Some(running) = &mut state.running[worker] {
+            running.alarm = now() + CANCEL_INTERVAL;
+        }
+        state.cancelling = None;
+        self.has_changed.notify_all();
+    }
+}
