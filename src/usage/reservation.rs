@@ -79,6 +79,30 @@ impl<'a> Reservation<'a> {
         Some(Reservation { usage: self.usage.clone(), bytes })
     }
 
+    /// Moves all bytes of `other` into this reservation, and leaves `other` empty. The tracker's count does not change.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, usage::{Options, Usage}};
+    /// # let usage = Usage::new(Options::default(), &Heap::default())?;
+    /// let mut batch = usage.try_acquire(100)?;
+    /// batch.merge(&mut usage.try_acquire(30)?)?;
+    /// assert_eq!((batch.bytes(), usage.bytes()), (130, 130));
+    /// # queuecore::Result::Ok(())
+    /// ```
+    ///
+    /// # Errors
+    /// Both reservations keep their bytes after an error.
+    /// - [`Error::Misuse`] if `other` belongs to a different tracker, even a parent or a child.
+    /// - [`Error::Invalid`] if the sum exceeds 2^56 bytes.
+    pub fn merge(&mut self, other: &mut Reservation<'_>) -> Result<()> {
+        if !self.usage.is_same(&other.usage) {
+            return Err(Error::Misuse("the reservation to merge", "belongs to a different tracker"));
+        }
+        amount(self.bytes + other.bytes)?;
+        self.bytes += std::mem::take(&mut other.bytes);
+        Ok(())
+    }
+
     /// The same reservation, which keeps its tracker alive. All such reservations share one reference count.
     #[inline]
     pub fn into_owned(self) -> Reservation<'static> {
