@@ -7,4 +7,10 @@ mod common;
 mod host;
 mod promises;
 mod random;
+// Under Miri, every query would exceed its timeout. The pool has no unsafe code.
+#[cfg(not(miri))]
+mod read_pool;
 mod tasks;
+#[cfg(not(miri))]
+#[path = "../common/waiting.rs"]
+mod waiting;

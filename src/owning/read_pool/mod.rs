@@ -67,8 +67,12 @@
 // `schedule.rs` decides which read runs next, `workers.rs` has the threads' loops and their invariants, and `read.rs`
 // separates a query from its page. `include/queuecore/read_pool*.hpp` is the same pool for C++.
 
+#[cfg(all(test, loom))]
+mod loom_models;
 mod read;
 mod schedule;
+#[cfg(all(test, not(loom)))]
+mod schedule_model;
 mod workers;
 
 use super::Page;

@@ -19,7 +19,7 @@ pub type Query<C> = Box<dyn FnOnce(&mut C) -> Answer + Send>;
 pub struct Answer {
     pub has_succeeded: bool,
     /// The `Rows` for the reply of the same read.
-    rows: Box<dyn Any>,
+    pub rows: Box<dyn Any>,
 }
 
 /// The deferred page that the group waits for. Dropping it fails the read with `PullError::PageDropped`.

@@ -1,0 +1,78 @@
+//! A read that races with its timeout and with `stop`, in every order of the worker, the timer and the caller.
+#![allow(clippy::expect_used, reason = "these are tests")]
+
+use super::read::{Answer, Read, Reply};
+use super::schedule::{ReaderId, Request};
+use super::workers::Workers;
+use crate::error::Error;
+use crate::sync::{AtomicBool, Ordering::SeqCst, TICK};
+use loom::sync::mpsc::{Sender, channel};
+use loom::thread;
+use std::sync::Arc;
+use std::time::Duration;
+
+impl Reply for Sender<Result<(), Error>> {
+    fn complete(self: Box<Self>, _: Answer) {
+        self.send(Ok(())).expect("a receiver");
+    }
+
+    fn fail(self: Box<Self>, error: Error) {
+        self.send(Err(error)).expect("a receiver");
+    }
+}
+
+/// A lost wake-up or a lost reply shows as a deadlock, because loom's waits never time out.
+fn race(timeout: Duration, stops_early: bool) {
+    let mut model = loom::model::Builder::new();
+    model.preemption_bound.get_or_insert(2);
+    model.check(move || {
+        TICK.set(Duration::from_millis(1));
+        let workers = Arc::new(Workers::new(1, timeout));
+        let is_closed = Arc::new(AtomicBool::new(false));
+        let worker = thread::spawn({
+            let (workers, is_closed) = (workers.clone(), is_closed.clone());
+            move || {
+                workers.run_worker(0, &mut ());
+                is_closed.store(true, SeqCst);
+            }
+        });
+        let timer = thread::spawn({
+            let workers = workers.clone();
+            move || {
+                let mut has_cancelled = false;
+                workers.run_timer(|_| {
+                    assert!(!is_closed.load(SeqCst), "the hook ran on a closed connection");
+                    has_cancelled = true;
+                });
+                has_cancelled
+            }
+        });
+        let (reply, replies) = channel();
+        let query = Box::new(|(): &mut ()| Answer { has_succeeded: true, rows: Box::new(()) });
+        workers.submit(
+            Request { reader: ReaderId(1), queue: 1, first: 1 },
+            Read { query, reply: Box::new(reply) },
+        );
+        if stops_early {
+            workers.stop();
+        }
+        let result = replies.recv().expect("a reply");
+        if !stops_early {
+            workers.stop();
+        }
+        worker.join().expect("no panic");
+        let has_cancelled = timer.join().expect("no panic");
+        assert!(!has_cancelled || result.is_err(), "the rows of a cancelled query reached the group");
+        assert_eq!(workers.stats().timeouts, u64::from(result == Err(Error::Timeout)));
+    });
+}
+
+#[test]
+fn a_read_that_races_with_its_timeout_gets_one_reply() {
+    race(Duration::from_millis(1), false);
+}
+
+#[test]
+fn a_read_that_races_with_stop_gets_one_reply() {
+    race(Duration::MAX, true);
+}

@@ -1,0 +1,149 @@
+//! Compares the schedule with a model that keeps only a log of outcomes, and derives every decision from it.
+
+use super::Stats;
+use super::schedule::{ReaderId, Request, Schedule};
+use crate::random::{Random, rounds};
+use std::time::Duration;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Outcome {
+    Success,
+    Failure,
+    Timeout,
+}
+use Outcome::{Failure, Success, Timeout};
+
+#[derive(Clone, Copy)]
+struct Read {
+    number: u64,
+    queue: u64,
+    first: u64,
+    due: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Query {
+    read: Read,
+    worker: usize,
+    follows: Outcome,
+    is_overdue: bool,
+}
+
+#[derive(Default)]
+struct Model {
+    workers: usize,
+    waiting: Vec<Read>,
+    running: Vec<Query>,
+    log: Vec<(Query, Outcome)>,
+}
+
+fn delay(failures: usize) -> u64 {
+    [0, 0, 10, 20, 40, 80, 160, 320, 640, 1000][failures.min(9)]
+}
+
+impl Model {
+    fn last_outcome(&self, queue: u64) -> Outcome {
+        self.log.iter().rfind(|(query, _)| query.read.queue == queue).map_or(Success, |(_, outcome)| *outcome)
+    }
+
+    fn since_success(&self, matches: impl Fn(&Query) -> bool) -> impl Iterator<Item = &Query> {
+        let entries = self.log.iter().rev().filter(move |(query, _)| matches(query));
+        entries.take_while(|(_, outcome)| *outcome != Success).map(|(query, _)| query)
+    }
+
+    fn count(&self, matches: impl Fn(&Query) -> bool) -> usize {
+        self.running.iter().filter(|query| matches(query)).count()
+    }
+
+    /// A group waits for one read per queue.
+    fn is_reading(&self, queue: u64) -> bool {
+        self.waiting.iter().any(|read| read.queue == queue)
+            || self.count(|query| query.read.queue == queue && !query.is_overdue) > 0
+    }
+
+    fn allows(&self, queue: u64) -> bool {
+        let retries = self.count(|query| query.follows == Timeout && !query.is_overdue);
+        let has_retry_share = retries == 0 || 2 * (retries + 1) <= self.workers;
+        let queues = std::collections::BTreeSet::from_iter(self.running.iter().map(|query| query.read.queue));
+        let usable = self.workers - self.count(|query| query.is_overdue);
+        let has_spare_worker = queues.len() == self.running.len() && usable > 1;
+        (self.last_outcome(queue) != Timeout || has_retry_share)
+            && (!queues.contains(&queue) || has_spare_worker)
+    }
+
+    fn start(&mut self, worker: usize, now: u64) -> Option<u64> {
+        self.waiting.sort_by_key(|read| read.due);
+        let next = self.waiting.iter().position(|read| read.due <= now && self.allows(read.queue))?;
+        let read = self.waiting.remove(next);
+        self.running.push(Query { read, worker, follows: self.last_outcome(read.queue), is_overdue: false });
+        Some(read.number)
+    }
+
+    fn finish(&mut self, index: usize, has_succeeded: bool) -> Duration {
+        let query = self.running.remove(index);
+        if !query.is_overdue {
+            self.log.push((query, if has_succeeded { Success } else { Failure }));
+        }
+        let failed = self.since_success(|other| other.worker == query.worker);
+        let failures = failed.filter(|other| other.follows == Success).count();
+        Duration::from_millis(if query.follows == Success { delay(failures).min(100) } else { 0 })
+    }
+
+    fn stats(&self) -> Stats {
+        let total = |wanted| self.log.iter().filter(|(_, outcome)| *outcome == wanted).count() as u64;
+        let (waiting, running) = (self.waiting.len() as u64, self.running.len() as u64);
+        Stats { waiting, running, timeouts: total(Timeout), failures: total(Failure) }
+    }
+}
+
+fn run(seed: u64) {
+    let mut random = Random::new(seed);
+    let (workers, success_odds) = (1 + random.below(6), 1 + random.below(20));
+    let mut model = Model { workers: workers as usize, ..Model::default() };
+    let mut schedule = Schedule::new(model.workers);
+    let mut queues = [0, 1, 2, 3, 4, 5].map(|queue| (queue, 1));
+    let (start, mut now) = (crate::sync::now(), 0);
+    let at = |milliseconds| start + Duration::from_millis(milliseconds);
+    for number in 10..1000 {
+        now += random.below(20);
+        let (queue, first) = &mut queues[random.below(6) as usize];
+        if random.one_in(50) {
+            let removed = model.waiting.extract_if(.., |read| read.queue == *queue).map(|read| read.number);
+            assert_eq!(schedule.remove_reader(ReaderId(*queue)), Vec::from_iter(removed), "seed {seed}");
+            *queue = number;
+        } else if !model.is_reading(*queue) {
+            *first += u64::from(random.one_in(10));
+            let (queue, first) = (*queue, *first);
+            let failed = model.since_success(|query| query.read.queue == queue && query.read.first == first);
+            let due = now + delay(failed.count());
+            model.waiting.push(Read { number, queue, first, due });
+            schedule.add(Request { reader: ReaderId(queue), queue, first }, number, at(now));
+        }
+        let worker = random.below(workers) as usize;
+        match model.running.iter().position(|query| query.worker == worker) {
+            None => assert_eq!(schedule.start(worker, at(now)), model.start(worker, now), "seed {seed}"),
+            Some(index) if random.one_in(2) => {
+                let has_succeeded = random.one_in(success_odds);
+                assert_eq!(
+                    schedule.finish(worker, has_succeeded),
+                    model.finish(index, has_succeeded),
+                    "seed {seed}"
+                );
+            }
+            Some(index) if !model.running[index].is_overdue => {
+                model.running[index].is_overdue = true;
+                model.log.push((model.running[index], Timeout));
+                schedule.time_out(worker);
+            }
+            Some(_) => {}
+        }
+        let next_start = model.waiting.iter().map(|read| read.due).filter(|due| *due > now).min();
+        assert_eq!(schedule.next_start_after(at(now)), next_start.map(at), "seed {seed}");
+        assert_eq!(schedule.stats(), model.stats(), "seed {seed}");
+    }
+}
+
+#[test]
+fn the_schedule_agrees_with_the_model() {
+    (0..60 * rounds()).for_each(run);
+}
