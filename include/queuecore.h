@@ -199,14 +199,15 @@ qc_status qc_history_readmit(qc_history *history,
                              int64_t now,
                              qc_lookup *out);
 
-// The message was acknowledged: it is no longer live, and its key is remembered until its window ends, or
-// until the next cleanup if it has ended already. QC_ERR_NOT_FOUND: it is not live.
+// Call it when a message is acknowledged, expires, is dropped or is dead-lettered, because a live key never expires.
+// The key is then remembered until its window ends, or until the next cleanup if it has ended already.
+// QC_ERR_NOT_FOUND: it is not live.
 qc_status qc_history_erase(qc_history *history, qc_entry entry);
 
 // Removes a live message without remembering it, for example when it could not be stored.
 qc_status qc_history_forget(qc_history *history, qc_entry entry);
 
-// Removes a key, live or remembered, so that a retry is accepted: for a message whose write has failed, and that a purge
+// Removes a key, live or remembered, so that a retry is accepted: for a message whose write was aborted, and that a purge
 // may have erased meanwhile. *out is what was known of the key.
 qc_status qc_history_forget_key(qc_history *history,
                                 const qc_key *key,
@@ -273,9 +274,10 @@ qc_status qc_history_purge(qc_history *history,
                            size_t capacity,
                            size_t *count);
 
-// Visits up to max old records, and removes expired keys. Call it now and then while no messages arrive.
-// If none has arrived since the last call, or for a window, it also frees the memory that is kept for the next
-// burst. *more = 1: there are more keys to remove, or more memory to free. removed and more may be NULL.
+// Visits up to max old records, and removes expired keys. Call it from a timer on every history: after a burst,
+// occasional inserts remove too few keys. If no message has arrived since the last call, or for a window, it also
+// frees the memory that is kept for the next burst. *more = 1: there are more keys to remove, or more memory to
+// free. removed and more may be NULL.
 qc_status qc_history_gc(qc_history *history, int64_t now, size_t max, size_t *removed, int32_t *more);
 
 // Removes all messages, live and remembered. Large amounts of memory are freed a little at a time, by later
@@ -625,7 +627,8 @@ qc_status qc_cursor_push_reserved(qc_cursor *cursor,
 // message although memory was short, this may evict it.
 qc_status qc_cursor_committed(qc_cursor *cursor, uint64_t sequence);
 
-// The write of a message failed. The cursor forgets the message.
+// Reports that a message will not be stored. The cursor forgets it. Retry a temporary failure under the same
+// sequence instead, or the producer's later messages overtake this one.
 qc_status qc_cursor_aborted(qc_cursor *cursor, uint64_t sequence);
 
 // Delivers the next messages, in order. They are in flight from now on. If the cache lacks the next one, this reads a page.
@@ -865,6 +868,8 @@ qc_status qc_group_push(qc_group *group,
 // Same as qc_group_push(), for a message whose bytes you have admitted or reserved, so that they count once. usage must be the queue's
 // tracker, and reserved_bytes the size of the message. *kept = 1: the group has taken them over. Otherwise they are still
 // yours: decrease them when you free the body.
+// Producers that reserve at a queue compete with consumers for memory, so prefer qc_group_push() with a write
+// budget: a separate tracker that counts only unfinished writes.
 qc_status qc_group_push_reserved(qc_group *group,
                                  qc_queue_id queue,
                                  const qc_message *message,
@@ -876,7 +881,8 @@ qc_status qc_group_push_reserved(qc_group *group,
 // The write of a message is complete. Writes may be committed in any order; no later message is delivered before that.
 qc_status qc_group_committed(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
-// The write of a message failed. The group forgets the message, and discards it if it was cached.
+// Reports that a message will not be stored. The group forgets it, and discards it if it was cached. Retry a
+// temporary failure under the same sequence instead, or the producer's later messages overtake this one.
 qc_status qc_group_aborted(qc_group *group, qc_queue_id queue, uint64_t sequence);
 
 // Writes up to max messages to out, in order; they are in flight now. With max = 0 it does nothing. Otherwise the queue has

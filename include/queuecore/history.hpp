@@ -97,11 +97,12 @@ class History {
         return readmit(key, V(value), inserted_at, now);
     }
 
-    // The message was acknowledged: destroys the value and remembers the key. Returns false if the message is not live.
+    // Call it when a message is acknowledged, expires, is dropped or is dead-lettered: a live key never expires.
+    // Destroys the value and remembers the key. Returns false if the message is not live.
     bool erase(qc_entry entry) { return end(qc_history_erase, entry); }
     // Removes a live message without remembering it. Returns false if it is not live.
     bool forget(qc_entry entry) { return end(qc_history_forget, entry); }
-    // Removes a key, live or remembered, so that a retry is accepted: for a message whose write has failed, and that a purge
+    // Removes a key, live or remembered, so that a retry is accepted: for a message whose write was aborted, and that a purge
     // may have erased meanwhile. Returns false if the key is unknown.
     bool forget_key(const qc_key& key) {
         qc_lookup known;
@@ -123,6 +124,7 @@ class History {
 
     // Starts to load what insert() or find() needs for this key. Call it early, and do other work in between.
     void prefetch(const qc_key& key) const { detail::check(qc_history_prefetch(history_.get(), &key)); }
+    // Looks a key up. Call it before a producer waits for memory, since the key could expire during that wait.
     // With now = QC_NO_TIME a key is found until it has been removed, expired or not.
     Lookup find(const qc_key& key, std::int64_t now) const {
         qc_lookup found;
@@ -223,7 +225,8 @@ class History {
         detail::check(qc_history_restore(history_.get(), records, count, old_now, now));
     }
 
-    // Removes expired keys of a queue that gets no messages: visits up to `max` old records. Returns whether there are more.
+    // Visits up to `max` old records, removes expired keys, and returns whether there are more. Call it from a timer on
+    // every history: after a burst, occasional inserts remove too few keys.
     bool gc(std::int64_t now, std::size_t max) {
         int more = 0;
         detail::check(qc_history_gc(history_.get(), now, max, nullptr, &more));

@@ -128,6 +128,7 @@ class Group {
     // a page that has ended is kept. Either way, call next_ready() before you sleep.
     //
     // The worker may still fill and end its page, which is then dropped. No tracker counts its bodies meanwhile.
+    // Start the timeout when the query starts, not while it waits for a connection. A ReadPool does this for you.
     bool fail_read(qc_queue_id queue, std::exception_ptr error) {
         // The raw group comes first: it refuses a call from inside a callback.
         const auto is_pending = [&] { return raw().queue_stats(queue).pending_read != 0; };
@@ -154,6 +155,8 @@ class Group {
 
     // Adds a message whose size a producer has reserved at usage(queue), so that it counts once. The bytes stay counted while the
     // message is in memory or its write is uncommitted. It fails as push() does, and releases them then.
+    // Producers that reserve there compete with consumers for memory, so prefer push() with a write budget: a
+    // separate tracker that counts only unfinished writes.
     template <typename From = Body>
     Pushed push_reserved(qc_queue_id queue, std::uint64_t sequence, Reservation memory, From&& body, Write write = Write::committed) {
         if (!memory) detail::throw_error(QC_ERR_MISUSE, "the reservation was refused, or is empty");
@@ -177,7 +180,8 @@ class Group {
         end_write(queue, sequence);
     }
 
-    // An uncommitted write has failed. The queue forgets its message.
+    // Reports that an uncommitted message will not be stored. The queue forgets it. Retry a temporary failure under
+    // the same sequence instead, or the producer's later messages overtake this one.
     void aborted(qc_queue_id queue, std::uint64_t sequence) {
         raw().aborted(queue, sequence);
         end_write(queue, sequence);
@@ -230,8 +234,8 @@ class Group {
         return raw().requeue(queue, sequence) ? Settled::done : Settled::not_in_flight;
     }
 
-    // A consumer returns a message that it has not worked on, such as a released prefetch. It goes back to its place, without a
-    // redelivery.
+    // Returns a message that no consumer has worked on to its place, without a redelivery. When a client releases
+    // its prefetch, requeue() the oldest message instead: it may be a poison message, whose redeliveries must rise.
     Settled put_back(qc_queue_id queue, std::uint64_t sequence) {
         state().pulls.before_settling(queue, sequence);
         return raw().put_back(queue, sequence) ? Settled::done : Settled::not_in_flight;

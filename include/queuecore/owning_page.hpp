@@ -54,6 +54,7 @@ class Page {
     }
 
     // For a store that must not block: moves the read to a page that you can fill later, on any one thread at a time.
+    // For blocking queries, use a ReadPool (<queuecore/read_pool.hpp>), which also handles timeouts and backoff.
     [[nodiscard]] std::shared_ptr<DeferredPage<Body>> defer() {
         require_open();
         return std::make_shared<DeferredPage<Body>>(Key(), *this);

@@ -334,7 +334,8 @@ pub unsafe extern "C" fn qc_cursor_committed(cursor: *mut qc_cursor, sequence: u
     unsafe { change(cursor, |cursor| cursor.committed(sequence)) }
 }
 
-/// The write of a message failed. The cursor forgets the message.
+/// Reports that a message will not be stored. The cursor forgets it. Retry a temporary failure under the same
+/// sequence instead, or the producer's later messages overtake this one.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_aborted(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.

@@ -377,6 +377,8 @@ pub unsafe extern "C" fn qc_group_push(
 /// Same as qc_group_push(), for a message whose bytes you have admitted or reserved, so that they count once. usage must be the queue's
 /// tracker, and reserved_bytes the size of the message. *kept = 1: the group has taken them over. Otherwise they are still
 /// yours: decrease them when you free the body.
+/// Producers that reserve at a queue compete with consumers for memory, so prefer qc_group_push() with a write
+/// budget: a separate tracker that counts only unfinished writes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_push_reserved(
     group: *mut qc_group,
@@ -413,7 +415,8 @@ pub unsafe extern "C" fn qc_group_committed(
     unsafe { change(group, queue, |group, queue| group.committed(queue, sequence)) }
 }
 
-/// The write of a message failed. The group forgets the message, and discards it if it was cached.
+/// Reports that a message will not be stored. The group forgets it, and discards it if it was cached. Retry a
+/// temporary failure under the same sequence instead, or the producer's later messages overtake this one.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_aborted(
     group: *mut qc_group,

@@ -236,8 +236,9 @@ pub unsafe extern "C" fn qc_history_readmit(
     }
 }
 
-/// The message was acknowledged: it is no longer live, and its key is remembered until its window ends, or
-/// until the next cleanup if it has ended already. QC_ERR_NOT_FOUND: it is not live.
+/// Call it when a message is acknowledged, expires, is dropped or is dead-lettered, because a live key never expires.
+/// The key is then remembered until its window ends, or until the next cleanup if it has ended already.
+/// QC_ERR_NOT_FOUND: it is not live.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_erase(history: *mut qc_history, entry: qc_entry) -> qc_status {
     // SAFETY: as the top of the header says.
@@ -251,7 +252,7 @@ pub unsafe extern "C" fn qc_history_forget(history: *mut qc_history, entry: qc_e
     unsafe { call_alone("history", history, |history| history.forget(entry_of(entry)?)) }
 }
 
-/// Removes a key, live or remembered, so that a retry is accepted: for a message whose write has failed, and that a purge
+/// Removes a key, live or remembered, so that a retry is accepted: for a message whose write was aborted, and that a purge
 /// may have erased meanwhile. *out is what was known of the key.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_forget_key(
@@ -478,9 +479,10 @@ unsafe fn write_records(
     }
 }
 
-/// Visits up to max old records, and removes expired keys. Call it now and then while no messages arrive.
-/// If none has arrived since the last call, or for a window, it also frees the memory that is kept for the next
-/// burst. *more = 1: there are more keys to remove, or more memory to free. removed and more may be NULL.
+/// Visits up to max old records, and removes expired keys. Call it from a timer on every history: after a burst,
+/// occasional inserts remove too few keys. If no message has arrived since the last call, or for a window, it also
+/// frees the memory that is kept for the next burst. *more = 1: there are more keys to remove, or more memory to
+/// free. removed and more may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_gc(
     history: *mut qc_history,

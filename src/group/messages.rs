@@ -70,8 +70,9 @@ impl<S: Store> Group<S> {
         self.change(queue, |cursor| cursor.committed(sequence))
     }
 
-    /// Reports that the write of a message has failed. The queue forgets the message, and passes its body to [`Store::discard`]
-    /// if it was cached.
+    /// Reports that a message will not be stored. The queue forgets it, and passes its body to [`Store::discard`] if
+    /// it was cached. Retry a temporary failure under the same sequence instead, or the producer's later messages
+    /// overtake this one.
     ///
     /// # Errors
     /// - [`Error::NotFound`] if the message has no uncommitted write.

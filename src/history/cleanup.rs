@@ -1,4 +1,4 @@
-//! How expired keys leave: a few with every insertion, or by `gc` while no messages arrive. And `clear`.
+//! How expired keys leave: a few with every insertion, and the rest by `gc`. And `clear`.
 
 use super::History;
 use super::index::Index;
@@ -27,9 +27,9 @@ pub struct Cleaned {
 }
 
 impl History {
-    /// Visits up to `max` old records, and removes expired keys. Call it now and then while no messages
-    /// arrive. If none has arrived since the last call, or for a window, it also frees the memory that is
-    /// kept for the next burst.
+    /// Visits up to `max` old records, and removes expired keys. Call it from a timer on every history: after a
+    /// burst, occasional inserts remove too few keys. If no message has arrived since the last call, or for a window,
+    /// it also frees the memory that is kept for the next burst.
     pub fn gc(&mut self, now: i64, max: usize) -> Cleaned {
         let (deadline, end) = (self.deadline(now), self.log.end());
         let is_idle =

@@ -392,8 +392,8 @@ impl History {
         known.map_or(Lookup::ABSENT, |record| self.look_up(record, now))
     }
 
-    /// The message was acknowledged: it is no longer live, and its key is remembered until its window ends,
-    /// or until the next cleanup if it has ended already.
+    /// Call it when a message is acknowledged, expires, is dropped or is dead-lettered, because a live key never
+    /// expires. The key is then remembered until its window ends, or until the next cleanup if it has ended already.
     ///
     /// # Errors
     /// [`Error::NotFound`] if it is not live.
@@ -421,7 +421,7 @@ impl History {
         Ok(())
     }
 
-    /// Removes a key, live or remembered, so that a retry is accepted: for a message whose write has failed, and that a purge
+    /// Removes a key, live or remembered, so that a retry is accepted: for a message whose write was aborted, and that a purge
     /// may have erased meanwhile. Returns what was known of it.
     pub fn forget_key(&mut self, key: &Key) -> Lookup {
         self.moves.restart();
