@@ -24,7 +24,7 @@ int main(void) {
     qc_history_insert(history, &id, 7, 10 * SECOND, 10 * SECOND, &again);
     puts(names[again.before]);
 
-    /* The queue is idle: free the memory of old IDs from a timer. */
+    /* Free the memory of old IDs from a timer, whether or not messages arrive. */
     while (more) qc_history_gc(history, 400 * SECOND, 1000, NULL, &more);
     qc_history_insert(history, &id, 7, 400 * SECOND, 400 * SECOND, &again);
     puts(names[again.before]);
