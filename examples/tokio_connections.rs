@@ -1,306 +1,153 @@
-//! A task for each TCP connection, on one owning group behind a mutex: `cargo run --example tokio_connections`.
+//! A task per TCP connection, with the queues behind a mutex: `cargo run --example tokio_connections --features async`.
 //!
-//! A client sends the name of its queue, and then lines: `publish TEXT`, `subscribe` or `ack SEQUENCE`. A new
-//! subscriber takes the queue over. Each queue gets a backlog, one failed read and many takeovers.
-#![allow(clippy::disallowed_types, reason = "a host has its own locks")]
+//! A client sends the name of its queue, and then lines: `publish TEXT`, `subscribe`, `subscribe auto-ack` or
+//! `ack SEQUENCE`. The broker answers each publish, in order, with `Stored` or `Rejected`, and delivers `SEQUENCE TEXT`.
+//! `common/queues.rs` has the read and write paths, and `clients/connections.rs` has the demo and the tests.
+#![allow(clippy::disallowed_types, reason = "a broker has its own locks")]
 
-use queuecore::Heap;
-use queuecore::owning::{
-    Group, MESSAGE_OVERHEAD_BYTES, Page, PullError, QueueId, QueueOptions, Store, Write,
-};
-use queuecore::usage::{Options, Usage};
-use std::collections::{BTreeMap, HashMap};
+#[path = "clients/connections.rs"]
+mod clients;
+mod common;
+
+use common::database::Database;
+use common::queues::{PREFETCH, Queues, Written, outcome};
+use common::{Body, Result, size};
 use std::io;
-use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-use tokio::task::JoinSet;
+use tokio::sync::mpsc;
 
-type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
-
-/// The lines that wait for a socket. The subscriber's credit bounds them.
-type Outbox = UnboundedSender<String>;
-
-/// The most messages that a subscriber has in flight.
-const PREFETCH: usize = 20;
-/// The dispatcher serves so many queues before it lets the connections have the lock.
+/// The most unanswered publishes that a client may have. With `MAX_LINE_BYTES`, it bounds what a connection buffers, so
+/// the broker never has to stop reading a socket that also carries acknowledgements.
+const PUBLISH_WINDOW: usize = 16;
+const MAX_LINE_BYTES: u64 = 32_768;
+/// The dispatcher serves this many queues before it lets the connections have the lock.
 const MAX_TURNS: usize = 8;
 
-#[derive(Default)]
-struct Queue {
-    /// Stands in for your database. A slow one would defer its reads, and write outside the lock.
-    rows: BTreeMap<u64, String>,
-    has_failed_once: bool,
-    last_sequence: u64,
-    subscriber: Option<Outbox>,
-    credit: usize,
-}
-
-impl Queue {
-    fn belongs_to(&self, connection: &Outbox) -> bool {
-        self.subscriber.as_ref().is_some_and(|subscriber| subscriber.same_channel(connection))
-    }
-}
-
-fn size(text: &str) -> usize {
-    size_of::<String>() + text.len() + MESSAGE_OVERHEAD_BYTES
-}
-
-impl Store for Queue {
-    type Body = String;
-    type Error = io::Error;
-
-    fn read(&mut self, page: &mut Page<String, io::Error>) -> io::Result<()> {
-        if !std::mem::replace(&mut self.has_failed_once, true) {
-            return Err(io::Error::other("the disk is busy"));
-        }
-        for (sequence, text) in self.rows.range(page.range()) {
-            if !page.add(*sequence, size(text), text.clone()) {
-                break;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// All that the mutex guards. No method waits.
-struct Broker {
-    group: Group<Queue>,
-    names: HashMap<String, QueueId>,
-    failed_reads: u64,
-    redelivered: u64,
-}
+#[derive(Clone)]
+struct Broker(Arc<Mutex<Queues>>);
 
 impl Broker {
-    fn find_or_add(&mut self, name: String) -> Result<QueueId> {
-        if let Some(queue) = self.names.get(&name) {
-            return Ok(*queue);
-        }
-        let queue = self.group.add_queue(Queue::default(), QueueOptions::default())?;
-        self.names.insert(name, queue);
-        Ok(queue)
-    }
-
-    /// The sequence and the push share one lock, since pushes must be in order.
-    fn publish(&mut self, queue: QueueId, text: &str) -> Result {
-        let state = self.group.store_mut(queue)?;
-        state.last_sequence += 1;
-        let sequence = state.last_sequence;
-        state.rows.insert(sequence, text.to_owned());
-        if let Err(failed) = self.group.push(queue, sequence, size(text), text.to_owned(), Write::Committed) {
-            self.group.store_mut(queue)?.rows.remove(&sequence);
-            return Err(failed.into());
-        }
-        Ok(())
-    }
-
-    fn subscribe(&mut self, queue: QueueId, connection: &Outbox) -> Result {
-        let state = self.group.store_mut(queue)?;
-        (state.subscriber, state.credit) = (Some(connection.clone()), PREFETCH);
-        self.group.requeue_all(queue)?;
-        self.serve(queue)
-    }
-
-    /// Ignores a connection that has lost its queue: the new subscriber may have the same message in flight.
-    fn ack(&mut self, queue: QueueId, connection: &Outbox, sequence: u64) -> Result {
-        if !self.group.store(queue)?.belongs_to(connection) || self.group.ack(queue, sequence)?.is_none() {
-            return Ok(());
-        }
-        let state = self.group.store_mut(queue)?;
-        state.rows.remove(&sequence);
-        state.credit += 1;
-        self.serve(queue)
-    }
-
-    fn disconnect(&mut self, queue: QueueId, connection: &Outbox) -> Result {
-        let state = self.group.store_mut(queue)?;
-        if state.belongs_to(connection) {
-            (state.subscriber, state.credit) = (None, 0);
-            self.group.consumers_left(queue)?;
-        }
-        Ok(())
-    }
-
-    fn serve(&mut self, queue: QueueId) -> Result {
-        let mut deliveries = match self.group.pull(queue, self.group.store(queue)?.credit) {
-            Ok(deliveries) => deliveries,
-            Err(PullError::Store(_)) => {
-                // A broker logs the error. The queue is ready again within two ticks.
-                self.failed_reads += 1;
-                return Ok(());
-            }
-            Err(error) => return Err(error.into()),
-        };
-        while let Some(delivery) = deliveries.next() {
-            self.redelivered += u64::from(delivery.redeliveries() > 0);
-            let line = format!("{} {}\n", delivery.sequence(), delivery.body());
-            let state = deliveries.store_mut();
-            state.credit -= 1;
-            if let Some(subscriber) = &state.subscriber {
-                // If the connection has ended, its `disconnect` requeues the message.
-                _ = subscriber.send(line);
-            }
-        }
-        Ok(())
-    }
-}
-
-#[derive(Clone)]
-struct SharedBroker(Arc<Mutex<Broker>>);
-
-impl SharedBroker {
-    /// A closure cannot await, so no task sleeps with the lock.
-    fn with<T>(&self, work: impl FnOnce(&mut Broker) -> Result<T>) -> Result<T> {
+    /// A closure cannot await, so no task sleeps while it holds the lock.
+    fn with<T>(&self, work: impl FnOnce(&mut Queues) -> Result<T>) -> Result<T> {
         work(&mut *self.0.lock().map_err(|_| "a task has panicked with the lock")?)
     }
 }
 
-/// Serves the ready queues, and ticks. It takes the future of `ready` under the lock, and awaits it outside.
-async fn dispatch(broker: SharedBroker) -> Result {
-    let mut timer = tokio::time::interval(Duration::from_millis(20));
+async fn dispatch(broker: Broker, mut written: Written) -> Result {
+    let mut timer = tokio::time::interval(Duration::from_millis(10));
     loop {
-        let ready = broker.with(|broker| {
+        let ready = broker.with(|queues| {
             for _ in 0..MAX_TURNS {
-                let Some(queue) = broker.group.next_ready() else { break };
-                broker.serve(queue)?;
+                let Some(queue) = queues.group.next_ready() else { break };
+                queues.serve(queue)?;
             }
-            Ok(broker.group.ready())
+            Ok(queues.group.ready())
         })?;
         tokio::select! {
             () = ready => tokio::task::yield_now().await,
-            _ = timer.tick() => broker.with(|broker| Ok(broker.group.tick()))?,
-        }
-    }
-}
-
-async fn accept(broker: SharedBroker, listener: TcpListener) -> Result {
-    loop {
-        // An error ends only that connection.
-        tokio::spawn(run_connection(broker.clone(), listener.accept().await?.0));
-    }
-}
-
-async fn run_connection(broker: SharedBroker, socket: TcpStream) -> Result {
-    socket.set_nodelay(true)?;
-    let (input, mut output) = socket.into_split();
-    let mut lines = BufReader::new(input).lines();
-    let name = lines.next_line().await?.ok_or("the client has named no queue")?;
-    let queue = broker.with(|broker| broker.find_or_add(name))?;
-    let (outbox, mut outgoing) = unbounded_channel::<String>();
-
-    let session = async {
-        loop {
-            // It writes before it reads, so a client that does not read cannot fill its outbox.
-            let line = tokio::select! {
-                biased;
-                Some(line) = outgoing.recv() => {
-                    output.write_all(line.as_bytes()).await?;
-                    continue;
-                }
-                line = lines.next_line() => line?,
-            };
-            let Some(line) = line else { return Ok(()) };
-            broker.with(|broker| match line.split_once(' ').unwrap_or((&line, "")) {
-                ("publish", text) => broker.publish(queue, text),
-                ("subscribe", _) => broker.subscribe(queue, &outbox),
-                ("ack", sequence) => broker.ack(queue, &outbox, sequence.parse()?),
-                (command, _) => Err(format!("unknown command: {command}").into()),
-            })?;
-        }
-    };
-    let ended: Result = session.await;
-    broker.with(|broker| broker.disconnect(queue, &outbox)).and(ended)
-}
-
-// ---- The clients
-
-const QUEUES: u64 = 10;
-const MESSAGES: u64 = 1000;
-
-fn text_of(sequence: u64) -> String {
-    format!("{sequence:.<500}")
-}
-
-async fn connect(address: SocketAddr, name: u64) -> Result<BufReader<TcpStream>> {
-    let mut socket = TcpStream::connect(address).await?;
-    socket.set_nodelay(true)?;
-    socket.write_all(format!("{name}\n").as_bytes()).await?;
-    Ok(BufReader::new(socket))
-}
-
-/// Returns when the broker has taken all messages, and has closed the connection.
-async fn publish(address: SocketAddr, name: u64, sequences: impl Iterator<Item = u64>) -> Result {
-    let mut socket = connect(address, name).await?;
-    for sequence in sequences {
-        socket.write_all(format!("publish {}\n", text_of(sequence)).as_bytes()).await?;
-    }
-    socket.shutdown().await?;
-    socket.read_line(&mut String::new()).await?;
-    Ok(())
-}
-
-/// After each 100 messages, a new connection takes over while the old one is still open.
-async fn consume(address: SocketAddr, name: u64) -> Result {
-    let (mut newest, mut old_sockets) = (0, Vec::new());
-    for goal in (100..=MESSAGES).step_by(100) {
-        let mut socket = connect(address, name).await?;
-        socket.write_all(b"subscribe\n").await?;
-        // A new connection may begin with messages whose acknowledgements came too late.
-        let mut expected = 1..=newest + 1;
-        while newest < goal {
-            let mut line = String::new();
-            socket.read_line(&mut line).await?;
-            let (sequence, text) = line.trim_end().split_once(' ').ok_or("the connection has ended")?;
-            let sequence: u64 = sequence.parse()?;
-            assert!(expected.contains(&sequence), "got {sequence}, expected {expected:?}");
-            assert_eq!(text, text_of(sequence));
-            (newest, expected) = (newest.max(sequence), sequence + 1..=sequence + 1);
-            if sequence < goal {
-                socket.write_all(format!("ack {sequence}\n").as_bytes()).await?;
+            _ = timer.tick() => broker.with(|queues| Ok(queues.group.tick()))?,
+            write = written.recv() => {
+                let (insert, result) = write.ok_or("the writer has panicked")?;
+                broker.with(|queues| queues.finish_write(insert, result))?;
             }
         }
-        old_sockets.push(socket);
     }
-    Ok(())
 }
 
-/// The first half of the messages exceeds the limit, so the consumer begins with a backlog.
-async fn run_client(address: SocketAddr, name: u64) -> Result {
-    publish(address, name, 1..=MESSAGES / 2).await?;
-    tokio::try_join!(publish(address, name, MESSAGES / 2 + 1..=MESSAGES), consume(address, name))?;
-    Ok(())
+async fn listen(broker: Broker, mut accept: impl AsyncFnMut() -> io::Result<TcpStream>) -> Result {
+    loop {
+        match accept().await.and_then(|socket| socket.set_nodelay(true).map(|()| socket)) {
+            Ok(socket) => drop(tokio::spawn(run_connection(broker.clone(), socket))),
+            Err(error) => {
+                // The process may be out of file descriptors, so give other connections time to close.
+                eprintln!("cannot accept a connection: {error}");
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }
+}
+
+async fn read_line(input: &mut BufReader<impl AsyncRead + Unpin>) -> Result<String> {
+    let mut line = String::new();
+    input.take(MAX_LINE_BYTES).read_line(&mut line).await?;
+    Ok(line.strip_suffix('\n').ok_or("the connection has closed, or a line is too long")?.to_owned())
+}
+
+/// Runs four loops concurrently, so that one of them can wait without stopping the others.
+async fn run_connection(broker: Broker, socket: impl AsyncRead + AsyncWrite) -> Result {
+    let (input, output) = tokio::io::split(socket);
+    let (mut input, output) = (BufReader::new(input), tokio::sync::Mutex::new(output));
+    let name = read_line(&mut input).await?;
+    let queue = broker.with(|queues| queues.find_or_add(&name))?;
+    let write_budget = broker.with(|queues| Ok(queues.write_budget.clone()))?;
+    let (to_publish, mut publishes) = mpsc::channel::<Body>(PUBLISH_WINDOW);
+    let (to_confirm, mut confirmations) = mpsc::channel(PUBLISH_WINDOW);
+    let (outbox, mut deliveries) = mpsc::channel(PREFETCH);
+    let is_auto_ack = AtomicBool::new(false);
+
+    let read = async {
+        while let Ok(line) = read_line(&mut input).await {
+            match line.split_once(' ').unwrap_or((&line, "")) {
+                ("publish", text) => to_publish.try_send(text.into())?, // fails beyond the client's window
+                ("subscribe", mode @ ("" | "auto-ack")) => {
+                    is_auto_ack.store(mode == "auto-ack", Relaxed);
+                    broker.with(|queues| queues.subscribe(queue, &outbox))?;
+                }
+                ("ack", sequence) => {
+                    _ = broker.with(|queues| queues.ack(queue, &outbox, sequence.parse()?))?
+                }
+                _ => return Err(format!("unknown command: {line}").into()),
+            }
+        }
+        Ok(())
+    };
+    let publish = async {
+        while let Some(body) = publishes.recv().await {
+            // Await this future to completion. Recreated in a `select!` loop, it would keep losing its place in line.
+            let budget = write_budget.admit_owned(size(&body) as u64).await?;
+            to_confirm.send(broker.with(|queues| queues.publish(queue, body, budget))?).await?;
+        }
+        Ok(())
+    };
+    let confirm = async {
+        while let Some(confirmation) = confirmations.recv().await {
+            let line = format!("{:?}\n", outcome(confirmation).await?);
+            output.lock().await.write_all(line.as_bytes()).await?;
+        }
+        Ok(())
+    };
+    let deliver = async {
+        while let Some((sequence, body)) = deliveries.recv().await {
+            output.lock().await.write_all(format!("{sequence} {body}\n").as_bytes()).await?;
+            // Acknowledge only after the write, so that messages for a slow socket still count against the memory limit.
+            if is_auto_ack.load(Relaxed) {
+                broker.with(|queues| queues.ack(queue, &outbox, sequence))?;
+            }
+            broker.with(|queues| queues.serve(queue))?;
+        }
+        Ok(())
+    };
+    let result: Result = tokio::select! {
+        result = read => result,
+        result = publish => result,
+        result = confirm => result,
+        result = deliver => result,
+    };
+    broker.with(|queues| queues.unsubscribe(queue, &outbox)).and(result)
 }
 
 #[tokio::main(worker_threads = 4)]
 async fn main() -> Result {
-    let memory = Usage::new(Options { limit: 200_000, ..Options::default() }, &Heap::default())?;
-    let group = Group::new(memory, &Heap::default())?;
-    let broker = Broker { group, names: HashMap::new(), failed_reads: 0, redelivered: 0 };
-    let broker = SharedBroker(Arc::new(Mutex::new(broker)));
+    let (queues, written) = Queues::open(&Database::default())?;
+    let broker = Broker(Arc::new(Mutex::new(queues)));
     let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let address = listener.local_addr()?;
-
-    let clients: JoinSet<_> = (0..QUEUES).map(|name| run_client(address, name)).collect();
-    let deadline = Duration::from_secs(120); // only turns a hang into a failure
     tokio::select! {
-        failed = dispatch(broker.clone()) => failed?,
-        failed = accept(broker.clone(), listener) => failed?,
-        results = tokio::time::timeout(deadline, clients.join_all()) => results?.into_iter().collect::<Result>()?,
+        result = dispatch(broker.clone(), written) => result,
+        result = listen(broker.clone(), async || Ok(listener.accept().await?.0)) => result,
+        result = clients::demo(listener.local_addr()?, &broker) => result,
     }
-
-    broker.with(|broker| {
-        assert!(broker.group.detailed_stats().loaded > 0, "no backlog was read");
-        assert_eq!(broker.failed_reads, QUEUES, "failed reads");
-        assert!(broker.redelivered >= QUEUES, "only {} messages were redelivered", broker.redelivered);
-        println!("{} messages in order, and {} redeliveries", QUEUES * MESSAGES, broker.redelivered);
-        Ok(())
-    })
-}
-
-#[test]
-fn runs() -> Result {
-    main()
 }
