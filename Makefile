@@ -248,8 +248,8 @@ nightly:
 	@[[ -n "$(has_nightly)" ]] || { echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
 
 ##@ Benchmarks: results go to target/bench
-.PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-fan-out bench-blazingmq bench-java
-bench: bench-history bench-usage bench-cursor bench-owning bench-fan-out bench-blazingmq ## All of these except Java, 15 minutes
+.PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq bench-java
+bench: bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq ## All of these except Java, 15 minutes
 
 bench-history: build bench-deps ## Against BlazingMQ's map, std, boost and hashbrown
 	@benches/history/run.sh
@@ -275,6 +275,10 @@ bench-owning: build bench-deps ## The owning group against a host that frees its
 	@cargo build --release --locked --quiet --example owning_hosts
 	@benches/owning/run.py $(target)/bench-build/owning/owning-hosts $(target)/release/examples/owning_hosts \
 		$(target)/bench-build/owning/owning-threads | tee $(target)/bench/owning.txt
+
+bench-read-pool: build bench-deps ## The read pool's throughput after a restart with many backlogs, and after outages of the store
+	@$(call cmake,benches/owning,bench-build/owning)
+	@$(target)/bench-build/owning/read-pool | tee $(target)/bench/read-pool.txt
 
 bench-fan-out: build bench-deps ## The recipe for fan-out against whole bodies, and against a pager by hand
 	@$(call cmake,benches/fan_out,bench-build/fan-out)

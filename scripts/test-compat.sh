@@ -163,6 +163,10 @@ compare_class_sizes() {
     [[ -e $todays_half/sizes.txt ]] || class_sizes "$today/include" >"$todays_half/sizes.txt"
     class_sizes include >../sizes.txt
     grep --quiet 'queuecore::Reservation ' ../sizes.txt
+    # The read pool may change if its inline namespace gets a new name.
+    local namespace
+    namespace=$(grep -oPm 1 'inline namespace \K\w+' "$today/include/queuecore/read_pool.hpp")
+    sed -i "/::read_pool_v[0-9]*::/ { /::$namespace::/!d }" ../sizes.txt
     if comm -23 ../sizes.txt "$todays_half/sizes.txt" | grep .; then
         echo "These classes of $release were removed, or have another size or alignment today." >&2
         return 1

@@ -10,3 +10,6 @@ target_link_libraries(owning-hosts PRIVATE queuecore::queuecore)
 
 add_executable(owning-threads threads.cpp)
 target_link_libraries(owning-threads PRIVATE queuecore::queuecore Threads::Threads)
+
+add_executable(read-pool read_pool.cpp)
+target_link_libraries(read-pool PRIVATE queuecore::queuecore Threads::Threads)

@@ -1,4 +1,5 @@
-// Uses each released C++ class, and each struct that an inline function takes or returns. Only calls of 0.2.5 may appear here.
+// Uses each released C++ class, and each struct that an inline function takes or returns. Calls that are newer than 0.2.5
+// must be guarded by __has_include.
 #include "steps.hpp"
 
 #include "../../owning/host.hpp"
@@ -6,6 +7,29 @@
 #if __has_include(<queuecore/shared_group.hpp>)
 #include <queuecore/shared_group.hpp>
 template class queuecore::owning::SharedGroup<Body, Journal>;
+#endif
+
+#if __has_include(<queuecore/read_pool.hpp>)
+#include <queuecore/read_pool.hpp>
+
+// The builds share no pool, since theirs may be in different inline namespaces. If not, the loader mixes their functions.
+static void read_through_pool() {
+    const queuecore::owning::ReadPool pool(2, std::chrono::hours(1));
+    queuecore::owning::ReadPool::Reader reader(pool);
+    const auto journal = std::make_shared<Journal>();
+    journal->rows = {1, 2, 3};
+    const std::function<void(Page&, std::size_t)> query = [&](Page& rows, std::size_t /*worker*/) { journal->fill(rows); };
+    journal->on_read = [&](Page& page) { reader.submit(page, query); };
+    Group group(queuecore::Usage(1 << 24));
+    const qc_queue_id queue = group.add_queue(journal);
+    group.open(queue, 1, 3);
+    CHECK_EQUAL(group.pull(queue, 3, [](const Delivery& /*delivery*/) {}), 0);
+    while (!group.next_ready()) std::this_thread::yield();
+    CHECK_EQUAL(group.pull(queue, 3, [](const Delivery& /*delivery*/) {}), 3);
+    CHECK_EQUAL(pool.stats().failures, 0);
+}
+#else
+static void read_through_pool() {}
 #endif
 
 struct RawJournal : queuecore::Store {
@@ -72,6 +96,7 @@ void read_pages(Objects*& all) {
     all->journal->fill(*all->page);
     all->page->finish();
     CHECK_EQUAL(all->signals, 1);
+    read_through_pool();
 }
 
 void consume(Objects*& all) {

@@ -1,0 +1,201 @@
+// The promises of owning::ReadPool, one by one. tests/tsan/read_pool.cpp combines the faults at random.
+#include "../owning/pool_host.hpp"
+
+#include <array>
+
+namespace {
+
+using namespace std::chrono_literals;
+using Clock = std::chrono::steady_clock;
+
+constexpr auto never = std::chrono::milliseconds::max();
+
+// Its queries block until it is opened.
+struct Gate {
+    Query query() {
+        return [this](Page& page, std::size_t /*worker*/) {
+            entered += 1;
+            wait_until([this] { return is_open.load(); });
+            fill(page);
+        };
+    }
+    void wait_for_query() const {
+        wait_until([this] { return entered > 0; });
+    }
+
+    std::atomic<int> entered{0};
+    std::atomic<bool> is_open{false};
+};
+
+void fail(Page& /*page*/, std::size_t /*worker*/) { throw DiskError(); }
+
+void bad_arguments_are_rejected() {
+    CHECK_EQUAL(status_of([] { const ReadPool pool(0, 1s); }), QC_ERR_INVALID);
+    CHECK_EQUAL(status_of([] { const ReadPool pool(1, 0s); }), QC_ERR_INVALID);
+}
+
+void a_waiting_read_does_not_time_out() {
+    Gate gate;
+    const ReadPool pool(1, 20ms);
+    PoolHost host;
+    const auto hung = host.add(pool, gate.query()), waiting = host.add(pool, fill);
+    host.run_until([&] { return hung->errors[QC_ERR_TIMEOUT] == 1 && pool.stats().waiting == 2; });
+    host.run_for(60ms);
+    CHECK_EQUAL(pool.stats().timeouts, 1);
+    CHECK_EQUAL(pool.stats().running, 1);
+    CHECK(waiting->errors.empty());
+    gate.is_open = true;
+    host.run_until([&] { return hung->delivered + waiting->delivered == 200; });
+}
+
+void unreadable_queues_leave_a_worker_for_the_others(std::size_t workers, int unreadable, int blocked) {
+    Gate gate;
+    const ReadPool pool(workers, 20ms);
+    PoolHost host;
+    for (int i = 0; i < unreadable; ++i) host.add(pool, gate.query());
+    host.run_until([&] { return gate.entered >= blocked; });
+    host.run_for(100ms);
+    CHECK_EQUAL(gate.entered, blocked);
+    const auto healthy = host.add(pool, fill);
+    host.run_until([&] { return healthy->delivered == 100; });
+    gate.is_open = true;
+}
+
+void a_dead_connection_does_not_stall_its_queue() {
+    Gate gate;
+    const ReadPool pool(3, 20ms);
+    PoolHost host;
+    const auto queue = host.add(pool, [&](Page& page, std::size_t worker) {
+        gate.entered == 0 ? gate.query()(page, worker) : fill(page);
+    });
+    host.run_until([&] { return queue->delivered == 100; });
+    gate.is_open = true;
+}
+
+void retries_after_timeouts_leave_half_of_the_workers() {
+    std::array<std::atomic<bool>, 2> is_cancelled{};
+    const auto start = Clock::now();
+    const ReadPool pool(2, 20ms, [&](std::size_t worker) { is_cancelled[worker] = true; });
+    PoolHost host;
+    for (int i = 0; i < 6; ++i) {
+        host.add(pool, [&](Page& /*page*/, std::size_t worker) {
+            wait_until([&] { return is_cancelled[worker].exchange(false); });
+            throw DiskError();
+        });
+    }
+    host.run_until([&] { return pool.stats().timeouts >= 6 + 12; });
+    CHECK_AT_MOST(12, (Clock::now() - start) / 20ms); // one retry at a time; a slow machine only takes longer
+}
+
+void a_missed_cancellation_is_repeated_and_hits_no_later_query() {
+    std::atomic<int> cancellations{0}, queries{0};
+    const ReadPool pool(1, 20ms, [&](std::size_t /*worker*/) {
+        wait_until([&] { return queries > 0; });
+        if (++cancellations != 2) throw DiskError();
+        std::this_thread::sleep_for(30ms);
+        CHECK_EQUAL(queries, 1);
+    });
+    PoolHost host;
+    const auto queue = host.add(pool, [&](Page& page, std::size_t /*worker*/) {
+        if (++queries > 1) return fill(page);
+        wait_until([&] { return cancellations >= 2; }); // the empty page must not count as the end of the backlog
+    });
+    host.run_until([&] { return queue->delivered == 100; });
+}
+
+void a_failing_queue_backs_off_and_gets_its_own_error() {
+    const ReadPool pool(1, never);
+    PoolHost host;
+    const auto start = Clock::now();
+    const auto queue = host.add(pool, fail);
+    host.run_until([&] { return queue->disk_errors >= 6; });
+    CHECK_AT_MOST(10 + 20 + 40 + 80, (Clock::now() - start) / 1ms);
+    queue->query = fill;
+    host.run_until([&] { return queue->delivered == 100; });
+    CHECK_EQUAL(pool.stats().failures, queue->disk_errors);
+}
+
+void a_short_outage_does_not_fail_every_queue() {
+    const ReadPool pool(1, never);
+    PoolHost host;
+    const auto start = Clock::now();
+    for (int i = 0; i < 100; ++i) host.add(pool, fail);
+    wait_until([&] { return pool.stats().failures >= 6; });
+    CHECK_AT_MOST(10 + 20 + 40 + 80, (Clock::now() - start) / 1ms);
+}
+
+void removed_queues_cause_no_query() {
+    Gate gate;
+    const ReadPool pool(1, never);
+    PoolHost host;
+    const qc_queue_id running = host.add(pool, gate.query())->id;
+    gate.wait_for_query();
+    const qc_queue_id destroyed = host.add(pool, fail)->id;
+    const auto kept = host.add(pool, fail), healthy = host.add(pool, fill);
+    for (const qc_queue_id id : {running, destroyed, kept->id}) host.group.remove_queue(id);
+    kept->reader.discard_waiting();
+    CHECK_EQUAL(pool.stats().waiting, 1);
+    gate.is_open = true;
+    host.run_until([&] { return healthy->delivered == 100; });
+    CHECK_EQUAL(pool.stats().failures, 0);
+}
+
+void shutdown_loses_no_message() {
+    PoolHost host;
+    std::atomic<bool> is_cancelled{false};
+    auto pool = std::make_unique<ReadPool>(1, never, [&](std::size_t /*worker*/) { is_cancelled = true; });
+    const auto running = host.add(*pool, [&](Page& /*page*/, std::size_t /*worker*/) {
+        wait_until([&] { return is_cancelled.load(); });
+    });
+    wait_until([&] { return pool->stats().running == 1; });
+    const auto waiting = host.add(*pool, fail);
+    pool.reset();
+    const auto late = host.add(ReadPool(1, never), fail);
+
+    const ReadPool next(1, never);
+    for (const auto& queue : {running, waiting, late}) {
+        host.run_until([&] { return queue->errors[QC_ERR_STOPPED] >= 2; });
+        queue->reader = ReadPool::Reader(next);
+        queue->query = fill;
+        host.run_until([&] { return queue->delivered == 100; });
+    }
+    CHECK_EQUAL(waiting->disk_errors, 0);
+}
+
+void a_query_may_stop_its_pool() {
+    ReadPool pool(2, never);
+    PoolHost host;
+    const auto queue = host.add(pool, [&](Page& /*page*/, std::size_t /*worker*/) { pool.stop(); });
+    host.run_until([&] { return queue->errors[QC_ERR_STOPPED] > 0; });
+}
+
+void a_misused_page_loses_no_message() {
+    const ReadPool pool(1, never);
+    PoolHost host;
+    const auto queue = host.add(pool, [](Page& page, std::size_t /*worker*/) { page.defer()->finish(); });
+    host.run_until([&] { return queue->errors[QC_ERR_MISUSE] > 0; });
+    queue->query = [](Page& page, std::size_t /*worker*/) { page.add(0, message_bytes, Body(0)); };
+    host.run_until([&] { return queue->errors[QC_ERR_STORE] > 0; });
+    queue->query = fill;
+    host.run_until([&] { return queue->delivered == 100; });
+}
+
+} // namespace
+
+int main() {
+    bad_arguments_are_rejected();
+    a_waiting_read_does_not_time_out();
+    unreadable_queues_leave_a_worker_for_the_others(2, 1, 1);
+    unreadable_queues_leave_a_worker_for_the_others(4, 1, 2);
+    unreadable_queues_leave_a_worker_for_the_others(8, 3, 4);
+    a_dead_connection_does_not_stall_its_queue();
+    retries_after_timeouts_leave_half_of_the_workers();
+    a_missed_cancellation_is_repeated_and_hits_no_later_query();
+    a_failing_queue_backs_off_and_gets_its_own_error();
+    a_short_outage_does_not_fail_every_queue();
+    removed_queues_cause_no_query();
+    shutdown_loses_no_message();
+    a_query_may_stop_its_pool();
+    a_misused_page_loses_no_message();
+    CHECK_EQUAL(Body::alive, 0);
+}
