@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # test-loads.sh [SUITE...]: runs the brokers of tests/loads. It needs `make build`. The suites for consumers replay some seeds with the
-# library of 0.2.4, which had no resting queues. `producers` stands for all suites that judge the waits of producers.
+# library of 0.2.4, which had no resting queues. `producers` stands for all suites that judge the rules for producers.
 # With +ahead after a suite's name, each of its queues reads ahead; `all_ahead` does that for 100 seeds of most suites.
 # `sample`, which CI runs, stands for all suites except `all_ahead`.
 #
-# LOADS is the number of seeded loads in each suite. LIBRARY names another libqueuecore.so in place of today's.
+# LOADS is the number of seeded loads in each suite that has no fixed number below.
+# LIBRARY names another libqueuecore.so in place of today's.
 set -euo pipefail
 library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 cd "$(dirname "$0")/.."
@@ -57,6 +58,8 @@ run_suite() {
             ;;
         reservations) judge_producers "$1" "${LOADS:-700}" ;;
         admissions | beside_caches | standing_notices) judge_producers "$1" "${LOADS:-300}" ;;
+        stalls | slow_disk) judge_producers "$1" 300 ;;
+        idle_queues) judge_producers "$1" 8 ;;
         plain) judge_consumers "$1" "${LOADS:-1000}" ;;
         batches) judge_consumers "$1" 2592 ;;
         slow_consumers) judge_consumers "$1" 8 ;;
@@ -72,7 +75,7 @@ run_suites() {
             *+ahead) READ_AHEAD=1 run_suites "${name%+ahead}" ;;
             all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers}+ahead ;;
             sample) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead steps fan_out ;;
-            producers) run_suites cases beside_caches standing_notices reservations admissions ;;
+            producers) run_suites cases beside_caches standing_notices reservations admissions stalls slow_disk idle_queues ;;
             *) run_suite "$name" ;;
         esac
     done

@@ -105,6 +105,7 @@
 // | `layer.rs`, `next_page.rs`                      | what a layer above the cursor needs besides                       |
 // | `push.rs`, `pull.rs`                            | the steps of a push and a commit; those of a pull and a read      |
 // | `borrowing.rs`                                  | the steps of getting bytes from the parents                       |
+// | `shrinking.rs`                                  | how a prefetch window makes room for a large reservation          |
 // | `end_of_call.rs`                                | the end of each public call that changes anything                 |
 //
 // `make test-trace` fails if a change makes a difference that a host can see in one of its seeded brokers.
@@ -124,6 +125,7 @@ mod pull;
 mod push;
 mod reader;
 mod ready;
+mod shrinking;
 mod stats;
 mod store;
 mod uncommitted;
@@ -349,7 +351,7 @@ impl<S: Store> Cursor<S> {
     pub fn ack(&mut self, sequence: u64) -> Result<Message> {
         self.try_call(Notify::IfReady, |cursor| {
             let message = cursor.cache.remove_in_flight(sequence).ok_or(not_found(sequence))?;
-            borrowing::release_acknowledged(&mut cursor.account, message.size_bytes.into());
+            shrinking::release_acknowledged(&mut cursor.account, message.size_bytes.into());
             Ok(message)
         })
     }

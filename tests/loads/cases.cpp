@@ -1,5 +1,6 @@
 // Single loads, each of which gets worse without one rule for producers, or with a simpler version of it.
 #include "case.hpp"
+#include "counting_allocator.hpp"
 
 namespace {
 
@@ -159,13 +160,9 @@ Result watermark_beside_reads_that_time_out() {
 }
 
 Result writes_to_quiet_queues() {
-    static Count allocations = 0;
+    CountingAllocator allocator;
     Setup setup;
-    setup.group_options.allocator.alloc = [](void* /*context*/, std::size_t size, std::size_t alignment) {
-        allocations += 1;
-        return std::aligned_alloc(alignment, (size + alignment - 1) / alignment * alignment);
-    };
-    setup.group_options.allocator.free = [](void* /*context*/, void* block, std::size_t, std::size_t) { std::free(block); };
+    setup.group_options.allocator = allocator.callbacks();
     Broker broker(setup);
     broker.memory.increase(setup.limit * 80 / 100);
     const auto queues = broker.add_many(1'000, {100});
@@ -173,9 +170,9 @@ Result writes_to_quiet_queues() {
         for (Queue* queue : queues) queue->write(millisecond);
     });
     broker.run(200 * setup.tick);
-    allocations = 0;
+    allocator.allocations = 0;
     broker.run(200 * setup.tick);
-    return {allocations / 200, 100, "allocations for 1,000 writes"};
+    return {allocator.allocations / 200, 100, "allocations for 1,000 writes"};
 }
 
 } // namespace

@@ -1,7 +1,9 @@
 // Plays brokers with groups in simulated time, and prints one line for each seed. scripts/test-loads.sh runs it.
 #include "../harness/suites.hpp"
+#include "idle_queues.hpp"
 #include "lent_shares.hpp"
 #include "ordinary.hpp"
+#include "shrinking_windows.hpp"
 #include "waits_beside_caches.hpp"
 #include "waits_beside_windows.hpp"
 
@@ -29,6 +31,9 @@ int main(int count, char** arguments) {
         {"admissions", [](std::uint64_t seed) { beside_windows::run(seed, Call::admit); }},
         {"beside_caches", beside_caches::run_producer},
         {"standing_notices", beside_caches::run_standing_notice},
+        {"stalls", shrinking_windows::run_stall},
+        {"slow_disk", shrinking_windows::run_slow_disk},
+        {"idle_queues", idle_queues::run},
     };
     return run_suite(suites, count, arguments);
 }

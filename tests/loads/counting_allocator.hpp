@@ -1,0 +1,32 @@
+// An allocator that measures a group's bookkeeping.
+#ifndef QUEUECORE_TESTS_LOADS_COUNTING_ALLOCATOR_HPP
+#define QUEUECORE_TESTS_LOADS_COUNTING_ALLOCATOR_HPP
+
+#include "../harness/units.hpp"
+#include <queuecore.h>
+
+#include <cstdlib>
+
+// It must outlive the groups that use it.
+struct CountingAllocator {
+    qc_allocator callbacks() {
+        qc_allocator allocator{};
+        allocator.ctx = this;
+        allocator.alloc = [](void* context, std::size_t size, std::size_t alignment) {
+            CountingAllocator& self = *static_cast<CountingAllocator*>(context);
+            self.allocations += 1;
+            self.bytes += size;
+            return std::aligned_alloc(alignment, (size + alignment - 1) / alignment * alignment);
+        };
+        allocator.free = [](void* context, void* block, std::size_t size, std::size_t /*alignment*/) {
+            static_cast<CountingAllocator*>(context)->bytes -= size;
+            std::free(block);
+        };
+        return allocator;
+    }
+
+    Count allocations = 0;
+    Bytes bytes = 0;
+};
+
+#endif
