@@ -69,13 +69,14 @@ class Broker {
     double run(Health health, std::chrono::seconds length) {
         database_.health = health;
         std::size_t delivered = 0;
-        const auto start = Clock::now();
+        const auto start = end_of_last_run_;
         while (Clock::now() < start + length) {
             std::this_thread::sleep_for(10ms);
             group_.tick();
             while (const auto ready = group_.next_ready()) delivered += serve(ready.queue);
         }
-        const double reads = std::chrono::duration<double>(Clock::now() - start) / read_time * connections;
+        end_of_last_run_ = Clock::now();
+        const double reads = std::chrono::duration<double>(end_of_last_run_ - start) / read_time * connections;
         return 100.0 * static_cast<double>(delivered) / (reads * page_messages);
     }
 
@@ -88,6 +89,7 @@ class Broker {
         }
     }
 
+    Clock::time_point end_of_last_run_ = Clock::now(); // the first run includes the startup
     Database database_;
     owning::ReadPool pool_{connections, 1s, [this](std::size_t worker) { database_.is_cancelled[worker] = true; }};
     owning::Group<std::uint64_t, Queue> group_;
@@ -123,7 +125,10 @@ int main() {
     for (const Size size : {Size{500, 256}, Size{5'000, 2'560}, Size{5'000, 256}}) {
         for (const Scenario& scenario : scenarios) {
             rows.push_back({size, scenario.name});
-            for (auto& result : rows.back().results) result = std::async(std::launch::async, measure, size, scenario);
+            for (auto& result : rows.back().results) {
+                result = std::async(std::launch::async, measure, size, scenario);
+                std::this_thread::sleep_for(300ms); // so that the startups do not compete for the CPU
+            }
         }
     }
     std::printf("Percent of the store's capacity in the first, second and third 10 s\n");
