@@ -45,7 +45,8 @@ class MessageStore {
     }
 
     /// Fills a page on the connection of one read pool worker, and leaves out the sequences up to `purged`.
-    void read(std::size_t worker, const std::string& queue, queuecore::owning::Page<Body>& page, std::uint64_t purged = 0) {
+    void read(std::size_t worker, const std::string& queue, queuecore::owning::Page<Body>& page,
+              std::uint64_t purged = 0) {
         const auto add = [&](const Sqlite::Row& row) {
             const Body body = make_body(row.bytes(1), row.bytes(2));
             return page.add(row.number(0), size_of(body), body);
@@ -91,8 +92,8 @@ class MessageStore {
             return true;
         };
         const std::lock_guard lock(mutex_);
-        writer_.query("SELECT id, max(unixepoch() - time, 0), body IS NULL FROM messages WHERE queue = ? ORDER BY sequence",
-                      on_row, queue);
+        writer_.query("SELECT id, max(unixepoch() - time, 0), body IS NULL FROM messages"
+                      " WHERE queue = ? ORDER BY sequence", on_row, queue);
     }
 
   private:

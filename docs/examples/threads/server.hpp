@@ -27,7 +27,8 @@ struct Consumer {
 class Server {
   public:
     /// Recovers the queues in the store. Unfinished writes use up to `write_budget` bytes in addition to `memory`.
-    Server(MessageStore& store, const queuecore::Usage& memory, std::size_t write_budget, std::chrono::milliseconds read_timeout)
+    Server(MessageStore& store, const queuecore::Usage& memory, std::size_t write_budget,
+           std::chrono::milliseconds read_timeout)
         : store_(store), write_budget_(write_budget),
           reads_(MessageStore::readers, read_timeout, [&store](std::size_t worker) { store.interrupt(worker); }),
           shared_(memory, serve, [this] { loop_.post([this] { shared_.poll(); }); }) {
@@ -97,7 +98,9 @@ class Server {
   private:
     struct Queue {
         void read(owning::Page<Body>& page) {
-            reader.submit(page, [&store = store, name = name](auto& rows, std::size_t worker) { store.read(worker, name, rows); });
+            reader.submit(page, [&store = store, name = name](auto& rows, std::size_t worker) {
+                store.read(worker, name, rows);
+            });
         }
 
         std::string name;
@@ -120,7 +123,8 @@ class Server {
 
     qc_queue_id find_or_add(Group& group, const std::string& name) {
         if (const auto found = queues_.find(name); found != queues_.end()) return found->second;
-        return queues_[name] = group.add_queue(std::make_shared<Queue>(Queue{name, store_, owning::ReadPool::Reader(reads_)}));
+        const auto queue = std::make_shared<Queue>(Queue{name, store_, owning::ReadPool::Reader(reads_)});
+        return queues_[name] = group.add_queue(queue);
     }
 
     // Ignores a consumer that has lost its queue, because its successor may have the same message in flight.
