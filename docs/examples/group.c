@@ -53,6 +53,7 @@ static sqlite3 *open_connection(void) {
     const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI;
     sqlite3 *connection = NULL;
     if (sqlite3_open_v2("file:/queues?vfs=memdb", &connection, flags, NULL) != SQLITE_OK) die(sqlite3_errmsg(connection));
+    sqlite3_busy_timeout(connection, 5000); // otherwise even a brief lock of another connection fails a statement
     return connection;
 }
 static void execute(sqlite3 *connection, const char *sql) {
@@ -287,12 +288,12 @@ static void replace_consumer(queue *q) {
     on_credit(q, WINDOW);
 }
 
-static long count_rows(void) {
-    sqlite3_stmt *count = prepare("SELECT count(*) FROM messages");
-    if (sqlite3_step(count) != SQLITE_ROW) die(sqlite3_errmsg(database));
-    const long rows = sqlite3_column_int(count, 0);
-    sqlite3_finalize(count);
-    return rows;
+static long select_number(const char *sql) {
+    sqlite3_stmt *statement = prepare(sql);
+    if (sqlite3_step(statement) != SQLITE_ROW) die(sqlite3_errmsg(database));
+    const long number = sqlite3_column_int(statement, 0);
+    sqlite3_finalize(statement);
+    return number;
 }
 
 int main(void) {
@@ -305,6 +306,8 @@ int main(void) {
     }
     for (int i = 0; i < QUEUES; ++i) on_credit(&queues[i], WINDOW);
 
+    expect(select_number("PRAGMA busy_timeout") > 0, "a busy timeout");
+    sqlite3_busy_timeout(database, 0); // simulates a lock that outlasts the timeout, without the wait
     sqlite3 *maintenance = open_connection();
     for (int tick = 0; tick < END_AT; ++tick) {
         if (tick == DISCONNECT_AT) replace_consumer(&queues[0]);
@@ -327,7 +330,7 @@ int main(void) {
     expect(failed_deletes > 0, "a failed delete");
     expect_equal(redelivered, WINDOW - 1, "redelivered messages");
     expect_equal(acknowledged, (long)QUEUES * MESSAGES, "acknowledged messages");
-    expect_equal(count_rows(), 0, "rows left");
+    expect_equal(select_number("SELECT count(*) FROM messages"), 0, "rows left");
     expect_equal(qc_usage_bytes(memory), 0, "bytes in use");
     printf("%ld messages, %ld redelivered\n", acknowledged, redelivered);
 
