@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # test-docs.sh [PROGRAM...]: builds and runs programs in docs/examples, all by default, and compares the pages with them.
+# The default includes tests/examples, which runs the example brokers through failures.
 #
 # A page shows a program after a line `<!-- docs/examples/NAME -->`. What the program prints stands in its last comment,
 # after "prints:". The programs need `make build`, those in Java `scripts/build-java.sh`.
@@ -32,6 +33,7 @@ build_and_run() {
     local flags=(-O1 -g1 -fsanitize=address -Wall -Wextra -Wpedantic -Werror
         -Iinclude -o "$program" -L"$target/release" -lqueuecore -pthread)
     if grep -q sqlite3 "$source"; then flags+=(-lsqlite3); fi
+    if [[ $source == tests/* ]]; then flags+=(-O0); fi # compiling takes longer than running them
     case $source in
     *.c) gcc -std=c99 "$source" "${flags[@]}" ;;
     *.cpp) g++ -std=c++17 "$source" "${flags[@]}" ;;
@@ -85,7 +87,7 @@ links_exist() {
 }
 
 shopt -s nullglob
-(($#)) || set -- docs/examples/*.{c,cpp,rs,java}
+(($#)) || set -- docs/examples/*.{c,cpp,rs,java} tests/examples/*.cpp
 for source in "$@"; do
     check "$source" runs "$source"
 done

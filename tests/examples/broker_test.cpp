@@ -1,0 +1,187 @@
+// The broker of docs/examples/broker.cpp under failures. Link with -lsqlite3.
+#include "../../docs/examples/broker/broker.hpp"
+#include "store_faults.hpp"
+
+struct Rig : Fixture {
+    Rig() { restart(); }
+    ~Rig() { stop(); }
+
+    void stop() { broker.reset(); }
+    void restart() {
+        stop();
+        broker = std::make_unique<Broker>(store, memory, Options{write_budget, read_timeout, window});
+    }
+    // Runs `work` on the loop, and waits for it.
+    void with(const std::string& queue, const std::function<void(Queue&)>& work) {
+        const auto done = std::make_shared<std::promise<void>>();
+        broker->post([&, done] {
+            work(*broker->queue(queue));
+            done->set_value();
+        });
+        done->get_future().wait();
+    }
+    // Returns a future if the producer must wait.
+    std::future<void> start_publish(const std::string& name, const Body& body) {
+        const auto answered = std::make_shared<std::promise<void>>();
+        const auto confirm = [answered, count = count_outcome()](Outcome outcome) {
+            count(outcome);
+            answered->set_value();
+        };
+        bool must_wait = false;
+        with(name, [&](Queue& queue) { must_wait = queue.publish(body, confirm) == Queue::Producer::must_wait; });
+        return must_wait ? answered->get_future() : std::future<void>();
+    }
+    void publish(const std::string& name, const Body& body) {
+        if (const auto answer = start_publish(name, body); answer.valid()) answer.wait();
+    }
+    void remove_queue(const std::string& name) {
+        with(name, [&](Queue& /*queue*/) { broker->remove_queue(name); });
+    }
+    void subscribe(const std::string& name, Acks acks = Acks::all) {
+        with(name, [&](Queue& queue) {
+            queue.attach_consumer(10, [this, &queue, name, acks](std::uint64_t sequence, const Body& body) {
+                if (acks == Acks::all) queue.ack(sequence);
+                record_delivery(name, body);
+            });
+        });
+    }
+    qc_history_stats history() {
+        qc_history_stats stats{};
+        with("q", [&](Queue& queue) { stats = queue.history_stats(); });
+        return stats;
+    }
+    void fill_write_budget() {
+        fail_inserts();
+        publish("other", order(1, write_budget));
+    }
+
+    std::chrono::seconds window = 1h;
+    std::unique_ptr<Broker> broker;
+};
+
+void a_duplicate_is_not_confirmed_before_its_original() {
+    Rig rig;
+    rig.fail_inserts();
+    rig.start_publish("q", order(1));
+    rig.start_publish("q", order(1));
+    CHECK_EQUAL(rig.stored, 0);
+    rig.repair_writes();
+    rig.wait_for_stored(2);
+    CHECK_EQUAL(rig.count_rows(), 1);
+}
+
+void a_retry_does_not_outwait_its_deduplication_window() {
+    Rig rig;
+    restart_with_backlog(rig, 1);
+    rig.fill_write_budget();
+    rig.start_publish("q", order(1));
+    CHECK_EQUAL(rig.stored, 2);
+}
+
+void consumed_messages_are_still_duplicates_after_a_restart() {
+    Rig rig;
+    rig.subscribe("q");
+    publish_orders(rig, "q", 1, 5);
+    rig.expect_deliveries("q", 1, 5);
+    rig.restart();
+    CHECK_EQUAL(rig.history().live, 0);
+    rig.subscribe("q");
+    publish_orders(rig, "q", 1, 6);
+    rig.expect_deliveries("q", 6, 6);
+}
+
+void expired_ids_stay_neither_in_memory_nor_in_the_store() {
+    Rig rig;
+    rig.window = 1s;
+    rig.restart();
+    rig.subscribe("q");
+    publish_orders(rig, "q", 1, 20);
+    rig.expect_deliveries("q", 1, 20);
+    CHECK_EQUAL(rig.history().live, 0);
+    rig.store.run("UPDATE messages SET time = time - 10");
+    wait_until([&] { return rig.history().remembered == 0; });
+    wait_until([&] { return rig.count_rows("true") == 0; });
+}
+
+void a_purge_during_an_outage_keeps_only_unconfirmed_messages() {
+    Rig rig;
+    restart_with_backlog(rig, 1100); // more than one slice of the history
+    rig.subscribe("q", Acks::none);
+    rig.expect_deliveries("q", 1, 10);
+    rig.store.run("CREATE TRIGGER no_deletes BEFORE UPDATE ON messages BEGIN SELECT raise(ABORT, 'injected'); END");
+    rig.fail_inserts();
+    publish_orders(rig, "q", 1101, 1105);
+    rig.with("q", [](Queue& queue) { queue.purge(); });
+    wait_until([&] { return rig.history().live == 0; });
+    rig.repair_writes();
+    rig.expect_deliveries("q", 1101, 1105);
+    rig.store.run("DROP TRIGGER no_deletes");
+    wait_until([&] { return rig.count_rows() == 5; });
+}
+
+void a_consumer_that_throws_or_detaches_loses_no_message() {
+    Rig rig;
+    restart_with_backlog(rig, 20);
+    rig.with("q", [](Queue& queue) {
+        queue.attach_consumer(10, [](std::uint64_t sequence, const Body& /*body*/) {
+            if (sequence == 5) throw std::runtime_error("the socket is closed");
+        });
+    });
+    rig.wait_for_log("the socket is closed");
+    rig.with("q", [&](Queue& queue) {
+        queue.attach_consumer(10, [&rig, &queue](std::uint64_t /*sequence*/, const Body& body) {
+            queue.detach_consumer();
+            rig.record_delivery("q", body);
+        });
+    });
+    rig.expect_deliveries("q", 1, 1);
+    rig.subscribe("q");
+    rig.expect_deliveries("q", 1, 20);
+}
+
+void a_consumer_that_keeps_up_causes_no_reads() {
+    Rig rig;
+    rig.subscribe("q");
+    for (int number = 1; number <= 20; ++number) {
+        rig.publish("other", order(number, 10)); // leaves a gap in the sequences
+        rig.publish("q", order(number));
+        rig.expect_deliveries("q", number, number);
+    }
+    rig.with("q", [](Queue& queue) { CHECK_EQUAL(queue.stats().fetches, 0); });
+}
+
+void a_removed_queue_answers_its_waiting_producers_and_is_freed() {
+    Rig rig;
+    rig.fill_write_budget();
+    CHECK(rig.start_publish("q", order(1, rig.write_budget)).valid());
+    std::weak_ptr<Queue> removed;
+    rig.with("q", [&](Queue& queue) { removed = queue.weak_from_this(); });
+    rig.remove_queue("q");
+    rig.repair_writes();
+    wait_until([&] { return removed.expired(); });
+    CHECK_EQUAL(rig.rejected, 1);
+    CHECK(!rig.start_publish("q", order(2)).valid()); // the budget was released
+}
+
+void shutdown_answers_producers_that_wait_for_the_budget() {
+    Rig rig;
+    rig.fill_write_budget();
+    for (int i = 1; i <= 200; ++i) CHECK(rig.start_publish("q", order(i, rig.write_budget)).valid());
+    rig.stop();
+    CHECK_EQUAL(rig.unknown, 201);
+}
+
+int main(int /*count*/, char** arguments) {
+    run_tests(arguments, store_fault_tests<Rig>());
+    run_tests(arguments, {
+        TEST(a_duplicate_is_not_confirmed_before_its_original),
+        TEST(a_retry_does_not_outwait_its_deduplication_window),
+        TEST(consumed_messages_are_still_duplicates_after_a_restart),
+        TEST(expired_ids_stay_neither_in_memory_nor_in_the_store),
+        TEST(a_purge_during_an_outage_keeps_only_unconfirmed_messages),
+        TEST(a_consumer_that_throws_or_detaches_loses_no_message),
+        TEST(a_consumer_that_keeps_up_causes_no_reads),
+        TEST(a_removed_queue_answers_its_waiting_producers_and_is_freed),
+        TEST(shutdown_answers_producers_that_wait_for_the_budget),
+    });
+}

@@ -1,0 +1,69 @@
+// The server of docs/examples/threads.cpp under failures, and the fan-out recipe's publish lock. Link with -lsqlite3.
+#include "../../docs/examples/threads/server.hpp"
+#include "publish_lock.hpp"
+#include "store_faults.hpp"
+
+struct Rig : Fixture {
+    Rig() { restart(); }
+    ~Rig() { stop(); }
+
+    void stop() {
+        if (connections) connections->stop();
+        server.reset();
+    }
+    void restart() {
+        stop();
+        connections = std::make_unique<EventLoop>();
+        server = std::make_unique<Server>(store, memory, write_budget, read_timeout);
+    }
+    void publish(const std::string& queue, const Body& body) { server->publish(queue, body, count_outcome()); }
+    void remove_queue(const std::string& queue) { server->remove_queue(queue); }
+    Consumer& subscribe(const std::string& queue, Acks acks = Acks::all) {
+        Consumer* consumer = consumers.emplace_back(std::make_shared<Consumer>()).get();
+        consumer->credit = 10;
+        consumer->send = [=](std::uint64_t sequence, const Body& body) {
+            connections->post([=] {
+                if (acks == Acks::all) server->acknowledge(*consumer, sequence);
+                record_delivery(queue, body);
+            });
+        };
+        server->subscribe(queue, consumers.back());
+        return *consumer;
+    }
+
+    std::vector<std::shared_ptr<Consumer>> consumers;
+    std::unique_ptr<EventLoop> connections;
+    std::unique_ptr<Server> server;
+};
+
+void a_former_consumer_cannot_acknowledge() {
+    Rig rig;
+    restart_with_backlog(rig, 1);
+    const Consumer& first = rig.subscribe("q", Acks::none);
+    rig.expect_deliveries("q", 1, 1);
+    rig.server->unsubscribe(first);
+    rig.subscribe("q", Acks::none);
+    rig.expect_deliveries("q", 1, 1);
+    rig.server->acknowledge(first, 1);
+    rig.stop();
+    CHECK_EQUAL(rig.count_rows(), 1);
+}
+
+void shutdown_releases_producers_that_wait_for_the_budget() {
+    Rig rig;
+    rig.fail_inserts();
+    publish_orders(rig, "q", 1, 16);
+    std::thread producer([&] { rig.publish("q", order(17)); });
+    rig.server->unblock_producers();
+    producer.join();
+    CHECK_EQUAL(rig.unknown, 1);
+}
+
+int main(int /*count*/, char** arguments) {
+    run_tests(arguments, store_fault_tests<Rig>());
+    run_tests(arguments, {
+        TEST(a_former_consumer_cannot_acknowledge),
+        TEST(shutdown_releases_producers_that_wait_for_the_budget),
+        TEST(fan_out_publishers_do_not_overtake_each_other),
+    });
+}
