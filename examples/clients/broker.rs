@@ -117,10 +117,10 @@ mod tests {
         run(&database, async |broker| {
             let queue = find(broker, "a").await?;
             let publish = || broker.publish(queue, order("a", 0));
-            let (_, duplicate) = tokio::try_join!(publish(), publish())?;
-            assert_eq!(*duplicate.borrow(), Outcome::Pending);
+            let (first, second) = tokio::try_join!(publish(), publish())?;
+            assert_eq!([*first.borrow(), *second.borrow()], [Outcome::Pending; 2]);
             database.disk().max_rows = None;
-            assert_eq!(outcome(duplicate).await?, Outcome::Stored);
+            assert_eq!([outcome(first).await?, outcome(second).await?], [Outcome::Stored; 2]);
             produce(broker, "a", 1..2).await?;
             consume(broker, "a", 0..2).await
         })

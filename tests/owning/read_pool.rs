@@ -7,6 +7,7 @@ use queuecore::owning::read_pool::{ReadPool, Reader};
 use queuecore::owning::{Group, PullError, QueueId, QueueOptions, Store};
 use queuecore::{Error, Heap, cursor};
 use std::io::ErrorKind;
+use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread::sleep;
@@ -153,7 +154,8 @@ fn a_pool_that_could_never_read_is_refused() {
 
 #[test]
 fn a_failed_query_reports_its_cause_and_kills_no_worker() {
-    let (pool, mut broker) = (pool(1, NEVER), Broker::new());
+    // Dropping a pool that has lost a thread would turn a failure into a hang.
+    let (pool, mut broker) = (ManuallyDrop::new(pool(1, NEVER)), Broker::new());
     let fails = broker.add(&pool, once(|_, _, _| Err(DiskError)));
     let panics = broker.add(&pool, once(|_, _, _| unwind()));
     let defers = broker.add(&pool, once(|page, _, _| Ok(page.defer().finish(Ok(())))));
@@ -164,6 +166,7 @@ fn a_failed_query_reports_its_cause_and_kills_no_worker() {
     let errors = broker.drain(misorders);
     assert!(matches!(errors, [PullError::Group(Error::BadPage(_))]), "{errors:?}");
     assert_eq!(pool.stats().failures, 4);
+    drop(ManuallyDrop::into_inner(pool));
 }
 
 #[test]
@@ -200,9 +203,11 @@ fn a_hook_that_panics_is_called_again() {
         calls += 1;
         if calls == 1 { unwind() } else { connection.set() }
     });
-    let (pool, mut broker) = (pool.unwrap(), Broker::new());
+    // Dropping a pool that has lost a thread would turn a failure into a hang.
+    let (pool, mut broker) = (ManuallyDrop::new(pool.unwrap()), Broker::new());
     let queue = broker.add(&pool, once(hang));
     assert_eq!(broker.drain(queue)[0], PullError::Group(Error::Timeout));
+    drop(ManuallyDrop::into_inner(pool));
 }
 
 #[test]
