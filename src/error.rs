@@ -37,7 +37,7 @@ pub enum Error {
     },
     /// The time for a wait is over.
     Timeout,
-    /// The tracker, or a parent of it, does not accept waits.
+    /// The tracker, or a parent of it, does not accept waits. From a pull, it means that the read pool has stopped.
     Stopped,
     /// The store returned this error code.
     Store(i32),

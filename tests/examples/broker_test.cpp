@@ -150,6 +150,44 @@ void a_consumer_that_keeps_up_causes_no_reads() {
     rig.with("q", [](Queue& queue) { CHECK_EQUAL(queue.stats().fetches, 0); });
 }
 
+void a_removed_queue_leaves_nothing_to_its_successor() {
+    Rig rig;
+    restart_with_backlog(rig, 5);
+    rig.fail_inserts();
+    publish_orders(rig, "q", 6, 8);
+    rig.remove_queue("q");
+    wait_until([&] { return rig.count_rows() == 0; });
+    publish_orders(rig, "q", 9, 10);
+    rig.repair_writes();
+    wait_until([&] { return rig.stored == 7; });
+    CHECK_EQUAL(rig.rejected, 3);
+    rig.restart();
+    rig.subscribe("q");
+    rig.expect_deliveries("q", 9, 10);
+}
+
+void a_recreated_queue_does_not_read_undeleted_rows() {
+    Rig rig;
+    restart_with_backlog(rig, 5);
+    rig.store.run("CREATE TRIGGER fault BEFORE DELETE ON messages BEGIN SELECT raise(ABORT, 'injected'); END");
+    rig.remove_queue("q");
+    queuecore::Reservation no_room_to_cache = rig.memory.try_acquire(rig.memory.limit());
+    publish_orders(rig, "q", 6, 10);
+    rig.wait_for_stored(10);
+    no_room_to_cache.release();
+    rig.subscribe("q", Acks::none);
+    rig.expect_deliveries("q", 6, 10);
+    rig.repair_writes();
+    wait_until([&] { return rig.count_rows() == 5; });
+}
+
+void a_hung_read_does_not_block_removal() {
+    Rig rig;
+    start_hung_read(rig);
+    rig.remove_queue("q");
+    wait_until([&] { return rig.memory.bytes() == 0; });
+}
+
 void a_removed_queue_answers_its_waiting_producers_and_is_freed() {
     Rig rig;
     rig.fill_write_budget();
@@ -181,6 +219,9 @@ int main(int /*count*/, char** arguments) {
         TEST(a_purge_during_an_outage_keeps_only_unconfirmed_messages),
         TEST(a_consumer_that_throws_or_detaches_loses_no_message),
         TEST(a_consumer_that_keeps_up_causes_no_reads),
+        TEST(a_removed_queue_leaves_nothing_to_its_successor),
+        TEST(a_recreated_queue_does_not_read_undeleted_rows),
+        TEST(a_hung_read_does_not_block_removal),
         TEST(a_removed_queue_answers_its_waiting_producers_and_is_freed),
         TEST(shutdown_answers_producers_that_wait_for_the_budget),
     });

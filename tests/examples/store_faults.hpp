@@ -145,39 +145,6 @@ void a_new_consumer_gets_the_unacknowledged_messages() {
 }
 
 template <typename Rig>
-void a_removed_queue_leaves_nothing_to_its_successor() {
-    Rig rig;
-    restart_with_backlog(rig, 5);
-    rig.fail_inserts();
-    publish_orders(rig, "q", 6, 8);
-    rig.remove_queue("q");
-    wait_until([&] { return rig.count_rows() == 0; });
-    publish_orders(rig, "q", 9, 10);
-    rig.repair_writes();
-    wait_until([&] { return rig.stored == 7; });
-    CHECK_EQUAL(rig.rejected, 3);
-    rig.restart();
-    rig.subscribe("q");
-    rig.expect_deliveries("q", 9, 10);
-}
-
-template <typename Rig>
-void a_recreated_queue_does_not_read_undeleted_rows() {
-    Rig rig;
-    restart_with_backlog(rig, 5);
-    rig.store.run("CREATE TRIGGER fault BEFORE DELETE ON messages BEGIN SELECT raise(ABORT, 'injected'); END");
-    rig.remove_queue("q");
-    queuecore::Reservation no_room_to_cache = rig.memory.try_acquire(rig.memory.limit());
-    publish_orders(rig, "q", 6, 10);
-    rig.wait_for_stored(10);
-    no_room_to_cache.release();
-    rig.subscribe("q", Acks::none);
-    rig.expect_deliveries("q", 6, 10);
-    rig.repair_writes();
-    wait_until([&] { return rig.count_rows() == 5; });
-}
-
-template <typename Rig>
 void shutdown_stores_nothing_behind_a_failed_write() {
     Rig rig;
     rig.fail_inserts("new.sequence = 3");
@@ -189,15 +156,19 @@ void shutdown_stores_nothing_behind_a_failed_write() {
 }
 
 template <typename Rig>
-void a_hung_read_blocks_neither_removal_nor_shutdown() {
-    Rig rig;
+void start_hung_read(Rig& rig) {
     rig.read_timeout = 50ms;
     restart_with_backlog(rig, 5);
     rig.hang_reads();
     rig.subscribe("q");
     rig.wait_for_log("timed out");
     wait_until([&] { return rig.memory.bytes() > 0; }); // the retry has reserved its page
-    rig.remove_queue("q");
+}
+
+template <typename Rig>
+void a_hung_read_does_not_block_shutdown() {
+    Rig rig;
+    start_hung_read(rig);
     rig.stop();
 }
 
@@ -214,10 +185,8 @@ std::vector<Test> store_fault_tests() {
         TEST(an_invalid_page_does_not_end_the_broker<Rig>),
         TEST(a_backup_does_not_block_publishes<Rig>),
         TEST(a_new_consumer_gets_the_unacknowledged_messages<Rig>),
-        TEST(a_removed_queue_leaves_nothing_to_its_successor<Rig>),
-        TEST(a_recreated_queue_does_not_read_undeleted_rows<Rig>),
         TEST(shutdown_stores_nothing_behind_a_failed_write<Rig>),
-        TEST(a_hung_read_blocks_neither_removal_nor_shutdown<Rig>),
+        TEST(a_hung_read_does_not_block_shutdown<Rig>),
     };
 }
 

@@ -17,7 +17,6 @@ struct Rig : Fixture {
         server = std::make_unique<Server>(store, memory, write_budget, read_timeout);
     }
     void publish(const std::string& queue, const Body& body) { server->publish(queue, body, count_outcome()); }
-    void remove_queue(const std::string& queue) { server->remove_queue(queue); }
     Consumer& subscribe(const std::string& queue, Acks acks = Acks::all) {
         Consumer* consumer = consumers.emplace_back(std::make_shared<Consumer>()).get();
         consumer->credit = 10;

@@ -1,11 +1,11 @@
 // Persistent queues for a multi-threaded server. Any thread may call the server, except from one of its callbacks.
+// broker/queue.hpp adds deduplication, purging and the removal of queues.
 //
 // Invariants:
-// 1. The group's lock guards the queues, their consumers and last_sequence_. Nothing blocks under it.
+// 1. The group's lock guards the queues and their consumers. Nothing blocks under it.
 // 2. A message gets its sequence, is pushed and is submitted to the writer under one lock, so all three orders agree.
 // 3. The write budget counts only unfinished writes, so producers wait for the store, but never for a consumer's memory.
 // 4. Deletes have their own writer, so they can free a full store while an insert is being retried.
-// 5. Sequences rise across all queues, so a late delete cannot hit a new queue that has the name of a removed one.
 #ifndef EXAMPLE_THREADS_SERVER_HPP
 #define EXAMPLE_THREADS_SERVER_HPP
 
@@ -33,8 +33,7 @@ class Server {
           reads_(MessageStore::readers, read_timeout, [&store](std::size_t worker) { store.interrupt(worker); }),
           shared_(memory, serve, [this] { loop_.post([this] { shared_.poll(); }); }) {
         for (const auto& stored : store.last_sequences()) {
-            shared_.with([&](Group& group) { group.open(find_or_add(group, stored.first), 1, stored.second); });
-            last_sequence_ = std::max(last_sequence_, stored.second);
+            shared_.with([&](Group& group) { open(group, stored.first, stored.second); });
         }
         loop_.start_timer([this] {
             if (!shared_.tick().empty()) log_error("dispatch", "unexpected exception");
@@ -51,13 +50,17 @@ class Server {
         if (write_budget_.admit(size_of(body)) != QC_OK) return confirm(Outcome::unknown);
         const auto admitted = std::make_shared<queuecore::Reservation>(write_budget_.adopt(size_of(body)));
         shared_.with([&](Group& group) {
-            const qc_queue_id id = find_or_add(group, name);
-            const std::uint64_t sequence = ++last_sequence_;
+            const qc_queue_id id = open(group, name);
+            const std::uint64_t sequence = ++group.store(id)->last_sequence;
             group.push(id, sequence, size_of(body), body, owning::Write::uncommitted);
             const auto insert = [this, name, sequence, body] { store_.insert(name, sequence, body); };
-            inserts_.submit(insert, [this, name, id, sequence, admitted, confirm](Outcome outcome) {
+            inserts_.submit(insert, [this, id, sequence, admitted, confirm](Outcome outcome) {
+                shared_.with([&](Group& locked) {
+                    if (outcome == Outcome::stored) locked.committed(id, sequence);
+                    else locked.aborted(id, sequence);
+                });
                 admitted->release();
-                confirm(finish_write(name, id, sequence, outcome));
+                confirm(outcome);
             });
         });
     }
@@ -65,7 +68,7 @@ class Server {
     /// Replaces the queue's consumer. Unacknowledged messages are redelivered.
     void subscribe(const std::string& name, const std::shared_ptr<Consumer>& consumer) {
         shared_.with([&](Group& group) {
-            const qc_queue_id id = consumer->queue = find_or_add(group, name);
+            const qc_queue_id id = consumer->queue = open(group, name);
             group.store(id)->consumer = consumer;
             group.requeue_all(id);
             serve(group, id, *group.store(id));
@@ -73,25 +76,21 @@ class Server {
     }
 
     void unsubscribe(const Consumer& consumer) {
-        with_queue_of(consumer, [](Group& group, qc_queue_id id, Queue& queue) {
-            queue.consumer = nullptr;
-            group.consumers_left(id);
-        });
-    }
-
-    void acknowledge(const Consumer& consumer, std::uint64_t sequence) {
-        with_queue_of(consumer, [&](Group& group, qc_queue_id id, Queue& queue) {
-            if (group.ack(id, sequence) != owning::Settled::done) return;
-            erase(queue.name, sequence, sequence);
-            queue.consumer->credit += 1;
-            serve(group, id, queue);
-        });
-    }
-
-    void remove_queue(const std::string& name) {
         shared_.with([&](Group& group) {
-            if (const auto removed = queues_.extract(name)) group.remove_queue(removed.mapped());
-            erase(name, 1, last_sequence_);
+            if (!is_subscribed(group, consumer)) return;
+            group.consumers_left(consumer.queue);
+            group.store(consumer.queue)->consumer = nullptr;
+        });
+    }
+
+    /// If the server crashes before the delete, the message is redelivered after the restart.
+    void acknowledge(const Consumer& consumer, std::uint64_t sequence) {
+        shared_.with([&](Group& group) {
+            if (!is_subscribed(group, consumer) || group.ack(consumer.queue, sequence) != owning::Settled::done) return;
+            Queue& queue = *group.store(consumer.queue);
+            deletes_.submit([this, name = queue.name, sequence] { store_.erase(name, sequence, sequence); });
+            queue.consumer->credit += 1;
+            serve(group, consumer.queue, queue);
         });
     }
 
@@ -104,6 +103,7 @@ class Server {
         }
 
         std::string name;
+        std::uint64_t last_sequence;
         MessageStore& store;
         owning::ReadPool::Reader reader;
         std::shared_ptr<Consumer> consumer{};
@@ -121,41 +121,23 @@ class Server {
         }
     }
 
-    qc_queue_id find_or_add(Group& group, const std::string& name) {
+    // Creates the queue if it does not exist.
+    qc_queue_id open(Group& group, const std::string& name, std::uint64_t last_stored = 0) {
         if (const auto found = queues_.find(name); found != queues_.end()) return found->second;
-        const auto queue = std::make_shared<Queue>(Queue{name, store_, owning::ReadPool::Reader(reads_)});
-        return queues_[name] = group.add_queue(queue);
+        const auto queue = std::make_shared<Queue>(Queue{name, last_stored, store_, owning::ReadPool::Reader(reads_)});
+        const qc_queue_id id = group.add_queue(queue);
+        group.open(id, 1, last_stored);
+        return queues_[name] = id;
     }
 
-    // Ignores a consumer that has lost its queue, because its successor may have the same message in flight.
-    void with_queue_of(const Consumer& consumer, const std::function<void(Group&, qc_queue_id, Queue&)>& work) {
-        shared_.with([&](Group& group) {
-            const qc_queue_id id = consumer.queue;
-            if (group.contains(id) && group.store(id)->consumer.get() == &consumer) work(group, id, *group.store(id));
-        });
-    }
-
-    Outcome finish_write(const std::string& name, qc_queue_id id, std::uint64_t sequence, Outcome outcome) {
-        return shared_.with([&](Group& group) {
-            if (!group.contains(id)) { // the removal's delete may have overtaken this insert
-                erase(name, sequence, sequence);
-                return Outcome::rejected;
-            }
-            if (outcome == Outcome::stored) group.committed(id, sequence);
-            else group.aborted(id, sequence);
-            return outcome;
-        });
-    }
-
-    // If the server crashes before the delete, the messages are redelivered after the restart.
-    void erase(const std::string& name, std::uint64_t first, std::uint64_t last) {
-        deletes_.submit([this, name, first, last] { store_.erase(name, first, last); });
+    // A consumer that has lost its queue is ignored, because its successor may have the same message in flight.
+    static bool is_subscribed(const Group& group, const Consumer& consumer) {
+        return group.contains(consumer.queue) && group.store(consumer.queue)->consumer.get() == &consumer;
     }
 
     // Members are destroyed from the bottom up: the inserts finish, then the deletes, and then the reads are cancelled.
     MessageStore& store_;
     std::map<std::string, qc_queue_id> queues_;
-    std::uint64_t last_sequence_ = 0;
     queuecore::Usage write_budget_; // not a child of the memory tracker
     EventLoop loop_;
     owning::ReadPool reads_;
