@@ -12,7 +12,7 @@ namespace pool_detail {
 // The query fills a private copy of the page, so one thread may call fail() while another is still inside run().
 class Read {
   public:
-    Read(qc_queue_id of_queue, std::uint64_t from) noexcept : queue(of_queue), first(from) {}
+    explicit Read(qc_queue_id of_queue) noexcept : queue(of_queue) {}
     Read(const Read&) = delete;
     Read& operator=(const Read&) = delete;
     virtual ~Read() = default;
@@ -25,14 +25,13 @@ class Read {
     virtual void fail(qc_status status, const char* message) noexcept = 0;
 
     const qc_queue_id queue;
-    const std::uint64_t first;
 };
 
 template <typename Body, typename Query>
 class PageRead final : public Read {
   public:
     PageRead(Page<Body>& page, Query query)
-        : Read(page.queue(), page.first()), query_(std::move(query)), page_(page.defer()),
+        : Read(page.queue()), query_(std::move(query)), page_(page.defer()),
           rows_(page_->bounds_, {queue, ignored_by_group}, page_->mailbox_) {
         // The store may have added messages before it submitted the page.
         swap_contents();

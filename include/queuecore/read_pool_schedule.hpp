@@ -1,10 +1,10 @@
 // Decides which read of a ReadPool runs next. It has no threads and no clock. This header is internal.
 //
 // Reads start in FIFO order, with these exceptions. src/owning/read_pool has the same rules.
-// 1. A queue whose reads keep failing at the same message backs off, for up to a second.
+// 1. A queue whose reads keep failing backs off, for up to a second.
 // 2. A worker that fails one healthy queue after another backs off too, for up to 100 ms. Its connection or the store is
-//    down, and each failure shrinks a queue's next page. Retries do not count, so unreadable queues pause no worker.
-// 3. Retries after a timeout get half of the workers, because each may well take the whole timeout again.
+//    down, and each failure shrinks a queue's next page. Retries do not count, so a queue causes one pause at most.
+// 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 // 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
 
@@ -32,13 +32,17 @@ inline Milliseconds backoff(std::uint64_t failures, Milliseconds longest) noexce
 
 enum class Outcome : std::uint8_t { succeeded, failed, timed_out };
 
-// A read's place in the line: its earliest start, and a serial number.
-using Place = std::pair<Clock::time_point, std::uint64_t>;
+// A read's place in the line. Retries sort apart from the other reads, so that rule 3 can skip them all at once.
+struct Place {
+    bool operator<(const Place& other) const noexcept { return std::tie(is_retry, turn) < std::tie(other.is_retry, other.turn); }
+    bool operator==(const Place& other) const noexcept { return turn == other.turn; }
+
+    bool is_retry;
+    std::pair<Clock::time_point, std::uint64_t> turn; // its earliest start, and a serial number
+};
 
 struct QueueState {
-    Outcome last_outcome = Outcome::succeeded;
-    std::uint64_t first = 0;     // where its last read began
-    std::uint64_t failures = 0;  // in a row, at that sequence
+    std::uint64_t failures = 0;  // since its last success
     std::vector<Place> places{}; // of its waiting reads; more than one only after fail_read(), or in a shared store
 };
 
@@ -53,8 +57,7 @@ class Schedule {
 
     void add(const Job& job, Clock::time_point now) {
         QueueState& queue = *job.queue;
-        if (std::exchange(queue.first, job.read->first) != job.read->first) queue.failures = 0;
-        const Place place{now + backoff(queue.failures, Milliseconds(1000)), ++added_};
+        const Place place{queue.failures > 0, {now + backoff(queue.failures, Milliseconds(1000)), ++added_}};
         queue.places.reserve(queue.places.size() + 1);
         waiting_.emplace(place, job);
         queue.places.push_back(place);
@@ -68,21 +71,23 @@ class Schedule {
 
     // Assigns the next read to an idle worker. Returns nullptr if none may start now.
     std::shared_ptr<Read> start(std::size_t index, Clock::time_point now) noexcept {
-        for (auto next = waiting_.begin(); next != waiting_.end() && next->first.first <= now; ++next) {
-            if (!may_start(next->second)) continue;
-            Worker& worker = workers_[index];
-            worker.job = take(next);
-            worker.previous_outcome = worker.job.queue->last_outcome;
-            return worker.job.read;
+        auto next = first_startable(false, now);
+        if (has_room_for_retry()) {
+            const auto retry = first_startable(true, now);
+            if (next == waiting_.end() || (retry != waiting_.end() && retry->first.turn < next->first.turn)) next = retry;
         }
-        return nullptr;
+        if (next == waiting_.end()) return nullptr;
+        Worker& worker = workers_[index];
+        worker.is_retry = next->first.is_retry;
+        worker.job = take(next);
+        return worker.job.read;
     }
 
     // When the next backoff of a queue ends.
     std::optional<Clock::time_point> next_start_after(Clock::time_point now) const noexcept {
-        const auto next = waiting_.upper_bound({now, UINT64_MAX});
+        const auto next = waiting_.upper_bound({true, {now, UINT64_MAX}});
         if (next == waiting_.end()) return std::nullopt;
-        return next->first.first;
+        return next->first.turn.first;
     }
 
     // A worker's query has passed its deadline. Returns its read the first time.
@@ -104,7 +109,7 @@ class Schedule {
     // How long a worker pauses after its query has returned.
     Milliseconds pause(std::size_t index) const noexcept {
         const Worker& worker = workers_[index];
-        return backoff(worker.previous_outcome == Outcome::succeeded ? worker.failures : 0, Milliseconds(100));
+        return backoff(worker.is_retry ? 0 : worker.failures, Milliseconds(100));
     }
 
     bool is_running(std::size_t index) const noexcept { return workers_[index].job.read != nullptr; }
@@ -121,7 +126,7 @@ class Schedule {
 
     struct Worker {
         Job job{};
-        Outcome previous_outcome = Outcome::succeeded; // of the job's queue
+        bool is_retry = false;
         bool is_overdue = false;
         std::uint64_t failures = 0; // at healthy queues, since its last success
     };
@@ -136,13 +141,21 @@ class Schedule {
         return count_busy([&](const Worker& worker) { return worker.job.read->queue == job.read->queue; });
     }
 
-    // Rules 3 and 4.
+    Line::iterator first_startable(bool is_retry, Clock::time_point now) noexcept {
+        const auto end = waiting_.upper_bound({is_retry, {now, UINT64_MAX}});
+        const auto found = std::find_if(waiting_.lower_bound({is_retry, {Clock::time_point::min(), 0}}), end,
+                                        [this](const auto& waiting) { return may_start(waiting.second); });
+        return found == end ? waiting_.end() : found;
+    }
+
+    // Rule 3.
+    bool has_room_for_retry() const noexcept {
+        const std::size_t retries = count_busy([](const Worker& worker) { return worker.is_retry && !worker.is_overdue; });
+        return retries < std::max<std::size_t>(workers_.size() / 2, 1);
+    }
+
+    // Rule 4.
     bool may_start(const Job& job) const noexcept {
-        if (job.queue->last_outcome == Outcome::timed_out) {
-            const std::size_t retries = count_busy(
-                [](const Worker& worker) { return worker.previous_outcome == Outcome::timed_out && !worker.is_overdue; });
-            if (retries >= std::max<std::size_t>(workers_.size() / 2, 1)) return false;
-        }
         if (workers_of_queue(job) == 0) return true;
         const std::size_t blocked = count_busy(
             [&](const Worker& worker) { return worker.is_overdue || worker.job.read->queue == job.read->queue; });
@@ -158,13 +171,12 @@ class Schedule {
 
     void record(Worker& worker, Outcome outcome) noexcept {
         QueueState& queue = *worker.job.queue;
-        queue.last_outcome = outcome;
         if (outcome == Outcome::succeeded) {
             queue.failures = worker.failures = 0;
             return;
         }
         queue.failures += 1;
-        if (worker.previous_outcome == Outcome::succeeded) worker.failures += 1;
+        if (!worker.is_retry) worker.failures += 1;
         (outcome == Outcome::timed_out ? timeouts_ : failures_) += 1;
     }
 

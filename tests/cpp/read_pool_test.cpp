@@ -87,6 +87,18 @@ void retries_after_timeouts_leave_half_of_the_workers() {
     CHECK_AT_MOST(12, (Clock::now() - start) / 20ms); // one retry at a time; a slow machine only takes longer
 }
 
+void queues_that_fail_slowly_do_not_starve_a_healthy_one() {
+    Gate gate;
+    const ReadPool pool(2, never);
+    PoolHost host;
+    for (int i = 0; i < 4; ++i) host.add(pool, fail)->query = gate.query();
+    host.run_until([&] { return gate.entered > 0; });
+    const auto healthy = host.add(pool, fill);
+    host.run_until([&] { return healthy->delivered == 100; });
+    CHECK_EQUAL(gate.entered, 1);
+    gate.is_open = true;
+}
+
 void a_missed_cancellation_is_repeated_and_hits_no_later_query() {
     std::atomic<int> cancellations{0}, queries{0};
     const ReadPool pool(1, 20ms, [&](std::size_t /*worker*/) {
@@ -190,6 +202,7 @@ int main() {
     unreadable_queues_leave_a_worker_for_the_others(8, 3, 4);
     a_dead_connection_does_not_stall_its_queue();
     retries_after_timeouts_leave_half_of_the_workers();
+    queues_that_fail_slowly_do_not_starve_a_healthy_one();
     a_missed_cancellation_is_repeated_and_hits_no_later_query();
     a_failing_queue_backs_off_and_gets_its_own_error();
     a_short_outage_does_not_fail_every_queue();

@@ -49,10 +49,7 @@ fn race(timeout: Duration, stops_early: bool) {
         });
         let (reply, replies) = channel();
         let query = Box::new(|(): &mut ()| Answer { has_succeeded: true, rows: Box::new(()) });
-        workers.submit(
-            Request { reader: ReaderId(1), queue: 1, first: 1 },
-            Read { query, reply: Box::new(reply) },
-        );
+        workers.submit(Request { reader: ReaderId(1), queue: 1 }, Read { query, reply: Box::new(reply) });
         if stops_early {
             workers.stop();
         }

@@ -230,8 +230,7 @@ impl<C> Reader<C> {
         page: &mut Page<B, E>,
         query: impl FnOnce(&mut Page<B, E>, &mut C) -> Result<(), E> + Send + 'static,
     ) {
-        let request =
-            Request { reader: self.id, queue: page.queue().to_bits(), first: *page.range().start() };
+        let request = Request { reader: self.id, queue: page.queue().to_bits() };
         self.workers.submit(request, Read::new(page, query));
     }
 }

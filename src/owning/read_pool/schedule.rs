@@ -1,17 +1,17 @@
 //! Decides which read of a pool runs next. It has no threads and no clock, and never drops a read.
 //!
 //! Reads start in FIFO order, with these exceptions. `include/queuecore/read_pool_schedule.hpp` has the same rules.
-//! 1. A queue whose reads keep failing at the same message backs off, for up to a second.
+//! 1. A queue whose reads keep failing backs off, for up to a second.
 //! 2. A worker that fails one healthy queue after another backs off too, for up to 100 ms. Its connection or the store is
-//!    down, and each failure shrinks a queue's next page. Retries do not count, so unreadable queues pause no worker.
-//! 3. Retries after a timeout get half of the workers, because each may well take the whole timeout again.
+//!    down, and each failure shrinks a queue's next page. Retries do not count, so a queue causes one pause at most.
+//! 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 //! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
 
 use super::Stats;
 use crate::sync::Instant;
 use std::collections::BTreeMap;
-use std::mem::{replace, take};
+use std::mem::take;
 use std::time::Duration;
 
 const MAX_QUEUE_BACKOFF: Duration = Duration::from_secs(1);
@@ -33,27 +33,26 @@ pub struct ReaderId(pub u64);
 pub struct Request {
     pub reader: ReaderId,
     pub queue: u64,
-    /// The sequence at which the page begins.
-    pub first: u64,
 }
 
-#[derive(Clone, Copy, Default, PartialEq)]
+#[derive(Clone, Copy, PartialEq)]
 enum Outcome {
-    #[default]
     Succeeded,
     Failed,
     TimedOut,
 }
 
-/// A read's place in the line: its earliest start, and a serial number.
-type Place = (Instant, u64);
+/// A read's place in the line. Retries sort apart from the other reads, so that rule 3 can skip them all at once.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    is_retry: bool,
+    /// Its earliest start, and a serial number.
+    turn: (Instant, u64),
+}
 
 #[derive(Default)]
 struct QueueState {
-    last_outcome: Outcome,
-    /// Where its last read began.
-    first: u64,
-    /// Consecutive failures at that sequence.
+    /// Failures since its last success.
     failures: u64,
     /// Its waiting reads. There are several only after `fail_read`, or if queues share a reader.
     places: Vec<Place>,
@@ -62,8 +61,7 @@ struct QueueState {
 #[derive(Clone, Copy)]
 struct Job {
     request: Request,
-    /// The queue's last outcome when this job started.
-    previous_outcome: Outcome,
+    is_retry: bool,
     is_overdue: bool,
 }
 
@@ -97,11 +95,9 @@ impl<R> Schedule<R> {
 
     pub fn add(&mut self, request: Request, read: R, now: Instant) {
         let queue = self.queues.entry(request.reader).or_default();
-        if replace(&mut queue.first, request.first) != request.first {
-            queue.failures = 0;
-        }
         self.added += 1;
-        let place = (now + backoff(queue.failures, MAX_QUEUE_BACKOFF), self.added);
+        let turn = (now + backoff(queue.failures, MAX_QUEUE_BACKOFF), self.added);
+        let place = Place { is_retry: queue.failures > 0, turn };
         queue.places.push(place);
         self.waiting.insert(place, (request, read));
     }
@@ -120,18 +116,21 @@ impl<R> Schedule<R> {
 
     /// Assigns the next read to an idle worker, if any may start now.
     pub fn start(&mut self, worker: usize, now: Instant) -> Option<R> {
-        let mut due = self.waiting.range(..(now, u64::MAX));
-        let (&place, &(request, _)) = due.find(|(_, (request, _))| self.may_start(request))?;
+        let retry = if self.has_room_for_retry() { self.first_startable(true, now) } else { None };
+        let candidates = self.first_startable(false, now).into_iter().chain(retry);
+        let (place, request) = candidates.min_by_key(|(place, _)| place.turn)?;
         let queue = self.queues.get_mut(&request.reader)?;
         queue.places.retain(|other| *other != place);
-        self.workers[worker].job =
-            Some(Job { request, previous_outcome: queue.last_outcome, is_overdue: false });
+        self.workers[worker].job = Some(Job { request, is_retry: place.is_retry, is_overdue: false });
         self.waiting.remove(&place).map(|(_, read)| read)
     }
 
     /// When the next backoff of a queue ends.
     pub fn next_start_after(&self, now: Instant) -> Option<Instant> {
-        self.waiting.range((now, u64::MAX)..).next().map(|((start, _), _)| *start)
+        self.waiting
+            .range(Place { is_retry: true, turn: (now, u64::MAX) }..)
+            .next()
+            .map(|(place, _)| place.turn.0)
     }
 
     /// Records that a worker's query has passed its deadline.
@@ -144,9 +143,7 @@ impl<R> Schedule<R> {
         self.record(worker, if has_succeeded { Outcome::Succeeded } else { Outcome::Failed });
         let worker = &mut self.workers[worker];
         match worker.job.take() {
-            Some(job) if job.previous_outcome == Outcome::Succeeded => {
-                backoff(worker.failures, MAX_WORKER_BACKOFF)
-            }
+            Some(job) if !job.is_retry => backoff(worker.failures, MAX_WORKER_BACKOFF),
             _ => Duration::ZERO,
         }
     }
@@ -172,15 +169,24 @@ impl<R> Schedule<R> {
         self.jobs().filter(|job| job.request.queue == queue).count()
     }
 
-    /// Rules 3 and 4.
+    fn first_startable(&self, is_retry: bool, now: Instant) -> Option<(Place, Request)> {
+        let end = |is_retry| Place { is_retry, turn: (now, u64::MAX) };
+        // Only retries have a backoff, so all other reads are before `end(false)`.
+        let due = if is_retry {
+            self.waiting.range(end(false)..end(true))
+        } else {
+            self.waiting.range(..end(false))
+        };
+        due.map(|(place, (request, _))| (*place, *request)).find(|(_, request)| self.may_start(request))
+    }
+
+    /// Rule 3.
+    fn has_room_for_retry(&self) -> bool {
+        self.jobs().filter(|job| job.is_retry && !job.is_overdue).count() < (self.workers.len() / 2).max(1)
+    }
+
+    /// Rule 4.
     fn may_start(&self, request: &Request) -> bool {
-        if self.queues.get(&request.reader).is_some_and(|queue| queue.last_outcome == Outcome::TimedOut) {
-            let retries =
-                self.jobs().filter(|job| job.previous_outcome == Outcome::TimedOut && !job.is_overdue);
-            if retries.count() >= (self.workers.len() / 2).max(1) {
-                return false;
-            }
-        }
         if self.workers_of(request.queue) == 0 {
             return true;
         }
@@ -194,7 +200,6 @@ impl<R> Schedule<R> {
         let Some(job) = worker.job.as_mut().filter(|job| !job.is_overdue) else { return };
         job.is_overdue = outcome == Outcome::TimedOut;
         if let Some(queue) = self.queues.get_mut(&job.request.reader) {
-            queue.last_outcome = outcome;
             queue.failures = if outcome == Outcome::Succeeded { 0 } else { queue.failures + 1 };
         }
         match outcome {
@@ -202,7 +207,7 @@ impl<R> Schedule<R> {
             Outcome::Failed => self.failures += 1,
             Outcome::TimedOut => self.timeouts += 1,
         }
-        if outcome != Outcome::Succeeded && job.previous_outcome == Outcome::Succeeded {
+        if outcome != Outcome::Succeeded && !job.is_retry {
             worker.failures += 1;
         }
     }

@@ -17,7 +17,6 @@ use Outcome::{Failure, Success, Timeout};
 struct Read {
     number: u64,
     queue: u64,
-    first: u64,
     due: u64,
 }
 
@@ -62,12 +61,12 @@ impl Model {
     }
 
     fn allows(&self, queue: u64) -> bool {
-        let retries = self.count(|query| query.follows == Timeout && !query.is_overdue);
+        let retries = self.count(|query| query.follows != Success && !query.is_overdue);
         let has_retry_share = retries == 0 || 2 * (retries + 1) <= self.workers;
         let queues = std::collections::BTreeSet::from_iter(self.running.iter().map(|query| query.read.queue));
         let usable = self.workers - self.count(|query| query.is_overdue);
         let has_spare_worker = queues.len() == self.running.len() && usable > 1;
-        (self.last_outcome(queue) != Timeout || has_retry_share)
+        (self.last_outcome(queue) == Success || has_retry_share)
             && (!queues.contains(&queue) || has_spare_worker)
     }
 
@@ -101,23 +100,22 @@ fn run(seed: u64) {
     let (workers, success_odds) = (1 + random.below(6), 1 + random.below(20));
     let mut model = Model { workers: workers as usize, ..Model::default() };
     let mut schedule = Schedule::new(model.workers);
-    let mut queues = [0, 1, 2, 3, 4, 5].map(|queue| (queue, 1));
+    let mut queues = [0, 1, 2, 3, 4, 5];
     let (start, mut now) = (crate::sync::now(), 0);
     let at = |milliseconds| start + Duration::from_millis(milliseconds);
     for number in 10..1000 {
         now += random.below(20);
-        let (queue, first) = &mut queues[random.below(6) as usize];
+        let queue = &mut queues[random.below(6) as usize];
         if random.one_in(50) {
             let removed = model.waiting.extract_if(.., |read| read.queue == *queue).map(|read| read.number);
             assert_eq!(schedule.remove_reader(ReaderId(*queue)), Vec::from_iter(removed), "seed {seed}");
             *queue = number;
         } else if !model.is_reading(*queue) {
-            *first += u64::from(random.one_in(10));
-            let (queue, first) = (*queue, *first);
-            let failed = model.since_success(|query| query.read.queue == queue && query.read.first == first);
+            let queue = *queue;
+            let failed = model.since_success(|query| query.read.queue == queue);
             let due = now + delay(failed.count());
-            model.waiting.push(Read { number, queue, first, due });
-            schedule.add(Request { reader: ReaderId(queue), queue, first }, number, at(now));
+            model.waiting.push(Read { number, queue, due });
+            schedule.add(Request { reader: ReaderId(queue), queue }, number, at(now));
         }
         let worker = random.below(workers) as usize;
         match model.running.iter().position(|query| query.worker == worker) {
