@@ -63,6 +63,48 @@ Result lasting_debt() {
     return three_batches_beside_hopeless_request(broker, batches, 100);
 }
 
+// One producer's timeout is shorter than a reservation takes to count as stuck. It starves if each grant to the other
+// producer makes it start over.
+Result timeouts_beside_another_large_producer() {
+    Broker broker;
+    for (Queue* queue : broker.add_many(4, {64 * KiB}, 5'000)) queue->consume_batches(256, 1, 32 * millisecond);
+    broker.run(4 * second);
+    const Producer other(broker.world, broker.memory, {Call::reserve, 4 * MiB, 400 * millisecond});
+    Count timeouts = 0;
+    for (Count attempt = 0; attempt < 20; ++attempt) {
+        const auto request = broker.memory.reserve_async(7 * MiB, [](qc_status status) { CHECK_EQUAL(status, QC_OK); });
+        broker.run(second);
+        if (broker.memory.cancel(request)) timeouts += 1;
+        else broker.memory.decrease(7 * MiB);
+        broker.run(4 * second);
+    }
+    return {timeouts, 2, "timeouts in 20 attempts"};
+}
+
+// Slow consumers become quiet between their batches. If their debt stayed outside the FIFO half, they would borrow that
+// half again, and leave nothing of the pool to a quick consumer. It still loses what they borrow while one is quiet.
+Result slow_batches_after_large_request() {
+    Broker broker;
+    broker.set_stall_timeout(5 * second);
+    for (Queue* queue : broker.add_many(4, {64 * KiB}, 2'000)) queue->consume_batches(204, 5, 1'500 * millisecond);
+    Queue& quick = broker.add({64 * KiB}, 10'000);
+    quick.consume_batches(8, 8, 160 * millisecond);
+    broker.run(second);
+    {
+        const Producer large(broker.world, broker.memory, {Call::reserve, 32 * MiB, hour});
+        CHECK(!broker.memory.try_reserve(20 * MiB));
+        broker.run(20 * second);
+        CHECK_EQUAL(large.grants(), 0);
+    }
+    broker.world.schedule.every(10 * millisecond, 0, [&] {
+        while (broker.memory.try_reserve(64 * KiB)) {}
+    });
+    broker.memory.increase(broker.memory.limit() - (broker.memory.bytes() - broker.memory.stats().borrowed_bytes));
+    broker.run(20 * second);
+    const Count delivered = broker.measure({&quick}, 60 * second).acknowledged;
+    return {100 - std::min<Count>(delivered * 100 / 3'000, 100), 70, "% of the throughput lost"};
+}
+
 // ---- Evictions
 
 // The manual's watermarks, 80 and 60. Topics have 40 %, and the rest is cached for stalled consumers.
@@ -183,6 +225,8 @@ int main() {
         {"fast_consumer", fast_consumer},
         {"half_batch", half_batch},
         {"lasting_debt", lasting_debt},
+        {"timeouts_beside_another_large_producer", timeouts_beside_another_large_producer},
+        {"slow_batches_after_large_request", slow_batches_after_large_request},
         {"watermark_beside_stalled_consumers", watermark_beside_stalled_consumers},
         {"retries", retries<1>},
         {"retries_in_two_groups", retries<2>},

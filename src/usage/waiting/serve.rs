@@ -188,7 +188,9 @@ impl Usage {
         let usage = self.counter.settle(|usage| {
             let timing = locked.timing();
             let plan = match locked.waiters.get_mut() {
-                Some(waiters) => waiters.update(usage, &self.counter, refused, timing),
+                Some(waiters) => {
+                    waiters.update(usage, &self.counter, refused, timing, self.cursors.grace_period())
+                }
                 None => Plan::without_floor(usage, None),
             };
             next = plan.next;

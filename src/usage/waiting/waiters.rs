@@ -13,6 +13,7 @@ use super::goal::Goal;
 use super::keys::{ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, NOTICE, QUEUED, SLEEPER};
 use super::request::{Asker, Request};
 use super::small_queues::Sender;
+use super::stuck::GracePeriod;
 use super::timer::Subscription;
 use super::treap::{Node, Treap};
 use crate::memory::{Empty, Heap, Shared};
@@ -167,10 +168,11 @@ impl Waiters {
         counter: &Counter,
         refused: Option<i64>,
         timing: Timing,
+        grace: Option<&GracePeriod>,
     ) -> Plan {
         let (limit, merged) = (counter.limit(), self.requests.merged());
         let free = limit - usage.max(0);
-        self.apply_fairness(free, refused.unwrap_or(merged.need), counter, timing);
+        self.apply_fairness(free, refused.unwrap_or(merged.need), counter, timing, grace);
         let percent = if merged.below > 0 { percent_of(usage, limit) as i32 } else { 0 };
         let below = self.requests.oldest(|keys| keys.below > percent);
         let admit = self.oldest_admit();
@@ -207,10 +209,20 @@ impl Waiters {
 
     /// Decides who is first in line, and whether bytes are set aside for that request.
     #[inline(always)]
-    fn apply_fairness(&mut self, free: i64, wanted: i64, counter: &Counter, timing: Timing) {
+    fn apply_fairness(
+        &mut self,
+        free: i64,
+        wanted: i64,
+        counter: &Counter,
+        timing: Timing,
+        grace: Option<&GracePeriod>,
+    ) {
         let (limit, now) = (counter.limit(), Now::new(sync::now));
         loop {
             self.find_first(counter, &now);
+            if let Some(grace) = grace {
+                grace.note_free(self.first_bytes(), free, limit);
+            }
             let facts = Facts {
                 limit,
                 free,
@@ -219,6 +231,7 @@ impl Waiters {
                 stops_callbacks: self.stops_callbacks(limit, timing),
                 longest_pause: counter.pauses.longest(),
                 stall_timeout: timing.stall_timeout,
+                grace,
             };
             match self.fairness.update(&facts, &now) {
                 Decision::NoChange => {}

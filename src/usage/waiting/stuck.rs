@@ -1,0 +1,73 @@
+//! Decides whether a large request is *stuck*, so that prefetch windows shrink for it (`cursor/policy/large_requests.rs`).
+//!
+//! A producer that merely outruns its disk needs no help, because the next completed write makes room for it. A tracker
+//! cannot tell a slow write from memory that is never released, so it allows a grace period. That ends when borrowers have
+//! acknowledged half of the limit, or when the request keeps a smaller one waiting.
+//!
+//! The grace period is renewed when a large request fits without help: within the period, or through one large release. It
+//! then covers requests up to that request's size. So neither a retry after a timeout nor a grant that shrinking has made
+//! possible starts the wait over, and a stream of smaller requests cannot starve a larger one.
+
+use crate::sync::{AtomicI64, Ordering::Relaxed};
+
+/// A request or a release is large if it exceeds this part of the limit, as in `cursor/policy/large_requests.rs`.
+const LARGE_REQUEST_DIVISOR: i64 = 20;
+
+fn is_large(bytes: i64, limit: i64) -> bool {
+    bytes > limit / LARGE_REQUEST_DIVISOR
+}
+
+/// Only the holder of the tracker's lock reads or writes it. The fields are atomic because it lives outside that lock, in the
+/// reserve pool, so that it costs no memory per queue.
+pub(in crate::usage) struct GracePeriod {
+    /// What borrowers have acknowledged in it while a large request waited.
+    acknowledged: AtomicI64,
+    /// The largest request that it covers.
+    max_request: AtomicI64,
+    /// The free bytes when last seen, or `i64::MAX` if nobody was in line.
+    last_free: AtomicI64,
+}
+
+impl GracePeriod {
+    pub fn new() -> GracePeriod {
+        GracePeriod {
+            acknowledged: AtomicI64::new(0),
+            max_request: AtomicI64::new(i64::MAX),
+            last_free: AtomicI64::new(i64::MAX),
+        }
+    }
+
+    /// Observes the free bytes while a request of `request` bytes is first in line, or 0 if the line is empty.
+    #[inline]
+    pub fn note_free(&self, request: i64, free: i64, limit: i64) {
+        if free >= request
+            && is_large(request, limit)
+            && (self.covers(request, limit)
+                || is_large(free.saturating_sub(self.last_free.load(Relaxed)), limit))
+        {
+            self.acknowledged.store(0, Relaxed);
+            self.max_request.store(request, Relaxed);
+        }
+        self.last_free.store(if request > 0 { free } else { i64::MAX }, Relaxed);
+    }
+
+    /// The first request keeps a smaller one waiting. Unless windows shrink now, it may stall and lose its place in line.
+    pub fn note_blocking(&self, request: i64, limit: i64) {
+        if is_large(request, limit) {
+            self.max_request.store(0, Relaxed);
+        }
+    }
+
+    /// Counts a borrower's acknowledgement, and returns whether a waiting request of this size is stuck.
+    pub fn is_stuck_after(&self, acknowledged: i64, request: i64, limit: i64) -> bool {
+        if !is_large(request, limit) {
+            return false;
+        }
+        self.acknowledged.store(self.acknowledged.load(Relaxed).saturating_add(acknowledged), Relaxed);
+        !self.covers(request, limit)
+    }
+
+    fn covers(&self, request: i64, limit: i64) -> bool {
+        self.acknowledged.load(Relaxed) < limit / 2 && request <= self.max_request.load(Relaxed)
+    }
+}
