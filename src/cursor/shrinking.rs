@@ -4,8 +4,8 @@
 //! A shrunken window leaves the queue with debt and its consumers with unused credit. If they stall, either one would fill
 //! the FIFO half of the reserve pool, and the batches of other queues would hang long after the reservation has ended. So
 //! until its window is back in free bytes, such a queue moves its debt out of that half when it becomes quiet, and does not
-//! use that room to borrow again. A later acknowledgement shows that the consumers were only slow, and reverses the move.
-//! Otherwise several slow queues would keep both halves of the pool full.
+//! use that room to borrow again. A later acknowledgement shows that the consumers were only slow, and moves all of its
+//! debt into that half. Otherwise several slow queues would keep both halves of the pool full.
 
 use super::account::Account;
 use super::policy::{Demand, Parent, large_requests, lending};

@@ -63,6 +63,14 @@ Result lasting_debt() {
     return three_batches_beside_hopeless_request(broker, batches, 100);
 }
 
+// This consumer takes 200 s to acknowledge half of the limit, so the grace period has to end by the clock.
+Result slightly_too_large_beside_slow_consumer() {
+    Broker broker;
+    broker.add({16 * KiB}, 10'000).consume_batches(4'096, 1, 100 * millisecond);
+    broker.run(3 * second);
+    return wait_of(broker, broker.memory, Call::reserve, 4 * MiB, 10 * second);
+}
+
 // One producer's timeout is shorter than a reservation takes to count as stuck. It starves if each grant to the other
 // producer makes it start over.
 Result timeouts_beside_another_large_producer() {
@@ -225,6 +233,7 @@ int main() {
         {"fast_consumer", fast_consumer},
         {"half_batch", half_batch},
         {"lasting_debt", lasting_debt},
+        {"slightly_too_large_beside_slow_consumer", slightly_too_large_beside_slow_consumer},
         {"timeouts_beside_another_large_producer", timeouts_beside_another_large_producer},
         {"slow_batches_after_large_request", slow_batches_after_large_request},
         {"watermark_beside_stalled_consumers", watermark_beside_stalled_consumers},

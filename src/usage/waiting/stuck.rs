@@ -1,14 +1,17 @@
 //! Decides whether a large request is *stuck*, so that prefetch windows shrink for it (`cursor/policy/large_requests.rs`).
 //!
 //! A producer that merely outruns its disk needs no help, because the next completed write makes room for it. A tracker
-//! cannot tell a slow write from memory that is never released, so it allows a grace period. That ends when borrowers have
-//! acknowledged half of the limit, or when the request keeps a smaller one waiting.
+//! cannot tell a slow write from memory that is never released, so it allows a grace period. That ends after a second, when
+//! borrowers have acknowledged half of the limit, or when the request keeps a smaller one waiting, whichever comes first.
 //!
 //! The grace period is renewed when a large request fits without help: within the period, or through one large release. It
 //! then covers requests up to that request's size. So neither a retry after a timeout nor a grant that shrinking has made
 //! possible starts the wait over, and a stream of smaller requests cannot starve a larger one.
 
-use crate::sync::{AtomicI64, Ordering::Relaxed};
+use crate::sync::{self, AtomicI64, Instant, Ordering::Relaxed};
+
+/// Slow consumers take minutes to acknowledge half of the limit, even if the request lacks only a few messages.
+const MAX_MILLISECONDS: i64 = 1000;
 
 /// A request or a release is large if it exceeds this part of the limit, as in `cursor/policy/large_requests.rs`.
 const LARGE_REQUEST_DIVISOR: i64 = 20;
@@ -26,6 +29,9 @@ pub(in crate::usage) struct GracePeriod {
     max_request: AtomicI64,
     /// The free bytes when last seen, or `i64::MAX` if nobody was in line.
     last_free: AtomicI64,
+    /// The time of its first acknowledgement, in milliseconds since `epoch`.
+    started: AtomicI64,
+    epoch: Instant,
 }
 
 impl GracePeriod {
@@ -34,6 +40,8 @@ impl GracePeriod {
             acknowledged: AtomicI64::new(0),
             max_request: AtomicI64::new(i64::MAX),
             last_free: AtomicI64::new(i64::MAX),
+            started: AtomicI64::new(0),
+            epoch: sync::now(),
         }
     }
 
@@ -54,7 +62,7 @@ impl GracePeriod {
     /// The first request keeps a smaller one waiting. Unless windows shrink now, it may stall and lose its place in line.
     pub fn note_blocking(&self, request: i64, limit: i64) {
         if is_large(request, limit) {
-            self.max_request.store(0, Relaxed);
+            self.end();
         }
     }
 
@@ -63,8 +71,23 @@ impl GracePeriod {
         if !is_large(request, limit) {
             return false;
         }
-        self.acknowledged.store(self.acknowledged.load(Relaxed).saturating_add(acknowledged), Relaxed);
+        if self.covers(request, limit) {
+            self.count(acknowledged);
+        }
         !self.covers(request, limit)
+    }
+
+    fn count(&self, acknowledged: i64) {
+        let now = (sync::now() - self.epoch).as_millis() as i64;
+        if self.acknowledged.fetch_add(acknowledged, Relaxed) == 0 {
+            self.started.store(now, Relaxed);
+        } else if now - self.started.load(Relaxed) >= MAX_MILLISECONDS {
+            self.end();
+        }
+    }
+
+    fn end(&self) {
+        self.max_request.store(0, Relaxed);
     }
 
     fn covers(&self, request: i64, limit: i64) -> bool {
