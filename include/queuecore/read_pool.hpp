@@ -111,8 +111,8 @@ class ReadPool {
         for (std::thread& thread : threads_) thread.detach(); // any are left only if this is one of them
     }
 
-    /// Fails all current and future reads, cancels the running queries, and waits until they have returned. You can
-    /// close the connections afterwards. On one of the pool's own threads, it does not wait.
+    /// Fails all waiting and future reads, cancels the running queries, and waits until they have returned, which fails
+    /// their reads too. You can then close the connections. On one of the pool's own threads, it does not wait.
     void stop() noexcept {
         workers_->stop();
         if (std::count(thread_ids_.begin(), thread_ids_.end(), std::this_thread::get_id()) > 0) return;

@@ -3,7 +3,8 @@
 // Reads start in FIFO order, with these exceptions. src/owning/read_pool has the same rules.
 // 1. A queue whose reads keep failing backs off, for up to a second.
 // 2. A worker that fails one healthy queue after another backs off too, for up to 100 ms. Its connection or the store is
-//    down, and each failure shrinks a queue's next page. Retries do not count, so a queue causes one pause at most.
+//    down, and each failure shrinks a queue's next page. A failed retry may be the fault of its queue, so it does not
+//    count, and pauses the worker only while another one has no failures and can take over.
 // 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 // 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
@@ -16,6 +17,7 @@
 #include <algorithm>
 #include <chrono>
 #include <map>
+#include <optional>
 
 namespace queuecore::owning {
 inline namespace read_pool_v1 {
@@ -109,7 +111,9 @@ class Schedule {
     // How long a worker pauses after its query has returned.
     Milliseconds pause(std::size_t index) const noexcept {
         const Worker& worker = workers_[index];
-        return backoff(worker.is_retry ? 0 : worker.failures, Milliseconds(100));
+        const auto can_take_over = [](const Worker& other) { return other.failures == 0 && !other.is_overdue; };
+        if (worker.is_retry && std::none_of(workers_.begin(), workers_.end(), can_take_over)) return Milliseconds(0);
+        return backoff(worker.failures, Milliseconds(100));
     }
 
     bool is_running(std::size_t index) const noexcept { return workers_[index].job.read != nullptr; }

@@ -63,10 +63,11 @@ void unreadable_queues_leave_a_worker_for_the_others(std::size_t workers, int un
 
 void a_dead_connection_does_not_stall_its_queue() {
     Gate gate;
+    std::atomic<bool> is_first{true};
     const ReadPool pool(3, 20ms);
     PoolHost host;
     const auto queue = host.add(pool, [&](Page& page, std::size_t worker) {
-        gate.entered == 0 ? gate.query()(page, worker) : fill(page);
+        is_first.exchange(false) ? gate.query()(page, worker) : fill(page);
     });
     host.run_until([&] { return queue->delivered == 100; });
     gate.is_open = true;
@@ -134,6 +135,19 @@ void a_short_outage_does_not_fail_every_queue() {
     for (int i = 0; i < 100; ++i) host.add(pool, fail);
     wait_until([&] { return pool.stats().failures >= 6; });
     CHECK_AT_MOST(10 + 20 + 40 + 80, (Clock::now() - start) / 1ms);
+}
+
+void a_broken_connection_does_not_use_up_the_retries() {
+    Gate gate;
+    const ReadPool pool(2, never);
+    PoolHost host;
+    host.add(pool, gate.query()); // keeps the working connection busy
+    gate.wait_for_query();
+    const auto start = Clock::now();
+    for (int i = 0; i < 4; ++i) host.add(pool, fail);
+    host.run_until([&] { return pool.stats().failures >= 10; });
+    CHECK_AT_MOST(10 + 20 + 6 * 40, (Clock::now() - start) / 1ms);
+    gate.is_open = true;
 }
 
 void removed_queues_cause_no_query() {
@@ -206,6 +220,7 @@ int main() {
     a_missed_cancellation_is_repeated_and_hits_no_later_query();
     a_failing_queue_backs_off_and_gets_its_own_error();
     a_short_outage_does_not_fail_every_queue();
+    a_broken_connection_does_not_use_up_the_retries();
     removed_queues_cause_no_query();
     shutdown_loses_no_message();
     a_query_may_stop_its_pool();

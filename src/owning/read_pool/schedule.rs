@@ -3,7 +3,8 @@
 //! Reads start in FIFO order, with these exceptions. `include/queuecore/read_pool_schedule.hpp` has the same rules.
 //! 1. A queue whose reads keep failing backs off, for up to a second.
 //! 2. A worker that fails one healthy queue after another backs off too, for up to 100 ms. Its connection or the store is
-//!    down, and each failure shrinks a queue's next page. Retries do not count, so a queue causes one pause at most.
+//!    down, and each failure shrinks a queue's next page. A failed retry may be the fault of its queue, so it does not
+//!    count, and pauses the worker only while another one has no failures and can take over.
 //! 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 //! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
@@ -141,9 +142,12 @@ impl<R> Schedule<R> {
     /// Records that a worker's query has returned, and returns how long the worker pauses.
     pub fn finish(&mut self, worker: usize, has_succeeded: bool) -> Duration {
         self.record(worker, if has_succeeded { Outcome::Succeeded } else { Outcome::Failed });
-        let worker = &mut self.workers[worker];
-        match worker.job.take() {
-            Some(job) if !job.is_retry => backoff(worker.failures, MAX_WORKER_BACKOFF),
+        let can_take_over =
+            |other: &Worker| other.failures == 0 && other.job.is_none_or(|job| !job.is_overdue);
+        match self.workers[worker].job.take() {
+            Some(job) if !job.is_retry || self.workers.iter().any(can_take_over) => {
+                backoff(self.workers[worker].failures, MAX_WORKER_BACKOFF)
+            }
             _ => Duration::ZERO,
         }
     }

@@ -83,9 +83,16 @@ impl Model {
         if !query.is_overdue {
             self.log.push((query, if has_succeeded { Success } else { Failure }));
         }
-        let failed = self.since_success(|other| other.worker == query.worker);
-        let failures = failed.filter(|other| other.follows == Success).count();
-        Duration::from_millis(if query.follows == Success { delay(failures).min(100) } else { 0 })
+        let failures = |worker| {
+            self.since_success(move |other| other.worker == worker)
+                .filter(|other| other.follows == Success)
+                .count()
+        };
+        let is_healthy = |worker| {
+            failures(worker) == 0 && self.count(|other| other.worker == worker && other.is_overdue) == 0
+        };
+        let pauses = query.follows == Success || (0..self.workers).any(is_healthy);
+        Duration::from_millis(if pauses { delay(failures(query.worker)).min(100) } else { 0 })
     }
 
     fn stats(&self) -> Stats {
