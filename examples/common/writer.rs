@@ -8,7 +8,8 @@ use std::time::Duration;
 /// Starts a thread that calls `apply` for each change until it succeeds or turns out to be impossible, and then `done`.
 ///
 /// The thread exits when the sender is dropped and all changes are done. The process need not wait for it: an unfinished
-/// write has not been confirmed, and an unfinished delete only causes a redelivery.
+/// write has not been confirmed, and an unfinished delete only causes a redelivery. The thread can outlive its
+/// queues, so open a database only once per process: a late retry could overwrite a message with a reused sequence.
 pub fn spawn<T: Send + 'static>(
     mut apply: impl FnMut(&T) -> io::Result<()> + Send + 'static,
     mut done: impl FnMut(T, io::Result<()>) + Send + 'static,

@@ -98,9 +98,9 @@ void expired_ids_stay_neither_in_memory_nor_in_the_store() {
     publish_orders(rig, "q", 1, 20);
     rig.expect_deliveries("q", 1, 20);
     CHECK_EQUAL(rig.history().live, 0);
-    rig.store.run("UPDATE messages SET time = time - 10");
+    rig.store.run("UPDATE ids SET time = time - 10");
     wait_until([&] { return rig.history().remembered == 0; });
-    wait_until([&] { return rig.count_rows("true") == 0; });
+    wait_until([&] { return rig.count_rows("ids") == 0; });
 }
 
 void a_purge_during_an_outage_keeps_only_unconfirmed_messages() {
@@ -108,7 +108,7 @@ void a_purge_during_an_outage_keeps_only_unconfirmed_messages() {
     restart_with_backlog(rig, 1100); // more than one slice of the history
     rig.subscribe("q", Acks::none);
     rig.expect_deliveries("q", 1, 10);
-    rig.store.run("CREATE TRIGGER no_deletes BEFORE UPDATE ON messages BEGIN SELECT raise(ABORT, 'injected'); END");
+    rig.store.run("CREATE TRIGGER no_deletes BEFORE DELETE ON messages BEGIN SELECT raise(ABORT, 'injected'); END");
     rig.fail_inserts();
     publish_orders(rig, "q", 1101, 1105);
     rig.with("q", [](Queue& queue) { queue.purge(); });

@@ -52,9 +52,9 @@ class Fixture {
         store.run("ALTER TABLE hidden RENAME TO messages");
     }
 
-    std::uint64_t count_rows(const std::string& condition = "body NOT NULL") const {
+    std::uint64_t count_rows(const std::string& table = "messages") const {
         std::uint64_t count = 0;
-        Sqlite(file.path()).query(("SELECT count(*) FROM messages WHERE " + condition).c_str(), [&](const auto& row) {
+        Sqlite(file.path()).query(("SELECT count(*) FROM " + table).c_str(), [&](const auto& row) {
             count = row.number(0);
             return false;
         });

@@ -60,10 +60,10 @@ template <typename Rig>
 void a_full_store_does_not_deadlock() {
     Rig rig;
     rig.store.run("PRAGMA max_page_count = 20");
-    std::thread producer([&] { publish_orders(rig, "q", 1, 150); });
+    std::thread producer([&] { publish_orders(rig, "q", 1, 600); });
     rig.wait_for_log("disk is full");
     rig.subscribe("q");
-    rig.expect_deliveries("q", 1, 150);
+    rig.expect_deliveries("q", 1, 600);
     producer.join();
 }
 
@@ -157,12 +157,11 @@ void shutdown_stores_nothing_behind_a_failed_write() {
 
 template <typename Rig>
 void start_hung_read(Rig& rig) {
-    rig.read_timeout = 50ms;
     restart_with_backlog(rig, 5);
     rig.hang_reads();
     rig.subscribe("q");
-    rig.wait_for_log("timed out");
-    wait_until([&] { return rig.memory.bytes() > 0; }); // the retry has reserved its page
+    wait_until([&] { return rig.memory.bytes() > 0; }); // the read has reserved its page
+    std::this_thread::sleep_for(50ms);                  // lets a worker start it; its timeout is an hour away
 }
 
 template <typename Rig>

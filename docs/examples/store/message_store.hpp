@@ -31,17 +31,21 @@ class MessageStore {
 
     explicit MessageStore(const std::string& path) : writer_(path) {
         sqlite3_limit(writer_.handle(), SQLITE_LIMIT_LENGTH, max_row_bytes);
-        run("CREATE TABLE IF NOT EXISTS messages (queue, sequence, id, time, body, PRIMARY KEY (queue, sequence))");
+        run("CREATE TABLE IF NOT EXISTS messages (queue, sequence, id, body, PRIMARY KEY (queue, sequence))");
+        run("CREATE TABLE IF NOT EXISTS ids (queue, sequence, id, time, PRIMARY KEY (queue, sequence)) WITHOUT ROWID");
+        run("CREATE TRIGGER IF NOT EXISTS remember_id AFTER INSERT ON messages WHEN length(new.id) > 0"
+            " BEGIN REPLACE INTO ids VALUES (new.queue, new.sequence, new.id, unixepoch()); END");
         while (readers_.size() < readers) readers_.emplace_back(path);
     }
 
     /// Throws Unstorable if the message is too large.
     void insert(const std::string& queue, std::uint64_t sequence, const Body& body) {
-        run("INSERT OR REPLACE INTO messages VALUES (?, ?, ?, unixepoch(), ?)", queue, sequence, body->id, body->text);
+        run("INSERT OR REPLACE INTO messages VALUES (?, ?, ?, ?)", queue, sequence, body->id, body->text);
     }
 
     void erase(const std::string& queue, std::uint64_t first, std::uint64_t last) {
-        run("DELETE FROM messages WHERE queue = ? AND sequence BETWEEN ? AND ?", queue, first, last);
+        erase_bodies(queue, first, last);
+        run("DELETE FROM ids WHERE queue = ? AND sequence BETWEEN ? AND ?", queue, first, last);
     }
 
     /// Fills a page on the connection of one read pool worker, and leaves out the sequences up to `purged`.
@@ -52,7 +56,7 @@ class MessageStore {
             return page.add(row.number(0), size_of(body), body);
         };
         readers_[worker].query("SELECT sequence, id, body FROM messages"
-                               " WHERE queue = ? AND sequence BETWEEN ? AND ? AND body NOT NULL ORDER BY sequence",
+                               " WHERE queue = ? AND sequence BETWEEN ? AND ? ORDER BY sequence",
                                add, queue, std::max(page.first(), purged + 1), page.last());
     }
 
@@ -62,7 +66,8 @@ class MessageStore {
     std::map<std::string, std::uint64_t> last_sequences() {
         std::map<std::string, std::uint64_t> sequences;
         const std::lock_guard lock(mutex_);
-        writer_.query("SELECT queue, max(sequence) FROM messages GROUP BY queue", [&](const Sqlite::Row& row) {
+        writer_.query("SELECT queue, max(sequence) FROM (SELECT queue, sequence FROM messages"
+                      " UNION ALL SELECT queue, sequence FROM ids) GROUP BY queue", [&](const Sqlite::Row& row) {
             sequences[row.bytes(0)] = row.number(1);
             return true;
         });
@@ -75,14 +80,16 @@ class MessageStore {
         writer_.run(sql, values...);
     }
 
-    // ---- For deduplication, a consumed message keeps its row without the body, so that its ID survives a restart.
+    // ---- For deduplication, a consumed message's ID survives a restart. IDs have their own table, because SQLite
+    // would not reuse the space of a row that has merely lost its body.
 
     void erase_bodies(const std::string& queue, std::uint64_t first, std::uint64_t last) {
-        run("UPDATE messages SET body = NULL WHERE queue = ? AND sequence BETWEEN ? AND ?", queue, first, last);
+        run("DELETE FROM messages WHERE queue = ? AND sequence BETWEEN ? AND ?", queue, first, last);
     }
 
     void erase_ids_older_than(std::chrono::seconds age) {
-        run("DELETE FROM messages WHERE body IS NULL AND time < unixepoch() - ?", age.count());
+        run("DELETE FROM ids WHERE time < unixepoch() - ? AND NOT EXISTS"
+            " (SELECT 1 FROM messages WHERE queue = ids.queue AND sequence = ids.sequence)", age.count());
     }
 
     using OnId = std::function<void(const std::string& id, std::chrono::seconds age, bool is_consumed)>;
@@ -92,7 +99,7 @@ class MessageStore {
             return true;
         };
         const std::lock_guard lock(mutex_);
-        writer_.query("SELECT id, max(unixepoch() - time, 0), body IS NULL FROM messages"
+        writer_.query("SELECT id, max(unixepoch() - time, 0), body IS NULL FROM ids NATURAL LEFT JOIN messages"
                       " WHERE queue = ? ORDER BY sequence", on_row, queue);
     }
 
