@@ -24,6 +24,7 @@ inline std::size_t size_of(const Body& body) {
 /// change that reports an error may have been applied all the same.
 ///
 /// SQLite requires disk space even to delete, so keep the file smaller than the disk with `PRAGMA max_page_count`.
+/// If you deduplicate, give every message a nonempty ID, and leave room for the IDs of two deduplication windows.
 class MessageStore {
   public:
     static constexpr std::size_t readers = 4;
@@ -66,11 +67,13 @@ class MessageStore {
     std::map<std::string, std::uint64_t> last_sequences() {
         std::map<std::string, std::uint64_t> sequences;
         const std::lock_guard lock(mutex_);
-        writer_.query("SELECT queue, max(sequence) FROM (SELECT queue, sequence FROM messages"
-                      " UNION ALL SELECT queue, sequence FROM ids) GROUP BY queue", [&](const Sqlite::Row& row) {
-            sequences[row.bytes(0)] = row.number(1);
+        const auto on_row = [&](const Sqlite::Row& row) {
+            std::uint64_t& last = sequences[row.bytes(0)];
+            last = std::max<std::uint64_t>(last, row.number(1));
             return true;
-        });
+        };
+        writer_.query("SELECT queue, max(sequence) FROM messages GROUP BY queue"
+                      " UNION ALL SELECT queue, max(sequence) FROM ids GROUP BY queue", on_row);
         return sequences;
     }
 
