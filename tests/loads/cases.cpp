@@ -71,6 +71,28 @@ Result slightly_too_large_beside_slow_consumer() {
     return wait_of(broker, broker.memory, Call::reserve, 4 * MiB, 10 * second);
 }
 
+// Without help, the request stalls within its grace period, and loses its place in line to the small producer.
+Result large_request_that_blocks_a_small_one() {
+    Broker broker;
+    broker.add({16 * KiB}, 20'000).consume_batches(3'000, 1, millisecond);
+    broker.run(second);
+    const Producer small(broker.world, broker.memory, {Call::reserve, 16 * KiB, 10 * millisecond});
+    return wait_of(broker, broker.memory, Call::reserve, 30 * MiB, 4 * second);
+}
+
+// A completed write that has made room for 4 MiB is no reason to delay a request for twice as much.
+Result larger_request_after_completed_write() {
+    Broker broker;
+    broker.memory.increase(4 * MiB);
+    broker.add({16 * KiB}, 10'000).consume_batches(4'096, 1, millisecond);
+    broker.run(second);
+    const Producer smaller(broker.world, broker.memory, {Call::reserve, 4 * MiB, hour, hour});
+    CHECK_EQUAL(smaller.grants(), 0);
+    broker.memory.decrease(4 * MiB);
+    CHECK_EQUAL(smaller.grants(), 1);
+    return wait_of(broker, broker.memory, Call::reserve, 8 * MiB, 800 * millisecond);
+}
+
 // One producer's timeout is shorter than a reservation takes to count as stuck. It starves if each grant to the other
 // producer makes it start over.
 Result timeouts_beside_another_large_producer() {
@@ -233,6 +255,8 @@ int main() {
         {"fast_consumer", fast_consumer},
         {"half_batch", half_batch},
         {"lasting_debt", lasting_debt},
+        {"large_request_that_blocks_a_small_one", large_request_that_blocks_a_small_one},
+        {"larger_request_after_completed_write", larger_request_after_completed_write},
         {"slightly_too_large_beside_slow_consumer", slightly_too_large_beside_slow_consumer},
         {"timeouts_beside_another_large_producer", timeouts_beside_another_large_producer},
         {"slow_batches_after_large_request", slow_batches_after_large_request},
