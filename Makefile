@@ -120,7 +120,7 @@ test-loads: build ## The consumers and producers of groups against an absolute s
 	@scripts/install-deps.sh cpp python
 	@scripts/test-loads.sh
 
-test-loads-sample: build ## The part of it that CI runs: 50 seeds of each random suite, without read-ahead
+test-loads-sample: build ## The part of it that CI runs: 50 seeds of most random suites, without read-ahead
 	@scripts/install-deps.sh cpp python
 	@LOADS=$${LOADS:-50} scripts/test-loads.sh sample
 
