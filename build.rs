@@ -51,7 +51,7 @@ mod header {
     use super::*;
 
     /// In the order of the header.
-    const PARTS: [&str; 5] = ["common", "history", "usage", "cursor", "group"];
+    const PARTS: [&str; 6] = ["common", "history", "usage", "cursor", "group", "delivery_stats"];
 
     pub fn write() -> Result<(), Box<dyn Error>> {
         println!("cargo::rerun-if-changed=cbindgen.toml");

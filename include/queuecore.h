@@ -946,6 +946,13 @@ qc_status qc_group_remove_message(qc_group *group,
                                   qc_queue_id queue,
                                   uint64_t sequence);
 
+// Does the same as qc_group_take(), but counts no acknowledgement. Use it when you delete a message in flight and need its
+// qc_message.user, so that expiry does not make a hung consumer look healthy. QC_ERR_NOT_FOUND: it is not in flight.
+qc_status qc_group_remove_in_flight(qc_group *group,
+                                    qc_queue_id queue,
+                                    uint64_t sequence,
+                                    uint64_t *user);
+
 // Forgets all messages of a queue after you have deleted them from the store, except those that are in flight or uncommitted.
 qc_status qc_group_clear(qc_group *group,
                          qc_queue_id queue);
@@ -956,6 +963,36 @@ qc_status qc_group_get_stats(const qc_group *group,
 
 // Returns the statistics of one queue. Only the thread that uses the group may call it.
 qc_status qc_group_get_queue_stats(qc_group *group, qc_queue_id queue, qc_cursor_stats *out);
+
+
+// --------------------------------------------------------------------------------------------------- delivery_stats
+
+// The progress of consumers, for one queue or a whole group. Each field counts messages, and never decreases.
+// A message that is removed while in flight, for example because it has expired, counts only as delivered.
+typedef struct qc_delivery_stats {
+    size_t struct_size;
+    // Messages that pulls have returned, including redeliveries and those that were put back later.
+    uint64_t delivered;
+    // Messages that were acknowledged, by ack or take.
+    uint64_t acknowledged;
+    // Messages that were requeued by requeue, requeue_all or consumers_left. An owning group also requeues the messages in
+    // flight when it removes their queue.
+    uint64_t requeued;
+    // Messages that went back to the queue without a redelivery: by put_back, or because the consumer of an owning group
+    // did not take all messages of a pull.
+    uint64_t put_back;
+} qc_delivery_stats;
+
+// Returns the totals of all queues, including removed ones. Any thread may call it at any time, and never sees a message
+// acknowledged or returned before it is delivered.
+qc_status qc_group_get_delivery_stats(const qc_group *group,
+                                      qc_delivery_stats *out);
+
+// Returns the totals of one queue. Only the thread that uses the group may call it.
+qc_status qc_group_get_queue_delivery_stats(qc_group *group, qc_queue_id queue, qc_delivery_stats *out);
+
+// Returns the totals of a cursor. Unlike with qc_cursor_get_stats(), only the thread that uses the cursor may call it.
+qc_status qc_cursor_get_delivery_stats(qc_cursor *cursor, qc_delivery_stats *out);
 
 #ifdef __cplusplus
 }

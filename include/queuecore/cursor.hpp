@@ -121,6 +121,12 @@ class Cursor {
         detail::check(qc_cursor_get_stats(c_ptr(), &stats));
         return stats;
     }
+    /// Returns the deliveries, acknowledgements and requeues. Only the thread that uses the cursor may call it.
+    qc_delivery_stats delivery_stats() const {
+        auto stats = detail::sized<qc_delivery_stats>();
+        detail::check(qc_cursor_get_delivery_stats(c_ptr(), &stats));
+        return stats;
+    }
     qc_cursor* c_ptr() const noexcept { return state_ ? state_->cursor : nullptr; }
 
   private:

@@ -147,6 +147,12 @@ class Group {
         if (!detail::check_unless(QC_ERR_NOT_FOUND, qc_group_take(c_ptr(), queue, sequence, &user))) return std::nullopt;
         return user;
     }
+    /// Does the same as take() for a message that you have deleted, and so counts no acknowledgement.
+    std::optional<std::uint64_t> remove_in_flight(qc_queue_id queue, std::uint64_t sequence) {
+        std::uint64_t user = 0;
+        const qc_status status = qc_group_remove_in_flight(c_ptr(), queue, sequence, &user);
+        return detail::check_unless(QC_ERR_NOT_FOUND, status) ? std::optional(user) : std::nullopt;
+    }
     // Returns a pulled message that no consumer has seen, without a redelivery. Returns false if it is not in flight.
     bool put_back(qc_queue_id queue, std::uint64_t sequence) {
         return detail::check_unless(QC_ERR_NOT_FOUND, qc_group_put_back(c_ptr(), queue, sequence));
@@ -169,6 +175,18 @@ class Group {
     qc_cursor_stats queue_stats(qc_queue_id queue) const {
         auto stats = detail::sized<qc_cursor_stats>();
         detail::check(qc_group_get_queue_stats(c_ptr(), queue, &stats));
+        return stats;
+    }
+    /// Returns the deliveries, acknowledgements and requeues of all queues, including removed ones. Any thread may call it.
+    qc_delivery_stats delivery_stats() const {
+        auto stats = detail::sized<qc_delivery_stats>();
+        detail::check(qc_group_get_delivery_stats(c_ptr(), &stats));
+        return stats;
+    }
+    /// Returns one queue's deliveries, acknowledgements and requeues. Only the thread that uses the group may call it.
+    qc_delivery_stats queue_delivery_stats(qc_queue_id queue) const {
+        auto stats = detail::sized<qc_delivery_stats>();
+        detail::check(qc_group_get_queue_delivery_stats(c_ptr(), queue, &stats));
         return stats;
     }
     qc_group* c_ptr() const noexcept { return state_ ? state_->group : nullptr; }

@@ -259,7 +259,8 @@ class Group {
     // You have deleted a message from the store. Destroys its body, also if it is in flight. An unknown message is no error, and an
     // uncommitted write still needs committed() or aborted().
     void remove_message(qc_queue_id queue, std::uint64_t sequence) {
-        const auto in_flight = acknowledge(queue, sequence);
+        state().pulls.before_settling(queue, sequence);
+        const auto in_flight = own(raw().remove_in_flight(queue, sequence));
         raw().remove_message(queue, sequence);
     }
 
@@ -276,6 +277,12 @@ class Group {
 
     // One queue's statistics, including what its last pull waits for.
     qc_cursor_stats queue_stats(qc_queue_id queue) const { return raw().queue_stats(queue); }
+
+    /// Returns the deliveries, acknowledgements and requeues of all queues, including removed ones. Any thread may call it.
+    qc_delivery_stats delivery_stats() const { return raw().delivery_stats(); }
+
+    /// Returns one queue's deliveries, acknowledgements and requeues. Only the thread that uses the group may call it.
+    qc_delivery_stats queue_delivery_stats(qc_queue_id queue) const { return raw().queue_delivery_stats(queue); }
 
   private:
     using HostStore = Store; // in Queue, `Store` names the base class
@@ -375,7 +382,10 @@ class Group {
     // Returns nullptr if the message is not in flight.
     std::unique_ptr<Body, Dispose> acknowledge(qc_queue_id queue, std::uint64_t sequence) {
         state().pulls.before_settling(queue, sequence);
-        return {detail::body_at<Body>(state_->raw.take(queue, sequence).value_or(0)), Dispose{&state_->pulls}};
+        return own(state_->raw.take(queue, sequence));
+    }
+    std::unique_ptr<Body, Dispose> own(std::optional<std::uint64_t> user) {
+        return {detail::body_at<Body>(user.value_or(0)), Dispose{&state_->pulls}};
     }
     template <typename Consumer>
     static Flow deliver(const qc_message& message, Consumer& consumer) {

@@ -4,6 +4,7 @@
 //! count, or that it is unacknowledged among acknowledged neighbours. The others go to the backlog.
 
 use super::backlog::{Backlog, Range};
+use super::delivery_stats::{DeliveryStats, EndedDeliveries, Exit};
 use super::entries::Entries;
 use super::entries::State::{Evicted, InFlight, Ready};
 use super::store::{END, Message};
@@ -14,6 +15,7 @@ use crate::memory::{Heap, OnDemand};
 pub(super) struct Cache {
     entries: OnDemand<Entries>,
     in_flight_bytes: u64,
+    ended: EndedDeliveries,
     /// The highest sequence that a consumer has had.
     last_delivered: u64,
     /// The highest sequence that an eviction has skipped as uncommitted.
@@ -30,6 +32,7 @@ impl Cache {
         Cache {
             entries: OnDemand::default(),
             in_flight_bytes: 0,
+            ended: EndedDeliveries::default(),
             last_delivered: 0,
             last_pinned: 0,
             evictions: 0,
@@ -57,6 +60,10 @@ impl Cache {
     #[inline]
     pub fn in_flight_bytes(&self) -> u64 {
         self.in_flight_bytes
+    }
+
+    pub fn delivery_stats(&self) -> DeliveryStats {
+        self.ended.stats(self.in_flight_count() as u64)
     }
 
     pub fn last_delivered(&self) -> u64 {
@@ -153,6 +160,7 @@ impl Cache {
         let entries = self.entries.get_mut().ok_or(super::not_found(sequence))?;
         let message = entries.set_state(sequence, InFlight, Ready).ok_or(super::not_found(sequence))?;
         message.redeliveries = message.redeliveries.saturating_add(1);
+        self.ended.requeued += 1;
         self.in_flight_bytes -= u64::from(message.size_bytes);
         Ok(())
     }
@@ -161,6 +169,7 @@ impl Cache {
     pub fn put_back(&mut self, sequence: u64) -> Result<()> {
         let entries = self.entries.get_mut().ok_or(super::not_found(sequence))?;
         let message = entries.set_state(sequence, InFlight, Ready).ok_or(super::not_found(sequence))?;
+        self.ended.put_back += 1;
         self.in_flight_bytes -= u64::from(message.size_bytes);
         Ok(())
     }
@@ -173,8 +182,9 @@ impl Cache {
     }
 
     #[inline(always)]
-    pub fn remove_in_flight(&mut self, sequence: u64) -> Option<Message> {
+    pub fn remove_in_flight(&mut self, sequence: u64, exit: Exit) -> Option<Message> {
         let message = self.entries.get_mut()?.remove(sequence, InFlight)?;
+        self.ended.count_exit(exit);
         self.in_flight_bytes -= u64::from(message.size_bytes);
         Some(message)
     }

@@ -1,7 +1,7 @@
 //! What a cursor tells an operator.
 
 use super::store::END;
-use super::{Cursor, Store, Wait};
+use super::{Cursor, DeliveryStats, Store, Wait};
 use std::ops::RangeInclusive;
 
 /// What a cursor has now, and what it has done since it was created.
@@ -39,6 +39,8 @@ pub struct DetailedStats {
     pub oldest_open_write: Option<u64>,
     /// What the last pull waits for, if it returned nothing.
     pub last_wait: Option<Wait>,
+    /// The progress of the queue's consumers.
+    pub deliveries: DeliveryStats,
 }
 
 impl<S: Store> Cursor<S> {
@@ -58,6 +60,8 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Returns the statistics, and why the queue stands still.
+    // Inlined, so that the C functions compute only the fields that they publish.
+    #[inline(always)]
     pub fn detailed_stats(&self) -> DetailedStats {
         let first_stored = self.backlog.first_sequence().min(self.cache.first_evicted());
         let last_stored = self.backlog.last_sequence().max(self.cache.last_evicted());
@@ -69,6 +73,7 @@ impl<S: Store> Cursor<S> {
             pending_read: self.reader.current().map(|fetch| fetch.first),
             oldest_open_write: (oldest_uncommitted != END).then_some(oldest_uncommitted),
             last_wait: self.waiter.reason(),
+            deliveries: self.cache.delivery_stats(),
         }
     }
 }

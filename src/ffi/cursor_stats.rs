@@ -87,6 +87,8 @@ impl Published {
             pending_read: sequence(&self.pending_read),
             oldest_open_write: sequence(&self.oldest_open_write),
             last_wait: WAITS.into_iter().find(|wait| *wait as u64 == last_wait),
+            // Not part of `qc_cursor_stats`: a copy for other threads would double their cost in memory.
+            deliveries: Default::default(),
         }
     }
 }

@@ -5,7 +5,7 @@ use super::common::{qc_allocator, qc_status};
 use super::cursor::{message_writer, qc_cursor_options, qc_cursor_stats, qc_message, qc_store};
 use super::object::{Opaque, call, call_alone, create, destroy, published, read_alone, shared};
 use super::usage::{Handle, qc_usage};
-use crate::cursor::{Fetch, Message, Store};
+use crate::cursor::{Exit, Fetch, Message, Store};
 use crate::error::{Error, Result};
 use crate::group::{DetailedGroupStats, Group, Inbox, Monitor, QueueId, QueueOptions, Stats, unknown_queue};
 use crate::memory::Shared;
@@ -45,15 +45,15 @@ impl Opaque for qc_group {
     fn publish(_: &Group<QueueStore>, _: &Self::Published) {}
 }
 
-/// The parts of a group that other threads use, in `qc_group_wake` and `qc_group_get_stats`.
+/// The parts of a group that other threads use, to wake it and to read its statistics.
 pub(super) struct ForAnyThread {
     inbox: Shared<Inbox>,
-    monitor: Monitor,
+    pub monitor: Monitor,
 }
 
 /// # Safety
 /// See `published`.
-unsafe fn for_any_thread<'a>(group: *const qc_group) -> Result<&'a ForAnyThread> {
+pub(super) unsafe fn for_any_thread<'a>(group: *const qc_group) -> Result<&'a ForAnyThread> {
     // SAFETY: as the caller promises.
     unsafe { published("group", group) }?.get().ok_or(Error::Internal)
 }
@@ -76,7 +76,7 @@ impl Store for QueueStore {
 pub type qc_queue_id = u64;
 
 #[inline(always)]
-fn queue_id(queue: qc_queue_id) -> Result<QueueId> {
+pub(super) fn queue_id(queue: qc_queue_id) -> Result<QueueId> {
     QueueId::from_bits(queue).ok_or_else(unknown_queue)
 }
 
@@ -474,22 +474,24 @@ pub unsafe extern "C" fn qc_group_fetched(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { acknowledge(group, queue, sequence, None) }
+    unsafe { take_in_flight(group, queue, sequence, None, Exit::Acknowledged) }
 }
 
-/// Does the work of `qc_group_ack` and `qc_group_take`. If each called `Group::ack` itself, the compiler would not inline that.
+/// Does the work of `qc_group_ack`, `qc_group_take` and `qc_group_remove_in_flight`. If each called the group itself,
+/// the compiler would not inline that.
 ///
 /// # Safety
 /// See `call_alone`.
 #[inline(never)]
-unsafe extern "C" fn acknowledge(
+unsafe extern "C" fn take_in_flight(
     group: *mut qc_group,
     queue: qc_queue_id,
     sequence: u64,
     user: Option<&mut MaybeUninit<u64>>,
+    exit: Exit,
 ) -> qc_status {
     let ack = |group: &mut Group<QueueStore>, queue| {
-        let message = group.ack(queue, sequence)?;
+        let message = group.take_in_flight(queue, sequence, exit)?;
         if let Some(user) = user {
             user.write(message.user);
         }
@@ -512,7 +514,7 @@ pub unsafe extern "C" fn qc_group_take(
     match unsafe { user.cast::<MaybeUninit<u64>>().as_mut() } {
         None => call(|| Err(Error::Misuse("user", "is NULL"))),
         // SAFETY: as above.
-        user => unsafe { acknowledge(group, queue, sequence, user) },
+        user => unsafe { take_in_flight(group, queue, sequence, user, Exit::Acknowledged) },
     }
 }
 
@@ -572,6 +574,23 @@ pub unsafe extern "C" fn qc_group_remove_message(
     unsafe { change(group, queue, |group, queue| group.remove_message(queue, sequence)) }
 }
 
+/// Does the same as qc_group_take(), but counts no acknowledgement. Use it when you delete a message in flight and need its
+/// qc_message.user, so that expiry does not make a hung consumer look healthy. QC_ERR_NOT_FOUND: it is not in flight.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_remove_in_flight(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+    user: *mut u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    match unsafe { user.cast::<MaybeUninit<u64>>().as_mut() } {
+        None => call(|| Err(Error::Misuse("user", "is NULL"))),
+        // SAFETY: as above.
+        user => unsafe { take_in_flight(group, queue, sequence, user, Exit::Removed) },
+    }
+}
+
 /// Forgets all messages of a queue after you have deleted them from the store, except those that are in flight or uncommitted.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
@@ -614,7 +633,8 @@ pub unsafe extern "C" fn qc_group_get_stats(group: *const qc_group, out: *mut qc
     call(|| {
         // SAFETY: as the caller promises.
         let (monitor, out) = unsafe { (&for_any_thread(group)?.monitor, GrowingOutput::new(out)?) };
-        let DetailedGroupStats { totals, fetches, failed_fetches, loaded, ticks } = monitor.detailed_stats();
+        let DetailedGroupStats { totals, fetches, failed_fetches, loaded, ticks, .. } =
+            monitor.detailed_stats();
         let Stats { queues, reading, waiting, evicted, evicted_bytes } = totals;
         Ok(out.write(&qc_group_stats {
             struct_size: 0,

@@ -11,6 +11,7 @@ mod arguments;
 mod common;
 mod cursor;
 mod cursor_stats;
+mod delivery_stats;
 mod group;
 mod history;
 mod object;

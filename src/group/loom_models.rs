@@ -221,3 +221,18 @@ fn a_scraper_sees_no_result_without_its_read() {
         }
     });
 }
+
+#[test]
+fn a_scraper_sees_no_acknowledgement_without_its_delivery() {
+    loom::model(|| {
+        let counters = Arc::new(Counters::default());
+        let of_dispatcher = counters.clone();
+        let dispatcher = thread::spawn(move || {
+            of_dispatcher.delivered.add(1);
+            of_dispatcher.acknowledged.add(1);
+        });
+        let seen = counters.detailed_stats().deliveries;
+        dispatcher.join().expect("no panic");
+        assert!(seen.acknowledged <= seen.delivered);
+    });
+}

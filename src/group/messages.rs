@@ -2,7 +2,7 @@
 
 use super::call::Evictions;
 use super::{Group, QueueId};
-use crate::cursor::{Message, Store};
+use crate::cursor::{Exit, Message, Store};
 #[cfg(doc)]
 use crate::error::Error;
 use crate::error::Result;
@@ -110,9 +110,18 @@ impl<S: Store> Group<S> {
     /// - [`Error::Misuse`] if the queue was removed, or is of another group.
     #[inline]
     pub fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<Message> {
+        self.take_in_flight(queue, sequence, Exit::Acknowledged)
+    }
+
+    /// Releases the bytes of a message in flight, and returns it. `exit` only affects the statistics.
+    #[inline]
+    pub(crate) fn take_in_flight(&mut self, queue: QueueId, sequence: u64, exit: Exit) -> Result<Message> {
         self.call(Evictions::Forbidden, |group| {
             let queue = group.queues.get_mut(queue)?;
-            let message = queue.cursor.ack(sequence)?;
+            let message = queue.cursor.take_in_flight(sequence, exit)?;
+            if exit == Exit::Acknowledged {
+                group.ledger.counters().acknowledged.add(1);
+            }
             // The rank stays as it is, and a pull that waits for memory does so until the next one. But a quiet queue may begin to rest.
             if queue.is_quiet {
                 std::hint::cold_path();
@@ -128,7 +137,8 @@ impl<S: Store> Group<S> {
     /// - [`Error::NotFound`] if the message is not in flight.
     /// - [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn requeue(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
-        self.change(queue, |cursor| cursor.requeue(sequence))
+        self.change(queue, |cursor| cursor.requeue(sequence))?;
+        Ok(self.ledger.counters().requeued.add(1))
     }
 
     /// Requeues each message of a queue that is in flight. Unlike after `consumers_left`, the queue still has consumers.
@@ -136,7 +146,8 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn requeue_all(&mut self, queue: QueueId) -> Result<()> {
-        self.change(queue, |cursor| Ok(cursor.requeue_all()))
+        let count = self.change(queue, |cursor| Ok(cursor.requeue_all()))?;
+        Ok(self.ledger.counters().requeued.add(count))
     }
 
     /// Returns a pulled message that no consumer has seen to its place in the queue. Its `redeliveries` stays as it is, and its body
@@ -146,7 +157,8 @@ impl<S: Store> Group<S> {
     /// - [`Error::NotFound`] if the message is not in flight.
     /// - [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn put_back(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
-        self.change(queue, |cursor| cursor.put_back(sequence))
+        self.change(queue, |cursor| cursor.put_back(sequence))?;
+        Ok(self.ledger.counters().put_back.add(1))
     }
 
     /// Forgets a message that the host has deleted from the store; an unknown one is no error. A cached body goes to

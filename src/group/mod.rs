@@ -451,7 +451,8 @@ impl<S: Store> Group<S> {
     pub fn consumers_left(&mut self, queue: QueueId) -> Result<()> {
         self.call(Evictions::Allowed, |group| {
             let left = group.queues.get_mut(queue)?;
-            left.note_departure(group.timer.now());
+            let requeued = left.note_departure(group.timer.now());
+            group.ledger.counters().requeued.add(requeued);
             if left.consumers.are_between_polls() {
                 group.timer.start(Deadline::Absence, queue.slot());
             }

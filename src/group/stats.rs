@@ -1,11 +1,12 @@
 //! The statistics of a group, where any thread can read them.
 //!
 //! # Invariants
-//! 1. Only the thread that uses the group writes. It does so where it counts, not after each call, so a cached message costs nothing.
+//! 1. Only the thread that uses the group writes. It does so where it counts, not after each call, which keeps a cached message cheap.
 //! 2. A thread that sees the failure or the messages of a read also sees the read. Otherwise a scraper that runs beside the dispatcher
 //!    could subtract more failures than there are reads, or divide messages by 0 reads.
+//! 3. Likewise, a thread that sees the end of a delivery also sees the delivery.
 
-use crate::cursor::{Evicted, ReadTotals};
+use crate::cursor::{DeliveryStats, Evicted, ReadTotals};
 use crate::memory::Shared;
 use crate::sync::{AtomicU64, Ordering::*};
 
@@ -25,7 +26,7 @@ pub struct Stats {
     pub evicted_bytes: u64,
 }
 
-/// A group's statistics, with the counts of its reads and ticks. The counts include queues that have been removed.
+/// A group's statistics, with the counts of its reads, ticks and deliveries. The counts include queues that have been removed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct DetailedGroupStats {
@@ -39,6 +40,8 @@ pub struct DetailedGroupStats {
     pub loaded: u64,
     /// Calls of `tick`. If this stands still, so does the dispatcher.
     pub ticks: u64,
+    /// The progress of the consumers of all queues.
+    pub deliveries: DeliveryStats,
 }
 
 /// Reads the statistics of a group on any thread, and never waits for the group's thread.
@@ -104,6 +107,10 @@ pub(super) struct Counters {
     pub reading: Counter,
     pub waiting: Counter,
     pub ticks: Counter,
+    pub delivered: Counter,
+    pub acknowledged: Counter,
+    pub requeued: Counter,
+    pub put_back: Counter,
     evicted: Counter,
     evicted_bytes: Counter,
     fetches: Counter,
@@ -149,6 +156,20 @@ impl Counters {
         let (failed_fetches, loaded) = (self.failed_fetches.get(), self.loaded.get());
         // After those, for invariant 2.
         let fetches = self.fetches.get();
-        DetailedGroupStats { totals: self.stats(), fetches, failed_fetches, loaded, ticks: self.ticks.get() }
+        DetailedGroupStats {
+            totals: self.stats(),
+            fetches,
+            failed_fetches,
+            loaded,
+            ticks: self.ticks.get(),
+            deliveries: self.deliveries(),
+        }
+    }
+
+    fn deliveries(&self) -> DeliveryStats {
+        let (acknowledged, requeued, put_back) =
+            (self.acknowledged.get(), self.requeued.get(), self.put_back.get());
+        // After those, for invariant 3.
+        DeliveryStats { delivered: self.delivered.get(), acknowledged, requeued, put_back }
     }
 }

@@ -1,7 +1,7 @@
 //! The public calls for the messages of one queue.
 
 use super::{Deliveries, Group, PullError, PushError, Pushed, RawGroup, Settled, Store, Write, bodies};
-use crate::cursor::Message;
+use crate::cursor::{Exit, Message};
 use crate::error::{Error, Result};
 use crate::group::QueueId;
 use crate::memory::reserve;
@@ -153,7 +153,12 @@ impl<S: Store> Group<S> {
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     #[inline]
     pub fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<Option<S::Body>> {
-        match self.raw.ack(queue, sequence) {
+        self.take_in_flight(queue, sequence, Exit::Acknowledged)
+    }
+
+    #[inline]
+    fn take_in_flight(&mut self, queue: QueueId, sequence: u64, exit: Exit) -> Result<Option<S::Body>> {
+        match self.raw.take_in_flight(queue, sequence, exit) {
             // SAFETY: the raw group has given up the address.
             Ok(message) => Ok(Some(unsafe { bodies::take(message.user, &self.heap) })),
             Err(Error::NotFound { .. }) => Ok(None),
@@ -203,7 +208,7 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn remove_message(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
-        let _body_in_flight = self.ack(queue, sequence)?;
+        let _body_in_flight = self.take_in_flight(queue, sequence, Exit::Removed)?;
         self.raw.remove_message(queue, sequence)
     }
 

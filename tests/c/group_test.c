@@ -309,7 +309,34 @@ static void test_read_ahead_and_its_refusal(void) {
     finish(broker);
 }
 
+static void test_a_removed_message_is_no_acknowledgement(void) {
+    qc_usage *broker = new_broker();
+    queue reader = {0};
+    qc_message messages[2];
+    size_t count = 0;
+    uint64_t user = 0;
+    qc_delivery_stats of_group = {.struct_size = sizeof of_group}, of_queue = of_group, without_size = {0};
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&reader, NULL) == QC_OK);
+    CHECK(qc_group_open(group, reader.id, 1, 2) == QC_OK && qc_group_pull(group, reader.id, 2, messages, &count) == QC_OK);
+    CHECK_EQUAL(qc_group_ack(group, reader.id, 1), QC_OK);
+    CHECK_EQUAL(qc_group_remove_in_flight(group, reader.id, 2, NULL), QC_ERR_MISUSE);
+    CHECK(qc_group_remove_in_flight(group, reader.id, 2, &user) == QC_OK && user == messages[1].user);
+    CHECK_EQUAL(qc_group_remove_in_flight(group, reader.id, 2, &user), QC_ERR_NOT_FOUND);
+    free_body(&messages[0]);
+    free_body(&messages[1]);
+
+    CHECK_EQUAL(qc_group_get_queue_delivery_stats(group, reader.id, &of_queue), QC_OK);
+    CHECK(of_queue.delivered == 2 && of_queue.acknowledged == 1 && of_queue.requeued == 0 && of_queue.put_back == 0);
+    CHECK_EQUAL(qc_group_remove_queue(group, reader.id), QC_OK);
+    CHECK_EQUAL(qc_group_get_delivery_stats(group, &of_group), QC_OK);
+    CHECK(of_group.delivered == 2 && of_group.acknowledged == 1);
+    CHECK_EQUAL(qc_group_get_queue_delivery_stats(group, reader.id, &of_queue), QC_ERR_MISUSE);
+    CHECK(qc_group_get_delivery_stats(group, NULL) != QC_OK && qc_group_get_delivery_stats(group, &without_size) != QC_OK);
+    finish(broker);
+}
+
 int main(void) {
+    test_a_removed_message_is_no_acknowledgement();
     test_read_ahead_and_its_refusal();
     test_queues_are_listed_once_while_others_are_removed();
     test_totals_of_reads_and_ticks();

@@ -2,7 +2,7 @@
 
 use crate::broker::{KIB, tracker};
 use crate::common::{Random, rounds};
-use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Options, Store, Wait};
+use queuecore::cursor::{DeliveryStats, FETCH_STARTED, Fetch, Message, Options, Store, Wait};
 use queuecore::group::{DetailedGroupStats, Group, QueueId, QueueOptions};
 use queuecore::usage::Usage;
 use queuecore::{Heap, Shared};
@@ -40,6 +40,7 @@ struct Queue {
     fails_next: bool,
     fetches: u64,
     failed_fetches: u64,
+    deliveries: DeliveryStats,
     started: Option<Vec<Message>>,
     has_consumers: bool,
     /// The statistics are checked during fewer ticks than consumers that have come back are expected for.
@@ -100,6 +101,7 @@ struct Dispatcher {
     group: Group<Queue>,
     queues: Vec<QueueId>,
     reads_of_removed: Reads,
+    deliveries: DeliveryStats,
     /// The reads in the background that have started ahead of their pull. `None`: the option is off.
     reads_ahead: Option<u64>,
     bodies: Bodies,
@@ -109,6 +111,12 @@ struct Dispatcher {
 impl Dispatcher {
     fn model(&mut self, id: QueueId) -> &mut Queue {
         self.group.store_mut(id).unwrap()
+    }
+
+    /// Counts an event in the models of the queue and of the group.
+    fn count(&mut self, id: QueueId, count: impl Fn(&mut DeliveryStats)) {
+        count(&mut self.deliveries);
+        count(&mut self.model(id).deliveries);
     }
 
     fn add(&mut self, random: &mut Random) {
@@ -174,6 +182,7 @@ impl Dispatcher {
         if !was_reading && self.model(id).started.is_some() && !messages.is_empty() {
             *self.reads_ahead.as_mut().unwrap() += 1;
         }
+        self.count(id, |stats| stats.delivered += messages.len() as u64);
         let queue = self.model(id);
         queue.arrivals += u64::from(credit > 0 && !queue.has_consumers);
         queue.has_consumers |= credit > 0;
@@ -190,6 +199,7 @@ impl Dispatcher {
             let Some((sequence, message)) = self.model(id).held.pop_first() else { return };
             self.model(id).stored.remove(&sequence);
             assert_eq!(self.group.ack(id, sequence).unwrap().user, message.user);
+            self.count(id, |stats| stats.acknowledged += 1);
             self.bodies.free(&message);
         }
     }
@@ -208,9 +218,42 @@ impl Dispatcher {
         self.group.clear(id).unwrap();
     }
 
+    /// Ends the newest delivery, or all of them, without an acknowledgement.
+    fn end_delivery(&mut self, id: QueueId, random: &mut Random) {
+        if random.one_in(8) {
+            self.requeue_all_in_model(id);
+            return self.group.requeue_all(id).unwrap();
+        }
+        let Some((sequence, message)) = self.model(id).held.pop_last() else { return };
+        match random.below(4) {
+            0 => {
+                self.group.put_back(id, sequence).unwrap();
+                self.count(id, |stats| stats.put_back += 1);
+            }
+            1 => {
+                self.model(id).stored.remove(&sequence);
+                self.group.remove_message(id, sequence).unwrap();
+                self.bodies.free(&message);
+            }
+            _ => {
+                self.group.requeue(id, sequence).unwrap();
+                self.count(id, |stats| stats.requeued += 1);
+            }
+        }
+        // A late answer of the consumer must not count.
+        self.group.ack(id, sequence).unwrap_err();
+        self.group.requeue(id, sequence).unwrap_err();
+        self.group.put_back(id, sequence).unwrap_err();
+    }
+
+    fn requeue_all_in_model(&mut self, id: QueueId) {
+        let held = std::mem::take(&mut self.model(id).held);
+        self.count(id, |stats| stats.requeued += held.len() as u64);
+    }
+
     fn leave(&mut self, id: QueueId) {
+        self.requeue_all_in_model(id);
         let queue = self.model(id);
-        queue.held.clear();
         queue.has_consumers = false;
         queue.expects_report = false;
         self.group.consumers_left(id).unwrap();
@@ -239,13 +282,7 @@ impl Dispatcher {
             4..8 => self.remove_next(id),
             8..16 => self.leave(id),
             16..22 => self.group.tick(),
-            22..28 => {
-                _ = self
-                    .model(id)
-                    .held
-                    .pop_last()
-                    .map(|(sequence, _)| self.group.requeue(id, sequence).unwrap())
-            }
+            22..28 => self.end_delivery(id, random),
             28..50 => self.finish_writes(id, random),
             50..70 => self.finish_read(id),
             70..100 => self.pull(id, random.below(20) as usize),
@@ -286,9 +323,11 @@ impl Dispatcher {
         for id in &self.queues {
             let (model, stats) = (self.group.store(*id).unwrap(), self.group.queue_stats(*id).unwrap());
             assert_eq!(stats.totals.held, model.held.len() as u64);
+            assert_eq!(stats.deliveries, model.deliveries);
             reading += u64::from((model.has_consumers || model.arrivals > 1) && stats.only_stored.is_some());
             waiting += u64::from(matches!(stats.last_wait, Some(Wait::Memory | Wait::Parent)));
         }
+        assert_eq!(self.group.monitor().detailed_stats().deliveries, self.deliveries);
         let stats = self.group.stats();
         assert_eq!(
             (stats.queues, stats.reading, stats.waiting),
@@ -339,6 +378,7 @@ fn run(seed: u64, reads_ahead: bool, bodies: &Bodies, broker: &Shared<Usage>) ->
         group: Group::new(parent.clone(), &Heap::default()).unwrap(),
         queues: Vec::new(),
         reads_of_removed: Reads::default(),
+        deliveries: DeliveryStats::default(),
         reads_ahead: reads_ahead.then_some(0),
         bodies: bodies.clone(),
     });

@@ -217,3 +217,14 @@ fn a_failed_read_ahead_reaches_the_pull_that_needs_its_page() {
         assert_eq!(broker.consume().unwrap()[0], 201);
     }
 }
+
+#[test]
+fn expiry_does_not_make_a_hung_consumer_look_healthy() {
+    let Broker { mut group, queue, lives } = Broker::with_backlog(5, Journal::fill);
+    assert!(group.pull(queue, 5).unwrap().next().is_some());
+    group.remove_message(queue, 1).unwrap();
+    assert_eq!(lives.count(), 4);
+    let stats = group.queue_stats(queue).unwrap().deliveries;
+    assert_eq!((stats.delivered, stats.acknowledged, stats.requeued, stats.put_back), (5, 0, 0, 4));
+    assert_eq!(group.detailed_stats().deliveries, stats);
+}

@@ -1,0 +1,53 @@
+//! Counts what happens to the messages that pulls return, so that an operator can tell a hung consumer from a busy one.
+
+/// The progress of consumers, for one queue or a whole group. Each field counts messages, and never decreases.
+///
+/// A message that is removed while in flight, for example because it has expired, counts only as delivered.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct DeliveryStats {
+    /// Messages that pulls have returned, including redeliveries and those that were put back later.
+    pub delivered: u64,
+    /// Messages that were acknowledged.
+    pub acknowledged: u64,
+    /// Messages that were requeued by `requeue`, `requeue_all` or `consumers_left`. An owning group also requeues the
+    /// messages in flight when it removes their queue.
+    pub requeued: u64,
+    /// Messages that went back to the queue without a redelivery: by `put_back`, or because the consumer of an owning
+    /// group did not take all messages of a pull.
+    pub put_back: u64,
+}
+
+/// Why a message in flight leaves its queue.
+#[derive(Clone, Copy, PartialEq)]
+#[repr(u8)]
+pub(crate) enum Exit {
+    Acknowledged,
+    /// The broker has deleted it, which says nothing about the progress of its consumer.
+    Removed,
+}
+
+/// How a queue's deliveries have ended. Each delivery is either counted here or still in flight, so a pull need not count.
+#[derive(Default)]
+pub(super) struct EndedDeliveries {
+    acknowledged: u64,
+    removed: u64,
+    pub requeued: u64,
+    pub put_back: u64,
+}
+
+impl EndedDeliveries {
+    #[inline(always)]
+    pub fn count_exit(&mut self, exit: Exit) {
+        match exit {
+            Exit::Acknowledged => self.acknowledged += 1,
+            Exit::Removed => self.removed += 1,
+        }
+    }
+
+    pub fn stats(&self, in_flight: u64) -> DeliveryStats {
+        let EndedDeliveries { acknowledged, removed, requeued, put_back } = *self;
+        let delivered = in_flight + acknowledged + removed + requeued + put_back;
+        DeliveryStats { delivered, acknowledged, requeued, put_back }
+    }
+}
