@@ -18,8 +18,8 @@ package org.queuecore;
 final class Native {
     /** The version of {@code layout} that {@link Counter} follows. */
     private static final int LAYOUT_VERSION = 2;
-    /** The first library that has all of these methods: 0.2.3. */
-    private static final int OLDEST_LIBRARY = 2 << 8 | 3;
+    /** The first library that has all of these methods: 0.2.7. */
+    private static final int OLDEST_LIBRARY = 2 << 8 | 7;
 
     static {
         NativeLibrary.load();
@@ -50,6 +50,11 @@ final class Native {
 
     /** Ends the requests that were made at the tracker. */
     static native void close(long tracker);
+
+    /** Fails the requests at the tracker and its descendants, and refuses new ones until {@link #start}. */
+    static native void stop(long tracker);
+
+    static native void start(long tracker);
 
     /** Subtracts what a closed tracker still counts, here and in the parents. One thread at a time. */
     static native void clearClosed(long tracker);

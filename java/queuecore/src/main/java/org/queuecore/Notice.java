@@ -30,7 +30,9 @@ final class Notice extends Request implements Runnable {
 
     @Override
     public void run() {
-        if (tracker.isClosed()) {
+        // Use the request's own outcome to detect a stop, because the tracker may have been restarted since.
+        boolean wasStopped = hasEnded && !isReserved;
+        if (wasStopped || tracker.isClosed()) {
             future.cancel(false);
         } else {
             future.complete(null);

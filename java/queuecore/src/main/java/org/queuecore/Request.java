@@ -13,7 +13,7 @@ abstract class Request {
     volatile boolean isReserved;
     volatile boolean hasEnded;
 
-    /** The native tracker calls this, on the thread that has freed memory or lowered a limit. */
+    /** The native tracker calls this, on the thread that has freed memory, lowered a limit, or stopped or closed a tracker. */
     final void end(boolean isGranted) {
         isReserved = isGranted;
         hasEnded = true;

@@ -96,7 +96,7 @@ public final class UsageTracker implements AutoCloseable {
      * Subtracts what this tracker still counts from its parents. After that, {@link #increase} and {@link #decrease} do nothing, so
      * consumers may still give their messages back. A tracker with children goes on counting until the last of them is closed or
      * garbage-collected. In both cases, threads that wait here give up, later reservations fail, and the futures of
-     * {@link #whenBelow} are cancelled.
+     * {@link #whenBelow} are cancelled. Waits at its descendants continue; use {@link #stop} to fail those too.
      *
      * <p>Any thread may call it, at any time, and again. A count that runs at the same time can leave the parents too low by its
      * bytes for a moment, in which a reservation may exceed their limit by so much.
@@ -104,6 +104,37 @@ public final class UsageTracker implements AutoCloseable {
     @Override
     public void close() {
         lifetime.close();
+        Reference.reachabilityFence(this);
+    }
+
+    /**
+     * Fails all waits at this tracker and its descendants, and refuses new ones until {@link #start}. Call it on the root to
+     * unblock every producer at shutdown. It also applies to descendants that are created later.
+     *
+     * <p>Threads that are blocked in {@link #reserve} or {@link #admit} return false, and pending futures of {@link #whenBelow}
+     * are cancelled. Both happen asynchronously: this method does not wait for the threads or for the futures' callbacks. Later
+     * calls that would have to wait fail in the same way, but immediately, so a loop that retries them must check a shutdown
+     * flag of your own.
+     *
+     * <p>Calls that need not wait are unaffected: counting continues, reservations succeed if there is room, and
+     * {@code whenBelow} returns a completed future if the tracker is already below the mark.
+     *
+     * <p>Any thread may call this method at any time, including from a callback or after {@link #close}. If it races with
+     * {@code start}, the waits that began before both calls still fail, and the tracker ends up in either state.
+     */
+    public void stop() {
+        Native.stop(address);
+        Reference.reachabilityFence(this);
+    }
+
+    /**
+     * Permits waits again after any number of calls to {@link #stop} on this tracker. A new tracker does not need to be started.
+     *
+     * <p>An ancestor or descendant that was stopped separately stays stopped, and keeps refusing waits in its own subtree. A
+     * closed tracker stays closed. Any thread may call this method at any time.
+     */
+    public void start() {
+        Native.start(address);
         Reference.reachabilityFence(this);
     }
 
@@ -193,7 +224,8 @@ public final class UsageTracker implements AutoCloseable {
      * @param bytes from 0 to {@link #MAX_BYTES}
      * @param timeout how long to wait at most
      * @param unit the unit of the timeout
-     * @return whether they were counted; false if the time is over or the tracker is closed, and at once if they exceed a limit
+     * @return whether they were counted; false if the time is over or the tracker is closed, and at once if they exceed a limit;
+     *     also false if {@link #stop} cancels or refuses the wait
      * @throws InterruptedException if the thread is interrupted before the bytes are counted
      * @throws IllegalArgumentException if the number of bytes is out of range
      */
@@ -219,7 +251,8 @@ public final class UsageTracker implements AutoCloseable {
      * @param bytes from 0 to {@link #MAX_BYTES}
      * @param timeout how long to wait at most
      * @param unit the unit of the timeout
-     * @return whether they were counted; false if the time is over or the tracker is closed
+     * @return whether they were counted; false if the time is over or the tracker is closed, or if {@link #stop} cancels or
+     *     refuses the wait
      * @throws InterruptedException if the thread is interrupted before the bytes are counted
      * @throws IllegalArgumentException if the number of bytes is out of range
      */
@@ -234,6 +267,8 @@ public final class UsageTracker implements AutoCloseable {
      *
      * <p>The pool's threads inherit nothing from any caller. A callback begins with normal priority, and with the class loader of
      * this library as its context class loader. As in any pool, it should remove the thread-locals that it sets.
+     *
+     * <p>The future is cancelled if the tracker is closed, or if {@link #stop} cancels or refuses the wait.
      *
      * @param percent the mark, at least 1
      * @return a future that is complete already if the tracker is below the mark; to end the request, cancel this
@@ -263,6 +298,8 @@ public final class UsageTracker implements AutoCloseable {
         }
         if (ticket == Request.GRANTED) {
             notice.run();
+        } else if (ticket == Request.REFUSED) {
+            notice.future.cancel(false);
         }
         notice.future.whenComplete((result, cancellation) -> {
             Notices.remove(notice);
