@@ -16,6 +16,8 @@ final class Preload {
         LockSupport.unpark(null);
         long scratch = Native.create();
         if (scratch != 0) {
+            Native.stop(scratch);
+            Native.start(scratch);
             Native.close(scratch);
             Native.clearClosed(scratch);
             Native.free(scratch);

@@ -3,6 +3,7 @@ package org.queuecore;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static org.queuecore.SeparateJvm.expect;
 
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import org.junit.jupiter.api.Test;
 
@@ -149,6 +150,22 @@ class OutOfMemoryTest {
         }
     }
 
+    /** Runs in a JVM of its own, whose first stop and start happen while the heap is full. */
+    static final class StopOnFullHeap {
+        public static void main(String[] arguments) {
+            UsageTracker broker = new UsageTracker(1000);
+            broker.increase(1000);
+            CompletableFuture<Void> below = broker.whenBelow(50);
+            FullHeap.fill();
+            FullHeap.fill();
+            broker.stop();
+            broker.start();
+            FullHeap.empty();
+            below.exceptionally(cancellation -> null).join();
+            expect(true, below.isCancelled());
+        }
+    }
+
     @Test
     void aWaitThatRunsOutOfMemoryLeavesNoRequest() throws Exception {
         runWithSmallHeap(FullHeap.class);
@@ -172,6 +189,11 @@ class OutOfMemoryTest {
     @Test
     void aCloseOnAFullHeapLeavesNothingInTheParent() throws Exception {
         runWithSmallHeap(CloseOnFullHeap.class);
+    }
+
+    @Test
+    void aFullHeapDoesNotPreventAStop() throws Exception {
+        runWithSmallHeap(StopOnFullHeap.class);
     }
 
     private static void runWithSmallHeap(Class<?> main) throws Exception {
