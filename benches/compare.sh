@@ -12,6 +12,7 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
 
   cursor         instructions of the steps of bare cursors and trackers
   group          instructions of a cached message in a group. Without COMMIT: against a bare cursor
+  full-broker    instructions per message in the demo's cursor scenario, at limits of 64 and 640 MiB; with --quick, only 64
   history        instructions for each message of a history
   history-times  nanoseconds of messages and of the slowest inserts, in three alternating rounds,
                  with 20 million keys; with --quick, 1 million
@@ -25,7 +26,7 @@ for word in "$@"; do
     if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
 done
 what=${words[0]:-}
-[[ $what =~ ^(cursor|group|history|history-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+[[ $what =~ ^(cursor|group|full-broker|history|history-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
 commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
 if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
     echo "$commit is no commit of this clone." >&2
@@ -41,13 +42,28 @@ build() {
     g++ -std=c++17 -O2 -Wl,-z,lazy -Iinclude "$@" -L"$target/release" -lqueuecore -o "$program"
 }
 
-# These three print a name and a figure on each line, with a tab between them.
+# These four print a name and a figure on each line, with a tab between them.
 count_instructions() {
     valgrind --quiet --tool=callgrind --combine-dumps=yes --callgrind-out-file="$program.out" "$program"
     awk -F ': |\t' '/Client Request/ { row = $(NF - 1); steps = $NF }
                     /^summary/ && row { print row "\t" $2 / steps; row = "" }' "$program.out"
 }
 count_without_bare_rows() { count_instructions | sed -n 'n;p'; }
+count_at_full_broker() {
+    local mib kind messages
+    for mib in 64 640; do
+        for kind in bare owning; do
+            messages=$(valgrind --quiet --tool=callgrind --instr-atstart=no --callgrind-out-file="$program.out" \
+                "$program" "$kind" "$mib" "$program.db")
+            callgrind_annotate --auto=no --threshold=100 "$program.out" | tr -d , |
+                awk -v row="$kind, $mib MiB" -v messages="$messages" '
+                    /\.rs:/ { library += $1 }
+                    /PROGRAM TOTALS/ { all = $1 }
+                    END { print row ": library\t" library / messages; print row ": whole run\t" all / messages }'
+        done
+        ((${#quick[@]} == 0)) || break
+    done
+}
 time_history() { "$program" "$program.json" --alone "${quick[@]}" | awk '$3 == "ns" { print $1 "\t" $2 }'; }
 
 # print_ratios TITLE TITLE: each line of the input has two such pairs.
@@ -95,6 +111,11 @@ case $what in
         else
             LD_LIBRARY_PATH=$target/release count_instructions | paste - - | print_ratios bare group
         fi
+        ;;
+    full-broker)
+        unit='instructions per message'
+        build benches/instructions/full_broker.cpp cpp-example/{cursor/database,progress}.cpp -O3 -DNDEBUG -pthread -lsqlite3
+        compare count_at_full_broker
         ;;
     history)
         # Its shortest row would otherwise include the loader's work.

@@ -22,11 +22,17 @@ pub(super) enum Window {
 
 /// Releases the bytes of an acknowledged message.
 #[inline(always)]
-pub(super) fn release_acknowledged(account: &mut Account, mut bytes: u64) {
-    if account.borrowed_bytes() > 0 && account.is_in_group() {
-        bytes -= free_for_large_request(account, bytes);
+pub(super) fn release_acknowledged(account: &mut Account, bytes: u64) {
+    if account.borrowed_bytes() > 0 && account.is_in_group() && may_affect_window(account) {
+        let freed = free_for_large_request(account, bytes);
+        return account.release(bytes - freed);
     }
     account.release(bytes);
+}
+
+#[inline(always)]
+fn may_affect_window(account: &Account) -> bool {
+    account.window == Window::Stalled || account.ancestors().any(|parent| parent.first_request_bytes() > 0)
 }
 
 /// Returns how many bytes of the message it has freed.

@@ -1,0 +1,47 @@
+//! A shortcut for a queue that waits for a turn at a full broker, where most acknowledgements and empty pulls would only
+//! recompute the three requests that the queue already has.
+//!
+//! # Invariants
+//! 1. The shortcut changes no result: it applies only if `Waiter::reserve_or_request` would keep every request. A new limit
+//!    answers the requests, and most calls of the cursor review them. That leaves the bytes in flight, the number of queues,
+//!    the prefetch window and the usage of the trackers, which the shortcut checks on every call. It need not check the FIFO
+//!    half, because any room there answers a request for a turn.
+//! 2. No wake-up is lost. The shortcut leaves the wait armed, so any answer that it has not seen calls `on_ready`. After a
+//!    call of `on_ready` it no longer applies, because the next pull must arm a new wait.
+
+#[cfg(all(test, loom))]
+mod loom_models;
+
+use super::policy::lending;
+use super::policy::reading::{self, Start};
+use super::{Cursor, Store, shrinking};
+use crate::usage::Source;
+
+impl<S: Store> Cursor<S> {
+    /// Whether the last pull still waits for a turn, and another one would leave that wait exactly as it is.
+    ///
+    /// The caller must have changed nothing but the messages in flight, by removing one. The queue then still has to read,
+    /// and has neither a failure to report nor a message to evict.
+    #[inline(always)]
+    pub(super) fn is_wait_unchanged(&self) -> bool {
+        self.waiter.is_waiting() && self.would_repeat_requests()
+    }
+
+    #[inline(never)]
+    fn would_repeat_requests(&self) -> bool {
+        let Some(requests) = self.waiter.unanswered_requests() else { return false };
+        let Some(parent) = self.account.strictest_parent() else { return false };
+        lending::keeps_goals(parent, &self.demand(), requests.pool.goal())
+            && shrinking::may_ask_for_turn(&self.account, parent)
+            && self.account.is_out_of_reach(Source::Free, requests.free.goal())
+            && (self.usage().limit() == 0 || self.does_own_limit_allow_read())
+    }
+
+    /// Producers may have filled the queue's own tracker during the wait.
+    #[inline(never)]
+    fn does_own_limit_allow_read(&self) -> bool {
+        let usage = self.account.usage();
+        let is_below = |percent| usage.is_below(percent);
+        reading::may_start(&self.options, &self.need(), self.fill, usage.limit(), is_below).0 == Start::Now
+    }
+}
