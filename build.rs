@@ -51,7 +51,8 @@ mod header {
     use super::*;
 
     /// In the order of the header.
-    const PARTS: [&str; 6] = ["common", "history", "usage", "cursor", "group", "delivery_stats"];
+    const PARTS: [&str; 7] =
+        ["common", "history", "usage", "cursor", "group", "delivery_stats", "diagnostics"];
 
     pub fn write() -> Result<(), Box<dyn Error>> {
         println!("cargo::rerun-if-changed=cbindgen.toml");

@@ -189,6 +189,20 @@ class Group {
         detail::check(qc_group_get_queue_delivery_stats(c_ptr(), queue, &stats));
         return stats;
     }
+    /// Returns the totals of the reads that loaded a newly opened backlog in one page. Any thread may call it.
+    qc_catch_up_stats catch_up_stats() const {
+        auto stats = detail::sized<qc_catch_up_stats>();
+        detail::check(qc_group_get_catch_up_stats(c_ptr(), &stats));
+        return stats;
+    }
+    /// Returns whether the queue's last pull had to wait for memory and `next_ready` has not returned the queue since.
+    /// In contrast, the statistic `last_wait` keeps its value until the next pull, which a consumer without credit never makes.
+    /// Only the thread that uses the group may call it.
+    bool waits_for_memory(qc_queue_id queue) const {
+        int waits = 0;
+        detail::check(qc_group_waits_for_memory(c_ptr(), queue, &waits));
+        return waits != 0;
+    }
     qc_group* c_ptr() const noexcept { return state_ ? state_->group : nullptr; }
 
   private:

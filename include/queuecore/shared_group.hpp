@@ -74,6 +74,9 @@ class SharedGroup {
     /// Returns the deliveries, acknowledgements and requeues of all queues. It takes no lock, and may be called from anywhere.
     qc_delivery_stats delivery_stats() const { return group_.delivery_stats(); }
 
+    /// Returns the totals of the reads that loaded a newly opened backlog in one page. Any thread may call it.
+    qc_catch_up_stats catch_up_stats() const { return group_.catch_up_stats(); }
+
   private:
     // Invariants, while the lock is free. src/group/loom_models.rs has a model of the first.
     // 1. After the first call, the group's signal is armed, or a poll is due, or some thread is about to request one. Each call cancels

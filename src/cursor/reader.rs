@@ -133,6 +133,8 @@ pub(crate) struct ReadTotals {
     pub fetches: u64,
     pub failed_fetches: u64,
     pub loaded: u64,
+    /// The first successful read after the last `open` has loaded the whole backlog.
+    pub has_caught_up: bool,
 }
 
 pub(super) struct Reader {
@@ -144,7 +146,13 @@ pub(super) struct Reader {
     most_messages: usize,
     /// The last read of the backlog has brought all that its range had.
     has_reached_end: bool,
-    totals: ReadTotals,
+    /// No read of the backlog has succeeded since `open`.
+    is_newly_opened: bool,
+    // The fields of `ReadTotals`. Stored as that struct, its padding would make each queue 8 bytes larger.
+    has_caught_up: bool,
+    fetches: u64,
+    failed_fetches: u64,
+    loaded: u64,
     /// See `Cursor::paging_revision`. A read begins with `begin_fetch` and ends with `note_outcome`, which both count.
     revision: u64,
 }
@@ -158,7 +166,11 @@ impl Reader {
             refused: None,
             most_messages: usize::MAX,
             has_reached_end: false,
-            totals: ReadTotals::default(),
+            is_newly_opened: false,
+            has_caught_up: false,
+            fetches: 0,
+            failed_fetches: 0,
+            loaded: 0,
             revision: 0,
         }
     }
@@ -183,7 +195,8 @@ impl Reader {
 
     #[inline]
     pub fn totals(&self) -> ReadTotals {
-        self.totals
+        let Reader { fetches, failed_fetches, loaded, has_caught_up, .. } = *self;
+        ReadTotals { fetches, failed_fetches, loaded, has_caught_up }
     }
 
     #[cfg(all(feature = "capi", not(loom)))]
@@ -195,7 +208,7 @@ impl Reader {
     /// The store is about to be called. Makes sure that `keep` and `keep_failure` need no memory.
     pub fn begin_fetch(&mut self, heap: &Heap) -> Result<()> {
         self.state.get_or_allocate(heap)?;
-        self.totals.fetches += 1;
+        self.fetches += 1;
         self.revision += 1;
         Ok(())
     }
@@ -218,8 +231,8 @@ impl Reader {
 
     pub fn note_outcome(&mut self, outcome: Outcome) {
         match outcome {
-            Outcome::Loaded { messages } => self.totals.loaded += messages as u64,
-            Outcome::Failed { .. } => self.totals.failed_fetches += 1,
+            Outcome::Loaded { messages } => self.loaded += messages as u64,
+            Outcome::Failed { .. } => self.failed_fetches += 1,
         }
         self.most_messages = reading::most_messages_after(self.most_messages, outcome);
         self.revision += 1;
@@ -292,6 +305,14 @@ impl Reader {
 
     pub fn note_read_of_backlog(&mut self, has_reached_end: bool) {
         self.has_reached_end = has_reached_end;
+        if replace(&mut self.is_newly_opened, false) {
+            self.has_caught_up = has_reached_end;
+        }
+    }
+
+    pub fn note_open(&mut self) {
+        self.is_newly_opened = true;
+        self.has_caught_up = false;
     }
 
     /// Whether the read in progress is likely to bring so many messages.

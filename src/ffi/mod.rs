@@ -12,6 +12,7 @@ mod common;
 mod cursor;
 mod cursor_stats;
 mod delivery_stats;
+mod diagnostics;
 mod group;
 mod history;
 mod object;

@@ -213,8 +213,10 @@ fn a_scraper_sees_no_result_without_its_read() {
         let counters = Arc::new(Counters::default());
         let of_scraper = counters.clone();
         let scraper = thread::spawn(move || of_scraper.detailed_stats());
-        counters
-            .count_reads(ReadTotals::default(), ReadTotals { fetches: 2, failed_fetches: 1, loaded: 200 });
+        counters.count_reads(
+            ReadTotals::default(),
+            ReadTotals { fetches: 2, failed_fetches: 1, loaded: 200, has_caught_up: false },
+        );
         let seen = scraper.join().expect("no panic");
         if seen.fetches == 0 {
             assert_eq!((seen.failed_fetches, seen.loaded), (0, 0));

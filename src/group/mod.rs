@@ -365,6 +365,18 @@ impl<S: Store> Group<S> {
     pub fn queue_stats(&self, queue: QueueId) -> Result<cursor::DetailedStats> {
         Ok(self.queues.get(queue)?.cursor.detailed_stats())
     }
+
+    /// Returns whether the queue's last pull had to wait for memory and `next_ready` has not returned the queue since.
+    /// In contrast, the statistic `last_wait` keeps its value until the next pull, which a consumer without credit never makes.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn waits_for_memory(&self, queue: QueueId) -> Result<bool> {
+        let cursor = &self.queues.get(queue)?.cursor;
+        // A wake-up alone does not end the wait, because the next pull may find that memory is still short.
+        Ok(matches!(cursor.last_wait(), Some(cursor::Wait::Memory | cursor::Wait::Parent))
+            && (cursor.awaits_wake_up() || self.inbox.has_ready(queue.slot())))
+    }
 }
 
 /// The loop.

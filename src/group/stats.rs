@@ -42,6 +42,11 @@ pub struct DetailedGroupStats {
     pub ticks: u64,
     /// The progress of the consumers of all queues.
     pub deliveries: DeliveryStats,
+    /// Catch-up reads, which are included in `fetches`. The first successful read after `open` is one if it loads the
+    /// whole backlog. Such a page is only short because the backlog was, so subtract these when you look for short pages.
+    pub catch_up_fetches: u64,
+    /// The messages that catch-up reads have loaded. They are included in `loaded`.
+    pub catch_up_loaded: u64,
 }
 
 /// Reads the statistics of a group on any thread, and never waits for the group's thread.
@@ -116,6 +121,8 @@ pub(super) struct Counters {
     fetches: Counter,
     failed_fetches: Counter,
     loaded: Counter,
+    catch_up_fetches: Counter,
+    catch_up_loaded: Counter,
 }
 
 impl Counters {
@@ -132,6 +139,10 @@ impl Counters {
         self.fetches.add(after.fetches - before.fetches);
         self.failed_fetches.add(after.failed_fetches - before.failed_fetches);
         self.loaded.add(after.loaded - before.loaded);
+        if after.has_caught_up && !before.has_caught_up {
+            self.catch_up_fetches.add(1);
+            self.catch_up_loaded.add(after.loaded - before.loaded);
+        }
     }
 
     /// Sets the numbers of queues to 0, for a monitor that outlives its group.
@@ -153,6 +164,8 @@ impl Counters {
     }
 
     pub fn detailed_stats(&self) -> DetailedGroupStats {
+        // First, so that they never exceed the totals that include them.
+        let (catch_up_loaded, catch_up_fetches) = (self.catch_up_loaded.get(), self.catch_up_fetches.get());
         let (failed_fetches, loaded) = (self.failed_fetches.get(), self.loaded.get());
         // After those, for invariant 2.
         let fetches = self.fetches.get();
@@ -163,6 +176,8 @@ impl Counters {
             loaded,
             ticks: self.ticks.get(),
             deliveries: self.deliveries(),
+            catch_up_fetches,
+            catch_up_loaded,
         }
     }
 

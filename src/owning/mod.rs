@@ -235,6 +235,15 @@ impl<S: Store> Group<S> {
     pub fn queue_stats(&self, queue: QueueId) -> Result<cursor::DetailedStats> {
         self.raw.queue_stats(queue)
     }
+
+    /// Returns whether the queue's last pull had to wait for memory and `next_ready` has not returned the queue since.
+    /// In contrast, the statistic `last_wait` keeps its value until the next pull, which a consumer without credit never makes.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    pub fn waits_for_memory(&self, queue: QueueId) -> Result<bool> {
+        self.raw.waits_for_memory(queue)
+    }
 }
 
 /// The loop.

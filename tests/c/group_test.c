@@ -335,7 +335,28 @@ static void test_a_removed_message_is_no_acknowledgement(void) {
     finish(broker);
 }
 
+static void test_a_short_backlog_is_no_memory_shortage(void) {
+    qc_usage *broker = new_broker();
+    queue reader = {0};
+    qc_message message;
+    size_t count = 0;
+    int waits = -1;
+    qc_catch_up_stats stats = {.struct_size = sizeof stats}, without_size = {0};
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&reader, NULL) == QC_OK);
+    CHECK(qc_group_open(group, reader.id, 1, 2) == QC_OK && qc_group_pull(group, reader.id, 1, &message, &count) == QC_OK);
+    CHECK_EQUAL(qc_group_consumers_left(group, reader.id), QC_OK);
+    CHECK(qc_group_waits_for_memory(group, reader.id, &waits) == QC_OK && waits == 0);
+    CHECK_EQUAL(qc_group_waits_for_memory(group, reader.id, NULL), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_remove_queue(group, reader.id), QC_OK);
+    CHECK_EQUAL(qc_group_waits_for_memory(group, reader.id, &waits), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_get_catch_up_stats(group, &stats), QC_OK);
+    CHECK(stats.fetches == 1 && stats.loaded == 2);
+    CHECK(qc_group_get_catch_up_stats(group, NULL) != QC_OK && qc_group_get_catch_up_stats(group, &without_size) != QC_OK);
+    finish(broker);
+}
+
 int main(void) {
+    test_a_short_backlog_is_no_memory_shortage();
     test_a_removed_message_is_no_acknowledgement();
     test_read_ahead_and_its_refusal();
     test_queues_are_listed_once_while_others_are_removed();

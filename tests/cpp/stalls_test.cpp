@@ -51,6 +51,21 @@ void a_batch_does_not_fit_below_the_mark() {
     CHECK(stats.last_wait == QC_WAIT_NONE && stats.evicted == 1 && stats.first_stored == 9 && stats.last_stored == 75);
 }
 
+void a_consumer_without_credit_stops_waiting_for_memory() {
+    Queue store;
+    queuecore::Group group(queuecore::Usage(0));
+    qc_queue_options options{};
+    options.limit_bytes = 1000;
+    const qc_queue_id queue = group.add_queue(store, options);
+    for (std::uint64_t sequence = 1; sequence <= 75; ++sequence) group.push(queue, {sequence, 0, 10, 0});
+    for (qc_message message; group.pull(queue, &message, 1) > 0;) {}
+    CHECK(group.waits_for_memory(queue));
+    for (std::uint64_t sequence = 1; sequence <= 50; ++sequence) group.ack(queue, sequence);
+    while (group.next_ready()) {}
+    CHECK_EQUAL(group.queue_stats(queue).last_wait, QC_WAIT_MEMORY);
+    CHECK(!group.waits_for_memory(queue));
+}
+
 void a_producer_waits() {
     queuecore::Usage broker(1000), queue(0, &broker);
     broker.increase(900);
@@ -71,5 +86,6 @@ int main() {
     nobody_pulls_and_then_a_read_hangs();
     the_host_forgets_a_commit();
     a_batch_does_not_fit_below_the_mark();
+    a_consumer_without_credit_stops_waiting_for_memory();
     a_producer_waits();
 }

@@ -1,8 +1,8 @@
 //! What other threads see of a group. `random.rs` compares the totals with a model.
 
-use crate::broker::{Host, KIB, MIB, tracker};
+use crate::broker::{Host, KIB, MIB, filled, tracker};
 use queuecore::Heap;
-use queuecore::cursor::{Fetch, Message, Store};
+use queuecore::cursor::{Fetch, Message, Store, Wait};
 use queuecore::group::{Group, QueueOptions};
 use std::sync::Barrier;
 use std::thread;
@@ -80,4 +80,58 @@ fn a_monitor_answers_while_the_dispatcher_hangs_in_a_read() {
         scraper.join().unwrap()
     });
     assert_eq!((seen.ticks, seen.totals.reading), (1, 1));
+}
+
+fn catch_up(host: &Host) -> (u64, u64) {
+    let stats = host.group.monitor().detailed_stats();
+    (stats.catch_up_fetches, stats.catch_up_loaded)
+}
+
+#[test]
+fn a_backlog_that_fits_its_first_page_is_one_catch_up_read() {
+    let mut host = Host::new(&tracker(MIB, None));
+    let [direct, retried] = [(); 2].map(|()| host.add(KIB));
+    host.group.open(direct, 1, 2).unwrap();
+    host.consume(direct, 10);
+    assert_eq!(catch_up(&host), (1, 2));
+
+    host.group.open(retried, 1, 1).unwrap();
+    host.journal(retried).is_asynchronous = true;
+    host.pull(retried, 10);
+    host.group.fetched(retried, Err(5)).unwrap();
+    host.group.pull(retried, 10, |_| {}).unwrap_err();
+    host.pull(retried, 10);
+    assert_eq!(catch_up(&host), (1, 2));
+    host.finish_read(retried);
+    assert_eq!(catch_up(&host), (2, 3));
+}
+
+#[test]
+fn reads_that_a_memory_shortage_causes_are_not_excused_as_catch_up_reads() {
+    let mut host = Host::new(&filled(MIB, 96));
+    let [split, not_cached] = [(); 2].map(|()| host.add(KIB));
+    host.group.open(split, 1, 2).unwrap();
+    assert_eq!(host.push(not_cached, 1), 0);
+    for queue in [split, split, not_cached] {
+        host.consume(queue, 1);
+    }
+    assert_eq!(host.group.detailed_stats().fetches, 3);
+    assert_eq!(catch_up(&host), (0, 0));
+}
+
+#[test]
+fn a_wait_for_memory_ends_without_another_pull() {
+    let mut host = Host::new(&filled(MIB, 100));
+    let [queue, empty] = [host.add_backlog(KIB), host.add(KIB)];
+    host.pull(empty, 1);
+    assert_eq!(host.group.waits_for_memory(empty), Ok(false));
+    let held = host.hold(queue, 1000);
+    host.tick(3);
+    assert_eq!(host.group.waits_for_memory(queue), Ok(true));
+
+    host.ack(queue, &held);
+    assert_eq!(host.group.waits_for_memory(queue), Ok(true), "the broker has not been told yet");
+    assert_eq!(host.ready(), [queue]);
+    assert_eq!(host.group.waits_for_memory(queue), Ok(false));
+    assert_eq!(host.group.queue_stats(queue).unwrap().last_wait, Some(Wait::Parent));
 }

@@ -1,0 +1,58 @@
+//! The C functions that help an exporter to tell a memory shortage from a healthy workload with similar statistics.
+
+use super::arguments::{Growing, GrowingOutput, Output, end_of};
+use super::common::qc_status;
+use super::group::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id};
+use super::object::{call, read_alone};
+use crate::group::Group;
+
+/// A group's catch-up reads. The first successful read after qc_group_open() is one if it loads the whole backlog.
+/// Such a page is only short because the backlog was, so subtract these totals when you look for short pages.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct qc_catch_up_stats {
+    pub struct_size: usize,
+    /// The number of these reads. They are included in qc_group_stats.fetches.
+    pub fetches: u64,
+    /// The messages that they have loaded. They are included in qc_group_stats.loaded.
+    pub loaded: u64,
+}
+
+// SAFETY: `repr(C)`, the size first, and all fields may be 0.
+unsafe impl Growing for qc_catch_up_stats {
+    const END: usize = end_of!(loaded);
+}
+const _: () = qc_catch_up_stats::HAS_NO_PADDING_AT_END;
+
+/// Returns the catch-up reads of all queues, including removed ones. Any thread may call it at any time.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_get_catch_up_stats(
+    group: *const qc_group,
+    out: *mut qc_catch_up_stats,
+) -> qc_status {
+    call(|| {
+        // SAFETY: the header requires each pointer to be valid or NULL, and both functions reject NULL.
+        let (monitor, out) = unsafe { (&for_any_thread(group)?.monitor, GrowingOutput::new(out)?) };
+        let stats = monitor.detailed_stats();
+        let (fetches, loaded) = (stats.catch_up_fetches, stats.catch_up_loaded);
+        Ok(out.write(&qc_catch_up_stats { struct_size: 0, fetches, loaded }))
+    })
+}
+
+/// Sets `waits` to 1 if the queue's last pull had to wait for memory and qc_group_next_ready() has not returned the queue
+/// since, and otherwise to 0. In contrast, qc_cursor_stats.last_wait keeps its value until the next pull, which a consumer
+/// without credit never makes. Only the thread that uses the group may call it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_waits_for_memory(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    waits: *mut std::ffi::c_int,
+) -> qc_status {
+    let get = |group: &Group<QueueStore>| {
+        // SAFETY: the header requires `waits` to be valid or NULL.
+        let waits = unsafe { Output::new("waits", waits)? };
+        Ok(waits.write(group.waits_for_memory(queue_id(queue)?)?.into()))
+    };
+    // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
+    unsafe { read_alone("group", group, get) }
+}
