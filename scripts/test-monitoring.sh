@@ -21,10 +21,20 @@ unpack_promtool() {
 }
 command -v promtool >/dev/null || unpack_promtool
 
-g++ -std=c++17 -Iinclude docs/examples/prometheus.cpp -L"$target/release" -lqueuecore -pthread -o "$work/exporter"
-LD_LIBRARY_PATH=$target/release "$with_timeout" "$work/exporter" >"$work/metrics.txt"
+# run SOURCE [OPTION...]: compiles a program and runs it.
+run() {
+    local program=$work/${1##*/}.out
+    g++ -std=c++17 -Wall -Wextra -Werror -Iinclude "$@" -L"$target/release" -lqueuecore -pthread -o "$program"
+    LD_LIBRARY_PATH=$target/release "$with_timeout" "$program"
+}
+
+run docs/examples/prometheus.cpp >"$work/metrics.txt"
 promtool check metrics <"$work/metrics.txt"
 pass "the exporter's text is valid, and follows the conventions for names"
+
+run tests/monitoring/labels.cpp >"$work/labels.txt"
+promtool check metrics <"$work/labels.txt"
+pass "distinct names get distinct and valid labels"
 
 quietly promtool check rules "$rules"
 quietly promtool check config docs/examples/scrape.yml
@@ -36,8 +46,7 @@ pass "the scrape configuration and the rules are valid, and use only the exporte
 quietly promtool test rules tests/monitoring/alerts_test.yml
 pass "alerts have their texts, end with their causes, and ignore a restart"
 
-g++ -std=c++17 -O2 -Wall -Wextra -Werror -Iinclude tests/monitoring/brokers.cpp -L"$target/release" -lqueuecore -pthread -o "$work/brokers"
-LD_LIBRARY_PATH=$target/release "$with_timeout" "$work/brokers" >"$work/scrapes.txt"
+run tests/monitoring/brokers.cpp -O2 >"$work/scrapes.txt"
 tests/monitoring/judge.py "$rules" "$work/scrapes.txt"
 pass "each simulated broker raises exactly its alerts"
 echo "$passed passed, 0 failed"

@@ -4,6 +4,8 @@ groups:
     rules:
       # Fewer than 5 messages per read, at more than 10 good reads a second. A few short reads are normal: each backlog ends with one.
       # Lower the 10 if your store cannot read so often.
+      # The two `unless` clauses repeat both thresholds without the catch-up reads, which load the whole backlog of a subscriber
+      # that has just connected. They have no effect if you do not export those counters.
       # Healthy loads that raise it: messages over 200 KiB, for which you can raise `page_bytes`; and thousands of consumers that
       # poll rarely, at a broker above 70 %.
       - alert: QueuecoreShortPages
@@ -11,6 +13,15 @@ groups:
           rate(queuecore_group_loaded_messages_total[5m])
             / (rate(queuecore_group_reads_total[5m]) - rate(queuecore_group_failed_reads_total[5m]) > 10)
             < 5
+          unless
+            rate(queuecore_group_reads_total[5m]) - rate(queuecore_group_failed_reads_total[5m])
+              - rate(queuecore_group_catch_up_reads_total[5m])
+            <= 10
+          unless
+            (rate(queuecore_group_loaded_messages_total[5m]) - rate(queuecore_group_catch_up_messages_total[5m]))
+              / (rate(queuecore_group_reads_total[5m]) - rate(queuecore_group_failed_reads_total[5m])
+                - rate(queuecore_group_catch_up_reads_total[5m]))
+            >= 5
         for: 5m
         labels:
           severity: warning
@@ -72,8 +83,20 @@ groups:
         annotations:
           summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has waited {{ $value | humanizeDuration }} for memory'
 
+      # A queue's consumers have had messages for five minutes and acknowledged none: they hang, reject everything or keep crashing.
+      # Healthy loads that raise it: jobs, or batches of acknowledgements, that take longer than that. Raise the 300 for those.
+      - alert: QueuecoreConsumerStalled
+        expr: queuecore_group_longest_consumer_stall_seconds > 300
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has had no acknowledgement for {{ $value | humanizeDuration }}'
+
       # It also shows producers that time out, are refused or pause. Reads alone stop at 95 %.
-      # A healthy load that raises it: producers that the limit throttles all day. Drop the rule then.
+      # At a write budget, it means that the store is down, or has not kept up with the producers for five minutes.
+      # A healthy load that raises it: producers that the limit throttles all day. Exclude that tracker then, as in
+      # queuecore_tracker_used_bytes{tracker!="write-budget"}.
       - alert: QueuecoreMemoryStaysFull
         expr: (queuecore_tracker_used_bytes - queuecore_tracker_borrowed_bytes) / (queuecore_tracker_limit_bytes > 0) > 0.96
         for: 5m

@@ -1,37 +1,51 @@
-// A broker that exports its statistics with the two headers in the folder prometheus. Call scrape() from the HTTP server that your
+// A broker that exports its statistics with the headers in the directory prometheus. Call scrape() from the HTTP server that your
 // broker has, on any thread. alerts.yml has alert rules for these metrics.
 #include "prometheus/exporter.hpp"
-#include <queuecore/owning.hpp>
+#include <queuecore/read_pool.hpp>
 
 #include <future>
 #include <iostream>
 #include <sstream>
+#include <thread>
 
 constexpr std::uint64_t backlog = 10'000;
 
 struct Journal { // stands in for your database; its first read fails
-    bool has_failed = false;
+    explicit Journal(const queuecore::owning::ReadPool& pool) : reader(pool) {}
+
     void read(queuecore::owning::Page<std::string>& page) {
-        if (!std::exchange(has_failed, true)) throw std::ios::failure("the disk is busy");
-        const std::string body(1'000, 'x');
-        std::uint64_t sequence = page.first();
-        while (page.add(sequence, sizeof(std::string) + body.size() + QC_MESSAGE_OVERHEAD_BYTES, body)) ++sequence;
+        reader.submit(page, [fails = !std::exchange(has_failed, true)](auto& rows, std::size_t /*worker*/) {
+            if (fails) throw std::ios::failure("the disk is busy");
+            const std::string body(1'000, 'x');
+            std::uint64_t sequence = rows.first();
+            while (rows.add(sequence, sizeof(std::string) + body.size() + QC_MESSAGE_OVERHEAD_BYTES, body)) ++sequence;
+        });
     }
+
+    queuecore::owning::ReadPool::Reader reader;
+    bool has_failed = false;
 };
 
 struct Broker {
     queuecore::Usage memory{64 << 20};
+    queuecore::Usage write_budget{16 << 20}; // producers wait here, so the alerts need it too
+    queuecore::owning::ReadPool pool{2, std::chrono::minutes(1)};
     queuecore::owning::Group<std::string, Journal> group{memory};
     queuecore::ChronoHistory<std::uint64_t> history{std::chrono::hours(1)};
     StallWatch stalls;
+    int ticks_due = 0; // stands in for a timer
 
     // Any thread, while the broker exists. It answers even if the dispatcher hangs in a read.
     std::string scrape() const {
         std::ostringstream text;
         text.imbue(std::locale::classic());
         write_groups(text, {{"dispatcher-1", group.stats()}});
+        write_deliveries(text, {{"dispatcher-1", group.delivery_stats()}});
+        write_catch_up_reads(text, {{"dispatcher-1", group.catch_up_stats()}});
         write_stalls(text, {{"dispatcher-1", stalls.longest()}});
-        write_trackers(text, {{"broker", memory.stats()}});
+        write_consumer_stalls(text, {{"dispatcher-1", stalls.longest_consumer_stall()}});
+        write_read_pools(text, {{"journal", pool.stats()}});
+        write_trackers(text, {{"broker", memory.stats()}, {"write-budget", write_budget.stats()}});
         write_histories(text, {{"orders", history.stats()}});
         return text.str();
     }
@@ -46,24 +60,31 @@ struct Broker {
 
     void deliver_two_backlogs() {
         for (const char* name : {"books", "games"}) {
-            const qc_queue_id queue = group.add_queue(std::make_shared<Journal>());
+            const qc_queue_id queue = group.add_queue(std::make_shared<Journal>(pool));
             stalls.add(group, queue, name);
             group.open(queue, 1, backlog);
         }
         std::uint64_t delivered = 0;
         for (const qc_queue_id queue : group.queues()) delivered += deliver(queue);
+        // A real broker sleeps until the group's signal, and ticks from a timer, also while it is idle. This one polls, and
+        // ticks only to retry the failed reads, so that its output is the same in every run.
         while (delivered < 2 * backlog) {
-            group.tick(); // from a timer in a real broker, also while it is idle
-            stalls.tick(group);
+            for (; ticks_due > 0; --ticks_due) {
+                group.tick();
+                stalls.tick(group);
+            }
             while (const auto ready = group.next_ready()) delivered += deliver(ready.queue);
+            std::this_thread::yield();
         }
+        pool.stop();
     }
 
     std::size_t deliver(qc_queue_id queue) {
         try {
             return group.pull(queue, 50, [&](const auto& message) { group.ack(queue, message.sequence); });
         } catch (const std::ios::failure&) {
-            return 0; // the queue is ready again within two ticks
+            ticks_due += 2; // the queue is ready again within two ticks
+            return 0;
         }
     }
 };
@@ -104,39 +125,81 @@ int main() {
 // prints: queuecore_group_evicted_messages_total{group="dispatcher-1"} 0
 // prints: # HELP queuecore_group_ticks_total Ticks of the dispatcher.
 // prints: # TYPE queuecore_group_ticks_total counter
-// prints: queuecore_group_ticks_total{group="dispatcher-1"} 2
+// prints: queuecore_group_ticks_total{group="dispatcher-1"} 4
+// prints: # HELP queuecore_group_delivered_messages_total Messages that pulls have returned.
+// prints: # TYPE queuecore_group_delivered_messages_total counter
+// prints: queuecore_group_delivered_messages_total{group="dispatcher-1"} 20000
+// prints: # HELP queuecore_group_acknowledged_messages_total Messages that were acknowledged.
+// prints: # TYPE queuecore_group_acknowledged_messages_total counter
+// prints: queuecore_group_acknowledged_messages_total{group="dispatcher-1"} 20000
+// prints: # HELP queuecore_group_requeued_messages_total Messages that were requeued.
+// prints: # TYPE queuecore_group_requeued_messages_total counter
+// prints: queuecore_group_requeued_messages_total{group="dispatcher-1"} 0
+// prints: # HELP queuecore_group_put_back_messages_total Messages that were put back.
+// prints: # TYPE queuecore_group_put_back_messages_total counter
+// prints: queuecore_group_put_back_messages_total{group="dispatcher-1"} 0
+// prints: # HELP queuecore_group_catch_up_reads_total Reads that loaded all of a newly opened backlog.
+// prints: # TYPE queuecore_group_catch_up_reads_total counter
+// prints: queuecore_group_catch_up_reads_total{group="dispatcher-1"} 0
+// prints: # HELP queuecore_group_catch_up_messages_total Messages that catch-up reads have loaded.
+// prints: # TYPE queuecore_group_catch_up_messages_total counter
+// prints: queuecore_group_catch_up_messages_total{group="dispatcher-1"} 0
 // prints: # HELP queuecore_group_longest_stall_seconds How long a queue has stood still.
 // prints: # TYPE queuecore_group_longest_stall_seconds gauge
 // prints: queuecore_group_longest_stall_seconds{group="dispatcher-1",cause="read"} 0
 // prints: queuecore_group_longest_stall_seconds{group="dispatcher-1",cause="write"} 0
 // prints: queuecore_group_longest_stall_seconds{group="dispatcher-1",cause="memory"} 0
+// prints: # HELP queuecore_group_longest_consumer_stall_seconds How long a queue's consumers have made no progress.
+// prints: # TYPE queuecore_group_longest_consumer_stall_seconds gauge
+// prints: queuecore_group_longest_consumer_stall_seconds{group="dispatcher-1"} 0
+// prints: # HELP queuecore_read_pool_waiting_reads Reads that wait for a worker or for their backoff.
+// prints: # TYPE queuecore_read_pool_waiting_reads gauge
+// prints: queuecore_read_pool_waiting_reads{read_pool="journal"} 0
+// prints: # HELP queuecore_read_pool_running_queries Queries that occupy a worker.
+// prints: # TYPE queuecore_read_pool_running_queries gauge
+// prints: queuecore_read_pool_running_queries{read_pool="journal"} 0
+// prints: # HELP queuecore_read_pool_timeouts_total Queries that have timed out.
+// prints: # TYPE queuecore_read_pool_timeouts_total counter
+// prints: queuecore_read_pool_timeouts_total{read_pool="journal"} 0
+// prints: # HELP queuecore_read_pool_failures_total Queries that have failed before their timeout.
+// prints: # TYPE queuecore_read_pool_failures_total counter
+// prints: queuecore_read_pool_failures_total{read_pool="journal"} 2
 // prints: # HELP queuecore_tracker_used_bytes Bytes in use.
 // prints: # TYPE queuecore_tracker_used_bytes gauge
 // prints: queuecore_tracker_used_bytes{tracker="broker"} 0
+// prints: queuecore_tracker_used_bytes{tracker="write-budget"} 0
 // prints: # HELP queuecore_tracker_limit_bytes The limit, or 0.
 // prints: # TYPE queuecore_tracker_limit_bytes gauge
 // prints: queuecore_tracker_limit_bytes{tracker="broker"} 67108864
+// prints: queuecore_tracker_limit_bytes{tracker="write-budget"} 16777216
 // prints: # HELP queuecore_tracker_borrowed_bytes Bytes from the reserve pool.
 // prints: # TYPE queuecore_tracker_borrowed_bytes gauge
 // prints: queuecore_tracker_borrowed_bytes{tracker="broker"} 0
+// prints: queuecore_tracker_borrowed_bytes{tracker="write-budget"} 0
 // prints: # HELP queuecore_tracker_waiting_requests Requests that wait for memory.
 // prints: # TYPE queuecore_tracker_waiting_requests gauge
 // prints: queuecore_tracker_waiting_requests{tracker="broker"} 0
+// prints: queuecore_tracker_waiting_requests{tracker="write-budget"} 0
 // prints: # HELP queuecore_tracker_oldest_request_seconds How long the oldest request has waited.
 // prints: # TYPE queuecore_tracker_oldest_request_seconds gauge
 // prints: queuecore_tracker_oldest_request_seconds{tracker="broker"} 0
+// prints: queuecore_tracker_oldest_request_seconds{tracker="write-budget"} 0
 // prints: # HELP queuecore_tracker_oldest_request_bytes The size of the oldest request.
 // prints: # TYPE queuecore_tracker_oldest_request_bytes gauge
 // prints: queuecore_tracker_oldest_request_bytes{tracker="broker"} 0
+// prints: queuecore_tracker_oldest_request_bytes{tracker="write-budget"} 0
 // prints: # HELP queuecore_tracker_held_bytes Free bytes that are set aside for the oldest request.
 // prints: # TYPE queuecore_tracker_held_bytes gauge
 // prints: queuecore_tracker_held_bytes{tracker="broker"} 0
+// prints: queuecore_tracker_held_bytes{tracker="write-budget"} 0
 // prints: # HELP queuecore_tracker_waits_total Waits that have ended.
 // prints: # TYPE queuecore_tracker_waits_total counter
 // prints: queuecore_tracker_waits_total{tracker="broker"} 0
+// prints: queuecore_tracker_waits_total{tracker="write-budget"} 0
 // prints: # HELP queuecore_tracker_refusals_total Reservations that were not granted at once.
 // prints: # TYPE queuecore_tracker_refusals_total counter
 // prints: queuecore_tracker_refusals_total{tracker="broker"} 0
+// prints: queuecore_tracker_refusals_total{tracker="write-budget"} 0
 // prints: # HELP queuecore_history_live_messages Messages that have not been erased.
 // prints: # TYPE queuecore_history_live_messages gauge
 // prints: queuecore_history_live_messages{history="orders"} 0

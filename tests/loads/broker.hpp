@@ -56,6 +56,7 @@ class Broker {
     }
 
     const queuecore::Group& first_group() const { return groups_.front(); }
+    queuecore::Group& first_group() { return groups_.front(); }
 
     void run(Nanoseconds time) {
         const Nanoseconds end = world.schedule.now() + time;

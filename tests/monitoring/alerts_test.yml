@@ -124,3 +124,14 @@ tests:
         exp_alerts:
           - exp_labels: {group: '1', cause: read, queue: orders, severity: critical}
             exp_annotations: {summary: Queue orders of group 1 has waited 6m 0s for a read}
+
+  - name: the alert for a stalled consumer names the queue
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_longest_consumer_stall_seconds{group="1", queue="orders"}', values: 60+60x10}
+    alert_rule_test:
+      - alertname: QueuecoreConsumerStalled
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {group: '1', queue: orders, severity: warning}
+            exp_annotations: {summary: Queue orders of group 1 has had no acknowledgement for 7m 0s}

@@ -1,101 +1,9 @@
-// Healthy brokers and incidents in simulated time, seen through the manual's exporter. For each, it prints a scrape for every 15 s
-// of 20 minutes. judge.py has the alerts that each must raise.
-#include "../../docs/examples/prometheus/exporter.hpp"
-#include "../loads/case.hpp"
+// Healthy brokers and incidents in simulated time, seen through the manual's exporter.
+// judge.py has the alerts that each must raise.
+#include "consumers.hpp"
+#include "watched.hpp"
 
 namespace {
-
-constexpr Nanoseconds tick = 100 * millisecond;
-constexpr Nanoseconds minute = 60 * second;
-constexpr Count long_backlog = 130'000;
-
-class Watched : public Broker {
-  public:
-    Watched() : Broker(Setup{64 * MiB, 1, Tenants::none, tick}) {}
-
-    std::vector<Queue*> add_named(const char* name, Count count, Bytes bytes, Count stored, Bytes limit = 0) {
-        world.queue_options.limit_bytes = limit;
-        auto queues = add_many(count, {bytes}, stored);
-        for (const Queue* queue : queues) watch_.add(first_group(), queue->id(), name);
-        return queues;
-    }
-
-    // Adds queues whose consumers take 100 messages a second from a backlog.
-    std::vector<Queue*> add_backlogs(const char* name = "healthy", Count count = 10, Bytes limit = 0) {
-        auto queues = add_named(name, count, 1'000, long_backlog, limit);
-        for (Queue* queue : queues) acknowledge_every(*queue, tick, 10, 50);
-        return queues;
-    }
-
-    // Adds healthy backlogs, and returns a queue without consumers beside them.
-    Queue& add_victim(Count stored, Bytes limit = 0) {
-        add_backlogs();
-        return *add_named("victim", 1, 1'000, stored, limit).front();
-    }
-
-    void add_idle_caches() {
-        for (Queue* queue : add_named("idle", 10, 100'000, 0)) every(tick, [queue] { queue->push_committed(1); });
-    }
-
-    void add_producers(Count count, const Habit& habit) {
-        while (producers_.size() < count) producers_.emplace_back(world, memory, habit);
-    }
-
-    void add_producer_that_tries() {
-        every(tick, [this] { memory.try_acquire(100'000).release(); });
-    }
-
-    void acknowledge_every(Queue& queue, Nanoseconds period, Count messages, Count prefetch) {
-        queue.stall(prefetch);
-        every(period, [&queue, messages] { queue.acknowledge_oldest(messages); });
-    }
-
-    void every(Nanoseconds period, const Schedule::Event& event) { world.schedule.every(period, tick * (1 + world.dice.below(period / tick)), event); }
-
-    void at_onset(const Schedule::Event& fault) { world.schedule.at(minute, fault); }
-
-    void fail_reads(const std::vector<Queue*>& queues, Nanoseconds after) {
-        for (Queue* queue : queues) at_onset([=] { queue->reads_fail_after = after; });
-    }
-
-    void block_in_reads(Nanoseconds time) {
-        at_onset([this, time] { blocking_read_ = time; });
-    }
-
-    void leak_all_memory() {
-        add_backlogs();
-        at_onset([this] { memory.increase(memory.limit()); });
-    }
-
-    void print_scrapes(const std::string& name) {
-        for (Nanoseconds now = 0, blocked_until = 0; now <= 20 * minute; now += tick) {
-            if (now < blocked_until) {
-                simulated_ms += tick / millisecond;
-            } else {
-                const Count reads_before = first_group().stats().fetches;
-                run(tick);
-                watch_.tick(first_group());
-                blocked_until = now + (first_group().stats().fetches - reads_before) * blocking_read_;
-            }
-            if (now % (15 * second) != 0) continue;
-            std::cout << "scrape " << now / (15 * second) << '\n';
-            write_groups(std::cout, {{name, first_group().stats()}});
-            write_stalls(std::cout, {{name, watch_.longest()}});
-            write_trackers(std::cout, {{name, memory.stats()}});
-        }
-    }
-
-  private:
-    StallWatch watch_;
-    std::deque<Producer> producers_;
-    Nanoseconds blocking_read_ = 0;
-};
-
-void simulate(const char* name, void (*set_up)(Watched&)) {
-    Watched broker;
-    set_up(broker);
-    broker.print_scrapes(name);
-}
 
 constexpr Habit small_producer{Call::reserve, 100'000, tick, tick};
 
@@ -244,20 +152,84 @@ void simulate_brokers_that_stand_still() {
     });
 }
 
-void check_names() {
-    CHECK(escaped("Grüße 注文 \xF0\x9F\x93\xA6") == "Grüße 注文 \xF0\x9F\x93\xA6");
-    CHECK(escaped("\"\\\n") == R"(\"\\\n)");
-    for (const std::string wrong : {"\xFC", "\x80", "\xE6\xB3", "\xC0\xAF", "\xE0\x80\xAF", "\xED\xA0\x80", "\xF4\x90\x80\x80"}) {
-        CHECK(escaped(wrong + "x" + wrong) == std::string(wrong.size(), '?') + "x" + std::string(wrong.size(), '?'));
-    }
+void simulate_short_backlogs() {
+    simulate("offline_subscribers", [](Watched& broker) { broker.add_devices(2, 2); });
+    simulate("offline_subscribers_at_busy_broker", [](Watched& broker) {
+        broker.world.disk.read_time = tick;
+        broker.memory.increase(broker.memory.limit() * 8 / 10);
+        broker.add_devices(2, 2);
+    });
+    simulate("offline_subscribers_beside_pages_of_eight", [](Watched& broker) {
+        broker.add_devices(2, 1);
+        broker.acknowledge_every(*broker.add_named("large", 1, 128 * KiB, long_backlog)[0], tick, 10, 20);
+    });
+    simulate("short_pages_at_own_limits", [](Watched& broker) { broker.add_backlogs("victim", 2, 2'000); });
+    simulate("short_pages_beside_offline_subscribers", [](Watched& broker) {
+        broker.add_backlogs("victim", 2, 2'000);
+        broker.add_devices(3, 4);
+    });
+    simulate("short_pages_of_offline_subscribers", [](Watched& broker) {
+        broker.memory.increase(broker.memory.limit() * 92 / 100);
+        broker.add_devices(1, 4, 1);
+    });
+    // Each read exhausts its backlog, but there would be no backlog if the message had been cached.
+    simulate("one_read_per_live_message", [](Watched& broker) {
+        for (Queue* queue : broker.add_named("victim", 2, 1'000, 1, 500)) {
+            queue->consume(10, millisecond);
+            broker.every(tick, [queue] { queue->push_committed(1); });
+        }
+    });
+}
+
+// A pull waits for memory. Its consumer then withdraws its credit and acknowledges all but `kept` messages.
+void withdraw_credit(Watched& broker, Bytes own_limit, Count kept) {
+    const auto burst = broker.memory.try_acquire(own_limit == 0 ? broker.memory.limit() : 1);
+    Queue& queue = *broker.add_named("victim", 1, 100'000, 1'000, own_limit)[0];
+    queue.stall(1'000);
+    broker.run(second);
+    CHECK_EQUAL(queue.stats().last_wait, own_limit == 0 ? QC_WAIT_PARENT : QC_WAIT_MEMORY);
+    queue.stall(0);
+    for (Count sequence = 1; queue.stats().held > kept; ++sequence) queue.acknowledge(sequence);
+}
+
+// Its next message fits neither the free memory nor the reserve pool, and it has nothing in flight.
+void starve_at_hard_limit(Watched& broker) {
+    broker.memory.increase(50 * MiB);
+    broker.world.queue_options.hard_limit = 1;
+    broker.add_named("victim", 1, 30 * MiB, 10)[0]->consume(1, tick);
+}
+
+void simulate_waits_for_memory() {
+    simulate("credit_withdrawn", [](Watched& broker) { withdraw_credit(broker, 0, 0); });
+    simulate("credit_withdrawn_with_messages_in_flight", [](Watched& broker) { withdraw_credit(broker, 0, 2); });
+    simulate("credit_withdrawn_at_own_limit", [](Watched& broker) { withdraw_credit(broker, MiB, 2); });
+    simulate("hard_limit_with_nothing_in_flight", starve_at_hard_limit);
+}
+
+void simulate_write_budgets() {
+    simulate("bursts_fill_write_budget", [](Watched& broker) {
+        broker.every(4 * minute, [&broker] {
+            broker.write_budget.increase(16 * MiB);
+            broker.world.schedule.after(3 * minute, [&broker] { broker.write_budget.decrease(16 * MiB); });
+        });
+    });
+    simulate("saturated_write_budget", [](Watched& broker) { broker.saturate_write_budget(second); });
+    simulate("writes_hang", [](Watched& broker) { broker.saturate_write_budget(hour); });
+    simulate("writes_hang_and_producer_tries", [](Watched& broker) {
+        broker.every(tick, [&broker] { broker.write_budget.try_acquire(MiB).detach(); });
+    });
 }
 
 } // namespace
 
 int main() {
-    check_names();
     simulate_healthy_loads();
     simulate_wasteful_reads();
     simulate_queues_that_stand_still();
     simulate_brokers_that_stand_still();
+    simulate_short_backlogs();
+    simulate_waits_for_memory();
+    simulate_write_budgets();
+    simulate_stalled_consumers();
+    simulate_consumers_that_only_look_stalled();
 }

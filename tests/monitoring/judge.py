@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """judge.py RULES SCRAPES: lets promtool check which alerts fire for the output of brokers.cpp, and which queues they name."""
 import json
+import os
 import re
 import subprocess
 import sys
 from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 SCRAPES = 81
@@ -18,10 +20,25 @@ HEALTHY: dict[str, list[str]] = {
     "long_jobs_at_own_limits": [],
     "rare_failed_read": [],
     "consumer_pauses_during_read": [],
+    "offline_subscribers": [],
+    "offline_subscribers_at_busy_broker": [],
+    "offline_subscribers_beside_pages_of_eight": [],
+    "credit_withdrawn": [],
+    "bursts_fill_write_budget": [],
+    "slow_consumer": [],
+    "rare_messages_always_in_flight": [],
+    "first_delivery_after_idleness": [],
+    "consumer_leaves_for_good": [],
+    "consumer_returns_after_long_absence": [],
+    "returning_consumer_fails_once": [],
+    "unrelated_rejections": [],
+    "most_messages_rejected": [],
+    "everything_put_back": [],
     "large_messages": ["ShortPages"],
     "rare_polls": ["ShortPages"],
     "large_prefetch": ["ProducerWaitsLong"],
     "throttled_producers": ["MemoryStaysFull"],
+    "saturated_write_budget": ["MemoryStaysFull"],
 }
 INCIDENTS: dict[str, list[str]] = {
     "short_pages": ["ShortPages"],
@@ -37,26 +54,48 @@ INCIDENTS: dict[str, list[str]] = {
     "each_rare_retry_fails": ["QueueStandsStill"],
     "lost_commit": ["QueueStandsStill"],
     "lost_commit_beside_long_polls": ["QueueStandsStill"],
-    "batch_above_own_limit": ["QueueWaitsForMemory"],
+    "batch_above_own_limit": ["QueueWaitsForMemory", "ConsumerStalled"],
     "full_and_producer_waits": ["MemoryStaysFull", "ProducerWaitsLong"],
     "full_and_producer_times_out": ["MemoryStaysFull"],
     "full_and_producer_tries": ["MemoryStaysFull"],
     "full_and_producer_pauses": ["MemoryStaysFull"],
     "dispatcher_hangs": ["DispatcherStandsStill"],
     "dispatcher_crawls": ["DispatcherStandsStill"],
+    "short_pages_at_own_limits": ["ShortPages"],
+    "short_pages_beside_offline_subscribers": ["ShortPages"],
+    "short_pages_of_offline_subscribers": ["ShortPages"],
+    "one_read_per_live_message": ["ShortPages"],
+    "hard_limit_with_nothing_in_flight": ["QueueWaitsForMemory", "ProducerWaitsLong"],
+    "writes_hang": ["MemoryStaysFull", "ProducerWaitsLong"],
+    "writes_hang_and_producer_tries": ["MemoryStaysFull"],
+    "credit_withdrawn_with_messages_in_flight": ["ConsumerStalled"],
+    "credit_withdrawn_at_own_limit": ["ConsumerStalled"],
+    "consumer_hangs": ["ConsumerStalled"],
+    "consumer_hangs_beside_put_backs": ["ConsumerStalled"],
+    "consumer_hangs_while_messages_expire": ["ConsumerStalled"],
+    "rejects_everything": ["ConsumerStalled"],
+    "throws_in_callback": ["ConsumerStalled"],
+    "rejects_with_backoff": ["ConsumerStalled"],
+    "several_queues_reject": ["ConsumerStalled"],
+    "crash_loop": ["ConsumerStalled"],
+    "hung_consumer_recovers": ["ConsumerStalled"],
+    "hung_consumer_is_disconnected": ["ConsumerStalled"],
+    "rejecting_consumer_leaves": ["ConsumerStalled"],
 }
+# In these incidents, ConsumerStalled must have resolved by minute 12. In all others, it must fire without a gap from then on.
+RESOLVED = {"hung_consumer_recovers", "hung_consumer_is_disconnected", "rejecting_consumer_leaves"}
 FIRED = 'count_over_time(ALERTS{alertstate="firing"%s}[1h])'
 
 
-def read_series(scrapes: Path) -> dict[str, dict[str, list[str]]]:
-    """Returns the values of each series of each broker. As in Prometheus, a series is stale in a scrape that lacks it."""
+def read_series(scrapes: Path, metrics: set[str]) -> dict[str, dict[str, list[str]]]:
+    """Returns the values of these metrics for each broker. As in Prometheus, a series is stale in a scrape that lacks it."""
     brokers: dict[str, dict[str, list[str]]] = defaultdict(dict)
     scrape = 0
     for line in scrapes.read_text().splitlines():
         series, value = line.rsplit(" ", 1)
         if series == "scrape":
             scrape = int(value)
-        elif broker := re.search(r'\{(?:group|tracker)="(\w+)"', series):
+        elif series.partition("{")[0] in metrics and (broker := re.search(r'\{(?:group|tracker)="(\w+)', series)):
             brokers[broker[1]].setdefault(series, ["stale"] * SCRAPES)[scrape] = value
     return brokers
 
@@ -68,7 +107,12 @@ def expect_alerts(matchers: str, names: list[str]) -> dict[str, object]:
 
 def test_of(broker: str, series: dict[str, list[str]]) -> dict[str, object]:
     alerts = (HEALTHY | INCIDENTS)[broker]
-    checks = [expect_alerts("", alerts), expect_alerts(', queue="victim"', [name for name in alerts if name.startswith("Queue")])]
+    naming_a_queue = [name for name in alerts if name.startswith(("Queue", "Consumer"))]
+    checks = [expect_alerts("", alerts), expect_alerts(', queue="victim"', naming_a_queue)]
+    if "ConsumerStalled" in alerts:
+        evaluations = 'sum by (queue) (count_over_time(ALERTS{alertname="QueuecoreConsumerStalled"}[7m59s]))'
+        samples = [] if broker in RESOLVED else [{"labels": '{queue="victim"}', "value": 32}]
+        checks.append({"expr": evaluations, "eval_time": "20m", "exp_samples": samples})
     if broker in HEALTHY:
         checks.append(expect_alerts(', severity!="warning"', []))
     inputs = [{"series": name, "values": " ".join(values)} for name, values in series.items()]
@@ -77,17 +121,20 @@ def test_of(broker: str, series: dict[str, list[str]]) -> dict[str, object]:
 
 def main() -> int:
     rules, scrapes = Path(sys.argv[1]).resolve(), Path(sys.argv[2])
-    brokers = read_series(scrapes)
+    brokers = read_series(scrapes, set(re.findall(r"queuecore_\w+", rules.read_text())))
     if unknown := brokers.keys() ^ (HEALTHY | INCIDENTS).keys():
         sys.exit(f"These brokers are not both simulated and judged: {unknown}")
-    has_failed = False
-    for broker, series in brokers.items():
+
+    def fails(broker: str, series: dict[str, list[str]]) -> bool:
         file = scrapes.with_name(f"{broker}.json")
         file.write_text(json.dumps({"rule_files": [str(rules)], "evaluation_interval": "15s", "tests": [test_of(broker, series)]}))
         result = subprocess.run(["promtool", "test", "rules", file], capture_output=True, text=True)
         if result.returncode != 0:
-            has_failed = True
             print(f"FAILED: {broker}\n{result.stdout}{result.stderr}")
+        return result.returncode != 0
+
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        has_failed = any(list(pool.map(fails, brokers.keys(), brokers.values())))
     if not has_failed:
         print(f"{sum(map(bool, INCIDENTS.values()))} of {len(INCIDENTS)} incidents raise an alert")
         print(f"{sum(map(bool, HEALTHY.values()))} of {len(HEALTHY)} healthy loads get a warning, and none a critical alert")

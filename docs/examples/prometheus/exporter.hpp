@@ -1,8 +1,9 @@
-// Writes the statistics of groups, trackers and histories in Prometheus's text format.
+// Writes the statistics of groups, read pools, trackers and histories in Prometheus's text format.
 #ifndef EXAMPLE_EXPORTER_HPP
 #define EXAMPLE_EXPORTER_HPP
 
 #include "stall_watch.hpp"
+#include <queuecore/read_pool.hpp>
 
 #include <functional>
 #include <map>
@@ -28,12 +29,20 @@ inline std::size_t utf8_length(const std::string& text, std::size_t place) {
     return code >= lowest_code[length] && code <= 0x10FFFF && !is_surrogate ? length : 0;
 }
 
-// Each byte that is not UTF-8 becomes a question mark. Clients choose the names of queues, and Prometheus would refuse the whole text.
+// Clients choose the names of queues. Prometheus rejects a whole scrape that has invalid UTF-8, and drops a series whose
+// labels equal another's. So each invalid byte becomes the replacement character U+FFFD and two hexadecimal digits. A U+FFFD
+// in the name is escaped in the same way, byte by byte, so that no valid name can imitate an escape.
 inline std::string escaped(const std::string& name) {
+    constexpr const char* replacement = "\xEF\xBF\xBD";
+    constexpr const char* digits = "0123456789ABCDEF";
     std::string text;
     for (std::size_t place = 0; place < name.size();) {
-        const std::size_t length = utf8_length(name, place);
-        const std::string letter = length == 0 ? "?" : name.substr(place, length);
+        const std::string letter = name.substr(place, utf8_length(name, place));
+        if (letter.empty() || letter == replacement) {
+            const unsigned byte = static_cast<unsigned char>(name[place++]);
+            text.append(replacement).append({digits[byte / 16], digits[byte % 16]});
+            continue;
+        }
         if (letter == "\\" || letter == "\"" || letter == "\n") text += '\\';
         text += letter == "\n" ? "n" : letter;
         place += letter.size();
@@ -70,18 +79,54 @@ inline void write_groups(std::ostream& out, const std::map<std::string, qc_group
     metrics.write("counter", "ticks_total", &qc_group_stats::ticks, "Ticks of the dispatcher.");
 }
 
+inline void write_deliveries(std::ostream& out, const std::map<std::string, qc_delivery_stats>& groups) {
+    const Metrics<qc_delivery_stats> metrics{out, "group", groups};
+    metrics.write("counter", "delivered_messages_total", &qc_delivery_stats::delivered, "Messages that pulls have returned.");
+    metrics.write("counter", "acknowledged_messages_total", &qc_delivery_stats::acknowledged, "Messages that were acknowledged.");
+    metrics.write("counter", "requeued_messages_total", &qc_delivery_stats::requeued, "Messages that were requeued.");
+    metrics.write("counter", "put_back_messages_total", &qc_delivery_stats::put_back, "Messages that were put back.");
+}
+
+inline void write_catch_up_reads(std::ostream& out, const std::map<std::string, qc_catch_up_stats>& groups) {
+    const Metrics<qc_catch_up_stats> metrics{out, "group", groups};
+    metrics.write("counter", "catch_up_reads_total", &qc_catch_up_stats::fetches, "Reads that loaded all of a newly opened backlog.");
+    metrics.write("counter", "catch_up_messages_total", &qc_catch_up_stats::loaded, "Messages that catch-up reads have loaded.");
+}
+
 // Only a stall of a minute or more names its queue. Otherwise each queue would get a series in time.
+inline void finish_stall_line(std::ostream& out, const Stall& stall) {
+    if (stall.duration >= std::chrono::minutes(1)) out << ",queue=\"" << escaped(stall.queue) << '"';
+    out << "} " << stall.duration.count() << '\n';
+}
+
 inline void write_stalls(std::ostream& out, const std::map<std::string, Stalls>& groups) {
     const char* metric = "queuecore_group_longest_stall_seconds";
     out << "# HELP " << metric << " How long a queue has stood still.\n# TYPE " << metric << " gauge\n";
     for (const auto& [group, stalls] : groups) {
         for (std::size_t cause = 0; cause < stalls.size(); ++cause) {
-            const Stall& stall = stalls[cause];
             out << metric << "{group=\"" << escaped(group) << "\",cause=\"" << stall_causes[cause] << '"';
-            if (stall.duration >= std::chrono::minutes(1)) out << ",queue=\"" << escaped(stall.queue) << '"';
-            out << "} " << stall.duration.count() << '\n';
+            finish_stall_line(out, stalls[cause]);
         }
     }
+}
+
+// This is a separate metric because the critical rule for the one above matches every cause except memory.
+inline void write_consumer_stalls(std::ostream& out, const std::map<std::string, Stall>& groups) {
+    const char* metric = "queuecore_group_longest_consumer_stall_seconds";
+    out << "# HELP " << metric << " How long a queue's consumers have made no progress.\n# TYPE " << metric << " gauge\n";
+    for (const auto& [group, stall] : groups) {
+        out << metric << "{group=\"" << escaped(group) << '"';
+        finish_stall_line(out, stall);
+    }
+}
+
+inline void write_read_pools(std::ostream& out, const std::map<std::string, queuecore::owning::ReadPool::Stats>& pools) {
+    using Stats = queuecore::owning::ReadPool::Stats;
+    const Metrics<Stats> metrics{out, "read_pool", pools};
+    metrics.write("gauge", "waiting_reads", &Stats::waiting, "Reads that wait for a worker or for their backoff.");
+    metrics.write("gauge", "running_queries", &Stats::running, "Queries that occupy a worker.");
+    metrics.write("counter", "timeouts_total", &Stats::timeouts, "Queries that have timed out.");
+    metrics.write("counter", "failures_total", &Stats::failures, "Queries that have failed before their timeout.");
 }
 
 inline void write_trackers(std::ostream& out, const std::map<std::string, qc_usage_stats>& trackers) {

@@ -2,6 +2,7 @@
 #ifndef EXAMPLE_STALL_WATCH_HPP
 #define EXAMPLE_STALL_WATCH_HPP
 
+#include "consumer_progress.hpp"
 #include <queuecore.h>
 
 #include <array>
@@ -44,6 +45,12 @@ class StallWatch {
         return published_;
     }
 
+    // Returns the queue whose consumers have made no progress for the longest time, as of that sweep. Any thread may call it.
+    Stall longest_consumer_stall() const {
+        const std::lock_guard lock(mutex_);
+        return published_consumer_;
+    }
+
   private:
     using Clock = std::chrono::steady_clock;
     // Two numbers that stay the same for as long as a wait gets no further. Empty: the queue does not wait for that.
@@ -63,6 +70,13 @@ class StallWatch {
         Clock::time_point retries_until{};
         Waits waits{};
         Times since{};
+        ConsumerProgress consumers{};
+    };
+
+    struct ConsumerStall {
+        qc_queue_id id = 0;
+        Clock::duration rank{};
+        Stall stall;
     };
 
     // A failed read is no progress.
@@ -81,9 +95,10 @@ class StallWatch {
     }
 
     // `last_wait` outlasts its cause if the consumer has no credit to pull again.
-    static Wait wait_for_memory(const qc_cursor_stats& stats) {
-        const bool waits = stats.last_wait == QC_WAIT_PARENT || (stats.last_wait == QC_WAIT_MEMORY && stats.held > 0);
-        return waits ? Wait({stats.held, stats.loaded}) : std::nullopt;
+    template <typename Group>
+    static Wait wait_for_memory(const Group& group, qc_queue_id id, const qc_cursor_stats& stats) {
+        const bool had_to_wait = stats.last_wait == QC_WAIT_PARENT || (stats.last_wait == QC_WAIT_MEMORY && stats.held > 0);
+        return had_to_wait && group.waits_for_memory(id) ? Wait({stats.held, stats.loaded}) : std::nullopt;
     }
 
     template <typename Group>
@@ -93,21 +108,33 @@ class StallWatch {
         for (; count > 0 && left_in_sweep_ > 0; --count, --left_in_sweep_) {
             Watched& queue = queues_.front();
             if (group.contains(queue.id)) {
-                update(queue, group.queue_stats(queue.id), now);
+                const qc_cursor_stats stats = group.queue_stats(queue.id);
+                update(queue, stats, wait_for_memory(group, queue.id, stats), now);
+                rank_consumer_stall(queue, queue.consumers.update(group.queue_delivery_stats(queue.id), stats.held, now));
                 queues_.push_back(std::move(queue));
             }
             queues_.pop_front();
         }
         if (left_in_sweep_ > 0) return;
         next_sweep_ = now + between_sweeps;
+        named_consumer_ = longest_consumer_.id;
         const std::lock_guard lock(mutex_);
         published_ = std::exchange(longest_, {});
+        published_consumer_ = std::exchange(longest_consumer_, {}).stall;
     }
 
-    void update(Watched& queue, const qc_cursor_stats& stats, Clock::time_point now) {
+    // Similar stalls overtake each other with every retry, and a new label would restart the alert. So the queue that the
+    // last sweep has named is only replaced by one whose stall is a quarter longer.
+    void rank_consumer_stall(const Watched& queue, Clock::duration duration) {
+        const Clock::duration rank = queue.id == named_consumer_ ? duration + duration / 4 : duration;
+        if (rank <= longest_consumer_.rank) return;
+        longest_consumer_ = {queue.id, rank, {queue.name, std::chrono::duration_cast<std::chrono::seconds>(duration)}};
+    }
+
+    void update(Watched& queue, const qc_cursor_stats& stats, const Wait& for_memory, Clock::time_point now) {
         if (stats.failed_fetches != queue.failed_reads) queue.retries_until = now + max_pause_between_retries;
         if (stats.loaded != queue.loaded) queue.retries_until = {};
-        const Waits waits{wait_for_read(stats, now < queue.retries_until), wait_for_write(stats, queue.waits[1]), wait_for_memory(stats)};
+        const Waits waits{wait_for_read(stats, now < queue.retries_until), wait_for_write(stats, queue.waits[1]), for_memory};
         for (std::size_t cause = 0; cause < waits.size(); ++cause) {
             if (!waits[cause] || waits[cause] != queue.waits[cause]) {
                 queue.since[cause] = now;
@@ -127,8 +154,11 @@ class StallWatch {
     Clock::time_point next_sweep_{};
     Stalls longest_{}; // in this sweep so far
     Times earliest_{};
-    mutable std::mutex mutex_; // guards the next member
+    ConsumerStall longest_consumer_; // in this sweep so far
+    qc_queue_id named_consumer_ = 0;
+    mutable std::mutex mutex_; // guards the members below
     Stalls published_{};
+    Stall published_consumer_;
 };
 
 #endif
