@@ -260,7 +260,7 @@ class Group {
     // uncommitted write still needs committed() or aborted().
     void remove_message(qc_queue_id queue, std::uint64_t sequence) {
         state().pulls.before_settling(queue, sequence);
-        const auto in_flight = own(raw().remove_in_flight(queue, sequence));
+        const auto in_flight = own(raw().remove_in_flight(queue, sequence).value_or(0));
         raw().remove_message(queue, sequence);
     }
 
@@ -390,10 +390,10 @@ class Group {
     // Returns nullptr if the message is not in flight.
     std::unique_ptr<Body, Dispose> acknowledge(qc_queue_id queue, std::uint64_t sequence) {
         state().pulls.before_settling(queue, sequence);
-        return own(state_->raw.take(queue, sequence));
+        return own(state_->raw.take(queue, sequence).value_or(0));
     }
-    std::unique_ptr<Body, Dispose> own(std::optional<std::uint64_t> user) {
-        return {detail::body_at<Body>(user.value_or(0)), Dispose{&state_->pulls}};
+    std::unique_ptr<Body, Dispose> own(std::uint64_t user) {
+        return {detail::body_at<Body>(user), Dispose{&state_->pulls}};
     }
     template <typename Consumer>
     static Flow deliver(const qc_message& message, Consumer& consumer) {
