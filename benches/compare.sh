@@ -12,7 +12,7 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
 
   cursor         instructions of the steps of bare cursors and trackers
   group          instructions of a cached message in a group. Without COMMIT: against a bare cursor
-  full-broker    instructions per message in the demo's cursor scenario, at limits of 64 and 640 MiB; with --quick, only 64
+  full-broker    instructions per message in the demo's cursor scenario, at limits of 16 and 160 MiB; with --quick, only 16
   history        instructions for each message of a history
   history-times  nanoseconds of messages and of the slowest inserts, in three alternating rounds,
                  with 20 million keys; with --quick, 1 million
@@ -51,7 +51,7 @@ count_instructions() {
 count_without_bare_rows() { count_instructions | sed -n 'n;p'; }
 count_at_full_broker() {
     local mib kind messages
-    for mib in 64 640; do
+    for mib in 16 160; do
         for kind in bare owning; do
             messages=$(valgrind --quiet --tool=callgrind --instr-atstart=no --callgrind-out-file="$program.out" \
                 "$program" "$kind" "$mib" "$program.db")

@@ -169,11 +169,9 @@ fn the_future_completes_after_a_post_and_after_a_call() {
 
 #[test]
 fn a_repeated_pull_at_a_full_broker_notices_that_producers_have_filled_its_queue() {
-    use queuecore::cursor::Wait;
-
     let broker = tracker(1000 * KIB, None);
     let mut host = Host::new(&broker);
-    let queue = host.add_backlog_with(KIB, queuecore::group::QueueOptions::default().with_limit(2000 * KIB));
+    let queue = host.add_backlog_with(KIB, QueueOptions::default().with_limit(2000 * KIB));
     while !host.pull(queue, 100).is_empty() {}
     assert_eq!(host.group.queue_stats(queue).unwrap().last_wait, Some(Wait::Parent));
     host.group.usage(queue).unwrap().increase(1000 * KIB).unwrap();
