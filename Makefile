@@ -249,7 +249,7 @@ nightly:
 
 ##@ Benchmarks: results go to target/bench
 .PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq bench-java
-bench: bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq ## All of these except Java, 15 minutes
+bench: bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq ## All of these except Java, 17 minutes
 
 bench-history: build bench-deps ## Against BlazingMQ's map, std, boost and hashbrown
 	@benches/history/run.sh
