@@ -37,6 +37,8 @@ public final class UsageTracker implements AutoCloseable {
     private final UsageTracker parent;
     private final int depth;
     private volatile int percentStep = 1;
+    /** Never reset, so that it cannot disagree with the native tracker after {@code stop} has raced with {@code start}. */
+    private volatile boolean wasEverStopped;
 
     /**
      * Creates a tracker.
@@ -116,13 +118,14 @@ public final class UsageTracker implements AutoCloseable {
      * calls that would have to wait fail in the same way, but immediately, so a loop that retries them must check a shutdown
      * flag of your own.
      *
-     * <p>Calls that need not wait are unaffected: counting continues, reservations succeed if there is room, and
-     * {@code whenBelow} returns a completed future if the tracker is already below the mark.
+     * <p>Counting continues, and reservations still succeed if there is room. However, {@code whenBelow} returns a cancelled
+     * future even below its mark, so that no producer resumes during a shutdown.
      *
      * <p>Any thread may call this method at any time, including from a callback or after {@link #close}. If it races with
      * {@code start}, the waits that began before both calls still fail, and the tracker ends up in either state.
      */
     public void stop() {
+        wasEverStopped = true;
         Native.stop(address);
         Reference.reachabilityFence(this);
     }
@@ -136,6 +139,10 @@ public final class UsageTracker implements AutoCloseable {
     public void start() {
         Native.start(address);
         Reference.reachabilityFence(this);
+    }
+
+    private boolean mayBeStopped() {
+        return wasEverStopped || (parent != null && parent.mayBeStopped());
     }
 
     boolean isClosed() {
@@ -284,7 +291,7 @@ public final class UsageTracker implements AutoCloseable {
             cancelled.cancel(false);
             return cancelled;
         }
-        if (isBelow(percent)) {
+        if (isBelow(percent) && !mayBeStopped()) {
             return CompletableFuture.completedFuture(null);
         }
         Notice notice = new Notice(this, percent);

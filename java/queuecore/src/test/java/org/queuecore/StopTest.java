@@ -100,8 +100,16 @@ class StopTest {
         assertTrue(queue.tryAdmit(4));
         assertTrue(queue.reserve(8, 1, DAYS));
         assertTrue(queue.admit(16, 1, DAYS));
-        queue.whenBelow(50).get(0, DAYS);
         assertEquals(31, broker.usage());
+    }
+
+    @Test
+    void noProducerResumesDuringShutdownEvenBelowTheMark() throws Exception {
+        queue.decrease(100);
+        broker.stop();
+        assertTrue(queue.whenBelow(50).isCancelled());
+        broker.start();
+        queue.whenBelow(50).get(0, DAYS);
     }
 
     @Test
