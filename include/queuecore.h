@@ -997,8 +997,9 @@ qc_status qc_cursor_get_delivery_stats(qc_cursor *cursor, qc_delivery_stats *out
 
 // ------------------------------------------------------------------------------------------------------ diagnostics
 
-// A group's catch-up reads. The first successful read after qc_group_open() is one if it loads the whole backlog.
-// Such a page is only short because the backlog was, so subtract these totals when you look for short pages.
+// A group's catch-up reads. A queue's first one or two successful reads count if the first has loaded all messages given to
+// qc_group_open(), and together they leave no backlog. Such pages are short because the backlog was, so subtract these totals
+// when you look for short pages.
 typedef struct qc_catch_up_stats {
     size_t struct_size;
     // The number of these reads. They are included in qc_group_stats.fetches.
@@ -1010,12 +1011,11 @@ typedef struct qc_catch_up_stats {
 // Returns the catch-up reads of all queues, including removed ones. Any thread may call it at any time.
 qc_status qc_group_get_catch_up_stats(const qc_group *group, qc_catch_up_stats *out);
 
-// Sets `waits` to 1 if the queue's last pull had to wait for memory and qc_group_next_ready() has not returned the queue
-// since, and otherwise to 0. In contrast, qc_cursor_stats.last_wait keeps its value until the next pull, which a consumer
-// without credit never makes. Only the thread that uses the group may call it.
-qc_status qc_group_waits_for_memory(qc_group *group,
-                                    qc_queue_id queue,
-                                    int *waits);
+// Sets `waits` to 1 if the queue's last pull had to wait for memory, and either still waits or was made within the last
+// 1,000 ticks; otherwise to 0. The second case keeps a starving consumer visible between its polls. In contrast,
+// qc_cursor_stats.last_wait keeps its value until the next pull, which a consumer without credit never makes.
+// Only the thread that uses the group may call it.
+qc_status qc_group_waits_for_memory(qc_group *group, qc_queue_id queue, int *waits);
 
 #ifdef __cplusplus
 }

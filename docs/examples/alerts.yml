@@ -83,11 +83,12 @@ groups:
         annotations:
           summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has waited {{ $value | humanizeDuration }} for memory'
 
-      # A queue's consumers have had messages for five minutes and acknowledged none: they hang, reject everything or keep crashing.
-      # Healthy loads that raise it: jobs, or batches of acknowledgements, that take longer than that. Raise the 300 for those.
+      # A queue's consumers have acknowledged nothing in five minutes of trying: they hang, reject everything or keep crashing.
+      # Do not add `for`: it would restart whenever another queue becomes the longest stall, and hide a widespread incident.
+      # Healthy workloads that raise it: jobs or batches that take over five minutes, and a subscriber on an unreliable link that
+      # loses four connections in a row. Raise the 300 for those.
       - alert: QueuecoreConsumerStalled
         expr: queuecore_group_longest_consumer_stall_seconds > 300
-        for: 1m
         labels:
           severity: warning
         annotations:

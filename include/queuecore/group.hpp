@@ -189,14 +189,15 @@ class Group {
         detail::check(qc_group_get_queue_delivery_stats(c_ptr(), queue, &stats));
         return stats;
     }
-    /// Returns the totals of the reads that loaded a newly opened backlog in one page. Any thread may call it.
+    /// Returns the totals of the reads that loaded short backlogs after open(); see qc_catch_up_stats. Any thread may call it.
     qc_catch_up_stats catch_up_stats() const {
         auto stats = detail::sized<qc_catch_up_stats>();
         detail::check(qc_group_get_catch_up_stats(c_ptr(), &stats));
         return stats;
     }
-    /// Returns whether the queue's last pull had to wait for memory and `next_ready` has not returned the queue since.
-    /// In contrast, the statistic `last_wait` keeps its value until the next pull, which a consumer without credit never makes.
+    /// Returns whether the queue's last pull had to wait for memory, and either still waits or was made within the last 1,000
+    /// ticks. The second case keeps a starving consumer visible between its polls. In contrast, the statistic `last_wait`
+    /// keeps its value until the next pull, which a consumer without credit never makes.
     /// Only the thread that uses the group may call it.
     bool waits_for_memory(qc_queue_id queue) const {
         int waits = 0;

@@ -284,11 +284,12 @@ class Group {
     /// Returns one queue's deliveries, acknowledgements and requeues. Only the thread that uses the group may call it.
     qc_delivery_stats queue_delivery_stats(qc_queue_id queue) const { return raw().queue_delivery_stats(queue); }
 
-    /// Returns the totals of the reads that loaded a newly opened backlog in one page. Any thread may call it.
+    /// Returns the totals of the reads that loaded short backlogs after open(); see qc_catch_up_stats. Any thread may call it.
     qc_catch_up_stats catch_up_stats() const { return raw().catch_up_stats(); }
 
-    /// Returns whether the queue's last pull had to wait for memory and `next_ready` has not returned the queue since.
-    /// In contrast, the statistic `last_wait` keeps its value until the next pull, which a consumer without credit never makes.
+    /// Returns whether the queue's last pull had to wait for memory, and either still waits or was made within the last 1,000
+    /// ticks. The second case keeps a starving consumer visible between its polls. In contrast, the statistic `last_wait`
+    /// keeps its value until the next pull, which a consumer without credit never makes.
     /// Only the thread that uses the group may call it.
     bool waits_for_memory(qc_queue_id queue) const { return raw().waits_for_memory(queue); }
 

@@ -74,7 +74,7 @@ class SharedGroup {
     /// Returns the deliveries, acknowledgements and requeues of all queues. It takes no lock, and may be called from anywhere.
     qc_delivery_stats delivery_stats() const { return group_.delivery_stats(); }
 
-    /// Returns the totals of the reads that loaded a newly opened backlog in one page. Any thread may call it.
+    /// Returns the totals of the reads that loaded short backlogs after open(); see qc_catch_up_stats. Any thread may call it.
     qc_catch_up_stats catch_up_stats() const { return group_.catch_up_stats(); }
 
   private:

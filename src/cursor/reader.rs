@@ -133,7 +133,7 @@ pub(crate) struct ReadTotals {
     pub fetches: u64,
     pub failed_fetches: u64,
     pub loaded: u64,
-    /// The first successful read after the last `open` has loaded the whole backlog.
+    /// The queue was opened, and its first reads have loaded the whole backlog. This never becomes false again.
     pub has_caught_up: bool,
 }
 
@@ -146,8 +146,7 @@ pub(super) struct Reader {
     most_messages: usize,
     /// The last read of the backlog has brought all that its range had.
     has_reached_end: bool,
-    /// No read of the backlog has succeeded since `open`.
-    is_newly_opened: bool,
+    was_opened: bool,
     // The fields of `ReadTotals`. Stored as that struct, its padding would make each queue 8 bytes larger.
     has_caught_up: bool,
     fetches: u64,
@@ -166,7 +165,7 @@ impl Reader {
             refused: None,
             most_messages: usize::MAX,
             has_reached_end: false,
-            is_newly_opened: false,
+            was_opened: false,
             has_caught_up: false,
             fetches: 0,
             failed_fetches: 0,
@@ -305,14 +304,21 @@ impl Reader {
 
     pub fn note_read_of_backlog(&mut self, has_reached_end: bool) {
         self.has_reached_end = has_reached_end;
-        if replace(&mut self.is_newly_opened, false) {
-            self.has_caught_up = has_reached_end;
-        }
     }
 
     pub fn note_open(&mut self) {
-        self.is_newly_opened = true;
-        self.has_caught_up = false;
+        self.was_opened = true;
+    }
+
+    /// The read in progress has emptied the backlog with so many messages. Call it before `note_read_of_backlog`.
+    pub fn note_empty_backlog(&mut self, messages: usize) {
+        let was_first_page_complete = match self.fetches - self.failed_fetches {
+            1 => true,
+            // It has only found what was published during the first read, or the end of a range that was too wide.
+            2 => self.has_reached_end || messages == 0,
+            _ => false,
+        };
+        self.has_caught_up |= self.was_opened && was_first_page_complete;
     }
 
     /// Whether the read in progress is likely to bring so many messages.

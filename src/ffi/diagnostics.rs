@@ -6,8 +6,9 @@ use super::group::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id};
 use super::object::{call, read_alone};
 use crate::group::Group;
 
-/// A group's catch-up reads. The first successful read after qc_group_open() is one if it loads the whole backlog.
-/// Such a page is only short because the backlog was, so subtract these totals when you look for short pages.
+/// A group's catch-up reads. A queue's first one or two successful reads count if the first has loaded all messages given to
+/// qc_group_open(), and together they leave no backlog. Such pages are short because the backlog was, so subtract these totals
+/// when you look for short pages.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_catch_up_stats {
@@ -39,9 +40,10 @@ pub unsafe extern "C" fn qc_group_get_catch_up_stats(
     })
 }
 
-/// Sets `waits` to 1 if the queue's last pull had to wait for memory and qc_group_next_ready() has not returned the queue
-/// since, and otherwise to 0. In contrast, qc_cursor_stats.last_wait keeps its value until the next pull, which a consumer
-/// without credit never makes. Only the thread that uses the group may call it.
+/// Sets `waits` to 1 if the queue's last pull had to wait for memory, and either still waits or was made within the last
+/// 1,000 ticks; otherwise to 0. The second case keeps a starving consumer visible between its polls. In contrast,
+/// qc_cursor_stats.last_wait keeps its value until the next pull, which a consumer without credit never makes.
+/// Only the thread that uses the group may call it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_waits_for_memory(
     group: *mut qc_group,

@@ -366,16 +366,16 @@ impl<S: Store> Group<S> {
         Ok(self.queues.get(queue)?.cursor.detailed_stats())
     }
 
-    /// Returns whether the queue's last pull had to wait for memory and `next_ready` has not returned the queue since.
-    /// In contrast, the statistic `last_wait` keeps its value until the next pull, which a consumer without credit never makes.
+    /// Returns whether the queue's last pull had to wait for memory, and either still waits or was made within the last 1,000
+    /// ticks. The second case keeps a starving consumer visible between its polls. In contrast, the statistic `last_wait`
+    /// keeps its value until the next pull, which a consumer without credit never makes.
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.
     pub fn waits_for_memory(&self, queue: QueueId) -> Result<bool> {
-        let cursor = &self.queues.get(queue)?.cursor;
-        // A wake-up alone does not end the wait, because the next pull may find that memory is still short.
+        let Queue { cursor, used_at, .. } = self.queues.get(queue)?;
         Ok(matches!(cursor.last_wait(), Some(cursor::Wait::Memory | cursor::Wait::Parent))
-            && (cursor.awaits_wake_up() || self.inbox.has_ready(queue.slot())))
+            && (cursor.awaits_wake_up() || rules::is_poll(*used_at, self.timer.now())))
     }
 }
 

@@ -42,8 +42,9 @@ pub struct DetailedGroupStats {
     pub ticks: u64,
     /// The progress of the consumers of all queues.
     pub deliveries: DeliveryStats,
-    /// Catch-up reads, which are included in `fetches`. The first successful read after `open` is one if it loads the
-    /// whole backlog. Such a page is only short because the backlog was, so subtract these when you look for short pages.
+    /// Catch-up reads. A queue's first one or two successful reads count if the first has loaded all messages given to `open`,
+    /// and together they leave no backlog. Such pages are short because the backlog was, so subtract these from `fetches` when
+    /// you look for short pages.
     pub catch_up_fetches: u64,
     /// The messages that catch-up reads have loaded. They are included in `loaded`.
     pub catch_up_loaded: u64,
@@ -140,8 +141,8 @@ impl Counters {
         self.failed_fetches.add(after.failed_fetches - before.failed_fetches);
         self.loaded.add(after.loaded - before.loaded);
         if after.has_caught_up && !before.has_caught_up {
-            self.catch_up_fetches.add(1);
-            self.catch_up_loaded.add(after.loaded - before.loaded);
+            self.catch_up_fetches.add(after.fetches - after.failed_fetches);
+            self.catch_up_loaded.add(after.loaded);
         }
     }
 

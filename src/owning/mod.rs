@@ -236,8 +236,9 @@ impl<S: Store> Group<S> {
         self.raw.queue_stats(queue)
     }
 
-    /// Returns whether the queue's last pull had to wait for memory and `next_ready` has not returned the queue since.
-    /// In contrast, the statistic `last_wait` keeps its value until the next pull, which a consumer without credit never makes.
+    /// Returns whether the queue's last pull had to wait for memory, and either still waits or was made within the last 1,000
+    /// ticks. The second case keeps a starving consumer visible between its polls. In contrast, the statistic `last_wait`
+    /// keeps its value until the next pull, which a consumer without credit never makes.
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed, or is of another group.

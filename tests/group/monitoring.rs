@@ -4,6 +4,7 @@ use crate::broker::{Host, KIB, MIB, filled, tracker};
 use queuecore::Heap;
 use queuecore::cursor::{Fetch, Message, Store, Wait};
 use queuecore::group::{Group, QueueOptions};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Barrier;
 use std::thread;
 
@@ -126,12 +127,43 @@ fn a_wait_for_memory_ends_without_another_pull() {
     host.pull(empty, 1);
     assert_eq!(host.group.waits_for_memory(empty), Ok(false));
     let held = host.hold(queue, 1000);
-    host.tick(3);
+    host.tick(2000);
     assert_eq!(host.group.waits_for_memory(queue), Ok(true));
 
     host.ack(queue, &held);
-    assert_eq!(host.group.waits_for_memory(queue), Ok(true), "the broker has not been told yet");
-    assert_eq!(host.ready(), [queue]);
     assert_eq!(host.group.waits_for_memory(queue), Ok(false));
     assert_eq!(host.group.queue_stats(queue).unwrap().last_wait, Some(Wait::Parent));
+}
+
+#[test]
+fn a_range_that_ends_beyond_the_stored_messages_takes_two_catch_up_reads() {
+    let mut host = Host::new(&tracker(MIB, None));
+    let queue = host.add(KIB);
+    host.journal(queue).max_page = Some(3);
+    host.group.open(queue, 1, 10).unwrap();
+    host.consume(queue, 3);
+    host.journal(queue).is_asynchronous = true;
+    host.pull(queue, 1);
+    host.group.fetched(queue, Ok(&[])).unwrap();
+    assert_eq!(catch_up(&host), (2, 3));
+}
+
+#[test]
+fn opening_a_queue_for_each_message_does_not_hide_short_pages() {
+    let mut host = Host::new(&tracker(MIB, None));
+    let queue = host.add(KIB);
+    for sequence in 1..10 {
+        host.group.open(queue, sequence, sequence).unwrap();
+        host.consume(queue, 1);
+    }
+    assert_eq!(catch_up(&host), (1, 1));
+}
+
+#[test]
+fn a_panic_in_a_consumer_loses_no_delivery_from_the_totals() {
+    let mut host = Host::new(&tracker(MIB, None));
+    let queue = host.add_cached(5);
+    let pull = AssertUnwindSafe(|| host.group.pull(queue, 5, |message| assert!(message.sequence < 3)));
+    catch_unwind(pull).unwrap_err();
+    assert_eq!(host.group.detailed_stats().deliveries.delivered, 3);
 }

@@ -135,3 +135,15 @@ tests:
         exp_alerts:
           - exp_labels: {group: '1', queue: orders, severity: warning}
             exp_annotations: {summary: Queue orders of group 1 has had no acknowledgement for 7m 0s}
+
+  - name: the alert keeps firing while one stalled queue replaces another
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_longest_consumer_stall_seconds{group="1", queue="first"}', values: 600 stale}
+      - {series: 'queuecore_group_longest_consumer_stall_seconds{group="1", queue="second"}', values: _ 600 stale}
+    alert_rule_test:
+      - alertname: QueuecoreConsumerStalled
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {group: '1', queue: second, severity: warning}
+            exp_annotations: {summary: Queue second of group 1 has had no acknowledgement for 10m 0s}

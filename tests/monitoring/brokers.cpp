@@ -163,6 +163,12 @@ void simulate_short_backlogs() {
         broker.add_devices(2, 1);
         broker.acknowledge_every(*broker.add_named("large", 1, 128 * KiB, long_backlog)[0], tick, 10, 20);
     });
+    simulate("offline_subscribers_get_messages_while_connecting", [](Watched& broker) {
+        broker.world.disk.read_time = tick;
+        broker.every(tick, [&broker] {
+            for (Queue* device : broker.connect_devices(2, 2)) device->write(2 * tick);
+        });
+    });
     simulate("short_pages_at_own_limits", [](Watched& broker) { broker.add_backlogs("victim", 2, 2'000); });
     simulate("short_pages_beside_offline_subscribers", [](Watched& broker) {
         broker.add_backlogs("victim", 2, 2'000);
@@ -204,6 +210,17 @@ void simulate_waits_for_memory() {
     simulate("credit_withdrawn_with_messages_in_flight", [](Watched& broker) { withdraw_credit(broker, 0, 2); });
     simulate("credit_withdrawn_at_own_limit", [](Watched& broker) { withdraw_credit(broker, MiB, 2); });
     simulate("hard_limit_with_nothing_in_flight", starve_at_hard_limit);
+    // Memory is only free between its polls, so each wait is over within a second.
+    simulate("poller_always_finds_memory_short", [](Watched& broker) {
+        broker.world.queue_options.hard_limit = 1;
+        Queue* queue = broker.add_named("victim", 1, 30 * MiB, 10)[0];
+        broker.every(30 * second, [&broker, queue] {
+            broker.memory.increase(50 * MiB);
+            queue->stall(1);
+            queue->stall(0);
+            broker.world.schedule.after(second, [&broker] { broker.memory.decrease(50 * MiB); });
+        });
+    });
 }
 
 void simulate_write_budgets() {

@@ -61,6 +61,12 @@ inline void simulate_stalled_consumers() {
             broker.world.schedule.after(3 * minute, [queue] { queue.leave(); });
         });
     });
+    simulate("hangs_again_after_reconnecting", [](Watched& broker) {
+        const Script queue(broker);
+        queue.pull();
+        broker.world.schedule.at(13 * minute, [queue] { queue.leave(); });
+        broker.world.schedule.at(13 * minute + 30 * second, [queue] { queue.pull(); });
+    });
     simulate("hung_consumer_recovers", [](Watched& broker) {
         const Script queue(broker);
         broker.world.schedule.at(11 * minute, [queue, sequence = queue.pull()] { queue.ack(sequence); });
@@ -68,7 +74,7 @@ inline void simulate_stalled_consumers() {
     simulate("hung_consumer_is_disconnected", [](Watched& broker) {
         const Script queue(broker);
         queue.pull();
-        broker.world.schedule.at(11 * minute, [queue] { queue.leave(); });
+        broker.world.schedule.at(10 * minute, [queue] { queue.leave(); });
     });
     simulate("rejecting_consumer_leaves", [](Watched& broker) {
         const Script queue(broker);
@@ -106,6 +112,13 @@ inline void simulate_consumers_that_only_look_stalled() {
         const Script queue(broker);
         for (const Nanoseconds time : {minute, 10 * minute}) broker.world.schedule.at(time, [queue] { queue.reject_next(); });
         broker.world.schedule.at(10 * minute + 30 * second, [queue] { queue.ack(queue.pull()); });
+    });
+    simulate("subscriber_loses_its_link_three_times", [](Watched& broker) {
+        const Script queue(broker);
+        for (const Nanoseconds time : {minute, 8 * minute, 15 * minute}) {
+            broker.world.schedule.at(time, [queue] { queue.pull(); });
+            broker.world.schedule.at(time + 7 * second, [queue] { queue.leave(); });
+        }
     });
     simulate("unrelated_rejections", [](Watched& broker) {
         broker.world.schedule.every(17 * minute, minute, [queue = Script(broker)] { queue.reject_next(); });

@@ -46,14 +46,18 @@ class Watched : public Broker {
     }
 
     // The recipe for offline subscribers: each device connects, gets its stored messages, and leaves.
+    std::vector<Queue*> connect_devices(Count count, Count stored, Count prefetch = 50) {
+        auto devices = add_named("device", count, 1'000, stored);
+        for (Queue* device : devices) {
+            device->consume(prefetch, millisecond);
+            world.schedule.after(second, [device] { device->detach(); });
+            world.schedule.after(2 * second, [this, device] { first_group().remove_queue(device->id()); });
+        }
+        return devices;
+    }
+
     void add_devices(Count per_tick, Count stored, Count prefetch = 50) {
-        every(tick, [=] {
-            for (Queue* device : add_named("device", per_tick, 1'000, stored)) {
-                device->consume(prefetch, millisecond);
-                world.schedule.after(second, [device] { device->detach(); });
-                world.schedule.after(2 * second, [this, device] { first_group().remove_queue(device->id()); });
-            }
-        });
+        every(tick, [=] { connect_devices(per_tick, stored, prefetch); });
     }
 
     void add_producer_that_tries() {

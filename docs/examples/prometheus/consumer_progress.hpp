@@ -9,10 +9,9 @@
 #include <cstdint>
 #include <optional>
 
-// A stall takes one of two forms, and any acknowledgement ends both:
-// - Messages are in flight at every sample.
-// - Deliveries keep failing: their messages are requeued, or removed in flight. A sample may find nothing in flight, so
-//   this stall lasts from the first failed delivery to the latest. It stops growing when the consumer leaves for good.
+// A stall is the time that a queue's consumers have spent on delivery attempts since their last acknowledgement. An attempt
+// lasts while messages are in flight, and fails when one is requeued or removed in flight. A rejection can be too quick for
+// any sample to find it in flight, so the pauses between failed attempts count as well.
 class ConsumerProgress {
   public:
     using Clock = std::chrono::steady_clock;
@@ -21,45 +20,47 @@ class ConsumerProgress {
     Clock::duration update(const qc_delivery_stats& stats, std::uint64_t in_flight, Clock::time_point now) {
         // A message that was put back has not reached a consumer.
         const std::uint64_t failed = stats.delivered - stats.acknowledged - stats.put_back - in_flight;
-        if (failures_ && now - failures_->latest > max_backoff) failures_.reset();
+        if (failures_ && !attempt_since_ && now - failures_->latest > max_backoff) failures_.reset();
         if (failed != failed_) note_failure(now);
         if (stats.acknowledged != acknowledged_) {
             failures_.reset();
-            in_flight_since_.reset();
+            attempt_since_.reset();
         }
         failed_ = failed;
         acknowledged_ = stats.acknowledged;
-        in_flight_since_ = in_flight > 0 ? std::optional(in_flight_since_.value_or(now)) : std::nullopt;
-        return std::max(now - in_flight_since_.value_or(now), duration_of_failures(now));
+        attempt_since_ = in_flight > 0 ? std::optional(attempt_since_.value_or(now)) : std::nullopt;
+
+        const Failures past = failures_.value_or(Failures{now});
+        if (attempt_since_) return past.duration + (now - *attempt_since_);
+        // The consumer has probably left if its next attempt is overdue, allowing for a backoff that doubles.
+        const bool has_left = now - past.latest > 2 * past.longest_pause + std::chrono::minutes(1);
+        return has_left ? Clock::duration() : past.duration;
     }
 
   private:
-    // Failures that are further apart count as unrelated.
+    // Attempts that are further apart count as unrelated.
     static constexpr std::chrono::minutes max_backoff{15};
+    // A pause counts for no more than this, so that a few lost connections of a mostly offline subscriber are no stall.
+    static constexpr Clock::duration max_counted_pause = std::chrono::minutes(2);
 
     struct Failures {
-        Clock::time_point since;
         Clock::time_point latest;
-        Clock::duration longest_pause{}; // 0 until the second failure
+        Clock::duration duration{};
+        Clock::duration longest_pause{};
     };
 
     void note_failure(Clock::time_point now) {
-        if (!failures_) failures_ = Failures{in_flight_since_.value_or(now), now};
-        failures_->longest_pause = std::max(failures_->longest_pause, now - failures_->latest);
-        failures_->latest = now;
-    }
-
-    // A single failure is no stall, since every disconnect can cause one. Repeated failures are reported until the next
-    // is overdue, allowing for a backoff that doubles.
-    Clock::duration duration_of_failures(Clock::time_point now) const {
-        if (!failures_ || failures_->longest_pause.count() == 0) return {};
-        const bool is_overdue = now - failures_->latest > 2 * failures_->longest_pause + std::chrono::minutes(1);
-        return is_overdue ? Clock::duration() : failures_->latest - failures_->since;
+        const Clock::time_point start = attempt_since_.value_or(now);
+        const Failures past = failures_.value_or(Failures{start});
+        const Clock::duration pause = start - past.latest;
+        const Clock::duration added = std::min(pause, max_counted_pause) + (now - start);
+        failures_ = Failures{now, past.duration + added, std::max(past.longest_pause, pause)};
+        attempt_since_.reset();
     }
 
     std::uint64_t acknowledged_ = 0;
     std::uint64_t failed_ = 0;
-    std::optional<Clock::time_point> in_flight_since_;
+    std::optional<Clock::time_point> attempt_since_;
     std::optional<Failures> failures_;
 };
 

@@ -68,6 +68,7 @@ class StallWatch {
         std::uint64_t failed_reads = 0;
         std::uint64_t loaded = 0;
         Clock::time_point retries_until{};
+        Clock::time_point lacked_memory_at{};
         Waits waits{};
         Times since{};
         ConsumerProgress consumers{};
@@ -94,11 +95,9 @@ class StallWatch {
         return stats.last_wait == QC_WAIT_COMMIT || wait == before ? wait : std::nullopt;
     }
 
-    // `last_wait` outlasts its cause if the consumer has no credit to pull again.
-    template <typename Group>
-    static Wait wait_for_memory(const Group& group, qc_queue_id id, const qc_cursor_stats& stats) {
-        const bool had_to_wait = stats.last_wait == QC_WAIT_PARENT || (stats.last_wait == QC_WAIT_MEMORY && stats.held > 0);
-        return had_to_wait && group.waits_for_memory(id) ? Wait({stats.held, stats.loaded}) : std::nullopt;
+    static Wait wait_for_memory(const qc_cursor_stats& stats) {
+        const bool waits = stats.last_wait == QC_WAIT_PARENT || (stats.last_wait == QC_WAIT_MEMORY && stats.held > 0);
+        return waits ? Wait({stats.held, stats.loaded}) : std::nullopt;
     }
 
     template <typename Group>
@@ -109,7 +108,8 @@ class StallWatch {
             Watched& queue = queues_.front();
             if (group.contains(queue.id)) {
                 const qc_cursor_stats stats = group.queue_stats(queue.id);
-                update(queue, stats, wait_for_memory(group, queue.id, stats), now);
+                if (wait_for_memory(stats) && group.waits_for_memory(queue.id)) queue.lacked_memory_at = now;
+                update(queue, stats, now);
                 rank_consumer_stall(queue, queue.consumers.update(group.queue_delivery_stats(queue.id), stats.held, now));
                 queues_.push_back(std::move(queue));
             }
@@ -131,17 +131,22 @@ class StallWatch {
         longest_consumer_ = {queue.id, rank, {queue.name, std::chrono::duration_cast<std::chrono::seconds>(duration)}};
     }
 
-    void update(Watched& queue, const qc_cursor_stats& stats, const Wait& for_memory, Clock::time_point now) {
+    void update(Watched& queue, const qc_cursor_stats& stats, Clock::time_point now) {
         if (stats.failed_fetches != queue.failed_reads) queue.retries_until = now + max_pause_between_retries;
         if (stats.loaded != queue.loaded) queue.retries_until = {};
-        const Waits waits{wait_for_read(stats, now < queue.retries_until), wait_for_write(stats, queue.waits[1]), for_memory};
+        const Waits waits{wait_for_read(stats, now < queue.retries_until), wait_for_write(stats, queue.waits[1]), wait_for_memory(stats)};
+        // `last_wait` outlasts the shortage if the consumer has no credit to pull again, so that stall only counts for as long
+        // as the group confirms it. It keeps its beginning, because a poller may starve again at its next pull.
+        const Times confirmed{now, now, queue.lacked_memory_at};
         for (std::size_t cause = 0; cause < waits.size(); ++cause) {
+            const auto duration = std::chrono::duration_cast<std::chrono::seconds>(confirmed[cause] - queue.since[cause]);
+            const bool is_current = duration.count() > 0 && now - confirmed[cause] < max_pause_between_retries;
             if (!waits[cause] || waits[cause] != queue.waits[cause]) {
                 queue.since[cause] = now;
-            } else if (longest_[cause].duration.count() == 0 || queue.since[cause] < earliest_[cause]) {
+            } else if (is_current && (longest_[cause].duration.count() == 0 || queue.since[cause] < earliest_[cause])) {
                 // By their beginnings, so that the alert keeps naming the same one of many.
                 earliest_[cause] = queue.since[cause];
-                longest_[cause] = {queue.name, std::chrono::duration_cast<std::chrono::seconds>(now - queue.since[cause])};
+                longest_[cause] = {queue.name, duration};
             }
         }
         queue.waits = waits;

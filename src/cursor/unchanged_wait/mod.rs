@@ -2,10 +2,10 @@
 //! recompute the three requests that the queue already has.
 //!
 //! # Invariants
-//! 1. The shortcut changes no result: it applies only if `Waiter::reserve_or_request` would keep every request. A new limit
-//!    answers the requests, and most calls of the cursor review them. That leaves the bytes in flight, the number of queues,
-//!    the prefetch window and the usage of the trackers, which the shortcut checks on every call. It need not check the FIFO
-//!    half, because any room there answers a request for a turn.
+//! 1. The shortcut applies only if `Waiter::reserve_or_request` would keep every request, or if a tracker is about to answer
+//!    one. A new limit, a stop and any room in the FIFO half lead to an answer, and most calls of the cursor review the requests.
+//!    That leaves the bytes in flight, the number of queues, the prefetch window, and the usage of the queue and its parents,
+//!    which the shortcut checks on every call. A pull that races with an answer behaves as if it had come first.
 //! 2. No wake-up is lost. The shortcut leaves the wait armed, so any answer that it has not seen calls `on_ready`. After a
 //!    call of `on_ready` it no longer applies, because the next pull must arm a new wait.
 
