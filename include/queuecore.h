@@ -999,7 +999,7 @@ qc_status qc_cursor_get_delivery_stats(qc_cursor *cursor, qc_delivery_stats *out
 
 // A group's catch-up reads. A queue's first one or two successful reads count if the first has loaded all messages given to
 // qc_group_open(), and together they leave no backlog. Such pages are short because the backlog was, so subtract these totals
-// when you look for short pages.
+// when you look for short pages. They do not count if that range was too wide and the second read finds a new message.
 typedef struct qc_catch_up_stats {
     size_t struct_size;
     // The number of these reads. They are included in qc_group_stats.fetches.

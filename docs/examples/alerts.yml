@@ -86,13 +86,13 @@ groups:
       # A queue's consumers have acknowledged nothing in five minutes of trying: they hang, reject everything or keep crashing.
       # Do not add `for`: it would restart whenever another queue becomes the longest stall, and hide a widespread incident.
       # Healthy workloads that raise it: jobs or batches that take over five minutes, and a subscriber on an unreliable link that
-      # loses four connections in a row. Raise the 300 for those.
+      # loses several connections in a row. Raise the 300 for those.
       - alert: QueuecoreConsumerStalled
         expr: queuecore_group_longest_consumer_stall_seconds > 300
         labels:
           severity: warning
         annotations:
-          summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has had no acknowledgement for {{ $value | humanizeDuration }}'
+          summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has had no acknowledgement for at least {{ $value | humanizeDuration }}'
 
       # It also shows producers that time out, are refused or pause. Reads alone stop at 95 %.
       # At a write budget, it means that the store is down, or has not kept up with the producers for five minutes.

@@ -138,7 +138,7 @@ int main() {
 // prints: # HELP queuecore_group_put_back_messages_total Messages that were put back.
 // prints: # TYPE queuecore_group_put_back_messages_total counter
 // prints: queuecore_group_put_back_messages_total{group="dispatcher-1"} 0
-// prints: # HELP queuecore_group_catch_up_reads_total Reads that loaded all of a newly opened backlog.
+// prints: # HELP queuecore_group_catch_up_reads_total Reads of short, newly opened backlogs.
 // prints: # TYPE queuecore_group_catch_up_reads_total counter
 // prints: queuecore_group_catch_up_reads_total{group="dispatcher-1"} 0
 // prints: # HELP queuecore_group_catch_up_messages_total Messages that catch-up reads have loaded.

@@ -119,7 +119,8 @@ void delayed_redelivery() {
     std::multimap<int, Body> delayed; // a table of your database, by due time
     broker.group.pull(queue.id, 1, [&](const Delivery& delivery) {
         delayed.emplace(30, delivery.body);
-        broker.ack(queue, delivery.sequence);
+        queue.rows.erase(delivery.sequence);
+        broker.group.remove_message(queue.id, delivery.sequence);
     });
     std::cout << "with a delay:";
     for (const int now : {0, 30}) {

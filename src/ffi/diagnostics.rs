@@ -8,7 +8,7 @@ use crate::group::Group;
 
 /// A group's catch-up reads. A queue's first one or two successful reads count if the first has loaded all messages given to
 /// qc_group_open(), and together they leave no backlog. Such pages are short because the backlog was, so subtract these totals
-/// when you look for short pages.
+/// when you look for short pages. They do not count if that range was too wide and the second read finds a new message.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_catch_up_stats {

@@ -44,7 +44,7 @@ pub struct DetailedGroupStats {
     pub deliveries: DeliveryStats,
     /// Catch-up reads. A queue's first one or two successful reads count if the first has loaded all messages given to `open`,
     /// and together they leave no backlog. Such pages are short because the backlog was, so subtract these from `fetches` when
-    /// you look for short pages.
+    /// you look for short pages. They do not count if that range was too wide and the second read finds a new message.
     pub catch_up_fetches: u64,
     /// The messages that catch-up reads have loaded. They are included in `loaded`.
     pub catch_up_loaded: u64,

@@ -134,7 +134,7 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {group: '1', queue: orders, severity: warning}
-            exp_annotations: {summary: Queue orders of group 1 has had no acknowledgement for 7m 0s}
+            exp_annotations: {summary: Queue orders of group 1 has had no acknowledgement for at least 7m 0s}
 
   - name: the alert keeps firing while one stalled queue replaces another
     interval: 1m
@@ -146,4 +146,4 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {group: '1', queue: second, severity: warning}
-            exp_annotations: {summary: Queue second of group 1 has had no acknowledgement for 10m 0s}
+            exp_annotations: {summary: Queue second of group 1 has had no acknowledgement for at least 10m 0s}

@@ -89,7 +89,7 @@ inline void write_deliveries(std::ostream& out, const std::map<std::string, qc_d
 
 inline void write_catch_up_reads(std::ostream& out, const std::map<std::string, qc_catch_up_stats>& groups) {
     const Metrics<qc_catch_up_stats> metrics{out, "group", groups};
-    metrics.write("counter", "catch_up_reads_total", &qc_catch_up_stats::fetches, "Reads that loaded all of a newly opened backlog.");
+    metrics.write("counter", "catch_up_reads_total", &qc_catch_up_stats::fetches, "Reads of short, newly opened backlogs.");
     metrics.write("counter", "catch_up_messages_total", &qc_catch_up_stats::loaded, "Messages that catch-up reads have loaded.");
 }
 

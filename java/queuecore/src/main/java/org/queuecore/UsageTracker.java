@@ -287,9 +287,7 @@ public final class UsageTracker implements AutoCloseable {
             throw new IllegalArgumentException("percent is " + percent + "; it must be at least 1");
         }
         if (isClosed()) {
-            CompletableFuture<Void> cancelled = new CompletableFuture<>();
-            cancelled.cancel(false);
-            return cancelled;
+            return cancelledFuture();
         }
         if (isBelow(percent) && !mayBeStopped()) {
             return CompletableFuture.completedFuture(null);
@@ -306,7 +304,9 @@ public final class UsageTracker implements AutoCloseable {
         if (ticket == Request.GRANTED) {
             notice.run();
         } else if (ticket == Request.REFUSED) {
-            notice.future.cancel(false);
+            // Below the mark, the periodic sweep may already have completed the notice's own future.
+            Notices.remove(notice);
+            return cancelledFuture();
         }
         notice.future.whenComplete((result, cancellation) -> {
             Notices.remove(notice);
@@ -314,6 +314,12 @@ public final class UsageTracker implements AutoCloseable {
             Reference.reachabilityFence(this);
         });
         return notice.future;
+    }
+
+    private static CompletableFuture<Void> cancelledFuture() {
+        CompletableFuture<Void> cancelled = new CompletableFuture<>();
+        cancelled.cancel(false);
+        return cancelled;
     }
 
     private boolean countOrWait(long bytes, boolean admits, long nanoseconds) throws InterruptedException {
