@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -110,6 +111,37 @@ class StopTest {
         assertTrue(queue.whenBelow(50).isCancelled());
         broker.start();
         queue.whenBelow(50).get(0, DAYS);
+    }
+
+    @Test
+    void theSweepDoesNotResumeARefusedProducer() throws Exception {
+        queue.decrease(100);
+        broker.stop();
+        Future<Void> sweeper = threads.submit(() -> sweepUntilCompleted(20));
+        do {
+            assertTrue(queue.whenBelow(50).isCancelled(), "whenBelow on a stopped tracker was not cancelled");
+        } while (!sweeper.isDone() && !Thread.currentThread().isInterrupted());
+        sweeper.get();
+    }
+
+    /**
+     * Runs due notices until the given number have completed normally. The real sweep rarely catches a notice during
+     * {@code whenBelow}, because it runs once per second and hands each notice to a pool.
+     */
+    private static Void sweepUntilCompleted(int count) throws ReflectiveOperationException, InterruptedException {
+        Field pending = Notices.class.getDeclaredField("PENDING");
+        pending.setAccessible(true);
+        for (int completed = 0; completed < count;) {
+            Thread.sleep(1); // On a single core, waking up preempts the caller of whenBelow.
+            for (Object entry : (Iterable<?>) pending.get(null)) {
+                Notice notice = (Notice) entry;
+                if (notice.isDue() && !notice.future.isDone()) {
+                    notice.run();
+                    completed += notice.future.isCancelled() ? 0 : 1;
+                }
+            }
+        }
+        return null;
     }
 
     @Test
