@@ -116,10 +116,10 @@ public final class UsageTracker implements AutoCloseable {
      * <p>Threads that are blocked in {@link #reserve} or {@link #admit} return false, and pending futures of {@link #whenBelow}
      * are cancelled. Both happen asynchronously: this method does not wait for the threads or for the futures' callbacks. Later
      * calls that would have to wait fail in the same way, but immediately, so a loop that retries them must check a shutdown
-     * flag of your own.
+     * flag of your own. A wait that was granted just before the stop still succeeds, possibly after this method has returned.
      *
      * <p>Counting continues, and reservations still succeed if there is room. However, {@code whenBelow} returns a cancelled
-     * future even below its mark, so that no producer resumes during a shutdown.
+     * future even below its mark, so that a producer that asks during a shutdown stays paused.
      *
      * <p>Any thread may call this method at any time, including from a callback or after {@link #close}. If it races with
      * {@code start}, the waits that began before both calls still fail, and the tracker ends up in either state.
@@ -289,7 +289,8 @@ public final class UsageTracker implements AutoCloseable {
         if (isClosed()) {
             return cancelledFuture();
         }
-        if (isBelow(percent) && !mayBeStopped()) {
+        boolean wasBelow = isBelow(percent);
+        if (wasBelow && !mayBeStopped()) {
             return CompletableFuture.completedFuture(null);
         }
         Notice notice = new Notice(this, percent);
@@ -301,12 +302,14 @@ public final class UsageTracker implements AutoCloseable {
             Notices.remove(notice);
             throw e;
         }
-        if (ticket == Request.GRANTED) {
-            notice.run();
-        } else if (ticket == Request.REFUSED) {
+        if (ticket == Request.REFUSED) {
             // Below the mark, the periodic sweep may already have completed the notice's own future.
             Notices.remove(notice);
             return cancelledFuture();
+        }
+        // While another thread serves the native tracker, it can return a ticket even below the mark.
+        if (wasBelow || ticket == Request.GRANTED) {
+            notice.run();
         }
         notice.future.whenComplete((result, cancellation) -> {
             Notices.remove(notice);

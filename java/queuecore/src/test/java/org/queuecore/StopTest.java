@@ -114,6 +114,23 @@ class StopTest {
     }
 
     @Test
+    void aRestartedTrackerBelowTheMarkReturnsCompletedFuturesUnderContention() throws Exception {
+        queue.decrease(100);
+        broker.stop();
+        broker.start();
+        Runnable producer = () -> {
+            for (int call = 0; call < 300_000; call++) {
+                Future<Void> below = queue.whenBelow(50);
+                assertTrue(below.isDone(), "whenBelow returned a pending future below its mark");
+                assertFalse(below.isCancelled());
+            }
+        };
+        Future<?> other = threads.submit(producer);
+        producer.run();
+        other.get();
+    }
+
+    @Test
     void theSweepDoesNotResumeARefusedProducer() throws Exception {
         queue.decrease(100);
         broker.stop();
