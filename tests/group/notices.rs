@@ -81,6 +81,22 @@ fn many_small_caches_of_stalled_consumers_yield_although_none_has_a_backlog() {
 }
 
 #[test]
+fn equal_caches_share_the_evictions_for_a_notice() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let queues = [(); 10].map(|()| host.add_cached(10));
+    for queue in queues {
+        host.pull(queue, 1);
+    }
+    // The queues hold 100 KiB, so they have to evict 31 of their 90 cached messages.
+    let producer = Producer::pauses_until_below(&broker, 7);
+    host.tick(101);
+    assert_eq!(producer.result(), Some(Ok(())));
+    let cached = queues.map(|queue| host.cached(queue));
+    assert!(cached.iter().all(|messages| *messages >= 5), "a queue lost most of its cache: {cached:?}");
+}
+
+#[test]
 fn in_a_calm_broker_consumers_keep_their_caches_while_they_bring_the_usage_down() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);

@@ -47,13 +47,14 @@ Result half_batch() {
 }
 
 // Small queues have borrowed the FIFO half, and get a reserved message for each acknowledgement. It hangs if they repay nothing.
+// They acknowledge slowly, so that most of their debt outlasts the reservation's grace period.
 Result lasting_debt() {
     Broker broker;
     broker.memory.increase(61 * MiB);
     Queue& batches = broker.add({10'000}, 2'000);
     for (Queue* queue : broker.add_many(20, {10'000}, 19)) {
         queue->stall(20);
-        broker.world.schedule.every(100 * millisecond, second + millisecond, [queue] {
+        broker.world.schedule.every(400 * millisecond, second + millisecond, [queue] {
             queue->push_if_reserved();
             queue->dispatch();
             queue->acknowledge_oldest(1);
