@@ -5,6 +5,7 @@
 # `sample`, which CI runs, stands for all suites except `all_ahead`.
 #
 # LOADS is the number of seeded loads in each suite that has no fixed number below.
+# SHRINKING is the mode of qc_usage_set_window_shrinking for all brokers. The judges' bounds are those of the default mode.
 # LIBRARY names another libqueuecore.so in place of today's.
 set -euo pipefail
 library=${LIBRARY:+$(realpath -e "$LIBRARY")}

@@ -51,6 +51,11 @@ static void misuse(void) {
     CHECK(qc_usage_increase(usage, (uint64_t)1 << 50) == QC_OK && !qc_usage_is_full(usage));
     CHECK(qc_usage_reserve_async(usage, 1, NULL, NULL, NULL) == QC_ERR_MISUSE);
     CHECK(qc_usage_set_percent_step(usage, 101) == QC_ERR_INVALID);
+    CHECK(qc_usage_set_window_shrinking(usage, QC_SHRINK_NEVER) == QC_OK);
+    CHECK(qc_usage_set_window_shrinking(usage, -1) == QC_ERR_INVALID);
+    CHECK(qc_usage_set_window_shrinking(usage, 3) == QC_ERR_INVALID);
+    CHECK(strstr(qc_last_error(), "mode is 3") != NULL);
+    CHECK(qc_usage_set_window_shrinking(NULL, QC_SHRINK_NEVER) == QC_ERR_MISUSE);
     CHECK(qc_usage_cancel(usage, 12345) == QC_ERR_NOT_FOUND);
     qc_usage_destroy(usage);
 }

@@ -36,6 +36,10 @@ class Broker {
             const Nanoseconds first_tick = setup.ticks_in_phase ? setup.tick : setup.tick * (i + 1) / setup.groups;
             world.schedule.every(setup.tick, first_tick, [&group] { group.tick(); });
         }
+        if (const char* mode = std::getenv("SHRINKING")) {
+            CHECK_EQUAL(qc_usage_set_window_shrinking(memory.c_ptr(), std::stoi(mode)), QC_OK);
+            for (queuecore::Usage& tenant : tenants_) qc_usage_set_window_shrinking(tenant.c_ptr(), std::stoi(mode));
+        }
     }
 
     void set_stall_timeout(Nanoseconds timeout) {

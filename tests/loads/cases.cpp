@@ -81,6 +81,27 @@ Result large_request_that_blocks_a_small_one() {
     return wait_of(broker, broker.memory, Call::reserve, 30 * MiB, 4 * second);
 }
 
+// Returns consumers whose prefetch windows fill the broker.
+std::vector<Queue*> add_full_windows(Broker& broker, Nanoseconds work) {
+    const auto queues = broker.add_many(4, {64 * KiB}, 20'000);
+    for (Queue* queue : queues) queue->consume_batches(256, 1, work);
+    broker.run(3 * second);
+    return queues;
+}
+
+// The small message ends the grace period after the stall timeout has passed. If that time counted as a stall, the large
+// request would go to the back of the line before any window had shrunk for it.
+Result small_message_late_in_grace_period() {
+    Broker broker;
+    broker.set_stall_timeout(200 * millisecond);
+    add_full_windows(broker, 10 * millisecond);
+    std::optional<Producer> small;
+    broker.world.schedule.after(450 * millisecond, [&] {
+        small.emplace(broker.world, broker.memory, Habit{Call::reserve, 64 * KiB, 500 * millisecond});
+    });
+    return wait_of(broker, broker.memory, Call::reserve, 6 * MiB, second);
+}
+
 // A completed write that has made room for 4 MiB is no reason to delay a request for twice as much.
 Result larger_request_after_completed_write() {
     Broker broker;
@@ -134,6 +155,54 @@ Result slow_batches_after_large_request() {
     broker.run(20 * second);
     const Count delivered = broker.measure({&quick}, 60 * second).acknowledged;
     return {100 - std::min<Count>(delivered * 100 / 3'000, 100), 70, "% of the throughput lost"};
+}
+
+// ---- The broker chooses when windows shrink
+
+using queuecore::WindowShrinking;
+
+// The default mode waits for a second. The mode is set before the tracker has any queue.
+template <Tenants tenants>
+Result immediate_shrinking() {
+    Broker broker(Setup{64 * MiB, 1, tenants});
+    broker.memory.set_window_shrinking(WindowShrinking::immediately);
+    add_full_windows(broker, 10 * millisecond);
+    return wait_of(broker, broker.memory, Call::reserve, 6 * MiB, 300 * millisecond);
+}
+
+Result no_shrinking() {
+    Broker broker;
+    broker.memory.set_window_shrinking(WindowShrinking::never);
+    add_full_windows(broker, 10 * millisecond);
+    const Producer large(broker.world, broker.memory, {Call::reserve, 20 * MiB, hour});
+    broker.run(30 * second);
+    return {large.grants(), 0, "grants that need the consumers' windows"};
+}
+
+// The large request never fits, so its stall timeout has to expire. The tracker's own estimate can raise that to 10 s.
+Result small_requests_without_shrinking() {
+    Broker broker;
+    broker.memory.set_window_shrinking(WindowShrinking::never);
+    broker.set_stall_timeout(200 * millisecond);
+    add_full_windows(broker, 10 * millisecond);
+    const Producer large(broker.world, broker.memory, {Call::reserve, 20 * MiB, hour});
+    broker.run(5 * second);
+    const Producer small(broker.world, broker.memory, {Call::reserve, MiB, 10 * millisecond});
+    broker.run(30 * second);
+    CHECK_EQUAL(large.grants(), 0);
+    CHECK(small.longest_wait() > 0);
+    return {small.longest_wait() / millisecond, 10'000, "ms of waiting"};
+}
+
+// The mode changes while a request waits.
+Result shrinking_resumes() {
+    Broker broker;
+    broker.memory.set_window_shrinking(WindowShrinking::never);
+    add_full_windows(broker, 10 * millisecond);
+    broker.world.schedule.after(5 * second, [&] { broker.memory.set_window_shrinking(WindowShrinking::after_grace_period); });
+    const Result result = wait_of(broker, broker.memory, Call::reserve, 20 * MiB, 8 * second);
+    CHECK(result.got > 5'000);
+    return result;
 }
 
 // ---- Evictions
@@ -257,6 +326,12 @@ int main() {
         {"half_batch", half_batch},
         {"lasting_debt", lasting_debt},
         {"large_request_that_blocks_a_small_one", large_request_that_blocks_a_small_one},
+        {"small_message_late_in_grace_period", small_message_late_in_grace_period},
+        {"immediate_shrinking", immediate_shrinking<Tenants::none>},
+        {"immediate_shrinking_at_tenant", immediate_shrinking<Tenants::one_for_all>},
+        {"no_shrinking", no_shrinking},
+        {"small_requests_without_shrinking", small_requests_without_shrinking},
+        {"shrinking_resumes", shrinking_resumes},
         {"larger_request_after_completed_write", larger_request_after_completed_write},
         {"slightly_too_large_beside_slow_consumer", slightly_too_large_beside_slow_consumer},
         {"timeouts_beside_another_large_producer", timeouts_beside_another_large_producer},

@@ -189,7 +189,8 @@ impl Usage {
             let timing = locked.timing();
             let plan = match locked.waiters.get_mut() {
                 Some(waiters) => {
-                    waiters.update(usage, &self.counter, refused, timing, self.cursors.grace_period())
+                    let grace = self.cursors.grace_period(locked.window_shrinking);
+                    waiters.update(usage, &self.counter, refused, timing, grace)
                 }
                 None => Plan::without_floor(usage, None),
             };
