@@ -77,6 +77,9 @@ class SharedGroup {
     /// Returns the totals of the reads that loaded short backlogs after open(); see qc_catch_up_stats. Any thread may call it.
     qc_catch_up_stats catch_up_stats() const { return group_.catch_up_stats(); }
 
+    /// Returns the number of queues that are waiting for their turn at the read limit. Any thread may call it.
+    std::uint64_t queued_reads() const { return group_.queued_reads(); }
+
   private:
     // Invariants, while the lock is free. src/group/loom_models.rs has a model of the first.
     // 1. After the first call, the group's signal is armed, or a poll is due, or some thread is about to request one. Each call cancels

@@ -53,8 +53,9 @@ impl Consumers {
         matches!(self.state, State::Left | State::BetweenPolls)
     }
 
-    pub fn are_returning(&self) -> bool {
-        self.state == State::Returning
+    /// Whether they have left before, and have got no message since. A queued read can start while they are away.
+    pub fn may_leave_soon(&self) -> bool {
+        self.state == State::Returning || self.have_left()
     }
 
     pub fn last_offered_for_eviction(&self) -> u64 {

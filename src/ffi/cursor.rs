@@ -349,7 +349,8 @@ pub enum qc_wait {
     QC_WAIT_NONE = 0,
     /// A new message. All others are in flight.
     QC_WAIT_MESSAGES = 1,
-    /// The store: the write of the next message is uncommitted, or an asynchronous read has not finished.
+    /// The store: the write of the next message is uncommitted, or an asynchronous read has not finished. That includes a
+    /// read that waits for its turn: see qc_group_set_max_reads().
     QC_WAIT_COMMIT = 2,
     /// The queue's own limit: the queue has reached its high-water mark, and is not yet below 7/8 of that. Or the next message
     /// does not fit.

@@ -40,6 +40,17 @@ pub unsafe extern "C" fn qc_group_get_catch_up_stats(
     })
 }
 
+/// Sets `count` to the number of queues that are waiting for their turn at the limit of qc_group_set_max_reads(). Any thread may
+/// call it at any time.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_get_queued_reads(group: *const qc_group, count: *mut u64) -> qc_status {
+    call(|| {
+        // SAFETY: the header requires each pointer to be valid or NULL, and both functions reject NULL.
+        let (monitor, count) = unsafe { (&for_any_thread(group)?.monitor, Output::new("count", count)?) };
+        Ok(count.write(monitor.detailed_stats().queued_reads))
+    })
+}
+
 /// Sets `waits` to 1 if the queue's last pull had to wait for memory, and either still waits or was made within the last
 /// 1,000 ticks; otherwise to 0. The second case keeps a starving consumer visible between its polls. In contrast,
 /// qc_cursor_stats.last_wait keeps its value until the next pull, which a consumer without credit never makes.

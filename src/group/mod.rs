@@ -54,7 +54,8 @@
 // 1. The ledger has each queue's actual rank, and knows whether it reads, waits, or is an idle debtor, unless it has passed the queue
 //    over. A queue that has lost its rank that way has a reminder, and an idle debtor that is not listed has an uncommitted write.
 // 2. After a pull with credit, and until its consumers leave, a queue that has a message to deliver or to read has been returned by
-//    `next_ready`, or is in the inbox, or will be posted: by its cursor's `on_ready`, or by its reminder.
+//    `next_ready`, or is in the inbox, or will be posted: by its cursor's `on_ready`, or by its reminder. `read_line.rs`
+//    has the invariants for a queue that waits for its turn at the store.
 // 3. No step of an eviction is repeated without end: it evicts a message, raises the queue's overdraft, lowers its rank to that of its
 //    quota, or passes it over.
 // 4. The group evicts only before a read, and in `next_ready`, `tick` and `consumers_left`. So a body that `push` has kept is still
@@ -70,7 +71,7 @@
 // | inactive    | a queue, from the second tick after its last pull or finished read on                      |
 // | quiet       | a queue, from the 100th such tick on                                                       |
 // | reader      | a queue that expects consumers, and has messages that are only in the store                |
-// | claim       | what each reader has to the quotas, and each large cache whose consumers pull              |
+// | claim       | what each reader outside the read line has to the quotas, and each large cache in use      |
 // | window      | the bytes that a queue's consumers held and asked for at their last pull                   |
 // | base quota  | a quarter of a parent's limit, divided by its claims; the whole quarter if there are none  |
 // | quota       | the larger of these two; 0 for a queue without consumers                                   |
@@ -92,6 +93,7 @@
 // | `call.rs`                | the beginning and the end of each call                                 |
 // | `rules.rs`               | each rule as a pure function, and each number, with its reason         |
 // | `read_ahead.rs`          | the rule for reads that no pull waits for, with its reasons            |
+// | `read_line.rs`           | the read limit, and why each queue gets its turn at the store          |
 // | `dispatch.rs`            | the steps of the host's loop, and the order of a tick's jobs           |
 // | `eviction/`              | who yields memory to whom                                              |
 // | `queue/`, `slots.rs`     | one queue: its consumers, its standing, how it yields; all queues by ID |
@@ -119,6 +121,7 @@ mod options;
 mod parent;
 mod queue;
 mod read_ahead;
+mod read_line;
 mod rules;
 mod slots;
 mod stats;
@@ -146,6 +149,7 @@ use ledger::Ledger;
 use parent::Parent;
 use queue::Queue;
 use read_ahead::Pause;
+use read_line::ReadLine;
 use slots::Slots;
 use timer::{Deadline, Timer};
 
@@ -207,6 +211,7 @@ pub struct Group<S: Store> {
     short_pages: u64,
     /// The pause after a shortage at a parent.
     read_ahead_pause: Pause,
+    read_line: ReadLine,
     timer: Timer,
     checks: Checks,
     heap: Heap,
@@ -237,6 +242,7 @@ impl<S: Store> Group<S> {
             parents,
             may_have_shortage: true,
             read_ahead_pause: Pause::default(),
+            read_line: ReadLine::new(heap),
             timer: Timer::new(heap),
             checks: Checks::default(),
             heap: heap.clone(),
@@ -256,6 +262,7 @@ impl<S: Store> Group<S> {
             group.inbox.grow(slots, &group.heap)?;
             group.ledger.grow(slots)?;
             group.timer.grow(slots)?;
+            group.read_line.grow(slots)?;
             let queue = Queue::new(
                 id,
                 store,
@@ -301,6 +308,7 @@ impl<S: Store> Group<S> {
             let mut removed = group.queues.remove(queue)?;
             group.ledger.remove(&mut removed);
             group.timer.forget(queue.slot());
+            group.read_line.forget(&removed, group.ledger.counters());
             removed.stop_producers();
             drop(removed);
             group.inbox.remove_all(queue.slot());
@@ -384,7 +392,8 @@ impl<S: Store> Group<S> {
     /// Returns the next queue that can go on: pull there with its consumers' credit. A queue is returned once after each such pull, as
     /// soon as another one may return something. Queues take turns in FIFO order.
     ///
-    /// This also evicts what others need, so it may call [`Store::discard`] of any queue.
+    /// This also evicts what others need, so it may call [`Store::discard`] of any queue. With a
+    /// [read limit](Group::set_max_reads), it starts the reads whose turn has come, and so may call [`Store::fetch`] too.
     /// After `None` the thread may sleep, until the signal or [`ready`](Group::ready).
     #[inline]
     pub fn next_ready(&mut self) -> Option<QueueId> {
@@ -415,7 +424,11 @@ impl<S: Store> Group<S> {
     /// `next_ready` that finds nothing to do is no change, nor is a pull that waits as the last one did.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         self.has_future = true;
-        self.inbox.future(self.ledger.caches().highest_rank())
+        let future = self.inbox.future(self.ledger.caches().highest_rank());
+        if self.read_line.is_turn_due() {
+            self.disarm_signal();
+        }
+        future
     }
 
     /// Advances the group's clock. Call it every 10 to 100 ms, and `next_ready` afterwards.

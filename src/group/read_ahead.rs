@@ -113,12 +113,13 @@ impl<S: Store> Group<S> {
         // `is_awaited` comes last, since it takes the trackers' locks.
         if bytes_before_pull + page.bytes <= max_bytes.min(MAX_PAGES * page.bytes)
             && !is_paused
+            && self.read_line.is_open()
             && !limits().any(is_awaited)
         {
-            let before = queue.cursor.read_totals();
+            let (before, fetches_before) = (queue.read_state(), queue.cursor.read_totals().fetches);
             queue.cursor.read_if_free(&page, max_bytes - bytes_before_pull);
-            queue.has_read_ahead |= queue.cursor.read_totals().fetches > before.fetches;
-            self.ledger.counters().count_reads(before, queue.cursor.read_totals());
+            queue.has_read_ahead |= queue.cursor.read_totals().fetches > fetches_before;
+            self.read_line.count_reads(queue, before, self.ledger.counters());
             self.ledger.update(queue);
         }
     }

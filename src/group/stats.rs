@@ -32,7 +32,7 @@ pub struct Stats {
 pub struct DetailedGroupStats {
     /// What [`Group::stats`](super::Group::stats) returns.
     pub totals: Stats,
-    /// Reads of the queues' stores. A read counts when the pull that has started it returns.
+    /// Reads of the queues' stores. A read counts when the call that has started it returns.
     pub fetches: u64,
     /// Reads that have ended with an error of the store, a wrong page or a failed allocation. They are part of `fetches`.
     pub failed_fetches: u64,
@@ -48,6 +48,8 @@ pub struct DetailedGroupStats {
     pub catch_up_fetches: u64,
     /// The messages that catch-up reads have loaded. They are included in `loaded`.
     pub catch_up_loaded: u64,
+    /// The queues that are waiting for their turn at the [read limit](super::Group::set_max_reads) now.
+    pub queued_reads: u64,
 }
 
 /// Reads the statistics of a group on any thread, and never waits for the group's thread.
@@ -112,6 +114,7 @@ pub(super) struct Counters {
     pub queues: Counter,
     pub reading: Counter,
     pub waiting: Counter,
+    pub queued_reads: Counter,
     pub ticks: Counter,
     pub delivered: Counter,
     pub acknowledged: Counter,
@@ -148,7 +151,7 @@ impl Counters {
 
     /// Sets the numbers of queues to 0, for a monitor that outlives its group.
     pub fn forget_queues(&self) {
-        for gauge in [&self.reading, &self.waiting, &self.queues] {
+        for gauge in [&self.reading, &self.waiting, &self.queued_reads, &self.queues] {
             gauge.subtract(gauge.get());
         }
     }
@@ -179,6 +182,7 @@ impl Counters {
             deliveries: self.deliveries(),
             catch_up_fetches,
             catch_up_loaded,
+            queued_reads: self.queued_reads.get(),
         }
     }
 

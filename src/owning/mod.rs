@@ -157,6 +157,23 @@ impl<S: Store> Group<S> {
         self.raw.set_read_ahead(queue, is_on)
     }
 
+    /// Limits how many store reads the group has in progress; 0, the default, means no limit. Choose about four times the
+    /// workers of your read pool. You can change it at any time.
+    ///
+    /// Without a limit, thousands of backlogs reserve memory for reads that only wait for a connection, and pages shrink. With
+    /// one, further queues wait in FIFO order and reserve nothing, and [`next_ready`](Group::next_ready) starts each read
+    /// when its turn comes. So that call may run [`Store::read`] of any queue, even if its consumers have left. Meanwhile,
+    /// pulls wait with [`Wait::Commit`](cursor::Wait::Commit), as they do during a read.
+    ///
+    /// Every read must end, if only by a timeout, or it keeps its slot. Retries of failed reads neither wait nor count, so
+    /// the limit does not replace a connection pool. Stores that can hang independently belong in separate groups.
+    ///
+    /// # Errors
+    /// [`Error::NoMemory`] if an allocation fails.
+    pub fn set_max_reads(&mut self, max_reads: u64) -> Result<()> {
+        self.raw.set_max_reads(max_reads)
+    }
+
     /// After a restart, tells a queue that its store has messages from `first` to `last`. Call it before the first `push`.
     /// Nothing is read until a consumer pulls. A `last` of 0 means that the store is empty.
     ///
@@ -251,7 +268,8 @@ impl<S: Store> Group<S> {
 /// The loop.
 impl<S: Store> Group<S> {
     /// Returns the next queue that can go on: pull there with its consumers' credit. Queues take turns in FIFO order. Only this call and
-    /// `fail_read` take in the deferred pages that have ended. It also evicts what others need.
+    /// `fail_read` take in the deferred pages that have ended. It also evicts what others need, and starts the reads whose turn
+    /// at the [read limit](Group::set_max_reads) has come.
     ///
     /// After `None` the thread may sleep, until the signal or [`ready`](Group::ready).
     #[inline]

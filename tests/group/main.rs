@@ -16,6 +16,7 @@ mod pages;
 mod producers;
 mod queues;
 mod random;
+mod read_limit;
 mod readiness;
 mod resting;
 mod threads;

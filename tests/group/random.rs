@@ -7,7 +7,7 @@ use queuecore::group::{DetailedGroupStats, Group, QueueId, QueueOptions};
 use queuecore::usage::Usage;
 use queuecore::{Heap, Shared};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 /// The bodies that are not freed yet. Each has a number of its own.
@@ -38,6 +38,9 @@ struct Queue {
     last: u64,
     is_asynchronous: bool,
     fails_next: bool,
+    /// The last read has failed, so the next one is outside the read limit.
+    is_retrying: bool,
+    first_attempts: u64,
     fetches: u64,
     failed_fetches: u64,
     deliveries: DeliveryStats,
@@ -59,8 +62,10 @@ impl Store for Queue {
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
         self.fetches += 1;
         assert!(self.started.is_none(), "a queue has one read at a time");
+        self.first_attempts += u64::from(!self.is_retrying);
         if std::mem::take(&mut self.fails_next) {
             self.failed_fetches += 1;
+            self.is_retrying = true;
             return Err(1);
         }
         let (mut count, mut bytes) = (0, 0);
@@ -76,6 +81,7 @@ impl Store for Queue {
             self.started = Some(page[..count].to_vec());
             return Ok(FETCH_STARTED);
         }
+        self.is_retrying = false;
         Ok(count)
     }
 
@@ -97,13 +103,31 @@ struct Reads {
     loaded: u64,
 }
 
+/// The optional calls that a run makes.
+#[derive(Clone, Copy, Default)]
+struct Features {
+    reads_ahead: bool,
+    limits_reads: bool,
+}
+
+/// How often a run has reached the paths of its features.
+#[derive(Default)]
+struct Coverage {
+    /// Reads in the background that have started ahead of their pull.
+    reads_ahead: u64,
+    turns: u64,
+}
+
 struct Dispatcher {
     group: Group<Queue>,
     queues: Vec<QueueId>,
     reads_of_removed: Reads,
     deliveries: DeliveryStats,
-    /// The reads in the background that have started ahead of their pull. `None`: the option is off.
-    reads_ahead: Option<u64>,
+    features: Features,
+    coverage: Coverage,
+    max_reads: u64,
+    /// The queues whose pulls have raised the statistic `queued_reads`, in that order.
+    line: VecDeque<QueueId>,
     bodies: Bodies,
 }
 
@@ -122,16 +146,16 @@ impl Dispatcher {
     fn add(&mut self, random: &mut Random) {
         let mut queue = Queue::default();
         queue.bodies = self.bodies.clone();
-        queue.is_asynchronous = random.one_in(3);
+        queue.is_asynchronous = random.one_in(3) != self.features.limits_reads;
         let limit = if random.one_in(3) { 40 * KIB } else { 0 };
         let options = QueueOptions::default().with_limit(limit).with_hard_limit(random.one_in(4));
         let mut pages = Options::default();
-        if self.reads_ahead.is_some() {
+        if self.features.reads_ahead {
             // Two default pages fit no quota of this small broker.
             (pages.page_messages, pages.page_bytes) = (1 + random.below(8) as usize, 4 * KIB);
         }
         let id = self.group.add_queue(queue, options.with_cursor_options(pages)).unwrap();
-        self.group.set_read_ahead(id, self.reads_ahead.is_some()).unwrap();
+        self.group.set_read_ahead(id, self.features.reads_ahead).unwrap();
         self.queues.push(id);
     }
 
@@ -167,7 +191,8 @@ impl Dispatcher {
     fn finish_read(&mut self, id: QueueId) {
         let queue = self.model(id);
         let Some(page) = queue.started.take() else { return };
-        if std::mem::take(&mut queue.fails_next) {
+        queue.is_retrying = std::mem::take(&mut queue.fails_next);
+        if queue.is_retrying {
             queue.failed_fetches += 1;
             page.iter().for_each(|message| self.bodies.free(message));
             return self.group.fetched(id, Err(1)).unwrap();
@@ -178,9 +203,19 @@ impl Dispatcher {
     fn pull(&mut self, id: QueueId, credit: usize) {
         let mut messages = Vec::new();
         let was_reading = self.model(id).started.is_some();
+        let (first_attempts, may_read) = (self.model(id).first_attempts, self.has_free_slot());
         _ = self.group.pull(id, credit, |message| messages.push(message));
+        if self.model(id).first_attempts > first_attempts {
+            assert!(may_read, "a read exceeds the limit");
+            assert_eq!(self.line, [], "a read overtakes the line");
+        }
+        if self.group.detailed_stats().queued_reads > self.line.len() as u64 {
+            assert!(!self.has_free_slot() || !self.line.is_empty(), "a queue waits although a slot is free");
+            self.line.push_back(id);
+        }
         if !was_reading && self.model(id).started.is_some() && !messages.is_empty() {
-            *self.reads_ahead.as_mut().unwrap() += 1;
+            assert!(self.features.reads_ahead);
+            self.coverage.reads_ahead += 1;
         }
         self.count(id, |stats| stats.delivered += messages.len() as u64);
         let queue = self.model(id);
@@ -260,13 +295,31 @@ impl Dispatcher {
     }
 
     fn next_ready(&mut self) -> Option<QueueId> {
-        let id = self.group.next_ready()?;
+        let fetches = |group: &Group<Queue>, id: &QueueId| group.store(*id).unwrap().fetches;
+        let before = Vec::from_iter(self.queues.iter().map(|id| fetches(&self.group, id)));
+        let running = self.running_reads();
+        let ready = self.group.next_ready();
+
+        let turns = self.line.len() - self.group.detailed_stats().queued_reads as usize;
+        let served = Vec::from_iter(self.line.drain(..turns));
+        for (id, before) in self.queues.iter().zip(before) {
+            assert!(fetches(&self.group, id) == before || served.contains(id), "a read is out of turn");
+        }
+        assert!(self.max_reads == 0 || self.running_reads() <= self.max_reads.max(running));
+        assert!(ready.is_some() || self.line.is_empty() || !self.has_free_slot(), "a free slot is unused");
+        self.coverage.turns += turns as u64;
+
+        let id = ready?;
         assert!(self.model(id).has_consumers);
         self.model(id).expects_report = false;
         Some(id)
     }
 
     fn random_call(&mut self, random: &mut Random) {
+        if self.features.limits_reads && random.one_in(100) {
+            self.max_reads = [0, 1, 1, 1, 2, 3][random.below(6) as usize];
+            return self.group.set_max_reads(self.max_reads).unwrap();
+        }
         if self.queues.len() < 3 || random.one_in(300) {
             return self.add(random);
         }
@@ -275,6 +328,7 @@ impl Dispatcher {
         match random.below(200) {
             0 => {
                 self.reads_of_removed = self.add_reads(self.reads_of_removed, id);
+                self.line.retain(|waiting| *waiting != id);
                 self.group.remove_queue(self.queues.swap_remove(index)).unwrap();
             }
             1 => self.clear(id),
@@ -295,6 +349,24 @@ impl Dispatcher {
 
 /// The checks.
 impl Dispatcher {
+    fn running_reads(&self) -> u64 {
+        let models = self.queues.iter().map(|id| self.group.store(*id).unwrap());
+        models.filter(|model| model.started.is_some() && !model.is_retrying).count() as u64
+    }
+
+    fn has_free_slot(&self) -> bool {
+        self.max_reads == 0 || self.running_reads() < self.max_reads
+    }
+
+    /// The line empties while reads end, even if no consumer ever pulls again.
+    fn check_turns_without_pulls(&mut self) {
+        for _ in 0..=self.line.len() {
+            self.queues.clone().into_iter().for_each(|id| self.finish_read(id));
+            while self.next_ready().is_some() {}
+        }
+        assert_eq!(self.line, []);
+    }
+
     fn add_reads(&self, sum: Reads, id: QueueId) -> Reads {
         let model = self.group.store(id).unwrap();
         Reads {
@@ -328,6 +400,7 @@ impl Dispatcher {
             waiting += u64::from(matches!(stats.last_wait, Some(Wait::Memory | Wait::Parent)));
         }
         assert_eq!(self.group.monitor().detailed_stats().deliveries, self.deliveries);
+        assert_eq!(self.group.detailed_stats().queued_reads, self.line.len() as u64);
         let stats = self.group.stats();
         assert_eq!(
             (stats.queues, stats.reading, stats.waiting),
@@ -370,8 +443,7 @@ impl Dispatcher {
     }
 }
 
-/// Returns the sum of `Dispatcher::reads_ahead`.
-fn run(seed: u64, reads_ahead: bool, bodies: &Bodies, broker: &Shared<Usage>) -> u64 {
+fn run(seed: u64, features: Features, bodies: &Bodies, broker: &Shared<Usage>) -> [Coverage; 2] {
     let mut random = Random::new(seed);
     let tenant = tracker(random.below(2) * 150 * KIB, Some(broker));
     let mut dispatchers = [broker, &tenant].map(|parent| Dispatcher {
@@ -379,7 +451,10 @@ fn run(seed: u64, reads_ahead: bool, bodies: &Bodies, broker: &Shared<Usage>) ->
         queues: Vec::new(),
         reads_of_removed: Reads::default(),
         deliveries: DeliveryStats::default(),
-        reads_ahead: reads_ahead.then_some(0),
+        features,
+        coverage: Coverage::default(),
+        max_reads: 0,
+        line: VecDeque::new(),
         bodies: bodies.clone(),
     });
     for _ in 0..2000 {
@@ -401,31 +476,43 @@ fn run(seed: u64, reads_ahead: bool, bodies: &Bodies, broker: &Shared<Usage>) ->
             }
             2..6 => dispatcher.check_reports(),
             6..10 => drop(broker.try_acquire(random.below(400) * KIB)),
+            10 if features.limits_reads => dispatcher.check_turns_without_pulls(),
             _ => {}
         }
     }
     let is_drained =
         (0..5000).any(|_| dispatchers.each_mut().map(|it| it.drain_a_little(&mut random)) == [true; 2]);
     assert!(is_drained, "seed {seed} hangs");
-    dispatchers.iter().filter_map(|dispatcher| dispatcher.reads_ahead).sum()
+    dispatchers.map(|dispatcher| dispatcher.coverage)
 }
 
-fn run_seeds(reads_ahead: bool) -> u64 {
-    let mut reads = 0;
+fn run_seeds(features: Features) -> Coverage {
+    let mut sum = Coverage::default();
     for seed in 0..300 * rounds() {
         let (bodies, broker) = (Bodies::default(), tracker(200 * KIB, None));
-        reads += run(seed, reads_ahead, &bodies, &broker);
+        for coverage in run(seed, features, &bodies, &broker) {
+            sum.reads_ahead += coverage.reads_ahead;
+            sum.turns += coverage.turns;
+        }
         assert_eq!((bodies.0.borrow().1.len(), broker.bytes()), (0, 0), "seed {seed}");
     }
-    reads
+    sum
 }
 
 #[test]
 fn random_calls_agree_with_the_model() {
-    run_seeds(false);
+    run_seeds(Features::default());
 }
 
 #[test]
 fn random_calls_agree_with_the_model_while_queues_read_ahead() {
-    assert!(run_seeds(true) > 1000);
+    assert!(run_seeds(Features { reads_ahead: true, ..Features::default() }).reads_ahead > 1000);
+}
+
+#[test]
+fn queues_get_their_turns_in_order_and_within_the_read_limit() {
+    for reads_ahead in [false, true] {
+        let coverage = run_seeds(Features { reads_ahead, limits_reads: true });
+        assert!(coverage.turns > 1000, "only {} turns", coverage.turns);
+    }
 }

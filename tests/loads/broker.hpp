@@ -47,6 +47,16 @@ class Broker {
         for (queuecore::Usage& tenant : tenants_) tenant.set_stall_timeout(std::chrono::nanoseconds(timeout));
     }
 
+    void set_max_reads(Count max_reads) {
+        for (queuecore::Group& group : groups_) group.set_max_reads(max_reads);
+    }
+
+    Count queued_reads() const {
+        Count sum = 0;
+        for (const queuecore::Group& group : groups_) sum += group.queued_reads();
+        return sum;
+    }
+
     // Adds a queue with `stored` messages from before a restart. The numbers of the groups wrap around.
     Queue& add(const Messages& messages = {}, std::uint64_t stored = 0, std::size_t group = 0) {
         return queues_.emplace_back(world, groups_[group % groups_.size()], messages, stored);

@@ -19,6 +19,22 @@ struct Disk {
     Nanoseconds flooded_until = 0;
 };
 
+// The connections of a store, for which reads wait in FIFO order.
+class Connections {
+  public:
+    explicit Connections(Count count) : busy_until_(count) {}
+
+    // Returns the time from now until a new read of this duration has ended.
+    Nanoseconds occupy(Nanoseconds now, Nanoseconds duration) {
+        Nanoseconds& end = *std::min_element(busy_until_.begin(), busy_until_.end());
+        end = std::max(end, now) + duration;
+        return end - now;
+    }
+
+  private:
+    std::vector<Nanoseconds> busy_until_;
+};
+
 struct World {
     Schedule schedule;
     Dice dice{7};
@@ -83,6 +99,17 @@ class Queue : public queuecore::Store {
             rows_[i].is_deleted = true;
             group_.remove_message(id_, rows_[i].sequence);
         }
+    }
+
+    // Nothing may be in flight or uncommitted.
+    void purge() {
+        for (Row& row : rows_) row.is_deleted = true;
+        group_.clear(id_);
+    }
+
+    void remove() {
+        is_removed_ = true;
+        group_.remove_queue(id_);
     }
 
     // Starts a producer with random pauses.
@@ -199,6 +226,8 @@ class Queue : public queuecore::Store {
     Counts counts;
     Nanoseconds reads_fail_after = 0; // 0: they succeed
     std::uint64_t first_unreadable = UINT64_MAX;
+    Connections* connections = nullptr; // without them, any number of reads run at once
+    bool answers_at_once = false;       // whatever the disk's read time
 
   private:
     static constexpr std::size_t max_credit = 1000;
@@ -224,9 +253,16 @@ class Queue : public queuecore::Store {
         }
         counts.reads += 1;
         counts.loaded += page.messages.size();
-        if (world_.disk.read_time == 0) return page.copy_to(out);
+        if (world_.disk.read_time == 0 || answers_at_once) return page.copy_to(out);
         const Nanoseconds time = world_.about(world_.disk.read_time);
-        world_.schedule.after(time, [this, page] { group_.fetched(id_, page.messages.data(), page.messages.size()); });
+        return start_read(time, [this, page] { group_.fetched(id_, page.messages.data(), page.messages.size()); });
+    }
+
+    std::size_t start_read(Nanoseconds time, const Schedule::Event& finish) {
+        if (connections != nullptr) time = connections->occupy(world_.schedule.now(), time);
+        world_.schedule.after(time, [this, finish] {
+            if (!is_removed_) finish();
+        });
         return QC_FETCH_STARTED;
     }
 
@@ -234,8 +270,7 @@ class Queue : public queuecore::Store {
 
     std::size_t fail_after(Nanoseconds time) {
         has_failed_read_ = true;
-        world_.schedule.after(time, [this] { group_.fetch_failed(id_); });
-        return QC_FETCH_STARTED;
+        return start_read(time, [this] { group_.fetch_failed(id_); });
     }
 
     // The index of the first row from a sequence on.
@@ -288,6 +323,7 @@ class Queue : public queuecore::Store {
     std::size_t in_flight_ = 0;
     Nanoseconds busy_until_ = 0;
     bool has_failed_read_ = false;
+    bool is_removed_ = false;
 };
 
 #endif

@@ -104,7 +104,8 @@ impl Options {
 pub enum Wait {
     /// A new message. All others are in flight.
     Messages,
-    /// The store: the next message is not committed yet, or an asynchronous read has not finished.
+    /// The store: the next message is not committed yet, or an asynchronous read has not finished. That includes a read that
+    /// waits for its turn at [the group's read limit](crate::group::Group::set_max_reads).
     Commit,
     /// The queue has reached its high-water mark, and is not yet below 7/8 of that. Or the next message does not fit.
     Memory,

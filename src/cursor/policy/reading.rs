@@ -184,6 +184,32 @@ pub fn most_messages_after(most: usize, outcome: Outcome) -> usize {
     }
 }
 
+/// How the previous read has ended.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum LastRead {
+    Succeeded,
+    Failed,
+    /// It has asked for only one message.
+    FailedAlone,
+}
+
+impl From<Outcome> for LastRead {
+    fn from(outcome: Outcome) -> LastRead {
+        match outcome {
+            Outcome::Loaded { .. } => LastRead::Succeeded,
+            Outcome::Failed { asked_messages: 1 } => LastRead::FailedAlone,
+            Outcome::Failed { .. } => LastRead::Failed,
+        }
+    }
+}
+
+/// Whether a read shows that the size of the page was not at fault: a message that has failed on its own is readable again, or
+/// has been removed. The next page can then be whole, so an outage costs one short read instead of four. Only groups with a
+/// read limit apply this rule.
+pub fn ends_outage(last_read: LastRead, outcome: Outcome) -> bool {
+    last_read == LastRead::FailedAlone && matches!(outcome, Outcome::Loaded { .. })
+}
+
 /// How many bytes a queue's own limit (0: none) leaves for a page.
 pub fn queue_free_bytes(usage: u64, limit: u64, can_free_bytes: bool) -> u64 {
     if limit == 0 {

@@ -39,7 +39,7 @@ impl<S: Store> Cursor<S> {
 
     /// Producers may have filled the queue's own tracker during the wait.
     #[inline(never)]
-    fn does_own_limit_allow_read(&self) -> bool {
+    pub(super) fn does_own_limit_allow_read(&self) -> bool {
         let usage = self.account.usage();
         let is_below = |percent| usage.is_below(percent);
         reading::may_start(&self.options, &self.need(), self.fill, usage.limit(), is_below).0 == Start::Now

@@ -43,11 +43,11 @@ pub struct Roles {
 
 impl Roles {
     pub fn is_reader(self) -> bool {
-        self.claim == Claim::Backlog
+        matches!(self.claim, Claim::Backlog | Claim::InLine)
     }
 
     pub fn has_claim(self) -> bool {
-        self.claim != Claim::None
+        matches!(self.claim, Claim::Backlog | Claim::LargeCache)
     }
 }
 
@@ -90,6 +90,7 @@ impl<S: Store> Queue<S> {
             claim: rules::claim(
                 self.consumers.are_expected(),
                 self.cursor.has_stored(),
+                self.cursor.has_queued_read(),
                 self.cursor.evictable_bytes(),
                 self.is_quiet,
             ),

@@ -1,0 +1,116 @@
+//! The steps of a read that has to wait for its turn at the store. `group/read_line.rs` decides when that comes.
+
+use super::end_of_call::Notify;
+use super::pull::Step;
+use super::{Cursor, Store};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+/// Whether a pull may start a read, or has to queue it. A retry of a failed read passes any gate.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum ReadGate {
+    Open,
+    /// The pull queues its read, and reserves nothing.
+    Closed,
+    /// The queue has been waiting for a parent's memory. The pull first completes that wait, and then queues its read with the
+    /// bytes that it was granted.
+    ClosedAfterGrant,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum QueuedRead {
+    None,
+    InLine,
+    /// The group is sizing its page. This state does not outlast that call.
+    OnTurn,
+}
+
+/// What a group needs.
+impl<S: Store> Cursor<S> {
+    /// Whether a read is in progress that is no retry of a failed one.
+    #[inline]
+    pub(crate) fn is_reading_first_attempt(&self) -> bool {
+        self.reader.is_reading() && !self.reader.is_retry()
+    }
+
+    #[inline]
+    pub(crate) fn has_queued_read(&self) -> bool {
+        self.reader.queued == QueuedRead::InLine
+    }
+
+    /// Applies to the next pull that has to read.
+    #[inline]
+    pub(crate) fn set_read_gate(&mut self, gate: ReadGate) {
+        self.reader.gate = gate;
+    }
+
+    /// Whether the queue returns to whole pages as soon as an outage is over: see `reading::ends_outage`.
+    #[inline]
+    pub(crate) fn set_detects_outages(&mut self, detects_outages: bool) {
+        self.reader.detects_outages = detects_outages;
+    }
+
+    /// `read_on_turn` must follow in the same call of the group, which may evict in between.
+    pub(crate) fn begin_turn(&mut self) {
+        self.reader.queued = QueuedRead::OnTurn;
+    }
+
+    /// Does what the pull of `wanted` messages would have done if its gate had been open, but delivers nothing. A pull that
+    /// still waits is woken up if it can go on now, and otherwise waits for the read or for memory.
+    pub(crate) fn read_on_turn(&mut self, wanted: usize) {
+        self.call(Notify::IfReady, |cursor| {
+            (cursor.reader.queued, cursor.reader.gate) = (QueuedRead::None, ReadGate::Open);
+            // The broker cannot tell whose store has panicked, so it would not know to pull at this queue again.
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| cursor.load_next(wanted))) {
+                cursor.end_wait();
+                resume_unwind(panic);
+            }
+            if cursor.consumers.have_left() && !cursor.reader.is_reading() {
+                cursor.evict_after_departure();
+            }
+        });
+    }
+
+    /// Reads until the cache has the next message, or the queue has to wait. It reads once even if consumers have returned
+    /// that message meanwhile, or a consumer that always returns one would lose every turn.
+    fn load_next(&mut self, wanted: usize) {
+        loop {
+            let fetches_before = self.reader.totals().fetches;
+            match self.load(wanted) {
+                Ok(Step::Made) if !self.has_next() => {}
+                Err(error) if self.reader.totals().fetches > fetches_before => {
+                    return self.reader.keep_failure(error);
+                }
+                // An error from before the store was asked is left for the next pull to run into.
+                _ => return,
+            }
+        }
+    }
+}
+
+/// The steps of a pull.
+impl<S: Store> Cursor<S> {
+    #[inline]
+    pub(super) fn must_queue_read(&self) -> bool {
+        self.reader.gate != ReadGate::Open && !self.reader.is_retry()
+    }
+
+    /// Queues the read without reserving anything, unless the queue has to wait for memory first: at its own limit, where a
+    /// turn would be of no use, or because it has a place in a parent's line. Returns whether the read is queued.
+    #[cold]
+    pub(super) fn try_queue_read_without_memory(&mut self) -> bool {
+        if self.reader.gate == ReadGate::ClosedAfterGrant || !self.does_own_limit_allow_read() {
+            return false;
+        }
+        self.waiter.end_all_requests(&mut self.account);
+        self.give_up_reserved();
+        self.reader.queued = QueuedRead::InLine;
+        true
+    }
+
+    /// Whether the reserved bytes belong to a read that is in progress or queued. Consumers that leave give up a grant, as they
+    /// do without a read limit.
+    #[inline]
+    pub(super) fn has_read_for_reserved(&self) -> bool {
+        self.reader.is_reading() || self.reader.is_queued() && !self.consumers.have_left()
+    }
+}
