@@ -188,10 +188,7 @@ impl Usage {
         let usage = self.counter.settle(|usage| {
             let timing = locked.timing();
             let plan = match locked.waiters.get_mut() {
-                Some(waiters) => {
-                    let grace = self.cursors.grace_period(locked.window_shrinking);
-                    waiters.update(usage, &self.counter, refused, timing, grace)
-                }
+                Some(waiters) => waiters.update(usage, &self.counter, refused, timing, self.grace_period()),
                 None => Plan::without_floor(usage, None),
             };
             next = plan.next;
