@@ -18,7 +18,7 @@ class Store {
     // follow. `out` is valid only during this call.
     virtual std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                               qc_message* out) = 0;
-    // The cursor gives up a cached message: free the body. It is never called for one in flight.
+    // The cursor gives up a cached message: free the body. For one in flight, only Group::release_body() calls it.
     virtual void discard(const qc_message&) noexcept {}
 };
 

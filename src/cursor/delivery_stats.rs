@@ -23,6 +23,8 @@ pub struct DeliveryStats {
 #[repr(u8)]
 pub(crate) enum Exit {
     Acknowledged,
+    /// It is acknowledged by a caller that needs its body, so a group refuses this if the body was released.
+    Taken,
     /// The broker has deleted it, which says nothing about the progress of its consumer.
     Removed,
 }
@@ -40,7 +42,7 @@ impl EndedDeliveries {
     #[inline(always)]
     pub fn count_exit(&mut self, exit: Exit) {
         match exit {
-            Exit::Acknowledged => self.acknowledged += 1,
+            Exit::Acknowledged | Exit::Taken => self.acknowledged += 1,
             Exit::Removed => self.removed += 1,
         }
     }

@@ -17,7 +17,8 @@
 //!
 //! # Guarantees
 //! - **Order.** A queue delivers its messages in the order of their sequences, and each once unless you return
-//!   it. An evicted message is read again. Messages in flight and uncommitted writes are never evicted.
+//!   it. An evicted message is read again. Messages in flight and uncommitted writes are never evicted, but you can
+//!   [release the body](Group::release_body) of a message that you have sent.
 //! - **Memory.** Queues take the broker to at most 110 % of its limit, plus one message for each queue without
 //!   `hard_limit`. What you count beyond the limit yourself, with `increase` or `admit`, comes on top.
 //! - **A queue with nothing in flight gets its next message,** unless it has `hard_limit`.
@@ -72,7 +73,7 @@
 // | quiet       | a queue, from the 100th such tick on                                                       |
 // | reader      | a queue that expects consumers, and has messages that are only in the store                |
 // | claim       | what each reader outside the read line has to the quotas, and each large cache in use      |
-// | window      | the bytes that a queue's consumers held and asked for at their last pull                   |
+// | window      | the bytes that a queue's consumers held and asked for at their last pull; 0 after a release |
 // | base quota  | a quarter of a parent's limit, divided by its claims; the whole quarter if there are none  |
 // | quota       | the larger of these two; 0 for a queue without consumers                                   |
 // | rank        | a queue's place in the order of evictions                                                  |
