@@ -13,12 +13,12 @@ template <typename Body, typename Store>
 class Group;
 template <typename Body>
 class DeferredPage;
-inline namespace read_pool_v1 {
+inline namespace read_pool_v2 {
 namespace pool_detail {
 template <typename Body, typename Query>
 class PageRead;
 } // namespace pool_detail
-} // namespace read_pool_v1
+} // namespace read_pool_v2
 
 // One read from a store. Add the queue's messages from first() on, in order, until add() returns false or the store has no more.
 // You may stop early, but do not skip a message. A page that stays empty says that the store has none from first() to last().

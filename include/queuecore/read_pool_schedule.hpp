@@ -20,7 +20,7 @@
 #include <optional>
 
 namespace queuecore::owning {
-inline namespace read_pool_v1 {
+inline namespace read_pool_v2 {
 namespace pool_detail {
 
 using Clock = std::chrono::steady_clock;
@@ -190,7 +190,7 @@ class Schedule {
 };
 
 } // namespace pool_detail
-} // namespace read_pool_v1
+} // namespace read_pool_v2
 } // namespace queuecore::owning
 
 #endif

@@ -17,7 +17,7 @@
 #include <condition_variable>
 
 namespace queuecore::owning {
-inline namespace read_pool_v1 {
+inline namespace read_pool_v2 {
 namespace pool_detail {
 
 class Workers {
@@ -162,7 +162,7 @@ class Workers {
 };
 
 } // namespace pool_detail
-} // namespace read_pool_v1
+} // namespace read_pool_v2
 } // namespace queuecore::owning
 
 #endif
