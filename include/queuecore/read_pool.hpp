@@ -88,7 +88,7 @@ class ReadPool {
     /// that it waits for a worker does not count. Without `cancel`, an overdue query keeps its worker until it returns.
     ///
     /// Throws an Error with QC_ERR_INVALID unless `workers` and `timeout` are positive, and std::system_error if a
-    /// thread cannot be started.
+    /// thread or a condition variable cannot be created.
     ReadPool(std::size_t workers, std::chrono::milliseconds timeout, Cancel cancel = {}) {
         if (workers == 0) detail::throw_error(QC_ERR_INVALID, "a read pool requires at least one worker");
         if (timeout.count() <= 0) detail::throw_error(QC_ERR_INVALID, "the timeout of a read pool must be positive");

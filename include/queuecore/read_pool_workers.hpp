@@ -12,9 +12,8 @@
 #ifndef QUEUECORE_READ_POOL_WORKERS_HPP
 #define QUEUECORE_READ_POOL_WORKERS_HPP
 
+#include "read_pool_condition.hpp"
 #include "read_pool_schedule.hpp"
-
-#include <condition_variable>
 
 namespace queuecore::owning {
 inline namespace read_pool_v2 {
@@ -62,9 +61,8 @@ class Workers {
             if (auto read = schedule_.start(worker, now)) {
                 alarms_[worker] = {now + timeout_, now + timeout_};
                 run_query(lock, worker, std::move(read));
-                has_changed_.wait(lock, [&] { return cancelling_ != worker; });
-                const Milliseconds pause = schedule_.pause(worker);
-                if (pause.count() > 0) has_changed_.wait_for(lock, pause, [&] { return is_stopping_; });
+                while (cancelling_ == worker) has_changed_.wait(lock);
+                back_off(lock, schedule_.pause(worker));
             } else if (const auto next = schedule_.next_start_after(now)) {
                 has_work_.wait_until(lock, *next);
             } else {
@@ -126,6 +124,12 @@ class Workers {
         lock.lock();
     }
 
+    void back_off(Lock& lock, Milliseconds pause) noexcept {
+        if (pause.count() == 0) return;
+        const Clock::time_point end = Clock::now() + pause;
+        while (!is_stopping_ && Clock::now() < end) has_changed_.wait_until(lock, end);
+    }
+
     void time_out_if_due(Lock& lock, std::size_t worker) noexcept {
         if (!schedule_.is_running(worker) || Clock::now() < alarms_[worker].deadline) return;
         if (auto read = schedule_.time_out(worker)) {
@@ -153,8 +157,8 @@ class Workers {
     const Milliseconds timeout_;
     std::function<void(std::size_t)> cancel_; // only the timer uses it
     std::mutex mutex_{};
-    std::condition_variable has_work_{};    // for idle workers
-    std::condition_variable has_changed_{}; // for the timer, and for workers that pause
+    Condition has_work_{};    // for idle workers
+    Condition has_changed_{}; // for the timer, and for workers that pause
     Schedule schedule_;
     std::vector<Alarm> alarms_; // by worker; valid while it runs a query
     std::optional<std::size_t> cancelling_{};
