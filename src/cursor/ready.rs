@@ -247,7 +247,6 @@ pub(crate) fn callback(closure: impl Fn() + Send + Sync + 'static, heap: &Heap) 
 #[allow(clippy::expect_used, reason = "these are tests")]
 mod loom_models {
     use super::*;
-    use crate::usage::{Asker, Goal, Options, Pending, Usage};
     use loom::sync::Arc;
     use loom::sync::atomic::{AtomicBool, AtomicUsize};
     use loom::thread;
@@ -288,32 +287,6 @@ mod loom_models {
             notifier.notify();
             thread.join().expect("no panic");
             assert_eq!(host.called.load(SeqCst), 1);
-        });
-    }
-
-    /// The steps of `Waiter::try_begin`, while another thread grants the request.
-    #[test]
-    fn a_pull_sees_the_answer_or_gets_a_call() {
-        let mut model = loom::model::Builder::new();
-        model.preemption_bound = model.preemption_bound.or(Some(2));
-        model.max_branches = 100_000;
-        model.check(|| {
-            let (notifier, host) = waiting();
-            host.wait.store(1, SeqCst);
-            let options = Options { limit: 10, ..Options::default() };
-            let usage = Usage::new(options, &Heap::default()).expect("memory");
-            usage.change(10);
-            let (asker, for_request) = (Asker::Cursor { is_for_parent: false }, notifier.clone());
-            let request =
-                Pending::new(&usage, Goal::Reserve(1), asker, move || for_request.notify()).expect("memory");
-            notifier.set_waiting(false);
-
-            let other = usage.clone();
-            let thread = thread::spawn(move || other.change(-10));
-            notifier.set_waiting(true);
-            let has_seen_answer = request.has_outcome();
-            thread.join().expect("no panic");
-            assert!(has_seen_answer || host.called.load(SeqCst) == 1);
         });
     }
 

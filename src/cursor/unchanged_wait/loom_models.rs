@@ -1,4 +1,4 @@
-//! A real cursor takes the shortcut while another thread answers one of its requests.
+//! A real cursor takes the shortcut, or begins a new wait, while another thread answers one of its requests.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use crate::cursor::shrinking::Window;
@@ -82,6 +82,21 @@ fn an_empty_pull_is_followed_by_a_wake_up() {
         let wake_ups = count_wake_ups(&mut cursor);
         let other = thread::spawn(answer);
         let before = wake_ups.load(Acquire);
+        let pulled = pull(&mut cursor);
+        other.join().unwrap();
+        assert!(pulled != WAITING || wake_ups.load(Acquire) > before);
+    });
+}
+
+/// A spurious wake-up has ended the previous wait, so the pull skips the shortcut and reaches `Waiter::try_begin`.
+#[test]
+fn a_pull_that_begins_a_wait_sees_the_answer_or_is_woken() {
+    model(|mut cursor, answer| {
+        let wake_ups = count_wake_ups(&mut cursor);
+        cursor.waiter.notify();
+        assert!(!cursor.is_wait_unchanged(), "the model must bypass the shortcut");
+        let before = wake_ups.load(Acquire);
+        let other = thread::spawn(answer);
         let pulled = pull(&mut cursor);
         other.join().unwrap();
         assert!(pulled != WAITING || wake_ups.load(Acquire) > before);
