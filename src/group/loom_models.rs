@@ -1,14 +1,17 @@
 //! The inbox, the watchers and the statistics, in every order of their threads.
+//!
+//! A model whose outcome depends on the steps of a group's call uses a real `Group`, so that it notices if they change.
 #![allow(clippy::expect_used, reason = "these are tests")]
 
 use super::caches::Rank;
 use super::inbox::{Inbox, Post};
 use super::stats::Counters;
-use crate::cursor::{self, ReadTotals};
+use super::{Group, QueueId, QueueOptions};
+use crate::cursor::{self, Fetch, Message, ReadTotals, Store};
 use crate::memory::{Heap, Shared};
 use crate::sync::Ordering::SeqCst;
 use crate::usage::{self, Cause, Usage, Watch};
-use loom::sync::atomic::AtomicUsize;
+use loom::sync::atomic::{AtomicBool, AtomicUsize};
 use loom::sync::{Arc, Mutex};
 use loom::thread;
 use std::task::{Context, Wake, Waker};
@@ -34,6 +37,49 @@ fn next_post(inbox: &Inbox) -> Option<Post> {
 fn post_on_another_thread(inbox: &Shared<Inbox>, post: Post) -> thread::JoinHandle<()> {
     let inbox = inbox.clone();
     thread::spawn(move || inbox.post(post))
+}
+
+struct Empty;
+
+impl Store for Empty {
+    fn fetch(&mut self, _: &Fetch, _: &mut [Message]) -> Result<usize, i32> {
+        Ok(0)
+    }
+}
+
+/// Loom's default stack is too small for a whole group.
+fn spawn<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> thread::JoinHandle<T> {
+    thread::Builder::new().stack_size(1 << 17).spawn(work).expect("a thread")
+}
+
+/// Checks a model that uses whole groups. `LOOM_MAX_PREEMPTIONS` overrides `preemptions`.
+fn group_model(preemptions: usize, body: impl Fn() + Copy + Send + Sync + 'static) {
+    let mut model = loom::model::Builder::new();
+    model.preemption_bound.get_or_insert(preemptions);
+    model.max_branches = 100_000;
+    model.check(move || spawn(body).join().expect("no panic"));
+}
+
+fn tracker(limit: u64, parent: Option<Shared<Usage>>) -> Shared<Usage> {
+    Usage::new(usage::Options { limit, parent, percent_step: 0 }, &Heap::default()).expect("memory")
+}
+
+fn group_with_queue(broker: &Shared<Usage>) -> (Group<Empty>, QueueId) {
+    let mut group = Group::new(broker.clone(), &Heap::default()).expect("memory");
+    let queue = group.add_queue(Empty, QueueOptions::default()).expect("memory");
+    (group, queue)
+}
+
+/// Returns whether the message was cached.
+fn push(group: &mut Group<Empty>, queue: QueueId, sequence: u64, size_bytes: u32) -> bool {
+    group.push(queue, Message { sequence, size_bytes, ..Message::default() }, false).expect("memory")
+}
+
+fn count_signals(group: &mut Group<Empty>) -> Arc<AtomicUsize> {
+    let signals = Arc::new(AtomicUsize::new(0));
+    let counter = signals.clone();
+    group.on_signal(move || _ = counter.fetch_add(1, SeqCst)).expect("memory");
+    signals
 }
 
 #[test]
@@ -80,97 +126,112 @@ fn a_future_sees_a_post_or_is_woken() {
     });
 }
 
-/// Each signal takes the lock that its own thread holds during calls. Loom reports a deadlock.
+/// Each signal takes the lock that its group's thread holds during calls, and loom reports any deadlock. Each pull
+/// posts to the other group from its consumer, and then to its own group because a message is left.
 #[test]
 fn two_groups_that_signal_each_other_under_their_locks_do_not_deadlock() {
-    loom::model(|| {
+    group_model(3, || {
         let [first, second] = [(); 2].map(|()| {
+            let (mut group, queue) = group_with_queue(&tracker(0, None));
+            (1..=2).for_each(|sequence| assert!(push(&mut group, queue, sequence, 1)));
             let lock = Arc::new(Mutex::new(()));
             let for_signal = lock.clone();
-            let inbox = inbox_with_signal(move || drop(for_signal.lock()));
-            assert_eq!(next_post(&inbox), None);
-            (lock, inbox)
+            group.on_signal(move || drop(for_signal.lock())).expect("memory");
+            assert_eq!(group.next_ready(), None);
+            (lock, group, queue)
         });
-        let call = |(lock, own): (Arc<Mutex<()>>, Shared<Inbox>), other: Shared<Inbox>| {
+        let pull = |(lock, mut group, queue): (Arc<Mutex<()>>, Group<Empty>, QueueId),
+                    other: Shared<Inbox>| {
             let _held = lock.lock();
-            own.disarm();
-            own.post(Post::Ready(0));
-            other.post(Post::Shortage);
+            assert_eq!(group.pull(queue, 1, |_| other.post(Post::Shortage)), Ok(1));
+            assert!(group.inbox().has_ready(queue.slot()), "the pull must post to its own group");
+            group
         };
-        let (first_inbox, second_inbox) = (first.1.clone(), second.1.clone());
-        let thread = thread::spawn(move || call(second, first_inbox));
-        call(first, second_inbox);
+        let (first_inbox, second_inbox) = (first.1.inbox().clone(), second.1.inbox().clone());
+        let thread = spawn(move || pull(second, first_inbox));
+        let _first = pull(first, second_inbox);
         thread.join().expect("no panic");
     });
 }
 
-/// The steps of `SharedGroup` in `include/queuecore/shared_group.hpp`, with one turn for each call. The loop polls,
-/// while another thread calls the group and a third one posts.
+/// The loop polls, while another thread calls the group and a third one posts. Without consumers, the post is stale.
+///
+/// Loom cannot run C++, so `with` imitates the locking and polling of `include/queuecore/shared_group.hpp` around a
+/// real group, with one turn per call. Keep the two in step. `tests/cpp/shared_group_test.cpp` and
+/// `tests/tsan/shared_group.cpp` test the real `SharedGroup`.
 #[test]
 fn a_shared_group_leaves_no_work_without_a_poll_to_come() {
-    let mut model = loom::model::Builder::new();
-    model.preemption_bound.get_or_insert(3);
-    model.check(|| {
-        let is_poll_due = Arc::new(loom::sync::atomic::AtomicBool::new(true));
-        let for_signal = is_poll_due.clone();
-        let inbox = inbox_with_signal(move || _ = for_signal.swap(true, SeqCst));
-        let (group, for_calls) = (Arc::new(Mutex::new(inbox.clone())), is_poll_due.clone());
-        let with = move |work: &dyn Fn(&Inbox)| {
-            let inbox = group.lock().expect("no panic");
-            work(&inbox);
-            inbox.disarm();
-            let may_have_more = next_post(&inbox).is_some();
-            drop(inbox);
-            if may_have_more {
-                for_calls.swap(true, SeqCst);
+    for has_consumers in [true, false] {
+        group_model(3, move || {
+            let (mut group, queue) = group_with_queue(&tracker(0, None));
+            if has_consumers {
+                assert_eq!(group.pull(queue, 1, |_| {}), Ok(0));
             }
-        };
-        let of_caller = with.clone();
-        let caller = thread::spawn(move || of_caller(&Inbox::disarm));
-        let poster = post_on_another_thread(&inbox, Post::Ready(0));
-        with(&|_| _ = is_poll_due.swap(false, SeqCst));
-        caller.join().expect("no panic");
-        poster.join().expect("no panic");
-        assert!(is_poll_due.load(SeqCst) || inbox.is_armed() && !inbox.has_ready(0));
-    });
+            let is_poll_due = Arc::new(AtomicBool::new(true));
+            let (for_signal, for_calls) = (is_poll_due.clone(), is_poll_due.clone());
+            group.on_signal(move || _ = for_signal.swap(true, SeqCst)).expect("memory");
+            let inbox = group.inbox().clone();
+            let group = Arc::new(Mutex::new(group));
+            let with = move |work: &dyn Fn(&mut Group<Empty>)| {
+                let mut group = group.lock().expect("no panic");
+                work(&mut group);
+                let may_have_more = group.next_ready().is_some();
+                drop(group);
+                if may_have_more {
+                    for_calls.swap(true, SeqCst);
+                }
+            };
+            let of_caller = with.clone();
+            let caller = spawn(move || of_caller(&|group| group.requeue_all(queue).expect("a queue")));
+            let poster = post_on_another_thread(&inbox, Post::Ready(queue.slot()));
+            with(&|_| _ = is_poll_due.swap(false, SeqCst));
+            caller.join().expect("no panic");
+            poster.join().expect("no panic");
+            assert!(is_poll_due.load(SeqCst) || inbox.is_armed() && !inbox.has_ready(queue.slot()));
+        });
+    }
 }
 
 #[test]
 fn a_reservation_that_waits_reaches_a_group_while_another_one_leaves() {
-    loom::model(|| {
-        let options = usage::Options { limit: 100, ..usage::Options::default() };
-        let broker = Usage::new(options, &Heap::default()).expect("memory");
-        broker.increase(70).expect("a valid amount");
-        let leaving = Watch::new(&broker, |_, _| {}).expect("memory");
-        let (inbox, signals) = counted_inbox();
-        let for_watcher = inbox.clone();
-        let _staying =
-            Watch::new(&broker, move |level, cause| for_watcher.check_parent(level, cause)).expect("memory");
-        assert_eq!(next_post(&inbox), None);
+    group_model(3, || {
+        let broker = tracker(100, None);
+        let leaving = Group::<Empty>::new(broker.clone(), &Heap::default()).expect("memory");
+        let (mut staying, queue) = group_with_queue(&broker);
+        assert!(push(&mut staying, queue, 1, 60));
+        let signals = count_signals(&mut staying);
+        assert_eq!(staying.next_ready(), None);
 
-        let thread = thread::spawn(move || drop(leaving));
-        let ticket = broker.reserve_async(40, |_| {}).expect("memory");
+        let thread = spawn(move || drop(leaving));
+        let ticket = broker.reserve_async(50, |_| {}).expect("memory");
         thread.join().expect("no panic");
         assert!(ticket.is_some());
-        assert_eq!((signals.load(SeqCst), next_post(&inbox)), (1, Some(Post::Shortage)));
+        assert_eq!(signals.load(SeqCst), 1);
+        assert_eq!(staying.next_ready(), None);
+        assert_eq!(broker.bytes(), 50, "the reservation has replaced the cache");
     });
 }
 
+/// The group last fell asleep with nothing to evict. It now caches a message that leaves no room for the reservation.
 #[test]
 fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
-    loom::model(|| {
-        let options = usage::Options { limit: 100, ..usage::Options::default() };
-        let broker = Usage::new(options, &Heap::default()).expect("memory");
-        broker.increase(90).expect("a valid amount");
-        let (inbox, signals) = counted_inbox();
-        assert_eq!(inbox.take_or_arm(Rank::UNLISTED, false), None);
+    group_model(2, || {
+        let broker = tracker(100, None);
+        let (mut group, queue) = group_with_queue(&broker);
+        let signals = count_signals(&mut group);
+        group.tick();
+        assert_eq!(group.next_ready(), None);
+        assert!(!group.may_have_shortage, "only a post may make the group look for the reservation");
 
-        let for_watcher = inbox.clone();
-        let thread = thread::spawn(move || for_watcher.check_parent(&broker, Cause::Request));
-        inbox.disarm();
-        let post = next_post(&inbox);
-        thread.join().expect("no panic");
-        assert!(post == Some(Post::Shortage) || signals.load(SeqCst) == 1);
+        let for_producer = broker.clone();
+        let producer = spawn(move || for_producer.reserve_async(50, |_| {}).expect("memory"));
+        push(&mut group, queue, 1, 60);
+        assert_eq!(group.next_ready(), None);
+        producer.join().expect("no panic");
+        if signals.load(SeqCst) > 0 {
+            assert_eq!(group.next_ready(), None);
+        }
+        assert_eq!(broker.bytes(), 50, "the reservation has replaced the cache");
     });
 }
 
@@ -181,9 +242,6 @@ fn a_request_that_moves_to_the_broker_signals_its_group_under_no_lock() {
     model.preemption_bound.get_or_insert(1);
     model.max_branches = 10_000;
     model.check(|| {
-        let tracker = |limit, parent| {
-            Usage::new(usage::Options { limit, parent, percent_step: 0 }, &Heap::default()).expect("memory")
-        };
         let broker = tracker(100, None);
         let tenant = tracker(45, Some(broker.clone()));
         broker.increase(70).expect("a valid amount");
@@ -226,15 +284,17 @@ fn a_scraper_sees_no_result_without_its_read() {
 
 #[test]
 fn a_scraper_sees_no_acknowledgement_without_its_delivery() {
-    loom::model(|| {
-        let counters = Arc::new(Counters::default());
-        let of_dispatcher = counters.clone();
-        let dispatcher = thread::spawn(move || {
-            of_dispatcher.delivered.add(1);
-            of_dispatcher.acknowledged.add(1);
+    group_model(2, || {
+        let (mut group, queue) = group_with_queue(&tracker(0, None));
+        assert!(push(&mut group, queue, 1, 1));
+        let monitor = group.monitor();
+        let dispatcher = spawn(move || {
+            assert_eq!(group.pull(queue, 1, |_| {}), Ok(1));
+            group.ack(queue, 1).expect("a message in flight");
+            group
         });
-        let seen = counters.detailed_stats().deliveries;
+        let seen = monitor.detailed_stats().deliveries;
         dispatcher.join().expect("no panic");
-        assert!(seen.acknowledged <= seen.delivered);
+        assert!(seen.acknowledged <= seen.delivered, "{seen:?}");
     });
 }
