@@ -51,7 +51,7 @@ mod played {
 
 impl Shared<Usage> {
     /// Checks what must hold while no call runs and no request waits.
-    fn check(&self, bytes: i64) {
+    pub(crate) fn check(&self, bytes: i64) {
         self.counter.check(bytes);
         assert_eq!(self.counter.usage(), bytes);
         assert_eq!(self.counter.is_full(), bytes >= self.counter.limit());

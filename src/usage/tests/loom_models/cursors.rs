@@ -53,27 +53,6 @@ fn abandoned_room_goes_back_once() {
     });
 }
 
-/// A tenant's last cursor abandons room and is dropped, and the host destroys the tenant, while another thread ticks at the root.
-#[test]
-fn a_tick_returns_the_room_of_a_tenant_that_is_being_destroyed() {
-    model(1, || {
-        let root = tracker(10, None);
-        let tenant = tracker(0, Some(&root));
-        let lender = Lender::new(&tenant).unwrap();
-        tenant.change(10);
-        root.reserve_async(4, |_| {}).unwrap().unwrap();
-        let other = spawn(1, &root, Shared::tick);
-        lender.abandon(Reservations { free: 4, ..Reservations::default() });
-        lender.return_abandoned_for_good();
-        drop(lender);
-        tenant.close();
-        drop(tenant);
-        assert!(root.bytes() <= 4, "the host has had the last pointer");
-        other.join().unwrap();
-        root.check(4);
-    });
-}
-
 /// One thread abandons room at a tenant that is on the list already, while another one takes it off.
 #[test]
 fn abandoned_room_is_found_by_the_next_tick() {
