@@ -1,9 +1,13 @@
 //! Futures, and the timer that is their clock.
+//!
+//! A future that is polled during a model is a real one. The others only wait, so their `Pending` request is enough.
 
 use super::*;
 use crate::sync::AtomicU64;
 use crate::usage::waiting::timer;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
 /// Notes that a task was woken.
 #[derive(Default)]
@@ -15,16 +19,39 @@ impl std::task::Wake for Task {
     }
 }
 
+/// The future of `acquire_owned`, and then its reservation. Dropping it releases the bytes.
+struct Acquisition {
+    future: Pin<Box<dyn Future<Output = std::result::Result<Reservation<'static>, AcquireError>>>>,
+    reservation: Option<Reservation<'static>>,
+}
+
+impl Acquisition {
+    /// Polls a new future once, which must leave it waiting.
+    fn start(usage: &Shared<Usage>, bytes: u64, waker: &Waker) -> Acquisition {
+        let mut started = Acquisition { future: Box::pin(usage.acquire_owned(bytes)), reservation: None };
+        assert!(!started.poll(waker));
+        started
+    }
+
+    /// Returns whether the future has completed.
+    fn poll(&mut self, waker: &Waker) -> bool {
+        if let Poll::Ready(result) = self.future.as_mut().poll(&mut Context::from_waker(waker)) {
+            self.reservation = Some(result.unwrap());
+        }
+        self.reservation.is_some()
+    }
+}
+
 #[test]
 fn a_future_that_moves_to_another_task_sees_its_outcome_or_is_woken() {
     model(2, || {
         let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
         usage.change(10);
-        let future = Pending::with_waker(&usage, Goal::Reserve(4), std::task::Waker::noop().clone()).unwrap();
+        let mut future = Acquisition::start(&usage, 4, Waker::noop());
         let other = spawn(1, &usage, |usage| usage.change(-10));
-        let outcome = future.poll(&task.clone().into());
+        let is_ready = future.poll(&task.clone().into());
         other.join().unwrap();
-        assert!(outcome.is_some() || task.0.load(SeqCst) == 1);
+        assert!(is_ready || task.0.load(SeqCst) == 1);
         drop(future);
         usage.check(0);
     });
@@ -36,8 +63,8 @@ fn the_timer_keeps_no_tracker_without_futures() {
     model(1, || {
         let usage = tracker(10, None);
         usage.change(10);
-        let futures = [8, 2]
-            .map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), std::task::Waker::noop().clone()));
+        let futures =
+            [8, 2].map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), Waker::noop().clone()));
         let other = spawn(1, &usage, |usage| {
             usage.change(-4);
             timer::ring_all();
@@ -72,7 +99,7 @@ fn a_future_that_has_answered_is_rung_again() {
         let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
         usage.change(10);
         let ticket = usage.reserve_async(8, |_| {}).unwrap().unwrap();
-        let future = Pending::with_waker(&usage, Goal::Reserve(2), task.clone().into()).unwrap();
+        let mut future = Acquisition::start(&usage, 2, &task.clone().into());
         usage.change(-4);
         timer::ring_all();
         let other = spawn(1, &usage, |usage| {
@@ -81,7 +108,7 @@ fn a_future_that_has_answered_is_rung_again() {
             usage.change(-4);
             usage.tick();
         });
-        assert_eq!(future.poll(&task.clone().into()), None);
+        assert!(!future.poll(&task.clone().into()));
         other.join().unwrap();
         timer::ring_all();
         assert_eq!(task.0.load(SeqCst), 2);
@@ -119,12 +146,12 @@ fn all_futures_that_fit_are_granted_and_woken() {
     model(1, || {
         let (usage, forgotten) = waiting_futures([2, 2], &Arc::default());
         let task = Arc::new(Task::default());
-        let last = Pending::with_waker(&usage, Goal::Reserve(2), task.clone().into()).unwrap();
+        let mut last = Acquisition::start(&usage, 2, &task.clone().into());
         let other = spawn(1, &usage, |usage| usage.change(-10));
-        let outcome = last.poll(&task.clone().into());
+        let is_ready = last.poll(&task.clone().into());
         other.join().unwrap();
-        assert!(outcome.is_some() || task.0.load(SeqCst) > 0);
-        assert!(last.is_granted());
+        assert!(is_ready || task.0.load(SeqCst) > 0);
+        assert_eq!(usage.bytes(), 6, "all three are granted");
         drop((forgotten, last));
         usage.check(0);
     });
