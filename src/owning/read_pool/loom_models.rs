@@ -1,4 +1,7 @@
 //! A read that races with its timeout and with `stop`, in every order of the worker, the timer and the caller.
+//!
+//! Loom cannot run the operating system threads of a `ReadPool`, so the model starts and joins its own around the real
+//! `Workers`. `tests/owning/read_pool.rs` covers how the pool starts and stops its threads.
 #![allow(clippy::expect_used, reason = "these are tests")]
 
 use super::read::{Answer, Read, Reply};

@@ -1,4 +1,8 @@
 //! The steps of bindings that count in the memory of a tracker, as Java does.
+//!
+//! Loom cannot run Java, so these models imitate `Counter.java` and `Lifetime.java`, and call the real tracker
+//! wherever Java calls native code. Keep them in step with those classes. `UsageTrackerTest`, `IsFullTest` and
+//! `CloseTest` run the same races on the real Java code, but only in the interleavings that happen to occur.
 
 use super::*;
 use crate::sync::{AtomicU64, Mutex};
