@@ -155,6 +155,15 @@ mix_builds() {
     "${build[@]}" "$mixed/main.cpp" "$todays_half/steps$1.o" "../plugin$1.so" -lqueuecore -o "../mixed$1"
     LD_LIBRARY_PATH=$target/release "$with_timeout" "../mixed$1"
 }
+
+# load_after_release: runs today's calls from a shared object that is loaded after the release's, whose inline functions therefore win.
+load_after_release() {
+    local mixed=$today/tests/compat/mixed build=(g++ -std=c++17 -O0 -Wall -Wextra -Werror -pthread -fPIC -L"$target/release")
+    [[ -e $todays_half/later.so ]] || "${build[@]}" -I"$today/include" -shared "$mixed/later_plugin.cpp" -lqueuecore -o "$todays_half/later.so"
+    "${build[@]}" -Iinclude -DIS_RELEASE -shared "$mixed/later_plugin.cpp" -lqueuecore -o ../earlier.so
+    "${build[@]}" "$mixed/later_main.cpp" -Wl,--no-as-needed ../earlier.so "$todays_half/later.so" -lqueuecore -o ../later
+    LD_LIBRARY_PATH=$target/release "$with_timeout" ../later
+}
 todays_half=$target/compat/today
 rm -rf "$todays_half"
 mkdir "$todays_half"
@@ -179,7 +188,7 @@ check_layout() {
     local unoptimized status=0
     (compare_class_sizes; mix_builds -O0) &
     unoptimized=$!
-    mix_builds -O2 &
+    (mix_builds -O2; load_after_release) &
     wait $! || status=$?
     wait $unoptimized || status=$?
     return $status

@@ -49,7 +49,7 @@ judge_producers() {
 
 run_suite() {
     case $1 in
-        cases | read_ahead | read_limit | steps)
+        cases | read_ahead | read_limit | release_body | steps)
             build "$1"
             run "$1"
             ;;
@@ -75,7 +75,7 @@ run_suites() {
         case $name in
             *+ahead) READ_AHEAD=1 run_suites "${name%+ahead}" ;;
             all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers}+ahead ;;
-            sample) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead read_limit steps fan_out ;;
+            sample) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead read_limit release_body steps fan_out ;;
             producers) run_suites cases beside_caches standing_notices reservations admissions stalls slow_disk idle_queues ;;
             *) run_suite "$name" ;;
         esac

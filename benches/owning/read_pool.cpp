@@ -14,7 +14,7 @@ namespace owning = queuecore::owning;
 using Clock = std::chrono::steady_clock;
 using Page = owning::Page<std::uint64_t>;
 
-constexpr std::size_t connections = 4, page_messages = 20, rounds = 3;
+constexpr std::size_t connections = 4, max_reads = 4 * connections, page_messages = 20, rounds = 3;
 constexpr auto read_time = 20ms;
 constexpr auto window = 10s;
 
@@ -27,7 +27,7 @@ struct Scenario {
 };
 
 struct Size {
-    std::size_t queues, limit_mib;
+    std::size_t queues, limit_mib, max_reads;
 };
 
 struct Database {
@@ -55,6 +55,7 @@ struct Queue {
 class Broker {
   public:
     explicit Broker(Size size) : group_(queuecore::Usage(size.limit_mib << 20)) {
+        group_.set_max_reads(size.max_reads);
         qc_queue_options options{};
         options.page_messages = page_messages;
         for (std::size_t i = 0; i < size.queues; ++i) {
@@ -122,7 +123,7 @@ int main() {
                                   {"30 s of errors", Health::failing, 30s},
                                   {"30 s of hangs", Health::hanging, 30s}};
     std::vector<Row> rows;
-    for (const Size size : {Size{500, 256}, Size{5'000, 2'560}, Size{5'000, 256}}) {
+    for (const Size size : {Size{500, 256, max_reads}, Size{5'000, 256, max_reads}, Size{5'000, 256, 0}}) {
         for (const Scenario& scenario : scenarios) {
             rows.push_back({size, scenario.name});
             for (auto& result : rows.back().results) {
@@ -133,7 +134,7 @@ int main() {
     }
     std::printf("Percent of the store's capacity in the first, second and third 10 s\n");
     for (const Row& row : rows) {
-        std::printf("%5zu queues, %4zu MiB, after %-14s", row.size.queues, row.size.limit_mib, row.name);
+        std::printf("%5zu queues, %4zu MiB, max_reads %2zu, after %-14s", row.size.queues, row.size.limit_mib, row.size.max_reads, row.name);
         for (std::size_t i = 0; i < Windows().size(); ++i) {
             std::vector<double> runs;
             for (const auto& result : row.results) runs.push_back(result.get()[i]);

@@ -355,7 +355,72 @@ static void test_a_short_backlog_is_no_memory_shortage(void) {
     finish(broker);
 }
 
+static void test_a_released_body_is_freed_once_and_never_returned(void) {
+    qc_usage *broker = new_broker(), *usage = NULL;
+    queue orders = {.calls_group = 1};
+    qc_message messages[4];
+    size_t count = 0;
+    uint64_t user = 1;
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&orders, &usage) == QC_OK);
+    CHECK(qc_group_open(group, orders.id, 1, 4) == QC_OK && qc_group_pull(group, orders.id, 4, messages, &count) == QC_OK);
+    CHECK(qc_usage_is_under_pressure(usage, 4) && !qc_usage_is_under_pressure(usage, 5));
+    CHECK(qc_usage_is_under_pressure(usage, 0) && !qc_usage_is_under_pressure(NULL, 0));
+    for (uint64_t sequence = 1; sequence <= 3; ++sequence) CHECK_EQUAL(qc_group_release_body(group, orders.id, sequence), QC_OK);
+    CHECK_EQUAL(qc_group_release_body(group, orders.id, 1), QC_OK);
+    CHECK_EQUAL(bodies, 1);
+    CHECK_EQUAL(qc_usage_bytes(broker), SIZE + 3 * QC_MESSAGE_OVERHEAD_BYTES);
+
+    CHECK_EQUAL(qc_group_take(group, orders.id, 1, &user), QC_ERR_MISUSE);
+    CHECK(strstr(qc_last_error(), "released") != NULL);
+    CHECK_EQUAL(user, 1);
+    CHECK_EQUAL(qc_group_settle(group, orders.id, 1, NULL), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_settle(group, orders.id, 1, &user), QC_OK);
+    CHECK_EQUAL(user, 0);
+    CHECK_EQUAL(qc_group_settle(group, orders.id, 1, &user), QC_ERR_NOT_FOUND);
+    CHECK_EQUAL(qc_group_ack(group, orders.id, 2), QC_OK);
+    CHECK_EQUAL(qc_group_settle(group, orders.id, 4, &user), QC_OK);
+    CHECK_EQUAL(user, messages[3].user);
+    free_body(&messages[3]);
+    CHECK_EQUAL(qc_group_remove_in_flight(group, orders.id, 3, &user), QC_OK);
+    CHECK_EQUAL(user, 0);
+
+    CHECK_EQUAL(qc_group_release_body(group, orders.id, 1), QC_ERR_NOT_FOUND);
+    CHECK_EQUAL(qc_group_remove_queue(group, orders.id), QC_OK);
+    CHECK_EQUAL(qc_group_release_body(group, orders.id, 1), QC_ERR_NOT_FOUND);
+    CHECK_EQUAL(qc_group_release_body(NULL, orders.id, 1), QC_ERR_MISUSE);
+    qc_usage_destroy(usage);
+    finish(broker);
+}
+
+static void test_a_queued_read_starts_in_next_ready(void) {
+    qc_usage *broker = new_broker();
+    queue slow = {.is_asynchronous = 1}, waiting = {.calls_group = 1};
+    qc_message message;
+    qc_queue_id ready = 0;
+    size_t count = 0;
+    uint64_t queued = 0;
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&slow, NULL) == QC_OK && add(&waiting, NULL) == QC_OK);
+    CHECK_EQUAL(qc_group_set_max_reads(group, 1), QC_OK);
+    CHECK(qc_group_open(group, slow.id, 1, 2) == QC_OK && qc_group_pull(group, slow.id, 1, &message, &count) == QC_OK);
+    CHECK(qc_group_open(group, waiting.id, 1, 2) == QC_OK && qc_group_pull(group, waiting.id, 1, &message, &count) == QC_OK);
+    CHECK_EQUAL(qc_group_get_queued_reads(group, &queued), QC_OK);
+    CHECK_EQUAL(queued, 1);
+    CHECK_EQUAL(qc_group_fetched(group, waiting.id, 0, NULL, 0), QC_ERR_MISUSE);
+
+    CHECK_EQUAL(qc_group_remove_queue(group, slow.id), QC_OK);
+    CHECK_EQUAL(bodies, 0);
+    CHECK_EQUAL(qc_group_next_ready(group, &ready, NULL), QC_OK);
+    CHECK_EQUAL(ready, waiting.id);
+    CHECK_EQUAL(bodies, 2);
+    CHECK_EQUAL(qc_group_set_max_reads(NULL, 1), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_get_queued_reads(group, NULL), QC_ERR_MISUSE);
+    waiting.calls_group = 0;
+    finish(broker);
+}
+
 int main(void) {
+    test_a_released_body_is_freed_once_and_never_returned();
+    test_a_queued_read_starts_in_next_ready();
     test_a_short_backlog_is_no_memory_shortage();
     test_a_removed_message_is_no_acknowledgement();
     test_read_ahead_and_its_refusal();

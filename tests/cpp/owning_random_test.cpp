@@ -12,7 +12,7 @@ Dice* allocation_dice = nullptr;
 
 struct Totals {
     long failed_allocations = 0, failed_reads = 0, deferred_reads = 0, reads_given_up = 0, nested_deliveries = 0, evicted = 0;
-    long reads_ahead = 0;
+    long reads_ahead = 0, released = 0, refused_takes = 0, queued_reads = 0;
 } totals;
 
 void* try_allocate(std::size_t size, std::size_t align) {
@@ -36,10 +36,15 @@ struct ConsumerError {};
 
 struct Message {
     bool is_in_flight = false;
+    bool is_released = false;
     std::uint32_t redeliveries = 0;
     std::uint32_t deliveries = 0;
 
-    void requeue() { redeliveries += std::exchange(is_in_flight, false) ? 1 : 0; }
+    void requeue() {
+        redeliveries += is_in_flight ? 1 : 0;
+        put_back();
+    }
+    void put_back() { is_in_flight = is_released = false; }
 };
 
 struct Queue {
@@ -63,7 +68,9 @@ struct Queue {
 
 class Run {
   public:
-    explicit Run(std::uint64_t seed) : dice_(seed), usage_(dice_.one_of({1'000, 5'000, 100'000})), group_(usage_, failing_allocator()) {
+    explicit Run(std::uint64_t seed)
+        : dice_(seed), usage_(dice_.one_of({1'000, 5'000, 100'000})), tenant_(dice_.one_of({0, 0, 2'000}), &usage_),
+          group_(tenant_, failing_allocator()) {
         for (Queue& queue : queues_) add(queue);
     }
 
@@ -118,6 +125,7 @@ class Run {
         };
         const bool reads_ahead = dice_.one_in(3);
         qc_queue_options options{};
+        options.hard_limit = has_hard_limit_ ? 1 : 0;
         if (reads_ahead) {
             options.page_messages = 2;
             options.bypass_cache = 1;
@@ -129,9 +137,12 @@ class Run {
     void step(Queue& queue) {
         const std::uint64_t roll = dice_.below(200);
         const std::uint64_t sequence = (queue.messages.empty() ? 1 : queue.messages.begin()->first) + dice_.below(4);
+        if (has_optional_calls_ && roll < 1) return set_max_reads();
+        if (has_optional_calls_ && roll < 20) return release(queue, sequence);
         if (roll < 60) return push(queue);
         if (roll < 85) return end_write(queue);
         if (roll < 110) return pull(queue);
+        if (roll < 118 && depth_ == 0) return take(queue, sequence); // a Delivery would lose its body
         if (roll < 145) return ack(queue, sequence);
         if (roll < 148) return put_back(queue, sequence);
         if (roll < 155) return requeue(queue, sequence);
@@ -189,6 +200,7 @@ class Run {
         CHECK_EQUAL(delivery.redeliveries, queue.messages[sequence].redeliveries);
         queue.messages[sequence].is_in_flight = true;
         const std::uint32_t deliveries = ++queue.messages[sequence].deliveries;
+        if (has_optional_calls_ && dice_.one_in(3)) release(queue, sequence);
 
         totals.nested_deliveries += depth_ > 0 ? 1 : 0;
         depth_ += 1;
@@ -207,13 +219,32 @@ class Run {
         CHECK_EQUAL(group_.ack(queue.id, sequence) == Settled::done, queue.is_in_flight(sequence));
         if (queue.is_in_flight(sequence)) queue.erase(sequence);
     }
+    void take(Queue& queue, std::uint64_t sequence) {
+        if (queue.is_in_flight(sequence) && queue.messages[sequence].is_released) {
+            CHECK_EQUAL(status_of([&] { group_.take(queue.id, sequence); }), QC_ERR_MISUSE);
+            totals.refused_takes += 1;
+            return;
+        }
+        const std::optional<Body> body = group_.take(queue.id, sequence);
+        CHECK_EQUAL(body ? body->sequence : 0, queue.is_in_flight(sequence) ? sequence : 0);
+        if (body) queue.erase(sequence);
+    }
+    void release(Queue& queue, std::uint64_t sequence) {
+        const Settled settled = group_.release_body(queue.id, sequence);
+        CHECK_EQUAL(settled == Settled::done, queue.is_in_flight(sequence));
+        if (settled == Settled::done) queue.messages[sequence].is_released = true;
+        totals.released += settled == Settled::done ? 1 : 0;
+    }
+    void set_max_reads() {
+        attempt([&] { group_.set_max_reads(dice_.one_of({0, 1, 1, 2})); });
+    }
     void requeue(Queue& queue, std::uint64_t sequence) {
         CHECK_EQUAL(group_.requeue(queue.id, sequence) == Settled::done, queue.is_in_flight(sequence));
         if (queue.is_in_flight(sequence)) queue.messages[sequence].requeue();
     }
     void put_back(Queue& queue, std::uint64_t sequence) {
         CHECK_EQUAL(group_.put_back(queue.id, sequence) == Settled::done, queue.is_in_flight(sequence));
-        if (queue.is_in_flight(sequence)) queue.messages[sequence].is_in_flight = false;
+        if (queue.is_in_flight(sequence)) queue.messages[sequence].put_back();
     }
     void fail_read(const Queue& queue) {
         CHECK(attempt([&] { totals.reads_given_up += group_.fail_read(queue.id, std::make_exception_ptr(DiskError())) ? 1 : 0; }));
@@ -244,6 +275,7 @@ class Run {
     void dispatch() {
         group_.tick();
         if (depth_ > 0) return;
+        totals.queued_reads += static_cast<long>(group_.queued_reads());
         Group::Ready ready;
         CHECK(attempt([&] { ready = group_.next_ready(); }));
         for (Queue& queue : queues_) {
@@ -254,9 +286,13 @@ class Run {
     void count_bodies() {
         for (const DeferredPage& page : std::exchange(pages_, {})) page->finish();
         const Group::Ready ready = group_.next_ready();
-        std::uint64_t in_memory = 0;
-        for (const Queue& queue : queues_) in_memory += group_.queue_stats(queue.id).bytes / message_bytes;
-        CHECK_EQUAL(Body::alive, in_memory);
+        std::uint64_t body_bytes = 0;
+        for (const Queue& queue : queues_) {
+            body_bytes += group_.queue_stats(queue.id).bytes;
+            for (const auto& [sequence, message] : queue.messages) body_bytes -= message.is_released ? QC_MESSAGE_OVERHEAD_BYTES : 0;
+        }
+        // Queued reads may have started, and their pages have bodies too.
+        if (pages_.empty()) CHECK_EQUAL(Body::alive * message_bytes, body_bytes);
         for (Queue& queue : queues_) {
             if (queue.id == ready.queue) pull(queue);
         }
@@ -279,8 +315,10 @@ class Run {
     }
 
     Dice dice_;
+    const bool has_optional_calls_ = dice_.one_in(2); // release_body and set_max_reads
+    const bool has_hard_limit_ = dice_.one_in(4);
     std::vector<DeferredPage> pages_;
-    queuecore::Usage usage_;
+    queuecore::Usage usage_, tenant_;
     Group group_;
     std::array<Queue, 3> queues_;
     int depth_ = 0;
@@ -314,4 +352,7 @@ int main() {
     CHECK(totals.nested_deliveries > 0);
     CHECK(totals.reads_ahead > 0);
     CHECK(totals.evicted > 0);
+    CHECK(totals.released > 0);
+    CHECK(totals.refused_takes > 0);
+    CHECK(totals.queued_reads > 0);
 }

@@ -2,7 +2,9 @@
 
 use crate::broker::{KIB, tracker};
 use crate::common::{Random, rounds};
-use queuecore::cursor::{DeliveryStats, FETCH_STARTED, Fetch, Message, Options, Store, Wait};
+use queuecore::cursor::{
+    DeliveryStats, FETCH_STARTED, Fetch, MESSAGE_OVERHEAD_BYTES, Message, Options, Store, Wait,
+};
 use queuecore::group::{DetailedGroupStats, Group, QueueId, QueueOptions};
 use queuecore::usage::Usage;
 use queuecore::{Heap, Shared};
@@ -25,6 +27,12 @@ impl Bodies {
     fn free(&self, message: &Message) {
         assert!(self.0.borrow_mut().1.remove(&message.user), "a body is freed twice");
     }
+
+    fn free_unless_released(&self, message: &Message) {
+        if message.user != 0 {
+            self.free(message);
+        }
+    }
 }
 
 /// The model of a queue, which is its store too.
@@ -34,7 +42,9 @@ struct Queue {
     /// The size of each message that is not acknowledged.
     stored: BTreeMap<u64, u32>,
     uncommitted: BTreeSet<u64>,
+    /// A message whose body was released is here as `ack` returns it.
     held: BTreeMap<u64, Message>,
+    redeliveries: BTreeMap<u64, u32>,
     last: u64,
     is_asynchronous: bool,
     fails_next: bool,
@@ -92,7 +102,10 @@ impl Store for Queue {
 
 impl Drop for Queue {
     fn drop(&mut self) {
-        self.held.values().chain(self.started.iter().flatten()).for_each(|message| self.bodies.free(message));
+        self.held
+            .values()
+            .chain(self.started.iter().flatten())
+            .for_each(|message| self.bodies.free_unless_released(message));
     }
 }
 
@@ -108,6 +121,7 @@ struct Reads {
 struct Features {
     reads_ahead: bool,
     limits_reads: bool,
+    releases_bodies: bool,
 }
 
 /// How often a run has reached the paths of its features.
@@ -116,6 +130,7 @@ struct Coverage {
     /// Reads in the background that have started ahead of their pull.
     reads_ahead: u64,
     turns: u64,
+    returned_without_body: u64,
 }
 
 struct Dispatcher {
@@ -225,7 +240,22 @@ impl Dispatcher {
         for message in messages {
             assert_eq!(Some(message.sequence), queue.next());
             assert!(!queue.uncommitted.contains(&message.sequence));
+            assert_eq!(message.size_bytes, queue.stored[&message.sequence]);
+            assert_eq!(message.redeliveries, queue.redeliveries.get(&message.sequence).copied().unwrap_or(0));
             queue.held.insert(message.sequence, message);
+        }
+    }
+
+    /// Like late socket completions, some of these calls are for messages that are not in flight, or are repeated.
+    fn release_bodies(&mut self, id: QueueId, random: &mut Random) {
+        let first = self.model(id).stored.keys().next().unwrap_or(&1) + random.below(8) - 1;
+        for sequence in first..first + random.below(30) {
+            let is_in_flight = self.model(id).held.contains_key(&sequence);
+            assert_eq!(self.group.release_body(id, sequence).is_ok(), is_in_flight);
+            if let Some(message) = self.model(id).held.get_mut(&sequence) {
+                message.user = 0;
+                message.size_bytes = message.size_bytes.min(MESSAGE_OVERHEAD_BYTES as u32);
+            }
         }
     }
 
@@ -233,9 +263,9 @@ impl Dispatcher {
         for _ in 0..messages {
             let Some((sequence, message)) = self.model(id).held.pop_first() else { return };
             self.model(id).stored.remove(&sequence);
-            assert_eq!(self.group.ack(id, sequence).unwrap().user, message.user);
+            assert_eq!(self.group.ack(id, sequence).unwrap(), message);
             self.count(id, |stats| stats.acknowledged += 1);
-            self.bodies.free(&message);
+            self.bodies.free_unless_released(&message);
         }
     }
 
@@ -268,11 +298,11 @@ impl Dispatcher {
             1 => {
                 self.model(id).stored.remove(&sequence);
                 self.group.remove_message(id, sequence).unwrap();
-                self.bodies.free(&message);
+                self.bodies.free_unless_released(&message);
             }
             _ => {
                 self.group.requeue(id, sequence).unwrap();
-                self.count(id, |stats| stats.requeued += 1);
+                self.note_requeue(id, &message);
             }
         }
         // A late answer of the consumer must not count.
@@ -282,8 +312,15 @@ impl Dispatcher {
     }
 
     fn requeue_all_in_model(&mut self, id: QueueId) {
-        let held = std::mem::take(&mut self.model(id).held);
-        self.count(id, |stats| stats.requeued += held.len() as u64);
+        for message in std::mem::take(&mut self.model(id).held).values() {
+            self.note_requeue(id, message);
+        }
+    }
+
+    fn note_requeue(&mut self, id: QueueId, message: &Message) {
+        *self.model(id).redeliveries.entry(message.sequence).or_default() += 1;
+        self.count(id, |stats| stats.requeued += 1);
+        self.coverage.returned_without_body += u64::from(message.user == 0);
     }
 
     fn leave(&mut self, id: QueueId) {
@@ -342,6 +379,7 @@ impl Dispatcher {
             70..100 => self.pull(id, random.below(20) as usize),
             100..130 => self.acknowledge(id, random.below(20)),
             130..150 => _ = self.next_ready().map(|id| self.pull(id, random.below(20) as usize)),
+            150..170 if self.features.releases_bodies => self.release_bodies(id, random),
             _ => (0..random.below(12)).for_each(|_| self.push(id, random)),
         }
     }
@@ -395,6 +433,8 @@ impl Dispatcher {
         for id in &self.queues {
             let (model, stats) = (self.group.store(*id).unwrap(), self.group.queue_stats(*id).unwrap());
             assert_eq!(stats.totals.held, model.held.len() as u64);
+            let in_flight_bytes: u64 = model.held.values().map(|message| u64::from(message.size_bytes)).sum();
+            assert!(stats.totals.in_memory > 0 || stats.totals.bytes == in_flight_bytes, "{stats:?}");
             assert_eq!(stats.deliveries, model.deliveries);
             reading += u64::from((model.has_consumers || model.arrivals > 1) && stats.only_stored.is_some());
             waiting += u64::from(matches!(stats.last_wait, Some(Wait::Memory | Wait::Parent)));
@@ -493,6 +533,7 @@ fn run_seeds(features: Features) -> Coverage {
         for coverage in run(seed, features, &bodies, &broker) {
             sum.reads_ahead += coverage.reads_ahead;
             sum.turns += coverage.turns;
+            sum.returned_without_body += coverage.returned_without_body;
         }
         assert_eq!((bodies.0.borrow().1.len(), broker.bytes()), (0, 0), "seed {seed}");
     }
@@ -512,7 +553,19 @@ fn random_calls_agree_with_the_model_while_queues_read_ahead() {
 #[test]
 fn queues_get_their_turns_in_order_and_within_the_read_limit() {
     for reads_ahead in [false, true] {
-        let coverage = run_seeds(Features { reads_ahead, limits_reads: true });
+        let coverage = run_seeds(Features { reads_ahead, limits_reads: true, releases_bodies: false });
         assert!(coverage.turns > 1000, "only {} turns", coverage.turns);
+    }
+}
+
+#[test]
+fn released_messages_come_back_in_order_and_with_their_redelivery_counts() {
+    for with_others in [false, true] {
+        let coverage = run_seeds(Features {
+            reads_ahead: with_others,
+            limits_reads: with_others,
+            releases_bodies: true,
+        });
+        assert!(coverage.returned_without_body > 1000, "only {}", coverage.returned_without_body);
     }
 }

@@ -23,6 +23,12 @@ inline Result wait_of(Broker& broker, queuecore::Usage& usage, Call call, std::u
     return {producer.longest_wait() / millisecond, max / millisecond, "ms of waiting"};
 }
 
+// The number of seeds for a seeded case, which the environment variable LOADS overrides.
+inline Count seed_count(Count by_default) {
+    const char* const seeds = std::getenv("LOADS");
+    return seeds != nullptr ? std::stoul(seeds) : by_default;
+}
+
 // Returns the program's exit status.
 inline int run_cases(std::initializer_list<std::pair<const char*, Result (*)()>> cases) {
     bool has_failure = false;

@@ -8,6 +8,8 @@
 #include "schedule.hpp"
 #include <queuecore.hpp>
 
+#include <set>
+
 constexpr Nanoseconds network_delay = millisecond / 2;
 
 // The store that all queues of a broker share.
@@ -40,6 +42,8 @@ struct World {
     Dice dice{7};
     Disk disk;
     qc_queue_options queue_options{};
+    std::optional<int> release_percent; // if set, bodies are released as the manual teaches, with this threshold
+    Nanoseconds send_time = network_delay;
     bool reads_ahead = std::getenv("READ_AHEAD") != nullptr;
 
     // Returns a time, give or take a quarter.
@@ -57,6 +61,7 @@ struct Counts {
     std::uint64_t loaded = 0;
     std::uint64_t acknowledged = 0;
     std::uint64_t discarded = 0;
+    std::uint64_t kept_bodies = 0; // sent while there was no memory pressure
 };
 
 class Queue : public queuecore::Store {
@@ -101,9 +106,9 @@ class Queue : public queuecore::Store {
         }
     }
 
-    // Nothing may be in flight or uncommitted.
+    // Keeps the rows of delivered messages. No write may be uncommitted.
     void purge() {
-        for (Row& row : rows_) row.is_deleted = true;
+        for (std::size_t at = next_row_; at < rows_.size(); ++at) rows_[at].is_deleted = true;
         group_.clear(id_);
     }
 
@@ -164,6 +169,20 @@ class Queue : public queuecore::Store {
         });
     }
 
+    // Attaches competing consumers. Some hang, and get the first `hung_credit` messages. The other answers each message after
+    // `work`, and rejects a percentage of them.
+    void compete(std::size_t hung_credit, std::size_t prefetch, Nanoseconds work, Count reject_percent = 0) {
+        attach(hung_credit + prefetch, [this, hung_credit, work, reject_percent](std::uint64_t sequence) {
+            if (row_from(sequence) < hung_credit) return;
+            world_.schedule.after(work, [this, sequence, reject_percent] {
+                if (world_.dice.chance(reject_percent)) reject(sequence);
+                else acknowledge(sequence);
+                credit_ += 1;
+                dispatch();
+            });
+        });
+    }
+
     // Acknowledges up to so many messages of a consumer that keeps their order, and lets it pull again.
     void acknowledge_oldest(std::size_t count) {
         for (; count > 0 && in_flight_ > 0; --count) {
@@ -204,6 +223,12 @@ class Queue : public queuecore::Store {
         counts.acknowledged += 1;
     }
 
+    void reject(std::uint64_t sequence) {
+        CHECK(group_.requeue(id_, sequence));
+        rejected_.insert(sequence);
+        in_flight_ -= 1;
+    }
+
     void dispatch() {
         qc_message messages[max_credit];
         std::size_t count = 0;
@@ -215,10 +240,8 @@ class Queue : public queuecore::Store {
         credit_ -= count;
         in_flight_ += count;
         for (std::size_t i = 0; i < count; ++i) {
-            while (rows_.at(next_row_).is_deleted) ++next_row_;
-            CHECK_EQUAL(messages[i].sequence, rows_[next_row_].sequence);
-            CHECK(!rows_[next_row_].is_uncommitted);
-            ++next_row_;
+            CHECK_EQUAL(messages[i].sequence, take_next_sequence());
+            if (world_.release_percent && can_send) send(messages[i].sequence);
             consumer_(messages[i].sequence);
         }
     }
@@ -227,6 +250,7 @@ class Queue : public queuecore::Store {
     Nanoseconds reads_fail_after = 0; // 0: they succeed
     std::uint64_t first_unreadable = UINT64_MAX;
     Connections* connections = nullptr; // without them, any number of reads run at once
+    bool can_send = true;               // false: socket writes no longer complete
     bool answers_at_once = false;       // whatever the disk's read time
 
   private:
@@ -238,6 +262,21 @@ class Queue : public queuecore::Store {
         bool is_uncommitted;
         bool is_deleted;
     };
+
+    // Returns the message that has to be delivered next.
+    std::uint64_t take_next_sequence() {
+        if (!rejected_.empty()) return rejected_.extract(rejected_.begin()).value();
+        while (rows_.at(next_row_).is_deleted) ++next_row_;
+        CHECK(!rows_[next_row_].is_uncommitted);
+        return rows_[next_row_++].sequence;
+    }
+
+    void send(std::uint64_t sequence) {
+        world_.schedule.after(world_.send_time, [this, sequence, tracker = group_.usage(id_)] {
+            if (tracker->is_under_pressure(*world_.release_percent) && group_.release_body(id_, sequence)) return;
+            if (!rows_[row_from(sequence)].is_deleted) counts.kept_bodies += 1;
+        });
+    }
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                       qc_message* out) override {
@@ -318,6 +357,7 @@ class Queue : public queuecore::Store {
     const qc_queue_id id_;
     std::vector<Row> rows_;
     std::size_t next_row_ = 0; // the first that was never delivered
+    std::set<std::uint64_t> rejected_;
     std::function<void(std::uint64_t)> consumer_;
     std::size_t credit_ = 0;
     std::size_t in_flight_ = 0;

@@ -169,9 +169,8 @@ class MixedClients {
 };
 
 Result mixed_clients() {
-    const char* const seeds = std::getenv("LOADS");
     Count hangs = 0;
-    for (std::uint64_t seed = 0; seed < (seeds != nullptr ? std::stoul(seeds) : 500); ++seed) {
+    for (std::uint64_t seed = 0; seed < seed_count(500); ++seed) {
         if (MixedClients(seed).completes()) continue;
         std::cout << "seed " << seed << " hangs\n";
         hangs += 1;

@@ -28,6 +28,13 @@ void simulate_healthy_loads() {
         broker.world.reads_ahead = true;
         broker.add_backlogs();
     });
+    // Each queue waits ten minutes for its turn.
+    simulate("long_line_of_reads", [](Watched& broker) {
+        broker.world.disk.read_time = 3 * second;
+        broker.set_max_reads(1);
+        for (Queue* queue : broker.add_named("healthy", 200, 1'000, 1'000)) queue->consume(200, 0);
+        broker.world.schedule.at(19 * minute, [&broker] { CHECK(broker.queued_reads() > 190); });
+    });
     simulate("large_messages", [](Watched& broker) { broker.acknowledge_every(*broker.add_named("large", 1, 257 * KiB, long_backlog)[0], tick, 5, 10); });
     simulate("rare_polls", [](Watched& broker) {
         for (Queue* queue : broker.add_named("polled", 2'000, 1'000, 0)) {
@@ -82,6 +89,11 @@ void simulate_wasteful_reads() {
 void simulate_queues_that_stand_still() {
     simulate("store_down", [](Watched& broker) { broker.fail_reads(broker.add_backlogs("victim"), millisecond); });
     simulate("all_reads_hang", [](Watched& broker) { broker.fail_reads(broker.add_backlogs("victim"), hour); });
+    simulate("hung_reads_block_the_line", [](Watched& broker) {
+        broker.world.disk.read_time = tick;
+        broker.set_max_reads(2);
+        broker.fail_reads(broker.add_backlogs("victim"), hour);
+    });
     simulate("damaged_message", [](Watched& broker) {
         broker.add_backlogs();
         broker.add_backlogs("victim", 1)[0]->first_unreadable = 6'000;

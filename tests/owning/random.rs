@@ -2,13 +2,12 @@
 
 use crate::common::{Random, rounds, unless_miri};
 use crate::host::{DiskError, Group, Journal, Lives, MESSAGE_BYTES, Page, Read, tracker};
-use queuecore::owning::{PullError, QueueId, QueueOptions, Settled, Write};
+use queuecore::owning::{MESSAGE_OVERHEAD_BYTES, PullError, QueueId, QueueOptions, Settled, Write};
 use queuecore::{Error, Heap, HostAllocator, cursor};
 use std::alloc::{self, Layout};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::c_void;
-use std::mem::take;
 
 thread_local! {
     static FAILURES: RefCell<Random<'static>> = RefCell::new(Random::new(0));
@@ -39,12 +38,18 @@ fn retry<T>(mut call: impl FnMut() -> queuecore::Result<T>) -> T {
 #[derive(Default)]
 struct Message {
     is_in_flight: bool,
+    is_released: bool,
     redeliveries: u32,
 }
 
 impl Message {
     fn requeue(&mut self) {
-        self.redeliveries += u32::from(take(&mut self.is_in_flight));
+        self.redeliveries += u32::from(self.is_in_flight);
+        self.put_back();
+    }
+
+    fn put_back(&mut self) {
+        (self.is_in_flight, self.is_released) = (false, false);
     }
 }
 
@@ -70,6 +75,8 @@ struct Run {
     pages: Vec<Page>,
     queues: BTreeMap<QueueId, Model>,
     lives: Lives,
+    /// Whether this run releases bodies, and sets read limits.
+    has_optional_calls: bool,
     is_draining: bool,
     has_read_ahead: bool,
     errors: Vec<PullError<DiskError>>,
@@ -92,7 +99,20 @@ impl Run {
         let (&queue, model) = self.queues.iter_mut().nth(self.random.below(3) as usize).unwrap();
         let sequence = model.messages.keys().next().unwrap_or(&1) + self.random.below(4);
         let is_in_flight = model.messages.get(&sequence).is_some_and(|message| message.is_in_flight);
+        let is_released = model.messages.get(&sequence).is_some_and(|message| message.is_released);
         match self.random.below(200) {
+            0 if self.has_optional_calls => retry(|| self.group.set_max_reads(self.random.below(3))),
+            1..20 if self.has_optional_calls => {
+                assert_eq!(self.group.release_body(queue, sequence) == Settled::Done, is_in_flight);
+                model.messages.entry(sequence).and_modify(|message| message.is_released = is_in_flight);
+            }
+            110..120 if is_released => {
+                assert!(matches!(self.group.ack(queue, sequence), Err(Error::Misuse(..))))
+            }
+            110..145 if is_released || self.random.one_in(4) => {
+                assert_eq!(self.group.settle(queue, sequence).unwrap() == Settled::Done, is_in_flight);
+                model.messages.retain(|other, _| !is_in_flight || *other != sequence);
+            }
             0..60 => self.push(queue),
             60..85 => self.end_write(queue),
             85..110 => self.pull(queue),
@@ -103,7 +123,7 @@ impl Run {
             }
             145..148 => {
                 assert_eq!(self.group.put_back(queue, sequence).unwrap() == Settled::Done, is_in_flight);
-                model.messages.entry(sequence).and_modify(|message| message.is_in_flight = false);
+                model.messages.entry(sequence).and_modify(Message::put_back);
             }
             148..155 => {
                 assert_eq!(self.group.requeue(queue, sequence).unwrap() == Settled::Done, is_in_flight);
@@ -167,7 +187,8 @@ impl Run {
         }
     }
 
-    fn pull(&mut self, queue: QueueId) {
+    /// Shows the store what the model has, and chooses how it answers the next read.
+    fn prepare_read(&mut self, queue: QueueId) {
         let journal = self.group.store_mut(queue).unwrap();
         journal.rows = self.queues[&queue].messages.keys().copied().collect();
         let on_read: Read = match self.random.below(20) {
@@ -177,6 +198,10 @@ impl Run {
             _ => Journal::fill,
         };
         journal.on_read = on_read;
+    }
+
+    fn pull(&mut self, queue: QueueId) {
+        self.prepare_read(queue);
         if let Err(error) = self.consume(queue) {
             self.errors.push(error);
         }
@@ -211,7 +236,11 @@ impl Run {
                 7 => break,
                 8 => {
                     delivery.put_back();
-                    message.is_in_flight = false;
+                    message.put_back();
+                }
+                9..14 if self.has_optional_calls => {
+                    delivery.release_body();
+                    message.is_released = true;
                 }
                 _ => {}
             }
@@ -233,10 +262,22 @@ impl Run {
 
     fn dispatch(&mut self) {
         self.group.tick();
+        // With a read limit, `next_ready` can read at any queue.
+        let queues = Vec::from_iter(self.queues.keys().copied());
+        queues.iter().for_each(|queue| self.prepare_read(*queue));
         let ready = self.group.next_ready();
+        for queue in &queues {
+            self.pages.append(&mut self.group.store_mut(*queue).unwrap().deferred);
+        }
         if self.pages.is_empty() {
-            let bytes = self.queues.keys().map(|queue| self.group.queue_stats(*queue).unwrap().totals.bytes);
-            assert_eq!(self.lives.count(), bytes.sum::<u64>() as usize / MESSAGE_BYTES);
+            let bytes: u64 =
+                queues.iter().map(|queue| self.group.queue_stats(*queue).unwrap().totals.bytes).sum();
+            let messages = self.queues.values().flat_map(|model| model.messages.values());
+            let released = messages.filter(|message| message.is_released).count();
+            assert_eq!(
+                bytes as usize,
+                self.lives.count() * MESSAGE_BYTES + released * MESSAGE_OVERHEAD_BYTES
+            );
         }
         if let Some(queue) = ready {
             self.pull(queue);
@@ -281,6 +322,7 @@ fn no_order_of_calls_loses_a_message_or_leaks_a_body() {
             pages: Vec::new(),
             queues: BTreeMap::new(),
             lives: lives.clone(),
+            has_optional_calls: seed % 4 < 2,
             is_draining: false,
             has_read_ahead: false,
             errors: Vec::new(),

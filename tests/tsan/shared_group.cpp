@@ -12,11 +12,12 @@ constexpr std::uint64_t stored = 30;
 constexpr std::uint64_t published_by_each = 40;
 
 struct Totals {
-    std::atomic<long> wakes{0}, reads{0}, takeovers{0}, given_up{0}, reported{0};
+    std::atomic<long> wakes{0}, reads{0}, takeovers{0}, given_up{0}, reported{0}, released{0}, queued_reads{0};
 } totals;
 
 struct World {
     bool has_faults = false;
+    bool releases_bodies = false;
     std::atomic<std::uint64_t> acknowledged{0};
     EventLoop loop, disk, sockets[2];
 };
@@ -64,10 +65,16 @@ class Queue {
         group.pull(id_, prefetch_ - (delivered_ - acknowledged_), [this](const Delivery& delivery) {
             CHECK_EQUAL(delivery.body.sequence, ++delivered_);
             world_.sockets[connection_ % 2].post([this, connection = connection_, sequence = delivery.sequence] {
+                if (world_.releases_bodies) home_.with([&](Shared::Group& locked) { release_body(locked, sequence); });
                 // After a failed read, the queue becomes ready by itself.
                 throws<DiskError>([&] { home_.with([&](Shared::Group& locked) { acknowledge(locked, connection, sequence); }); });
             });
         });
+    }
+
+    // Another connection may have taken over, so this can hit a message that was requeued, redelivered or acknowledged since.
+    void release_body(Shared::Group& group, std::uint64_t sequence) const {
+        if (group.usage(id_)->is_under_pressure(50) && group.release_body(id_, sequence) == Settled::done) totals.released += 1;
     }
 
     void acknowledge(Shared::Group& group, std::uint64_t connection, std::uint64_t sequence) {
@@ -97,6 +104,7 @@ void run(std::uint64_t seed, bool has_faults) {
     Dice dice(seed);
     World world;
     world.has_faults = has_faults;
+    world.releases_bodies = dice.one_in(2);
     const queuecore::Usage memory(dice.one_of({5'000, 40'000, 1'000'000}));
     std::vector<std::optional<Shared>> groups(dice.one_of({1, 3}));
     for (auto& shared : groups) {
@@ -105,6 +113,7 @@ void run(std::uint64_t seed, bool has_faults) {
             world.loop.post([&shared] { shared->poll(); });
         };
         shared.emplace(memory, [](Shared::Group& group, qc_queue_id /*id*/, Queue& queue) { queue.serve(group); }, wake);
+        shared->with([&](Shared::Group& group) { group.set_max_reads(dice.one_of({0, 1, 4})); });
     }
     std::vector<std::shared_ptr<Queue>> queues(dice.one_of({1, 3, 30}));
     for (auto& queue : queues) {
@@ -117,6 +126,7 @@ void run(std::uint64_t seed, bool has_faults) {
         for (std::uint64_t i = 0; i < published_by_each * queues.size(); ++i) queues[i % queues.size()]->publish();
         while (world.acknowledged < queues.size() * (stored + publishers * published_by_each)) {
             std::this_thread::sleep_for(std::chrono::milliseconds(1));
+            totals.queued_reads += static_cast<long>(groups.front()->queued_reads());
             if (!has_faults) continue;
             for (auto& shared : groups) totals.reported += static_cast<long>(shared->tick().size());
         }
@@ -142,4 +152,6 @@ int main() {
     CHECK(totals.takeovers > 0);
     CHECK(totals.given_up > 0);
     CHECK(totals.reported > 0);
+    CHECK(totals.released > 0);
+    CHECK(totals.queued_reads > 0);
 }
