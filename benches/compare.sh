@@ -39,7 +39,7 @@ build() {
     mkdir -p "$target/bench-build"
     cargo build --release --locked --quiet
     scripts/link-soname.sh "$target/release"
-    g++ -std=c++17 -O2 -Wl,-z,lazy -Iinclude "$@" -L"$target/release" -lqueuecore -o "$program"
+    g++ -std=c++17 -O2 -Wl,-z,lazy -I"${headers:-include}" "$@" -L"$target/release" -lqueuecore -o "$program"
 }
 
 # These four print a name and a figure on each line, with a tab between them.
@@ -75,7 +75,7 @@ print_ratios() {
 # compare FUNCTION: runs it with each library.
 compare() {
     old=${old:-$(library_of "$commit")}
-    LD_LIBRARY_PATH=${old%/*} "$1" >"$program-before.txt"
+    program=${old_program:-$program} LD_LIBRARY_PATH=${old%/*} "$1" >"$program-before.txt"
     LD_LIBRARY_PATH=$target/release "$1" >"$program-today.txt"
     paste "$program"-{before,today}.txt | print_ratios "$commit" today
 }
@@ -114,7 +114,11 @@ case $what in
         ;;
     full-broker)
         unit='instructions per message'
-        build benches/instructions/full_broker.cpp cpp-example/{cursor/database,progress}.cpp -O3 -DNDEBUG -pthread -lsqlite3
+        # The owning group is in the headers, so the commit's library gets a program with the commit's headers.
+        arguments=(benches/instructions/full_broker.cpp cpp-example/{cursor/database,progress}.cpp -O3 -DNDEBUG -pthread -lsqlite3)
+        old_program=$program-before
+        headers=$(sources_of "$commit")/include program=$old_program build "${arguments[@]}"
+        build "${arguments[@]}"
         compare count_at_full_broker
         ;;
     history)

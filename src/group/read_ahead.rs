@@ -116,9 +116,9 @@ impl<S: Store> Group<S> {
             && self.read_line.is_open()
             && !limits().any(is_awaited)
         {
-            let (before, fetches_before) = (queue.read_state(), queue.cursor.read_totals().fetches);
+            let before = queue.read_state();
             queue.cursor.read_if_free(&page, max_bytes - bytes_before_pull);
-            queue.has_read_ahead |= queue.cursor.read_totals().fetches > fetches_before;
+            queue.has_read_ahead |= queue.has_read_since(before);
             self.read_line.count_reads(queue, before, self.ledger.counters());
             self.ledger.update(queue);
         }

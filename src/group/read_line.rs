@@ -59,6 +59,12 @@ pub struct ReadState {
 }
 
 impl<S: Store> Queue<S> {
+    /// Whether the store has been asked since then.
+    #[inline]
+    pub fn has_read_since(&self, before: ReadState) -> bool {
+        self.cursor.read_totals().fetches > before.totals.fetches
+    }
+
     #[inline]
     pub fn read_state(&self) -> ReadState {
         ReadState { totals: self.cursor.read_totals(), has_slot: self.cursor.is_reading_first_attempt() }

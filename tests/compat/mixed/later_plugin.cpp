@@ -5,7 +5,6 @@
 extern "C" {
 Settled ack_of_release(Group& group, qc_queue_id queue, std::uint64_t sequence);
 bool take_of_release(Group& group, qc_queue_id queue, std::uint64_t sequence);
-void remove_of_release(Group& group, qc_queue_id queue, std::uint64_t sequence);
 }
 
 #ifdef IS_RELEASE
@@ -14,7 +13,6 @@ template class queuecore::owning::Group<Body, Journal>;
 
 Settled ack_of_release(Group& group, qc_queue_id queue, std::uint64_t sequence) { return group.ack(queue, sequence); }
 bool take_of_release(Group& group, qc_queue_id queue, std::uint64_t sequence) { return group.take(queue, sequence).has_value(); }
-void remove_of_release(Group& group, qc_queue_id queue, std::uint64_t sequence) { group.remove_message(queue, sequence); }
 
 #else
 
@@ -42,7 +40,7 @@ extern "C" void run_later_plugin() {
     if (!is_acknowledged_by([&] { return ack_of_release(group, queue, 2) == Settled::done; })) CHECK(group.ack(queue, 2) == Settled::done);
     CHECK(!is_acknowledged_by([&] { return take_of_release(group, queue, 3); }));
     CHECK(group.ack(queue, 3) == Settled::done);
-    remove_of_release(group, queue, 4);
+    group.remove_message(queue, 4);
 
     // The refusal leaves the message unsettled, so its exception requeues it.
     const auto release_and_take = [&](const Delivery& delivery) {
