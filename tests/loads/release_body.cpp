@@ -43,6 +43,17 @@ Result beside_hung_consumers() {
     return broker.reads_per_150_messages(healthy, messages);
 }
 
+// The control for the cases above and below: their hung consumers do starve the others in a broker that keeps its bodies.
+Result beside_hung_consumers_if_bodies_are_kept() {
+    Releasing broker(50);
+    broker.world.release_percent.reset();
+    broker.add_hung_consumers(500);
+    Queue& healthy = broker.add({KiB}, messages);
+    healthy.compete(0, prefetch, work);
+    CHECK(broker.reaches(healthy, 1'000));
+    return {healthy.counts.loaded / healthy.counts.reads, 1, "messages per read"};
+}
+
 // The hung window is as large as the broker's limit, and so four times a limit of the queue or the tenant.
 template <Count queue_percent, Count tenant_percent>
 Result hung_consumer_on_same_queue() {
@@ -167,6 +178,7 @@ int main() {
     return run_cases({
         {"beside_hung_consumers", beside_hung_consumers<50>},
         {"beside_hung_consumers_if_always_released", beside_hung_consumers<0>},
+        {"beside_hung_consumers_if_bodies_are_kept", beside_hung_consumers_if_bodies_are_kept},
         {"hung_consumer_on_same_queue", hung_consumer_on_same_queue<0, 0>},
         {"hung_consumer_at_queue_limit", hung_consumer_on_same_queue<25, 0>},
         {"hung_consumer_at_tenant_limit", hung_consumer_on_same_queue<0, 25>},
