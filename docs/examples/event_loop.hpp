@@ -2,6 +2,7 @@
 #ifndef EXAMPLE_EVENT_LOOP_HPP
 #define EXAMPLE_EVENT_LOOP_HPP
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <deque>
@@ -32,38 +33,39 @@ class EventLoop {
         return result.get();
     }
 
-    // Runs `on_timer` every 10 ms from now on, even while the loop is busy.
+    // Runs `on_timer` as a task of the loop, with pauses of 10 ms. Call it at most once, before stop().
+    //
+    // The timer sleeps on its own thread, because a timed wait on a std::condition_variable uses the wall clock on musl
+    // and before glibc 2.30. Setting that clock back would suspend the timer.
     void start_timer(Task on_timer) {
-        post([this, on_timer = std::move(on_timer)] { on_timer_ = on_timer; });
+        timer_ = std::thread([this, on_timer = std::move(on_timer)] {
+            while (!is_stopping_) {
+                call(on_timer);
+                std::this_thread::sleep_for(std::chrono::milliseconds(10));
+            }
+        });
     }
 
-    // Waits for the tasks that were posted until now. Later ones never run.
+    // Waits for the tasks that were posted until now. No task runs after it has returned.
     void stop() {
         if (!thread_.joinable()) return;
+        is_stopping_ = true;
+        if (timer_.joinable()) timer_.join(); // first, because it may be waiting for the loop
         post(nullptr);
         thread_.join();
     }
 
   private:
-    using Clock = std::chrono::steady_clock;
-
     Task next() {
         std::unique_lock lock(mutex_);
-        const auto has_task = [this] { return !tasks_.empty(); };
-        if (on_timer_ && (Clock::now() >= timer_due_ || !has_task_.wait_until(lock, timer_due_, has_task))) {
-            return [this] {
-                on_timer_();
-                timer_due_ = Clock::now() + std::chrono::milliseconds(10);
-            };
-        }
-        has_task_.wait(lock, has_task);
+        has_task_.wait(lock, [this] { return !tasks_.empty(); });
         Task task = std::move(tasks_.front());
         tasks_.pop_front();
         return task;
     }
 
-    Task on_timer_; // only the loop's thread uses the timer
-    Clock::time_point timer_due_;
+    std::atomic<bool> is_stopping_{false};
+    std::thread timer_;
     std::mutex mutex_;
     std::condition_variable has_task_;
     std::deque<Task> tasks_;
