@@ -49,6 +49,7 @@ struct Client {
             if (acknowledged.size() > messages - 1 - stored_rows() + prefetch) has_outrun_deletes = true;
             broker.post([this, &broker, id, own, sequence = message.sequence, is_new = message.redeliveries == 0] {
                 if (own != connection) return;
+                broker.on_sent(id, sequence); // the socket write has completed, and the client's answer follows
                 if (is_new && sequence == rejected) return broker.reject(id, sequence);
                 if (is_new && sequence == disconnect_at) return connect(broker);
                 broker.acknowledge(id, sequence);

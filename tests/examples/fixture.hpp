@@ -104,6 +104,7 @@ class Fixture {
     queuecore::Usage memory{100'000};
     std::size_t write_budget = 16 * size_of(order(1));
     std::chrono::milliseconds read_timeout = 1h;
+    int release_percent = 50;
     std::atomic<int> stored{0}, rejected{0}, unknown{0};
 
   private:

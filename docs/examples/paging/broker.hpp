@@ -6,6 +6,7 @@
 // 2. One task numbers a message, pushes it and submits its write, so all three orders agree.
 // 3. The write budget counts a message from its admission until its write has an outcome.
 // 4. A message counts against its queue's prefetch until it is deleted from the store, which bounds the pending deletes.
+// 5. A message in flight may have no body in memory, so its row stays until it is acknowledged or removed.
 #ifndef EXAMPLE_PAGING_BROKER_HPP
 #define EXAMPLE_PAGING_BROKER_HPP
 
@@ -39,8 +40,8 @@ struct Queue {
 
 class Broker {
   public:
-    Broker(MessageStore& messages, std::size_t memory_limit, std::size_t write_budget_bytes)
-        : store(messages), memory(memory_limit), write_budget(write_budget_bytes) {
+    Broker(MessageStore& messages, std::size_t memory_limit, std::size_t write_budget_bytes, int release_at = 50)
+        : store(messages), memory(memory_limit), release_percent(release_at), write_budget(write_budget_bytes) {
         recover();
         start();
     }
@@ -106,6 +107,14 @@ class Broker {
         serve(id, queue);
     }
     // [serve]
+
+    // [sent]
+    // The connection posts this when a message's socket write has completed. A late call is harmless.
+    void on_sent(qc_queue_id id, std::uint64_t sequence) {
+        if (!group.contains(id)) return;
+        if (group.usage(id)->is_under_pressure(release_percent)) group.release_body(id, sequence);
+    }
+    // [sent]
 
     // [acknowledge]
     void acknowledge(qc_queue_id id, std::uint64_t sequence) {
@@ -174,8 +183,9 @@ class Broker {
 
     // [loop]
     void start() {
-        group.on_signal([this] { post([] {}); }); // the wake-up callback
-        loop.start_timer([this] {                 // every 10 ms
+        group.set_max_reads(4 * MessageStore::readers); // further queues wait without reserving memory
+        group.on_signal([this] { post([] {}); });       // the wake-up callback
+        loop.start_timer([this] {                       // every 10 ms
             group.tick();
             serve_ready_queues();
         });
@@ -228,6 +238,7 @@ class Broker {
     MessageStore& store;
     EventLoop loop;                // outlives the members below, which post to it
     queuecore::Usage memory;       // limits cached and unacknowledged messages
+    const int release_percent;     // on_sent() releases bodies once this percentage of `memory` is in use
     queuecore::Usage write_budget; // limits unfinished writes; it is not a child of `memory`
     owning::ReadPool pool{MessageStore::readers, std::chrono::seconds(10),          // workers, query timeout
                           [this](std::size_t worker) { store.interrupt(worker); }}; // cancels an overdue query

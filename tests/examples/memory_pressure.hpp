@@ -1,0 +1,228 @@
+// Released bodies and the read limit in the example brokers. `Rig` is a Fixture that runs one of them.
+#ifndef QUEUECORE_TESTS_EXAMPLES_MEMORY_PRESSURE_HPP
+#define QUEUECORE_TESTS_EXAMPLES_MEMORY_PRESSURE_HPP
+
+#include "fixture.hpp"
+
+#include <cstring>
+#include <list>
+
+using OnDelivery = std::function<void(std::uint64_t sequence, const Body& body)>;
+
+// What a rig's connect() returns. Each call waits until the broker has handled it.
+struct Connection {
+    std::function<void(std::uint64_t sequence)> on_sent, ack;
+    std::function<void()> close;
+};
+
+// A consumer whose socket is the test's own thread. Destroying it leaves it subscribed, like a client that hangs.
+class Client {
+  public:
+    template <typename Rig>
+    Client(Rig& rig, const std::string& queue, std::size_t prefetch) {
+        connection = rig.connect(queue, prefetch, [inbox = inbox_](std::uint64_t sequence, const Body& body) {
+            const std::lock_guard lock(inbox->mutex);
+            inbox->messages.emplace_back(sequence, body);
+        });
+    }
+
+    // Expects this order next. The result expires when the broker has dropped the body.
+    std::weak_ptr<const Message> receive(int number) {
+        wait_until([&] {
+            const std::lock_guard lock(inbox_->mutex);
+            return !inbox_->messages.empty();
+        });
+        const std::lock_guard lock(inbox_->mutex);
+        const auto [sequence, body] = inbox_->messages.front();
+        inbox_->messages.pop_front();
+        CHECK_EQUAL(sequence, number);
+        CHECK(body->text == order(number)->text);
+        return body;
+    }
+
+    // Expects these orders, and completes the socket write of each.
+    void forward(int first, int last) {
+        for (int number = first; number <= last; ++number) {
+            receive(number);
+            connection.on_sent(number);
+        }
+    }
+
+    void ack(int first, int last) const {
+        for (int number = first; number <= last; ++number) connection.ack(number);
+    }
+
+    Connection connection;
+
+  private:
+    struct Inbox {
+        std::mutex mutex;
+        std::deque<std::pair<std::uint64_t, Body>> messages;
+    };
+    std::shared_ptr<Inbox> inbox_ = std::make_shared<Inbox>();
+};
+
+// Counts the page reads of all SQLite connections that are opened during its lifetime.
+class ReadSpy {
+  public:
+    ReadSpy() {
+        reads = 0;
+        CHECK_EQUAL(sqlite3_auto_extension(reinterpret_cast<void (*)()>(on_open)), SQLITE_OK);
+    }
+    ~ReadSpy() { sqlite3_reset_auto_extension(); }
+
+    static inline std::atomic<int> reads{0};
+    static inline std::atomic<bool> is_paused{false}; // holds back each read at its start
+
+  private:
+    static int on_open(sqlite3* connection, char** /*error*/, const sqlite3_api_routines* /*api*/) {
+        return sqlite3_trace_v2(connection, SQLITE_TRACE_STMT, on_statement, nullptr);
+    }
+
+    static int on_statement(unsigned /*event*/, void* /*context*/, void* /*statement*/, void* sql) {
+        if (std::strstr(static_cast<const char*>(sql), "SELECT sequence, id, body") == nullptr) return 0;
+        reads += 1;
+        wait_until([] { return !is_paused; });
+        return 0;
+    }
+};
+
+constexpr int page_messages = 200;
+
+// Each order has its number as its sequence. The broker finds them at its next restart.
+inline void store_backlog(Fixture& fixture, const std::string& queue, int messages) {
+    for (int number = 1; number <= messages; ++number) fixture.store.insert(queue, number, order(number));
+}
+
+// Restarts the broker with a backlog in "q", and a threshold at which it releases every body.
+template <typename Rig>
+void restart_releasing_all(Rig& rig, int messages) {
+    store_backlog(rig, "q", messages);
+    rig.release_percent = 0;
+    rig.restart();
+}
+
+// Restarts the broker with room for 1,000 messages and a backlog in "q". The consumers of 20 other queues then receive
+// 100 messages each, and never acknowledge them.
+template <typename Rig>
+void restart_with_hung_consumers(Rig& rig, int messages) {
+    rig.memory.set_limit(1000 * size_of(order(1)));
+    store_backlog(rig, "q", messages);
+    for (int i = 0; i < 20; ++i) store_backlog(rig, std::to_string(i), 100);
+    rig.restart();
+    for (int i = 0; i < 20; ++i) Client(rig, std::to_string(i), 100).forward(1, 100);
+}
+
+template <typename Rig>
+void hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() {
+    const ReadSpy spy;
+    Rig rig;
+    restart_with_hung_consumers(rig, 3 * page_messages);
+    const int reads_before = ReadSpy::reads;
+    Client healthy(rig, "q", 10);
+    for (int number = 1; number <= 3 * page_messages; ++number) {
+        healthy.forward(number, number);
+        healthy.ack(number, number);
+    }
+    CHECK_EQUAL(ReadSpy::reads - reads_before, 3);
+}
+
+template <typename Rig>
+void a_batch_above_the_memory_limit_completes_beside_hung_consumers() {
+    Rig rig;
+    restart_with_hung_consumers(rig, 1200);
+    const std::uint64_t rows_before = rig.count_rows();
+    Client batch(rig, "q", 1200);
+    batch.forward(1, 1200);
+    batch.ack(1, 1200);
+    wait_until([&] { return rig.count_rows() == rows_before - 1200; });
+}
+
+template <typename Rig>
+void a_sent_body_stays_in_memory_without_pressure() {
+    Rig rig;
+    store_backlog(rig, "q", 1);
+    rig.restart();
+    Client client(rig, "q", 10);
+    const auto body = client.receive(1);
+    client.connection.on_sent(1);
+    CHECK(!body.expired());
+}
+
+template <typename Rig>
+void a_released_message_survives_a_disconnect_and_is_deleted_after_its_ack() {
+    Rig rig;
+    restart_releasing_all(rig, 3);
+    Client first(rig, "q", 10);
+    first.receive(1); // its write does not complete, so the redelivery mixes cached and released messages
+    const auto body = first.receive(2);
+    first.connection.on_sent(2);
+    CHECK(body.expired());
+    first.connection.close();
+
+    Client second(rig, "q", 10);
+    second.forward(1, 3);
+    CHECK_EQUAL(rig.count_rows(), 3);
+    second.ack(1, 3);
+    wait_until([&] { return rig.count_rows() == 0; });
+}
+
+template <typename Rig>
+void late_write_completions_lose_and_repeat_nothing() {
+    Rig rig;
+    restart_releasing_all(rig, 3);
+    Client first(rig, "q", 2);
+    first.receive(1);
+    first.ack(1, 1);
+    first.connection.on_sent(1); // after the acknowledgement
+    first.receive(2);
+    first.receive(3);
+    first.connection.close();
+    first.connection.on_sent(2); // after the disconnect, which has requeued it
+
+    Client second(rig, "q", 2);
+    second.receive(2);
+    const auto body = second.receive(3);
+    first.connection.on_sent(3); // after the redelivery
+    second.connection.on_sent(3);
+    CHECK(body.expired());
+    second.connection.close();
+
+    Client third(rig, "q", 2);
+    third.forward(2, 3);
+    third.ack(2, 3);
+    wait_until([&] { return rig.count_rows() == 0; });
+}
+
+// Without a read limit, the waiting reads reserve all memory, and the later ones get short pages.
+template <typename Rig>
+void many_backlogs_are_read_in_whole_pages_after_a_restart() {
+    constexpr int queues = 200, messages = 20;
+    const ReadSpy spy;
+    Rig rig;
+    rig.memory.set_limit(32 << 20);
+    for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), messages);
+    rig.restart();
+    ReadSpy::is_paused = true;
+    std::list<Client> clients;
+    for (int i = 0; i < queues; ++i) clients.emplace_back(rig, std::to_string(i), messages);
+    ReadSpy::is_paused = false;
+    for (Client& client : clients) {
+        for (int number = 1; number <= messages; ++number) client.receive(number);
+    }
+    CHECK_EQUAL(ReadSpy::reads, queues);
+}
+
+template <typename Rig>
+std::vector<Test> memory_pressure_tests() {
+    return {
+        TEST(hung_consumers_do_not_shrink_the_pages_of_a_healthy_one<Rig>),
+        TEST(a_batch_above_the_memory_limit_completes_beside_hung_consumers<Rig>),
+        TEST(a_sent_body_stays_in_memory_without_pressure<Rig>),
+        TEST(a_released_message_survives_a_disconnect_and_is_deleted_after_its_ack<Rig>),
+        TEST(late_write_completions_lose_and_repeat_nothing<Rig>),
+        TEST(many_backlogs_are_read_in_whole_pages_after_a_restart<Rig>),
+    };
+}
+
+#endif
