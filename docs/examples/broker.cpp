@@ -23,7 +23,9 @@ void produce(Broker& broker, int orders) {
 void consume_until(Broker& broker, const std::string& last_id) {
     const auto total = std::make_shared<std::promise<int>>();
     const auto consumer = [&broker, last_id, total, received = 0](std::uint64_t sequence, const Body& body) mutable {
-        broker.queue("orders")->ack(sequence); // a real connection acknowledges only after its client has
+        const auto queue = broker.queue("orders");
+        queue->on_sent(sequence); // a real connection calls this when its socket write has completed,
+        queue->ack(sequence);     // and this when its client has acknowledged
         received += 1;
         if (body->id == last_id) total->set_value(received);
     };

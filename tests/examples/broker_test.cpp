@@ -1,5 +1,6 @@
 // The broker of docs/examples/broker.cpp under failures. Link with -lsqlite3.
 #include "../../docs/examples/broker/broker.hpp"
+#include "memory_pressure.hpp"
 #include "store_faults.hpp"
 
 struct Rig : Fixture {
@@ -9,16 +10,19 @@ struct Rig : Fixture {
     void stop() { broker.reset(); }
     void restart() {
         stop();
-        broker = std::make_unique<Broker>(store, memory, Options{write_budget, read_timeout, window});
+        broker = std::make_unique<Broker>(store, memory, Options{write_budget, read_timeout, window, release_percent});
     }
     // Runs `work` on the loop, and waits for it.
-    void with(const std::string& queue, const std::function<void(Queue&)>& work) {
+    void run(const EventLoop::Task& work) {
         const auto done = std::make_shared<std::promise<void>>();
         broker->post([&, done] {
-            work(*broker->queue(queue));
+            work();
             done->set_value();
         });
         done->get_future().wait();
+    }
+    void with(const std::string& queue, const std::function<void(Queue&)>& work) {
+        run([&] { work(*broker->queue(queue)); });
     }
     // Returns a future if the producer must wait.
     std::future<void> start_publish(const std::string& name, const Body& body) {
@@ -44,6 +48,16 @@ struct Rig : Fixture {
                 record_delivery(name, body);
             });
         });
+    }
+    Connection connect(const std::string& name, std::size_t prefetch, const OnDelivery& on_delivery) {
+        std::shared_ptr<Queue> queue;
+        run([&] {
+            queue = broker->queue(name);
+            queue->attach_consumer(prefetch, on_delivery);
+        });
+        return {[this, queue](std::uint64_t sequence) { run([&] { queue->on_sent(sequence); }); },
+                [this, queue](std::uint64_t sequence) { run([&] { queue->ack(sequence); }); },
+                [this, queue] { run([&] { queue->detach_consumer(); }); }};
     }
     qc_history_stats history() {
         qc_history_stats stats{};
@@ -209,8 +223,63 @@ void shutdown_answers_producers_that_wait_for_the_budget() {
     CHECK_EQUAL(rig.unknown, 201);
 }
 
+void the_id_of_a_released_message_does_not_stay_live_after_its_ack() {
+    Rig rig;
+    restart_releasing_all(rig, 1);
+    Client client(rig, "q", 1);
+    const auto body = client.receive(1);
+    client.connection.on_sent(1);
+    CHECK(body.expired());
+    CHECK_EQUAL(rig.history().live, 1);
+    client.ack(1, 1);
+    CHECK_EQUAL(rig.history().live, 0);
+}
+
+void a_purge_leaves_no_released_message_to_redeliver() {
+    Rig rig;
+    restart_releasing_all(rig, 3);
+    Client first(rig, "q", 10);
+    const auto body = first.receive(1);
+    first.connection.on_sent(1);
+    CHECK(body.expired());
+    rig.fail_deletes(); // so that a read could still find the rows
+    rig.with("q", [](Queue& queue) { queue.purge(); });
+    first.connection.on_sent(3);
+    first.connection.close();
+    rig.publish("q", order(4));
+    Client(rig, "q", 10).receive(4);
+}
+
+void a_write_may_complete_after_its_queue_is_removed() {
+    Rig rig;
+    restart_releasing_all(rig, 1);
+    Client client(rig, "q", 1);
+    client.receive(1);
+    rig.remove_queue("q");
+    client.connection.on_sent(1);
+    wait_until([&] { return rig.count_rows() == 0; });
+}
+
+void a_write_that_completes_during_shutdown_loses_no_message() {
+    Rig rig;
+    restart_releasing_all(rig, 1);
+    const auto body = Client(rig, "q", 1).receive(1);
+    rig.fail_inserts(); // so that the confirm runs only during the shutdown
+    bool is_released = false;
+    rig.with("q", [&](Queue& queue) {
+        queue.publish(order(2), [&](Outcome) {
+            queue.on_sent(1);
+            is_released = body.expired();
+        });
+    });
+    rig.restart();
+    CHECK(is_released);
+    Client(rig, "q", 1).receive(1);
+}
+
 int main(int /*count*/, char** arguments) {
     run_tests(arguments, store_fault_tests<Rig>());
+    run_tests(arguments, memory_pressure_tests<Rig>());
     run_tests(arguments, {
         TEST(a_duplicate_is_not_confirmed_before_its_original),
         TEST(a_retry_does_not_outwait_its_deduplication_window),
@@ -224,5 +293,9 @@ int main(int /*count*/, char** arguments) {
         TEST(a_hung_read_does_not_block_removal),
         TEST(a_removed_queue_answers_its_waiting_producers_and_is_freed),
         TEST(shutdown_answers_producers_that_wait_for_the_budget),
+        TEST(the_id_of_a_released_message_does_not_stay_live_after_its_ack),
+        TEST(a_purge_leaves_no_released_message_to_redeliver),
+        TEST(a_write_may_complete_after_its_queue_is_removed),
+        TEST(a_write_that_completes_during_shutdown_loses_no_message),
     });
 }

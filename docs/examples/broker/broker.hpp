@@ -10,6 +10,7 @@ class Broker {
     /// Recovers the queues in the store. The loop stays idle until that has succeeded.
     Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options = {})
         : context_{store, options, [this](const auto& task) { post(task); }, owning::Group<Body, Queue>(memory)} {
+        context_.group.set_max_reads(4 * MessageStore::readers); // further queues wait without reserving memory
         for (const auto& [name, last_sequence] : store.last_sequences()) {
             queue(name)->recover(last_sequence);
             context_.last_sequence = std::max(context_.last_sequence, last_sequence);

@@ -7,6 +7,8 @@
 // 3. Writes finish in sequence order, so exactly the messages after last_committed_ are uncommitted.
 // 4. Callbacks from other threads only post a task, which keeps the queue alive and checks whether it was removed.
 // 5. A message counts against its queue's prefetch until it is deleted from the store, which bounds pending deletes.
+// 6. A message in flight may have no body in memory. So in_flight_ keeps its key, and its row stays in the store until
+//    it is acknowledged or removed.
 #ifndef EXAMPLE_BROKER_QUEUE_HPP
 #define EXAMPLE_BROKER_QUEUE_HPP
 
@@ -22,12 +24,14 @@ struct Options {
     std::size_t write_budget = 1 << 20;             ///< Bytes of unfinished writes, in addition to the memory limit.
     std::chrono::milliseconds read_timeout{10'000}; ///< Far longer than any healthy read.
     std::chrono::seconds deduplication_window{300};
+    int release_percent = 50; ///< on_sent() releases bodies once this percentage of the memory limit is in use.
 };
 
 class Queue : public std::enable_shared_from_this<Queue> {
   public:
     using Clock = std::chrono::steady_clock;
-    /// May call the queue, for example to acknowledge. A consumer that throws is detached.
+    /// May call the queue, for example to acknowledge. A consumer that throws is detached. A socket write that
+    /// completes later must keep its own copy of the `Body` pointer.
     using Consumer = std::function<void(std::uint64_t sequence, const Body& body)>;
     enum class Producer { may_continue, must_wait };
 
@@ -75,7 +79,8 @@ class Queue : public std::enable_shared_from_this<Queue> {
         return Producer::must_wait;
     }
 
-    /// Replaces the consumer. The new one has at most `prefetch` unacknowledged messages.
+    /// Replaces the consumer. The new one has at most `prefetch` unacknowledged messages. Keep that finite, because
+    /// even a message whose body was released uses some memory.
     void attach_consumer(std::size_t prefetch, Consumer consumer) {
         detach_consumer();
         prefetch_ = prefetch;
@@ -88,6 +93,13 @@ class Queue : public std::enable_shared_from_this<Queue> {
         consumer_.reset();
         in_flight_.clear();
         if (!is_removed()) group_.consumers_left(id_);
+    }
+
+    /// Call it when a message's socket write has completed, so that a consumer that hangs holds little memory. A late
+    /// call is harmless. Keep a pointer to the queue for it, because Broker::queue() would recreate a removed one.
+    void on_sent(std::uint64_t sequence) {
+        if (is_removed()) return;
+        if (group_.usage(id_)->is_under_pressure(context_.options.release_percent)) group_.release_body(id_, sequence);
     }
 
     void ack(std::uint64_t sequence) {
