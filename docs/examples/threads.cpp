@@ -23,8 +23,9 @@ void consume(Server& server, int expected) {
     const auto consumer = std::make_shared<Consumer>();
     consumer->credit = 10;
     consumer->send = [&](std::uint64_t sequence, const Body& /*body*/) {
-        connection.post([&, sequence] { // a real connection writes the body to its socket, and waits for the client
-            server.acknowledge(*consumer, sequence);
+        connection.post([&, sequence] {
+            server.on_sent(*consumer, sequence);     // a real connection first writes the body to its socket,
+            server.acknowledge(*consumer, sequence); // and then waits for the client's acknowledgement
             if (++received == expected) done.set_value();
         });
     };

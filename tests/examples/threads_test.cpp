@@ -1,5 +1,6 @@
 // The server of docs/examples/threads.cpp under failures, and the fan-out recipe's publish lock. Link with -lsqlite3.
 #include "../../docs/examples/threads/server.hpp"
+#include "memory_pressure.hpp"
 #include "publish_lock.hpp"
 #include "store_faults.hpp"
 
@@ -14,7 +15,7 @@ struct Rig : Fixture {
     void restart() {
         stop();
         connections = std::make_unique<EventLoop>();
-        server = std::make_unique<Server>(store, memory, write_budget, read_timeout);
+        server = std::make_unique<Server>(store, memory, write_budget, read_timeout, release_percent);
     }
     void publish(const std::string& queue, const Body& body) { server->publish(queue, body, count_outcome()); }
     Consumer& subscribe(const std::string& queue, Acks acks = Acks::all) {
@@ -28,6 +29,13 @@ struct Rig : Fixture {
         };
         server->subscribe(queue, consumers.back());
         return *consumer;
+    }
+    Connection connect(const std::string& queue, std::size_t prefetch, const OnDelivery& on_delivery) {
+        const auto consumer = std::make_shared<Consumer>(Consumer{prefetch, on_delivery});
+        server->subscribe(queue, consumer);
+        return {[this, consumer](std::uint64_t sequence) { server->on_sent(*consumer, sequence); },
+                [this, consumer](std::uint64_t sequence) { server->acknowledge(*consumer, sequence); },
+                [this, consumer] { server->unsubscribe(*consumer); }};
     }
 
     std::vector<std::shared_ptr<Consumer>> consumers;
@@ -67,12 +75,26 @@ void shutdown_sends_nothing_to_a_closed_connection() {
     CHECK_EQUAL(sent, 0);
 }
 
+void a_write_that_completes_during_shutdown_loses_no_message() {
+    Rig rig;
+    restart_releasing_all(rig, 1);
+    Client client(rig, "q", 1);
+    const auto body = client.receive(1);
+    rig.server->unblock_producers();
+    client.connection.on_sent(1);
+    CHECK(body.expired());
+    rig.restart();
+    Client(rig, "q", 1).receive(1);
+}
+
 int main(int /*count*/, char** arguments) {
     run_tests(arguments, store_fault_tests<Rig>());
+    run_tests(arguments, memory_pressure_tests<Rig>());
     run_tests(arguments, {
         TEST(a_former_consumer_cannot_acknowledge),
         TEST(shutdown_releases_producers_that_wait_for_the_budget),
         TEST(shutdown_sends_nothing_to_a_closed_connection),
+        TEST(a_write_that_completes_during_shutdown_loses_no_message),
         TEST(fan_out_publishers_do_not_overtake_each_other),
     });
 }

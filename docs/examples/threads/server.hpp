@@ -7,6 +7,7 @@
 // 3. The write budget counts only unfinished writes, so producers wait for the store, but never for a consumer's memory.
 // 4. Deletes have their own writer, so they can free a full store while an insert is being retried.
 // 5. A message counts against its queue's prefetch until it is deleted from the store, which bounds pending deletes.
+// 6. A message in flight may have no body in memory, so its row stays in the store until it is acknowledged.
 #ifndef EXAMPLE_THREADS_SERVER_HPP
 #define EXAMPLE_THREADS_SERVER_HPP
 
@@ -19,7 +20,7 @@ namespace owning = queuecore::owning;
 
 /// One subscription of a connection. Create a new one for each call of subscribe(), and then leave it to the server.
 struct Consumer {
-    std::size_t credit; ///< Initially the prefetch window.
+    std::size_t credit; ///< Initially the prefetch window, which must be finite.
     /// Runs under the group's lock, so it only hands the message to the connection's thread. It must not throw.
     std::function<void(std::uint64_t sequence, const Body& body)> send;
     qc_queue_id queue = 0;
@@ -28,12 +29,14 @@ struct Consumer {
 class Server {
   public:
     /// Recovers the queues in the store. Unfinished writes use up to `write_budget` bytes in addition to `memory`.
+    /// Once `release_percent` of the memory limit is in use, the bodies of sent messages are released.
     // [create]
     Server(MessageStore& store, const queuecore::Usage& memory, std::size_t write_budget,
-           std::chrono::milliseconds read_timeout)
-        : store_(store), write_budget_(write_budget),
+           std::chrono::milliseconds read_timeout, int release_percent = 50)
+        : store_(store), release_percent_(release_percent), write_budget_(write_budget),
           reads_(MessageStore::readers, read_timeout, [&store](std::size_t worker) { store.interrupt(worker); }),
           shared_(memory, serve, [this] { loop_.post([this] { shared_.poll(); }); }) {
+        shared_.with([](Group& group) { group.set_max_reads(4 * MessageStore::readers); });
         for (const auto& stored : store.last_sequences()) {
             shared_.with([&](Group& group) { open(group, stored.first, stored.second); });
         }
@@ -92,6 +95,16 @@ class Server {
             if (!is_subscribed(group, consumer)) return;
             group.consumers_left(consumer.queue);
             group.store(consumer.queue)->consumer = nullptr;
+        });
+    }
+
+    /// Call it when a message's socket write has completed, so that a consumer that hangs holds little memory. A late
+    /// call is harmless.
+    void on_sent(const Consumer& consumer, std::uint64_t sequence) {
+        shared_.with([&](Group& group) {
+            if (!is_subscribed(group, consumer)) return;
+            const qc_queue_id id = consumer.queue;
+            if (group.usage(id)->is_under_pressure(release_percent_)) group.release_body(id, sequence);
         });
     }
 
@@ -161,6 +174,7 @@ class Server {
 
     // Members are destroyed from the bottom up: the inserts finish, then the deletes, and then the reads are cancelled.
     MessageStore& store_;
+    const int release_percent_;
     std::map<std::string, qc_queue_id> queues_;
     queuecore::Usage write_budget_; // not a child of the memory tracker
     EventLoop loop_;
