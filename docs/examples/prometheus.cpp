@@ -27,9 +27,13 @@ struct Journal { // stands in for your database; its first read fails
 };
 
 struct Broker {
+    static constexpr std::size_t read_workers = 2;
+
+    Broker() { group.set_max_reads(4 * read_workers); }
+
     queuecore::Usage memory{64 << 20};
     queuecore::Usage write_budget{16 << 20}; // producers wait here, so the alerts need it too
-    queuecore::owning::ReadPool pool{2, std::chrono::minutes(1)};
+    queuecore::owning::ReadPool pool{read_workers, std::chrono::minutes(1)};
     queuecore::owning::Group<std::string, Journal> group{memory};
     queuecore::ChronoHistory<std::uint64_t> history{std::chrono::hours(1)};
     StallWatch stalls;
@@ -42,6 +46,7 @@ struct Broker {
         write_groups(text, {{"dispatcher-1", group.stats()}});
         write_deliveries(text, {{"dispatcher-1", group.delivery_stats()}});
         write_catch_up_reads(text, {{"dispatcher-1", group.catch_up_stats()}});
+        write_queued_reads(text, {{"dispatcher-1", group.queued_reads()}});
         write_stalls(text, {{"dispatcher-1", stalls.longest()}});
         write_consumer_stalls(text, {{"dispatcher-1", stalls.longest_consumer_stall()}});
         write_read_pools(text, {{"journal", pool.stats()}});
@@ -144,6 +149,9 @@ int main() {
 // prints: # HELP queuecore_group_catch_up_messages_total Messages loaded by catch-up reads.
 // prints: # TYPE queuecore_group_catch_up_messages_total counter
 // prints: queuecore_group_catch_up_messages_total{group="dispatcher-1"} 0
+// prints: # HELP queuecore_group_queued_reads Queues waiting for their turn at the read limit.
+// prints: # TYPE queuecore_group_queued_reads gauge
+// prints: queuecore_group_queued_reads{group="dispatcher-1"} 0
 // prints: # HELP queuecore_group_longest_stall_seconds Longest current queue stall, by cause.
 // prints: # TYPE queuecore_group_longest_stall_seconds gauge
 // prints: queuecore_group_longest_stall_seconds{group="dispatcher-1",cause="read"} 0

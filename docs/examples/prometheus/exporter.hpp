@@ -93,6 +93,12 @@ inline void write_catch_up_reads(std::ostream& out, const std::map<std::string, 
     metrics.write("counter", "catch_up_messages_total", &qc_catch_up_stats::loaded, "Messages loaded by catch-up reads.");
 }
 
+inline void write_queued_reads(std::ostream& out, const std::map<std::string, std::uint64_t>& groups) {
+    const Metrics<std::uint64_t> metrics{out, "group", groups};
+    const auto count = [](std::uint64_t queues) { return queues; };
+    metrics.write("gauge", "queued_reads", count, "Queues waiting for their turn at the read limit.");
+}
+
 // Only a stall of a minute or more names its queue. Otherwise each queue would get a series in time.
 inline void finish_stall_line(std::ostream& out, const Stall& stall) {
     if (stall.duration >= std::chrono::minutes(1)) out << ",queue=\"" << escaped(stall.queue) << '"';
