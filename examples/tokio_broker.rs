@@ -88,9 +88,9 @@ impl Dispatcher {
         Ok(confirmation)
     }
 
-    fn ack(&mut self, queue: QueueId, consumer: &Outbox, sequence: u64) -> Result {
-        if let Some(body) = self.queues.ack(queue, consumer, sequence)?
-            && let Some(entry) = self.history.find(&key(&body), self.now()).entry
+    fn ack(&mut self, queue: QueueId, consumer: &Outbox, sequence: u64, key: &Key) -> Result {
+        if self.queues.ack(queue, consumer, sequence)?
+            && let Some(entry) = self.history.find(key, self.now()).entry
         {
             self.history.erase(entry)?;
         }
@@ -144,7 +144,8 @@ impl Broker {
 
     async fn subscribe(&self, queue: QueueId) -> Result<Consumer> {
         let (outbox, messages) = mpsc::channel(PREFETCH);
-        let consumer = Consumer { broker: self.clone(), queue, outbox: outbox.clone(), messages };
+        let keys = HashMap::new();
+        let consumer = Consumer { broker: self.clone(), queue, outbox: outbox.clone(), messages, keys };
         self.call(move |dispatcher| dispatcher.queues.subscribe(queue, &outbox)).await?;
         Ok(consumer)
     }
@@ -156,6 +157,8 @@ struct Consumer {
     queue: QueueId,
     outbox: Outbox,
     messages: mpsc::Receiver<(u64, Body)>,
+    /// The IDs of unacknowledged messages by sequence, because their bodies may be released before the acknowledgement.
+    keys: HashMap<u64, Key>,
 }
 
 impl Consumer {
@@ -163,14 +166,24 @@ impl Consumer {
         let queue = self.queue;
         self.broker.call(move |dispatcher| dispatcher.queues.serve(queue)).await?;
         tokio::select! {
-            Some(message) = self.messages.recv() => Ok(message),
+            Some((sequence, body)) = self.messages.recv() => {
+                self.keys.insert(sequence, key(&body));
+                Ok((sequence, body))
+            }
             () = self.broker.calls.closed() => Err("the broker has stopped".into()),
         }
     }
 
-    async fn ack(&self, sequence: u64) -> Result {
+    /// Call it when you have written a message to the client's socket and dropped its body.
+    async fn on_sent(&self, sequence: u64) -> Result {
+        let queue = self.queue;
+        self.broker.call(move |dispatcher| Ok(dispatcher.queues.on_sent(queue, sequence))).await
+    }
+
+    async fn ack(&mut self, sequence: u64) -> Result {
+        let Some(key) = self.keys.remove(&sequence) else { return Ok(()) }; // repeated, or never received
         let (queue, outbox) = (self.queue, self.outbox.clone());
-        self.broker.call(move |dispatcher| dispatcher.ack(queue, &outbox, sequence)).await
+        self.broker.call(move |dispatcher| dispatcher.ack(queue, &outbox, sequence, &key)).await
     }
 }
 

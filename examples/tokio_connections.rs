@@ -132,6 +132,8 @@ async fn run_connection(broker: Broker, socket: impl AsyncRead + AsyncWrite) -> 
             // Acknowledge only after the write, so that messages for a slow socket still count against the memory limit.
             if is_auto_ack.load(Relaxed) {
                 broker.with(|queues| queues.ack(queue, &outbox, sequence))?;
+            } else {
+                broker.with(|queues| Ok(queues.on_sent(queue, sequence)))?;
             }
             broker.with(|queues| queues.serve(queue))?;
         }

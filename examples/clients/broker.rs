@@ -1,7 +1,7 @@
 //! The demo and the tests of `tokio_broker.rs`.
 
 use crate::common::queues::outcome;
-use crate::{Body, Broker, Database, Duration, Outcome, QueueId, Result};
+use crate::{Body, Broker, Consumer, Database, Duration, Outcome, QueueId, Result};
 use std::ops::Range;
 use tokio::time::{sleep, timeout};
 
@@ -29,12 +29,20 @@ async fn produce(broker: &Broker, name: &str, numbers: Range<u32>) -> Result {
     Ok(())
 }
 
+/// Expects this order and pretends to write it to a socket. Returns its sequence.
+async fn forward(consumer: &mut Consumer, name: &str, number: u32) -> Result<u64> {
+    let (sequence, body) = consumer.receive().await?;
+    assert_eq!(body, order(name, number));
+    drop(body);
+    consumer.on_sent(sequence).await?;
+    Ok(sequence)
+}
+
 /// Expects and acknowledges these orders, and then disconnects with the prefetched ones in flight.
 async fn consume(broker: &Broker, name: &str, numbers: Range<u32>) -> Result {
     let mut consumer = broker.subscribe(find(broker, name).await?).await?;
     for number in numbers {
-        let (sequence, body) = consumer.receive().await?;
-        assert_eq!(body, order(name, number));
+        let sequence = forward(&mut consumer, name, number).await?;
         consumer.ack(sequence).await?;
     }
     Ok(())
@@ -75,6 +83,53 @@ mod tests {
         let (broker, dispatcher) = Broker::open(database)?;
         tokio::spawn(dispatcher);
         timeout(DEADLINE, test(&broker)).await?
+    }
+
+    async fn set_memory_limit(broker: &Broker, bytes: u64) -> Result {
+        let queue = find(broker, "a").await?;
+        let tracker =
+            broker.call(move |dispatcher| Ok(dispatcher.queues.group.usage(queue)?.clone())).await?;
+        Ok(tracker.parent().ok_or("the queue has no parent")?.set_limit(bytes)?)
+    }
+
+    async fn release_all_bodies(broker: &Broker) -> Result {
+        broker.call(|dispatcher| Ok(dispatcher.queues.release_percent = 0)).await
+    }
+
+    async fn reads(broker: &Broker) -> Result<u64> {
+        broker.call(|dispatcher| Ok(dispatcher.queues.group.detailed_stats().fetches)).await
+    }
+
+    /// The broker finds these orders when it starts.
+    fn store_backlog(database: &Database, name: &str, messages: u32) -> Result {
+        for number in 0..messages {
+            database.insert(name, u64::from(number) + 1, &order(name, number))?;
+        }
+        Ok(())
+    }
+
+    /// Runs a test with a backlog in "a", beside hung consumers whose windows hold twice the memory limit.
+    fn run_beside_hung_consumers(
+        limit: u64,
+        backlog: u32,
+        test: impl AsyncFnOnce(&Broker) -> Result,
+    ) -> Result {
+        let (database, window) = (Database::default(), PREFETCH as u32);
+        let names = Vec::from_iter((0..=2 * limit / (1000 * PREFETCH as u64)).map(|i| format!("hung{i}")));
+        store_backlog(&database, "a", backlog)?;
+        names.iter().try_for_each(|name| store_backlog(&database, name, window))?;
+        run(&database, async |broker| {
+            set_memory_limit(broker, limit).await?;
+            let mut hung = Vec::new();
+            for name in &names {
+                let mut consumer = broker.subscribe(find(broker, name).await?).await?;
+                for number in 0..window {
+                    forward(&mut consumer, name, number).await?;
+                }
+                hung.push(consumer);
+            }
+            test(broker).await
+        })
     }
 
     #[test]
@@ -164,6 +219,114 @@ mod tests {
             }
             produce(broker, "healthy", 0..60).await?;
             consume(broker, "healthy", 0..60).await
+        })
+    }
+
+    #[test]
+    fn hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() -> Result {
+        run_beside_hung_consumers(2 << 20, 600, async |broker| {
+            let reads_before = reads(broker).await?;
+            consume(broker, "a", 0..600).await?;
+            assert_eq!(reads(broker).await? - reads_before, 3, "reads for three pages");
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn a_batch_above_the_memory_limit_completes_beside_hung_consumers() -> Result {
+        run_beside_hung_consumers(15_000, PREFETCH as u32, async |broker| {
+            let (mut consumer, mut batch) = (broker.subscribe(find(broker, "a").await?).await?, Vec::new());
+            for number in 0..PREFETCH as u32 {
+                batch.push(forward(&mut consumer, "a", number).await?);
+            }
+            for sequence in batch {
+                consumer.ack(sequence).await?;
+            }
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn a_released_message_survives_a_disconnect_and_leaves_nothing_after_its_ack() -> Result {
+        let database = Database::default();
+        run(&database, async |broker| {
+            let queue = find(broker, "a").await?;
+            let live_ids = || broker.call(|dispatcher| Ok(dispatcher.history.stats().live));
+            release_all_bodies(broker).await?;
+            produce(broker, "a", 0..1).await?;
+            forward(&mut broker.subscribe(queue).await?, "a", 0).await?;
+            let mut consumer = broker.subscribe(queue).await?;
+            let sequence = forward(&mut consumer, "a", 0).await?;
+            assert_eq!(reads(broker).await?, 1, "reads of the released body");
+            assert_eq!(live_ids().await?, 1);
+            consumer.ack(sequence).await?;
+            assert_eq!(live_ids().await?, 0);
+            Ok(until(|| database.disk().rows() == 0).await)
+        })
+    }
+
+    #[test]
+    fn a_redelivery_causes_no_read_without_pressure() -> Result {
+        run(&Database::default(), async |broker| {
+            produce(broker, "a", 0..1).await?;
+            forward(&mut broker.subscribe(find(broker, "a").await?).await?, "a", 0).await?;
+            consume(broker, "a", 0..1).await?;
+            assert_eq!(reads(broker).await?, 0);
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn late_write_completions_lose_and_repeat_nothing() -> Result {
+        let database = Database::default();
+        run(&database, async |broker| {
+            let queue = find(broker, "a").await?;
+            release_all_bodies(broker).await?;
+            produce(broker, "a", 0..3).await?;
+            let mut first = broker.subscribe(queue).await?;
+            let (sequence, _) = first.receive().await?;
+            first.ack(sequence).await?;
+            first.on_sent(sequence).await?; // after the acknowledgement
+            let outbox = first.outbox.clone();
+            broker.call(move |dispatcher| dispatcher.queues.unsubscribe(queue, &outbox)).await?;
+            first.on_sent(sequence + 1).await?; // after the disconnect, which has requeued it
+            let second = broker.subscribe(queue).await?;
+            first.on_sent(sequence + 2).await?; // after the redelivery
+            drop(second);
+            consume(broker, "a", 1..3).await?;
+            assert_eq!(reads(broker).await?, 1, "reads of the released body");
+            until(|| database.disk().rows() == 0).await;
+
+            let removed = find(broker, "removed").await?;
+            let complete_after_removal = move |dispatcher: &mut crate::Dispatcher| {
+                dispatcher.queues.group.remove_queue(removed)?;
+                Ok(dispatcher.queues.on_sent(removed, 1))
+            };
+            broker.call(complete_after_removal).await
+        })
+    }
+
+    /// Without a read limit, the waiting reads reserve all memory, and the later ones get short pages.
+    #[test]
+    #[allow(clippy::await_holding_lock, reason = "only the read pool's threads wait for it")]
+    fn many_backlogs_are_read_in_whole_pages_after_a_restart() -> Result {
+        let (database, window) = (Database::default(), PREFETCH as u32);
+        let names = Vec::from_iter((0..200).map(|i| format!("backlog{i}")));
+        names.iter().try_for_each(|name| store_backlog(&database, name, window))?;
+        run(&database, async |broker| {
+            set_memory_limit(broker, 32 << 20).await?;
+            let (paused_reads, mut consumers) = (database.disk(), Vec::new());
+            for name in &names {
+                consumers.push(broker.subscribe(find(broker, name).await?).await?);
+            }
+            drop(paused_reads);
+            for (name, consumer) in names.iter().zip(&mut consumers) {
+                for number in 0..window {
+                    forward(consumer, name, number).await?;
+                }
+            }
+            assert_eq!(reads(broker).await?, names.len() as u64);
+            Ok(())
         })
     }
 }

@@ -96,7 +96,7 @@ pub async fn demo(address: SocketAddr, broker: &Broker) -> Result {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::queues::{PREFETCH, WRITE_BUDGET_BYTES};
+    use crate::common::queues::{MEMORY_BYTES, PREFETCH, WRITE_BUDGET_BYTES};
     use crate::{
         Arc, Database, MAX_LINE_BYTES, Mutex, Queues, TcpListener, dispatch, listen, run_connection,
     };
@@ -113,9 +113,13 @@ mod tests {
 
     /// Connects through a pipe that buffers less than one message.
     async fn pipe(broker: &Broker) -> Result<Client<DuplexStream>> {
+        pipe_to(broker, 0).await
+    }
+
+    async fn pipe_to(broker: &Broker, name: u64) -> Result<Client<DuplexStream>> {
         let (ours, theirs) = duplex(200);
         tokio::spawn(run_connection(broker.clone(), theirs));
-        Client::new(ours, 0).await
+        Client::new(ours, name).await
     }
 
     async fn until(is_done: impl Fn() -> bool) {
@@ -233,6 +237,46 @@ mod tests {
             slow.0.read_u8().await?; // the write has begun
             next.send("subscribe").await?;
             assert_eq!(next.receive().await?, (1, 1));
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn hung_consumers_do_not_keep_others_from_filling_their_windows() -> Result {
+        run(async |broker, _| {
+            let (window, mut hung) = (PREFETCH as u64, Vec::new());
+            // Together, the windows hold twice the memory limit.
+            for name in 0..2 * MEMORY_BYTES / (window * text_of(0).len() as u64) {
+                pipe_to(broker, name).await?.publish(1..=window).await?;
+                let mut client = pipe_to(broker, name).await?;
+                client.send("subscribe").await?;
+                for number in 1..=window {
+                    assert_eq!(client.receive().await?, (number, number));
+                }
+                hung.push(client);
+            }
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn a_released_message_survives_a_disconnect_and_is_deleted_after_its_ack() -> Result {
+        run(async |broker, database| {
+            broker.with(|queues| Ok(queues.release_percent = 0))?;
+            pipe(broker).await?.publish(1..=2).await?;
+            let receive_both = async || -> Result<_> {
+                let mut client = pipe(broker).await?;
+                client.send("subscribe").await?;
+                assert_eq!(client.receive().await?, (1, 1));
+                assert_eq!(client.receive().await?, (2, 2)); // so the first write has been reported
+                Ok(client)
+            };
+            drop(receive_both().await?);
+            let mut client = receive_both().await?;
+            client.send("ack 1").await?;
+            until(|| database.disk().rows() == 1).await;
+            let loaded = broker.with(|queues| Ok(queues.group.detailed_stats().loaded))?;
+            assert!(loaded > 0, "no body was released");
             Ok(())
         })
     }

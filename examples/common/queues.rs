@@ -2,11 +2,13 @@
 //!
 //! A producer is admitted against the write budget. Its message is then pushed as uncommitted, written, committed and
 //! confirmed. Nothing here bounds the backlog on disk: when the disk is full, producers wait until consumers make room.
+//!
+//! A message in flight may have no body in memory, so its row stays in the database until it is acknowledged.
 
 use super::database::Database;
 use super::{Body, Result, size, writer};
 use queuecore::owning::read_pool::{ReadPool, Reader};
-use queuecore::owning::{Group, Page, QueueId, QueueOptions, Store, Write};
+use queuecore::owning::{Group, Page, QueueId, QueueOptions, Settled, Store, Write};
 use queuecore::usage::{Options, Reservation, Usage};
 use queuecore::{Heap, Shared};
 use std::collections::HashMap;
@@ -20,6 +22,7 @@ pub const WRITE_BUDGET_BYTES: u64 = 20_000;
 /// The most messages that a queue has in flight or waiting to be deleted. Counting the deletes keeps them from piling
 /// up when a consumer is faster than the database.
 pub const PREFETCH: usize = 20;
+const READ_WORKERS: usize = 4;
 
 /// Carries messages to a consumer. Call `serve` after receiving one, in case the channel was full.
 pub type Outbox = mpsc::Sender<(u64, Body)>;
@@ -88,6 +91,8 @@ pub struct Queues {
     pub group: Group<Queue>,
     /// Counts only unfinished writes. It is not a child of the memory tracker, so hung consumers cannot block producers.
     pub write_budget: Shared<Usage>,
+    /// `on_sent` releases bodies once this percentage of the memory limit is in use. The default is 50.
+    pub release_percent: u32,
     names: HashMap<String, QueueId>,
     pool: ReadPool<Database>,
     inserts: Sender<Insert>,
@@ -104,8 +109,9 @@ impl Queues {
         let mut queues = Queues {
             group: Group::new(tracker(MEMORY_BYTES)?, &Heap::default())?,
             write_budget: tracker(WRITE_BUDGET_BYTES)?,
+            release_percent: 50,
             names: HashMap::new(),
-            pool: ReadPool::new(vec![database.clone(); 4], Duration::from_secs(5))?,
+            pool: ReadPool::new(vec![database.clone(); READ_WORKERS], Duration::from_secs(5))?,
             inserts: writer::spawn(
                 move |insert: &Insert| inserter.insert(&insert.name, insert.sequence, &insert.body),
                 move |insert, result| _ = report_insert.send((insert, result)),
@@ -115,6 +121,7 @@ impl Queues {
                 move |delete, _| _ = report_delete.send(delete.queue),
             ),
         };
+        queues.group.set_max_reads(4 * READ_WORKERS as u64)?; // further queues wait without reserving memory
         for (name, first, last) in database.backlogs() {
             let queue = queues.find_or_add(&name)?;
             queues.group.open(queue, first, last)?;
@@ -184,17 +191,25 @@ impl Queues {
         Ok(())
     }
 
-    /// Returns the message, unless the acknowledgement is repeated or comes from a consumer that has lost the queue.
-    pub fn ack(&mut self, queue: QueueId, consumer: &Outbox, sequence: u64) -> Result<Option<Body>> {
-        if !self.is_subscribed(queue, consumer)? {
-            return Ok(None);
+    /// Call it when a message's socket write has completed, so that a consumer that hangs holds little memory. A late
+    /// call is harmless.
+    pub fn on_sent(&mut self, queue: QueueId, sequence: u64) {
+        if self.group.usage(queue).is_ok_and(|tracker| tracker.is_under_pressure(self.release_percent)) {
+            self.group.release_body(queue, sequence);
         }
-        let Some(body) = self.group.ack(queue, sequence)? else { return Ok(None) };
+    }
+
+    /// Returns false if the acknowledgement is repeated or comes from a consumer that has lost the queue.
+    pub fn ack(&mut self, queue: QueueId, consumer: &Outbox, sequence: u64) -> Result<bool> {
+        // Unlike the group's `ack`, `settle` also accepts a message whose body was released.
+        if !self.is_subscribed(queue, consumer)? || self.group.settle(queue, sequence)? != Settled::Done {
+            return Ok(false);
+        }
         let state = self.group.store_mut(queue)?;
         state.credit += 1;
         state.pending_deletes += 1;
         self.deletes.send(Delete { queue, name: state.name.clone(), sequence })?;
-        Ok(Some(body))
+        Ok(true)
     }
 
     pub fn finish_delete(&mut self, queue: QueueId) -> Result {
