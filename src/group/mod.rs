@@ -24,7 +24,8 @@
 //! - **A queue with nothing in flight gets its next message,** unless it has `hard_limit`.
 //! - **Progress.** No queue waits for the broker's memory for ever, if unfinished batches and what queues have
 //!   borrowed for stalled consumers take less than 5 % of the limit together. A consumer is *stalled* if it does
-//!   not acknowledge, or stops pulling without leaving. With `hard_limit`, one message counts as a batch.
+//!   not acknowledge, or stops pulling without leaving. With `hard_limit`, one message counts as a batch. A
+//!   message whose body was released counts only its overhead, so batches can then be far larger than the limit.
 //! - **Producers keep the last 5 %** of the limit: reads do not take it, unless a single message is larger.
 //! - **No cost in a calm broker.** Below 70 % of each limit, the group evicts nothing and shortens no page, unless
 //!   a producer or a read lacks memory, or a `notify_below` waits or has waited within 1,000 ticks.
