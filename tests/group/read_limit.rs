@@ -199,12 +199,13 @@ fn a_queue_that_waits_for_memory_occupies_no_slot_and_keeps_its_grant_in_line() 
     let [healthy] = pull_at_new(&mut host);
     assert!(is_reading(&host, healthy));
 
-    host.ack(hung, &[1]);
+    let without_grant = broker.bytes() - 32 * MIB as i64;
+    broker.decrease(32 * MIB).unwrap();
     assert!(host.ready().contains(&starved));
     host.pull(starved, 10);
     assert_eq!(queued(&host), 1);
-    assert_eq!(host.hold(hung, 1), [], "the grant is not free for others");
     host.tick(10);
+    assert!(broker.bytes() > without_grant, "the grant is not free for others");
     host.finish_read(healthy);
     host.ready();
     assert!(is_reading(&host, starved));
