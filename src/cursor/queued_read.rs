@@ -80,8 +80,10 @@ impl<S: Store> Cursor<S> {
                 Err(error) if self.reader.totals().fetches > fetches_before => {
                     return self.reader.keep_failure(error);
                 }
-                // An error from before the store was asked is left for the next pull to run into.
-                _ => return,
+                // There may be no memory to keep an error from before the store was asked, so the next pull has to run into it.
+                // That pull must pass the gate, or two such queues would rejoin the line behind each other indefinitely.
+                Err(_) => return self.reader.note_failed_turn(),
+                Ok(_) => return,
             }
         }
     }

@@ -10,7 +10,8 @@
 //! not a page.
 //!
 //! A retry of a failed read is outside the limit: it neither waits nor takes a slot. The store may hold it back for its
-//! backoff, so a few unreadable queues would otherwise delay all others.
+//! backoff, so a few unreadable queues would otherwise delay all others. A read that could not even start on its turn has failed
+//! too, so the next pull reports the error instead of joining the line again.
 //!
 //! # Invariants
 //! 1. `running` is the number of reads in progress, not counting retries. No such read starts while it has reached the limit.
@@ -184,7 +185,7 @@ impl<S: Store> Group<S> {
     /// Without a limit, thousands of backlogs reserve memory for reads that only wait for a connection, and pages shrink. With
     /// one, further queues wait in FIFO order and reserve nothing, and [`next_ready`](Group::next_ready) starts each read
     /// when its turn comes. So that call may run [`Store::fetch`] of any queue, even if its consumers have left. Meanwhile,
-    /// pulls wait with [`Wait::Commit`](crate::cursor::Wait::Commit), as they do during a read.
+    /// pulls wait with [`Wait::Commit`], as they do during a read.
     ///
     /// Every read must end, if only by a timeout, or it keeps its slot. Retries of failed reads neither wait nor count, so
     /// the limit does not replace a connection pool. Stores that can hang independently belong in separate groups.

@@ -262,6 +262,25 @@ fn a_read_that_fails_on_its_turn_is_reported_by_the_next_pull() {
     assert!(is_reading(&host, last));
 }
 
+/// Each pull finds the other queue in line. If it joined behind that one again, the broker's loop would never end.
+#[test]
+fn an_error_before_the_store_is_asked_is_reported_too() {
+    let mut host = limited(&tracker(64 * MIB, None), 1);
+    let hard_limit = QueueOptions::default().with_hard_limit(true);
+    let oversized = [(); 2].map(|()| host.add_backlog_with(100 * MIB, hard_limit));
+    let errors = oversized.map(|queue| host.group.pull(queue, 10, |_| {}).unwrap_err());
+    let [slow] = pull_at_new(&mut host);
+    oversized.iter().for_each(|&queue| assert_eq!(host.pull(queue, 10), []));
+    assert_eq!(queued(&host), 2);
+
+    host.group.remove_queue(slow).unwrap();
+    for (queue, error) in oversized.into_iter().zip(errors) {
+        assert_eq!(host.group.next_ready(), Some(queue));
+        assert_eq!(host.group.pull(queue, 10, |_| {}), Err(error));
+    }
+    assert_eq!(host.ready(), []);
+}
+
 #[test]
 fn a_task_does_not_sleep_while_a_turn_is_due() {
     let mut host = limited(&tracker(64 * MIB, None), 1);
