@@ -18,5 +18,6 @@ mod queues;
 mod random;
 mod read_limit;
 mod readiness;
+mod released_bodies;
 mod resting;
 mod threads;

@@ -6,13 +6,17 @@
 //! delivered, so the bit is clear when a message enters the state `InFlight`. `take_back` clears it again.
 
 use super::State::{self, Evicted, InFlight, Ready};
-use super::{Chunk, Entries, Message};
+use super::{Chunk, END, Entries, Message};
+
+/// About one page. It bounds the rows that a reread fetches only to discard them.
+const REREAD_SPAN: usize = 200;
 
 impl Entries {
     /// Marks an item in flight. Also returns whether it was marked before.
     #[inline(always)]
     pub fn mark_released(&mut self, sequence: u64) -> Option<(&mut Message, bool)> {
         let (at, place) = self.find(sequence, InFlight)?;
+        self.has_released = true;
         let chunk = &mut self.chunks[at];
         let was_released = chunk.is_released(place);
         chunk.pinned |= 1 << place;
@@ -22,6 +26,26 @@ impl Entries {
     /// Whether an item is in flight and marked.
     pub fn is_released(&mut self, sequence: u64) -> bool {
         self.find(sequence, InFlight).is_some_and(|(at, place)| self.chunks[at].is_released(place))
+    }
+
+    /// A reread from `first` may include items of any state before the returned sequence.
+    ///
+    /// Evictions take runs of messages, so a reread need not span others unless bodies were released. But released messages
+    /// alternate with kept ones near the broker's threshold, and with those of competing consumers. A returned window would
+    /// then take one read per message.
+    pub fn end_of_reread_span(&self, first: u64) -> u64 {
+        if !self.has_released {
+            return first;
+        }
+        let mut items = 0;
+        for chunk in self.chunks[self.split(first).0 + 1..].iter() {
+            if items >= REREAD_SPAN {
+                return chunk.first;
+            }
+            // An empty chunk counts too, which bounds the search.
+            items += chunk.items.len().max(1);
+        }
+        END
     }
 
     /// Makes an item in flight ready, or evicted if it is marked. Also returns its new state.

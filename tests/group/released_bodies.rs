@@ -1,0 +1,48 @@
+//! The reads that bring released messages back. `random.rs` checks their order and their redelivery counts.
+
+use crate::broker::{Host, KIB, MIB, tracker};
+use queuecore::group::QueueId;
+
+const WINDOW: u64 = 2_000;
+
+/// Returns a queue with `WINDOW` messages in flight, of which every `step`th is released.
+fn with_released(host: &mut Host, step: usize) -> QueueId {
+    let queue = host.add_backlog(KIB);
+    for sequence in host.hold(queue, WINDOW as usize).into_iter().step_by(step) {
+        host.group.release_body(queue, sequence).unwrap();
+    }
+    queue
+}
+
+/// Requeues the messages, checks that they come back in order, and returns the reads for that.
+fn reads_to_redeliver(host: &mut Host, queue: QueueId, sequences: &[u64]) -> u64 {
+    let before = host.group.detailed_stats().fetches;
+    sequences.iter().for_each(|&sequence| host.group.requeue(queue, sequence).unwrap());
+    assert_eq!(host.hold(queue, sequences.len()), sequences);
+    host.group.detailed_stats().fetches - before
+}
+
+#[test]
+fn a_window_of_alternating_kept_and_released_bodies_is_reread_in_pages() {
+    let mut host = Host::new(&tracker(64 * MIB, None));
+    let queue = with_released(&mut host, 2);
+    assert_eq!(reads_to_redeliver(&mut host, queue, &Vec::from_iter(1..=WINDOW)), 10);
+}
+
+#[test]
+fn the_window_of_one_competing_consumer_is_reread_in_pages() {
+    for step in [1, 2] {
+        let mut host = Host::new(&tracker(64 * MIB, None));
+        let queue = with_released(&mut host, step);
+        assert_eq!(reads_to_redeliver(&mut host, queue, &Vec::from_iter((1..=WINDOW).step_by(2))), 10);
+    }
+}
+
+#[test]
+fn distant_messages_are_reread_without_the_rows_between_them() {
+    let mut host = Host::new(&tracker(64 * MIB, None));
+    let queue = with_released(&mut host, 1);
+    host.group.requeue(queue, WINDOW).unwrap();
+    assert_eq!(reads_to_redeliver(&mut host, queue, &[1]), 1);
+    assert_eq!(host.last_page(queue), 1);
+}
