@@ -102,6 +102,29 @@ Result small_message_late_in_grace_period() {
     return wait_of(broker, broker.memory, Call::reserve, 6 * MiB, second);
 }
 
+// The consumers hang just after the grace period has begun. That period is long over when the small request arrives, so the
+// stall timeout is too.
+Result small_message_long_after_grace_period() {
+    Broker broker;
+    broker.set_stall_timeout(10 * second);
+    const auto queues = broker.add_many(4, {64 * KiB}, 5'000);
+    for (Queue* queue : queues) queue->stall(256);
+    broker.run(3 * second);
+    const Producer large(broker.world, broker.memory, {Call::reserve, 6 * MiB, hour});
+    for (std::uint64_t sequence = 1; sequence <= 10; ++sequence) {
+        for (Queue* queue : queues) {
+            queue->acknowledge(sequence);
+            queue->stall(1);
+        }
+        broker.run(10 * millisecond);
+    }
+    broker.run(60 * second);
+    const Producer small(broker.world, broker.memory, {Call::reserve, 64 * KiB, hour, hour});
+    broker.run(20 * second);
+    CHECK_EQUAL(large.grants(), 0);
+    return {small.longest_wait() / millisecond, 100, "ms of waiting"};
+}
+
 // A completed write that has made room for 4 MiB is no reason to delay a request for twice as much.
 Result larger_request_after_completed_write() {
     Broker broker;
@@ -327,6 +350,7 @@ int main() {
         {"lasting_debt", lasting_debt},
         {"large_request_that_blocks_a_small_one", large_request_that_blocks_a_small_one},
         {"small_message_late_in_grace_period", small_message_late_in_grace_period},
+        {"small_message_long_after_grace_period", small_message_long_after_grace_period},
         {"immediate_shrinking", immediate_shrinking<Tenants::none>},
         {"immediate_shrinking_at_tenant", immediate_shrinking<Tenants::one_for_all>},
         {"no_shrinking", no_shrinking},
