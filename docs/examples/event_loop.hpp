@@ -33,14 +33,14 @@ class EventLoop {
         return result.get();
     }
 
-    // Runs `on_timer` as a task of the loop, with pauses of 10 ms. Call it at most once, before stop().
+    // Runs `on_timer` on the loop with pauses of 10 ms, ahead of any waiting tasks. Call it at most once, before stop().
     //
     // The timer sleeps on its own thread, because a timed wait on a std::condition_variable uses the wall clock on musl
     // and before glibc 2.30. Setting that clock back would suspend the timer.
     void start_timer(Task on_timer) {
         timer_ = std::thread([this, on_timer = std::move(on_timer)] {
             while (!is_stopping_) {
-                call(on_timer);
+                call_first(on_timer);
                 std::this_thread::sleep_for(std::chrono::milliseconds(10));
             }
         });
@@ -56,6 +56,19 @@ class EventLoop {
     }
 
   private:
+    void call_first(const Task& task) {
+        const auto done = std::make_shared<std::promise<void>>();
+        const std::future<void> is_done = done->get_future();
+        std::unique_lock lock(mutex_);
+        tasks_.emplace_front([&task, done] {
+            task();
+            done->set_value();
+        });
+        has_task_.notify_one();
+        lock.unlock();
+        is_done.wait();
+    }
+
     Task next() {
         std::unique_lock lock(mutex_);
         has_task_.wait(lock, [this] { return !tasks_.empty(); });

@@ -49,9 +49,30 @@ void a_loop_that_is_never_idle_still_ticks_and_stops() {
     done.get_future().wait();
 }
 
+// The tasks are slow until the third tick, which therefore comes before the last of them unless ticks wait in line.
+void ticks_go_ahead_of_waiting_tasks() {
+    int ticks = 0, tasks = 0, tasks_before_third_tick = 0;
+    EventLoop loop;
+    loop.call([&] {
+        for (int i = 0; i < 10'000; ++i) {
+            loop.post([&] {
+                tasks += 1;
+                if (ticks < 3) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+            });
+        }
+    });
+    loop.start_timer([&] {
+        if (++ticks == 3) tasks_before_third_tick = tasks;
+    });
+    loop.call([] {});
+    loop.stop();
+    CHECK(ticks >= 3 && tasks_before_third_tick < tasks);
+}
+
 int main(int /*count*/, char** arguments) {
     run_tests(arguments, {
         TEST(setting_the_clock_back_does_not_stop_an_idle_loop),
         TEST(a_loop_that_is_never_idle_still_ticks_and_stops),
+        TEST(ticks_go_ahead_of_waiting_tasks),
     });
 }
