@@ -189,7 +189,7 @@ static void on_credit(queue *q, size_t more) {
 static void on_ack(queue *q, uint64_t sequence) {
     uint64_t user = 0;
     delete_row(q, sequence);
-    const qc_status status = qc_group_take(group, q->id, sequence, &user);
+    const qc_status status = qc_group_settle(group, q->id, sequence, &user);
     if (status == QC_ERR_NOT_FOUND) { // it may have been requeued, and must not come again
         check(qc_group_remove_message(group, q->id, sequence));
         return;
