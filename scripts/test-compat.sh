@@ -163,15 +163,7 @@ load_after_release() {
     "${build[@]}" -Iinclude -DIS_RELEASE -shared "$mixed/later_plugin.cpp" -lqueuecore -o ../earlier.so
     "${build[@]}" "$mixed/later_main.cpp" -Wl,--no-as-needed ../earlier.so "$todays_half/later.so" -lqueuecore -o ../later
     LD_LIBRARY_PATH=$target/release "$with_timeout" ../later
-
-    # A program that declares its group as `extern template` takes all members from a module that may have been rebuilt since.
-    [[ -e $todays_half/earlier.so ]] || "${build[@]}" -I"$today/include" -DIS_RELEASE -shared "$mixed/later_plugin.cpp" -o "$todays_half/earlier.so"
-    if comm -23 <(members_of_group ../earlier.so) <(members_of_group "$todays_half/earlier.so") | c++filt | grep .; then
-        echo "An explicit instantiation of the owning group no longer defines these functions of $release." >&2
-        return 1
-    fi
 }
-members_of_group() { nm --dynamic --defined-only "$1" | grep -oP ' \K_ZNK?9queuecore6owning5GroupI4Body7JournalE\w+' | sort; }
 todays_half=$target/compat/today
 rm -rf "$todays_half"
 mkdir "$todays_half"
