@@ -1,4 +1,5 @@
-// A thread that runs tasks in order. It stands in for one of your broker's event loops, or for the worker of a store.
+// A thread that runs tasks in order, and a timer ahead of them. It stands in for one of your broker's event loops, or
+// for the worker of a store.
 #ifndef EXAMPLE_EVENT_LOOP_HPP
 #define EXAMPLE_EVENT_LOOP_HPP
 

@@ -18,7 +18,8 @@ class Store {
     // follow. `out` is valid only during this call.
     virtual std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                               qc_message* out) = 0;
-    // The cursor gives up a cached message: free the body. For one in flight, only Group::release_body() calls it.
+    // The cursor gives up a cached message: free the body. It concerns messages in flight only if you use
+    // qc_group_release_body(), which explains how.
     virtual void discard(const qc_message&) noexcept {}
 };
 

@@ -7,7 +7,7 @@
 //!
 //! | bound | where | applies |
 //! |---|---|---|
-//! | the range | `Cursor::next_range` | it ends at the next message in memory, and before the oldest uncommitted write |
+//! | the range | `Cursor::next_range` | it ends at the next message in memory (up to a page later if the queue releases bodies), and before the oldest uncommitted write |
 //! | messages: a part of the last page | [`most_messages_after`] | after a failed read |
 //! | messages: what the pull asks for | [`plan_page`] | with `lazy_dispatch`, and while a parent is nearly full and no size is known, as after a restart |
 //! | bytes: `page_bytes` | [`plan_page`] | always |
