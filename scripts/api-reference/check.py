@@ -44,7 +44,7 @@ def public_comments(header: Path) -> Iterator[tuple[str, str]]:
         if line and (not code or code.startswith(("template", "using Base::"))):
             continue
         name = re.search(r"(?:class|struct|enum|using|#define) (?:class |\[\[\w+\]\] )?(\w+)", code)
-        name = name or re.search(r"(operator[^(]+|~?\w+)(?:\)?\(|;| =)", code)
+        name = name or re.search(r"(operator[^(]+|~?\w+)(?:\)?\(|;| =)", re.sub(r"\[\[.*?\]\]", "", code))
         if comment and name:
             yield name[1].replace(" ", ""), comment
         comment = ""
