@@ -70,8 +70,8 @@ groups:
         annotations:
           summary: 'Deduplication history {{ $labels.history }} is dropping IDs before they expire, so duplicates may be accepted'
 
-      # For five minutes, a queue's read has been hanging or failing (with retries at most two minutes apart), or its
-      # consumers have been blocked by an uncommitted write. Raise the 300 if your transactions can take longer.
+      # For five minutes, a queue's read has been hanging or failing (with retries at most two minutes apart), or one
+      # of its writes has been uncommitted. Raise the 300 if your transactions can take longer.
       - alert: QueuecoreQueueStandsStill
         expr: queuecore_group_longest_stall_seconds{cause!="memory"} > 300
         labels:

@@ -62,7 +62,6 @@ void simulate_healthy_loads() {
     simulate("consumer_pauses_during_read", [](Watched& broker) {
         broker.world.disk.read_time = second;
         Queue& queue = broker.add_victim(1'000);
-        queue.write(hour); // far behind the consumer
         queue.stall(10);
         queue.stall(0);
     });
@@ -131,6 +130,11 @@ void simulate_queues_that_stand_still() {
             broker.world.schedule.after(20 * second, [&queue] { queue.detach(); });
         });
     });
+    simulate("writes_fail_behind_backlogs", [](Watched& broker) {
+        Queue* queue = broker.add_backlogs("victim", 1)[0];
+        broker.at_onset([queue] { queue->write(hour); });
+    });
+    simulate("lost_commit_without_consumers", [](Watched& broker) { broker.add_victim(0).write(hour); });
     simulate("batch_above_own_limit", [](Watched& broker) { broker.add_victim(1'000, 100'000).consume_batches(200, 200, tick); });
 }
 

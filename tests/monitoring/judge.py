@@ -58,6 +58,8 @@ INCIDENTS: dict[str, list[str]] = {
     "each_rare_retry_fails": ["QueueStandsStill"],
     "lost_commit": ["QueueStandsStill"],
     "lost_commit_beside_long_polls": ["QueueStandsStill"],
+    "lost_commit_without_consumers": ["QueueStandsStill"],
+    "writes_fail_behind_backlogs": ["QueueStandsStill"],
     "batch_above_own_limit": ["QueueWaitsForMemory", "ConsumerStalled"],
     "full_and_producer_waits": ["MemoryStaysFull", "ProducerWaitsLong"],
     "full_and_producer_times_out": ["MemoryStaysFull"],

@@ -87,12 +87,9 @@ class StallWatch {
         return is_reading || (has_failed_lately && stats.first_stored != 0) ? Wait({good_reads, 0}) : std::nullopt;
     }
 
-    // The end of a poll resets `last_wait`, so a wait that was seen lasts as long as its write.
-    static Wait wait_for_write(const qc_cursor_stats& stats, const Wait& before) {
-        const bool is_behind_backlog = stats.first_stored != 0 && stats.first_stored < stats.oldest_open_write;
-        if (stats.oldest_open_write == 0 || is_behind_backlog) return std::nullopt;
-        const Wait wait({stats.oldest_open_write, stats.loaded});
-        return stats.last_wait == QC_WAIT_COMMIT || wait == before ? wait : std::nullopt;
+    // A stuck write blocks its producer even if the consumers are still busy with a backlog, or if there are none.
+    static Wait wait_for_write(const qc_cursor_stats& stats) {
+        return stats.oldest_open_write != 0 ? Wait({stats.oldest_open_write, 0}) : std::nullopt;
     }
 
     static Wait wait_for_memory(const qc_cursor_stats& stats) {
@@ -134,7 +131,7 @@ class StallWatch {
     void update(Watched& queue, const qc_cursor_stats& stats, Clock::time_point now) {
         if (stats.failed_fetches != queue.failed_reads) queue.retries_until = now + max_pause_between_retries;
         if (stats.loaded != queue.loaded) queue.retries_until = {};
-        const Waits waits{wait_for_read(stats, now < queue.retries_until), wait_for_write(stats, queue.waits[1]), wait_for_memory(stats)};
+        const Waits waits{wait_for_read(stats, now < queue.retries_until), wait_for_write(stats), wait_for_memory(stats)};
         // `last_wait` outlasts the shortage if the consumer has no credit to pull again, so that stall only counts for as long
         // as the group confirms it. It keeps its beginning, because a poller may starve again at its next pull.
         const Times confirmed{now, now, queue.lacked_memory_at};
