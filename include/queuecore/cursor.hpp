@@ -108,6 +108,7 @@ class Cursor {
     // You have deleted a message from the store, or all that are neither in flight nor uncommitted. If the message is in flight,
     // free its body when the consumer is done.
     void remove(std::uint64_t sequence) { detail::check(qc_cursor_remove(c_ptr(), sequence)); }
+    /// Purges the queue, except for messages that are in flight or uncommitted. Call it before the delete; see qc_cursor_clear().
     void clear() { detail::check(qc_cursor_clear(c_ptr())); }
     // Evicts cached messages, the newest first, until their size is at least `bytes` or none is left. Returns that size, which
     // includes borrowed bytes that no reservation gets. They come back from the store in order, with their redelivery counts.

@@ -496,7 +496,11 @@ pub unsafe extern "C" fn qc_cursor_remove(cursor: *mut qc_cursor, sequence: u64)
     unsafe { change(cursor, |cursor| Ok(cursor.remove(sequence))) }
 }
 
-/// Forgets all messages after you have deleted them from the store, except those that are in flight or uncommitted.
+/// Purges the queue: forgets all messages that are neither in flight nor uncommitted.
+///
+/// Call it before you delete from the store, or it would also hide the messages committed during that delete. Note the last
+/// committed sequence and the messages in flight, call this, delete only the other rows up to that sequence, and then confirm.
+/// The messages in flight survive, so reads must still find their rows.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_clear(cursor: *mut qc_cursor) -> qc_status {
     // SAFETY: as the caller promises.
