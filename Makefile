@@ -189,7 +189,7 @@ test-install-sample: build ## Run CI's subset of test-install: `make install` an
 	@scripts/test-install.sh --installed-only
 
 ##@ Long-running tests
-.PHONY: test-all test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq test-wine nightly skip-asan
+.PHONY: test-all test-crashes test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq test-wine nightly skip-asan
 host = $(shell rustc -vV | sed -n 's/^host: //p')
 test-asan: export RUSTFLAGS := -Zsanitizer=address
 test-asan: export CARGO_PROFILE_RELEASE_OPT_LEVEL := 1
@@ -200,7 +200,12 @@ fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 test-all: export RELEASES := all
 test-all: export LINT := all
 test-all: nightly lint test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow test-install
-test-all: test-loom-long test-mutants test-random test-tsan test-miri fuzz check-activemq ## Run the linters and all tests except test-wine and test-dist (several hours on 2 cores)
+test-all: test-crashes test-loom-long test-mutants test-random test-tsan test-miri fuzz check-activemq ## Run the linters and all tests except test-wine and test-dist (several hours on 2 cores)
+
+test-crashes: build ## Kill the C++ reference broker 100 times under load (KILLS sets how often)
+	@scripts/install-deps.sh cpp
+	@g++ -std=c++17 -O2 -Iinclude tests/examples/crash_test.cpp -L$(target)/release -lqueuecore -lsqlite3 -pthread -o $(target)/crash-test
+	@KILLS=$${KILLS:-100} LD_LIBRARY_PATH=$(target)/release $(with_timeout) $(target)/crash-test
 
 test-loom-long: ## Run the Loom models with two preemptions, for the first 100,000 interleavings of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
@@ -252,8 +257,8 @@ nightly:
 	@[[ -n "$(has_nightly)" ]] || { echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
 
 ##@ Benchmarks (results are written to target/bench)
-.PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq bench-java
-bench: bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq ## Run all benchmarks except bench-java (17 minutes)
+.PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-broker bench-blazingmq bench-java
+bench: bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq ## Run all benchmarks except bench-broker and bench-java (17 minutes)
 
 bench-history: build bench-deps ## Compare the deduplication history with BlazingMQ's map, std, Boost and hashbrown
 	@benches/history/run.sh
@@ -287,6 +292,10 @@ bench-read-pool: build bench-deps ## Measure read pool throughput after a restar
 bench-fan-out: build bench-deps ## Compare the fan-out recipe with paging whole bodies and with a hand-written pager
 	@$(call cmake,benches/fan_out,bench-build/fan-out)
 	@$(target)/bench-build/fan-out/bench-fan-out | tee $(target)/bench/fan-out.txt
+
+bench-broker: build bench-deps ## Measure the C++ reference broker end to end on SQLite (options: ROUNDS, WORKLOAD)
+	@$(call cmake,benches/broker,bench-build/broker)
+	@$(target)/bench-build/broker/bench-broker "$(WORKLOAD)" | tee $(target)/bench/broker.txt
 
 bench-blazingmq: build bench-deps ## Compare the BlazingMQ drop-in with our reimplementation of the original
 	@$(call cmake,benches/blazingmq,bench-build/blazingmq)

@@ -110,21 +110,6 @@ void reserve_an_upper_bound() {
     std::cout << "shrunk to " << tracker.bytes() << '\n';
 }
 
-// [disk]
-queuecore::Usage stored(10ULL << 30); // this queue may store 10 GiB
-
-void on_startup(std::uint64_t bytes_in_store) { stored.increase(bytes_in_store); } // may exceed the limit
-bool may_publish(const std::string& body) { return stored.try_admit(body.size()); } // before the write budget
-void on_deleted_or_not_stored(const std::string& body) { stored.decrease(body.size()); }
-// [disk]
-
-void limit_the_disk() {
-    on_startup(10ULL << 30);
-    std::cout << (may_publish("new") ? "accepted" : "rejected");
-    on_deleted_or_not_stored("old");
-    std::cout << (may_publish("new") ? ", accepted\n" : ", rejected\n");
-}
-
 void reconfigure() {
     // [reconfigure]
     tracker.set_limit(50); // takes effect immediately
@@ -137,7 +122,7 @@ void reconfigure() {
 }
 
 int main() {
-    for (const auto step : {wait_for_memory, pause_at_watermarks, reserve_an_upper_bound, limit_the_disk, reconfigure}) step();
+    for (const auto step : {wait_for_memory, pause_at_watermarks, reserve_an_upper_bound, reconfigure}) step();
 }
 // prints: timed out
 // prints: paused at 100
@@ -147,6 +132,5 @@ int main() {
 // prints: paused at 90
 // prints: resumed at 50
 // prints: shrunk to 7
-// prints: rejected, accepted
 // prints: paused at 50
 // prints: stopped at 100 %

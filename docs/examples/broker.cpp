@@ -1,50 +1,87 @@
-// An event-loop broker with persistent queues, backpressure and deduplication. The code to copy is in broker/ and
-// store/writer.hpp. This file plays the clients: after a restart, a producer sends all of its orders again, and the
-// consumer still receives each one once. Link with -lsqlite3.
+// Runs the reference broker, whose code is in the directories broker and store. This file plays the clients: after a
+// restart, a producer sends all of its orders again, and two competing consumers still receive each one once.
+// Link with -lsqlite3.
 #include "broker/broker.hpp"
 #include "store/temporary_file.hpp"
 
 #include <iostream>
 
-// Waits for each confirmation. A producer may also pipeline its messages until publish() returns must_wait.
-void produce(Broker& broker, int orders) {
-    int confirmed = 0;
-    for (int number = 1; number <= orders; ++number) {
-        const Body body = make_body(std::to_string(number), std::string(1000, 'x'));
-        const auto reply = std::make_shared<std::promise<Outcome>>();
-        broker.post([&broker, body, reply] {
-            broker.queue("orders")->publish(body, [reply](Outcome outcome) { reply->set_value(outcome); });
-        });
-        if (reply->get_future().get() == Outcome::stored) confirmed += 1;
-    }
-    std::cout << confirmed << " orders confirmed\n";
-}
+// Sends orders without waiting for their confirms, for as long as the broker lets it.
+class OrderSource {
+  public:
+    OrderSource(Broker& broker, int orders) : broker_(broker), orders_(orders) {}
 
-void consume_until(Broker& broker, const std::string& last_id) {
-    const auto total = std::make_shared<std::promise<int>>();
-    const auto consumer = [&broker, last_id, total, received = 0](std::uint64_t sequence, const Body& body) mutable {
-        const auto queue = broker.queue("orders");
-        queue->on_sent(sequence); // a real connection calls this when its socket write has completed,
-        queue->ack(sequence);     // and this when its client has acknowledged
-        received += 1;
-        if (body->id == last_id) total->set_value(received);
-    };
-    broker.post([&broker, consumer] { broker.queue("orders")->attach_consumer(20, consumer); });
-    std::cout << total->get_future().get() << " orders received\n";
-}
+    int run() {
+        broker_.post([this] {
+            queue_ = broker_.queues().open("orders");
+            producer_ = broker_.producers().add([this] { send(); });
+            send();
+        });
+        return done_.get_future().get();
+    }
+
+  private:
+    void send() {
+        for (bool may_continue = true; may_continue && sent_ < orders_;) {
+            const Body body = make_body("order-" + std::to_string(++sent_), std::string(1000, 'x'));
+            may_continue = broker_.producers().publish(producer_, queue_, body, [this](Outcome outcome) { count(outcome); });
+        }
+    }
+
+    void count(Outcome outcome) {
+        if (outcome == Outcome::stored) stored_ += 1;
+        if (++answered_ < orders_) return;
+        broker_.producers().remove(producer_);
+        done_.set_value(stored_);
+    }
+
+    Broker& broker_;
+    const int orders_;
+    qc_queue_id queue_ = 0;
+    ProducerId producer_ = 0;
+    int sent_ = 0, answered_ = 0, stored_ = 0;
+    std::promise<int> done_;
+};
+
+// Counts the orders that its consumers receive. Only the loop uses it until the broker is destroyed.
+struct OrderSink {
+    void subscribe(Broker& broker) {
+        const auto id = std::make_shared<ConsumerId>(); // nothing is delivered before subscribe() returns
+        const auto deliver = [this, &broker, id](const owning::Delivery<Body>& message) {
+            broker.consumers().on_sent(*id, message.sequence);     // a real connection calls this after its socket write,
+            broker.consumers().acknowledge(*id, message.sequence); // and this when its client has acknowledged
+            received += 1;
+            if (message.body->id == last_id) done.set_value();
+        };
+        *id = broker.consumers().subscribe(broker.queues().open("orders"), 20, deliver);
+    }
+
+    std::string last_id;
+    int received = 0;
+    std::promise<void> done{};
+};
 
 int main() {
     const TemporaryFile file;
     MessageStore store(file.path());
-    const queuecore::Usage memory(50'000);
+    const queuecore::Usage memory(1 << 20); // far less than the backlog
     {
         Broker broker(store, memory);
-        produce(broker, 60);
+        std::cout << OrderSource(broker, 6000).run() << " orders confirmed\n";
     }
-    Broker broker(store, memory);
-    produce(broker, 100);
-    consume_until(broker, "100");
+    OrderSink sink{"order-10000"};
+    {
+        Broker broker(store, memory);
+        std::cout << OrderSource(broker, 10'000).run() << " orders confirmed\n";
+        broker.post([&] {
+            sink.subscribe(broker);
+            sink.subscribe(broker);
+        });
+        sink.done.get_future().wait();
+    }
+    std::cout << sink.received << " orders received\n" << store.recover().disk_bytes << " bytes left in the store\n";
 }
-// prints: 60 orders confirmed
-// prints: 100 orders confirmed
-// prints: 100 orders received
+// prints: 6000 orders confirmed
+// prints: 10000 orders confirmed
+// prints: 10000 orders received
+// prints: 0 bytes left in the store

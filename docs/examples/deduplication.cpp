@@ -1,4 +1,5 @@
-// The snippets of docs/history.md: a stored queue that confirms a duplicate only once its original is stored.
+// A stored queue that keeps each ID live until its message is acknowledged, and confirms a duplicate only once its original
+// is stored. broker/deduplication.hpp is simpler, but detects duplicates only within the window.
 #include <queuecore/owning.hpp>
 
 #include <iostream>
@@ -14,14 +15,11 @@ owning::Group<qc_key, Store> group{queuecore::Usage(1 << 20)};
 const qc_queue_id queue = group.add_queue(std::make_shared<Store>());
 const qc_key secret{{42}}; // in a broker: 16 bytes from getrandom(), generated once and stored
 
-// [key]
 qc_key key_of(const std::string& producer, const std::string& id) {
     // The length keeps producer "a" with ID "bc" apart from producer "ab" with ID "c".
     return queuecore::key_from_bytes(std::to_string(producer.size()) + ':' + producer + id, secret);
 }
-// [key]
 
-// [check]
 queuecore::ChronoHistory<std::uint64_t> history = [] { // maps each key to its sequence number
     qc_history_options options{};
     options.remember_values = 1;
@@ -47,15 +45,14 @@ void abort_write(const qc_key& key, std::uint64_t sequence) {
     group.aborted(queue, sequence);
     history.forget_key(key);
 }
-// [check]
 
 // [erase]
 void on_message_gone(const qc_key& key) { // acknowledged, expired, dropped or dead-lettered
     if (const qc_entry entry = history.find(key, Clock::now()).entry) history.erase(entry);
 }
+// [erase]
 
 void on_timer() { history.gc(Clock::now(), 1000); } // for example every 100 ms
-// [erase]
 
 void publish(const qc_key& key) {
     static std::uint64_t sequence = 0;

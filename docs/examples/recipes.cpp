@@ -246,9 +246,30 @@ void offline_subscriber() {
     broker.print(broker.connect(subscriber), 10);
 }
 
+void polling() {
+    Broker broker;
+    const auto stored = std::make_shared<Queue>();
+    broker.publish(*stored, "stored");
+    stored->is_slow = true; // as with a read pool, a pull only starts the read
+    Queue& queue = broker.connect(stored);
+    const auto send = [&](const Delivery& delivery) { broker.ack(queue, delivery.sequence); };
+    const auto poll = [&] {
+        // [poll]
+        if (broker.group.pull(queue.id, 1, send) > 0) return "delivered";
+        if (broker.group.queue_stats(queue.id).last_wait == QC_WAIT_MESSAGES) return "empty";
+        return "still open"; // poll again when next_ready returns the queue
+        // [poll]
+    };
+    std::cout << "polls: " << poll();
+    queue.deferred->finish();
+    while (broker.group.next_ready()) {}
+    std::cout << ", " << poll();
+    std::cout << ", " << poll();
+}
+
 int main() {
     for (const auto recipe : {drop_the_oldest_and_browse, priorities, delayed_redelivery, dead_letters, queue_options,
-                              windows_that_do_not_fit, offline_subscriber}) {
+                              windows_that_do_not_fit, offline_subscriber, polling}) {
         recipe();
         std::cout << '\n';
     }
@@ -260,3 +281,4 @@ int main() {
 // prints: cached up to 70 % of the queue's limit, read ahead of 199 messages
 // prints: reads: 21272 with windows of 20, 6982 with 6
 // prints: 1 queue during its read, 0 while offline, then: unacknowledged unread missed
+// prints: polls: still open, delivered, empty

@@ -1,4 +1,4 @@
-// A multi-threaded server with persistent queues. The code to copy is in threads/server.hpp and store/writer.hpp.
+// A multi-threaded server with persistent queues. The code to copy is in the directories threads and store.
 // This file plays the clients: four threads publish to one queue, and a consumer receives the messages after a restart.
 // Link with -lsqlite3.
 #include "store/temporary_file.hpp"
@@ -21,7 +21,7 @@ void consume(Server& server, int expected) {
     std::promise<void> done;
     EventLoop connection;
     const auto consumer = std::make_shared<Consumer>();
-    consumer->credit = 10;
+    consumer->prefetch = 10;
     consumer->send = [&](std::uint64_t sequence, const Body& /*body*/) {
         connection.post([&, sequence] {
             server.on_sent(*consumer, sequence);     // a real connection first writes the body to its socket,
@@ -40,19 +40,19 @@ int main() {
     const TemporaryFile file;
     MessageStore store(file.path());
     const queuecore::Usage memory(50'000);
-    constexpr std::size_t write_budget = 10'000;
-    constexpr std::chrono::seconds read_timeout(10); // far longer than any healthy read
+    ServerOptions options;
+    options.write_budget = 10'000;
 
     std::atomic<int> confirmed{0};
     {
-        Server server(store, memory, write_budget, read_timeout);
+        Server server(store, memory, options);
         std::vector<std::thread> threads(producers);
         for (std::thread& thread : threads) thread = std::thread([&] { produce(server, confirmed); });
         for (std::thread& thread : threads) thread.join();
     }
     std::cout << confirmed << " messages confirmed\n";
 
-    Server server(store, memory, write_budget, read_timeout);
+    Server server(store, memory, options);
     consume(server, confirmed);
 }
 // prints: 100 messages confirmed

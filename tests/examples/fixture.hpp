@@ -2,9 +2,11 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_FIXTURE_HPP
 #define QUEUECORE_TESTS_EXAMPLES_FIXTURE_HPP
 
+#include "../../docs/examples/event_loop.hpp"
 #include "../../docs/examples/store/message_store.hpp"
 #include "../../docs/examples/store/temporary_file.hpp"
 #include "../../docs/examples/store/writer.hpp"
+#include "disk.hpp"
 #include "runner.hpp"
 
 using namespace std::chrono_literals;
@@ -12,6 +14,9 @@ using namespace std::chrono_literals;
 inline void wait_until(const std::function<bool()>& is_done) {
     while (!is_done()) std::this_thread::sleep_for(1ms);
 }
+
+// Gives something that must not happen the time to do so.
+inline void let_time_pass() { std::this_thread::sleep_for(30ms); }
 
 inline Body order(int number, std::size_t bytes = 1000) {
     return make_body(std::to_string(number), std::string(bytes, static_cast<char>(number)));
@@ -23,7 +28,8 @@ enum class Acks { all, none };
 class Fixture {
   public:
     Fixture() {
-        store.run("PRAGMA synchronous = OFF");
+        disk::reset();
+        store.emplace(file.path());
         log_.clear();
         log_error = [](const char* operation, const char* reason) {
             const std::lock_guard lock(mutex_);
@@ -32,37 +38,50 @@ class Fixture {
     }
     ~Fixture() { CHECK_EQUAL(memory.bytes(), 0); }
 
-    void fail_inserts(const std::string& condition = "true") {
-        const std::string action = " BEGIN SELECT raise(ABORT, 'injected'); END";
-        store.run(("CREATE TRIGGER fault BEFORE INSERT ON messages WHEN " + condition + action).c_str());
+    // Runs statements in one transaction, on a connection of its own.
+    void sql(const std::vector<std::string>& statements) const {
+        observe([&](Sqlite& database) {
+            database.run("BEGIN IMMEDIATE");
+            for (const std::string& statement : statements) database.run(statement.c_str());
+            database.run("COMMIT");
+        });
     }
-    void fail_deletes() {
-        store.run("CREATE TRIGGER fault BEFORE DELETE ON messages BEGIN SELECT raise(ABORT, 'injected'); END");
+    std::uint64_t number(const std::string& query) const {
+        std::uint64_t result = 0;
+        observe([&](Sqlite& database) { result = database.number(query.c_str()); });
+        return result;
     }
-    void repair_writes() { store.run("DROP TRIGGER fault"); }
+    std::uint64_t count_rows(const std::string& table = "messages") const { return number("SELECT count(*) FROM " + table); }
+
+    void check_saved_total() const {
+        CHECK_EQUAL(number("SELECT bytes - (SELECT total(length(id) + length(body) + 32) FROM messages) FROM totals"), 0);
+    }
+
+    // Replaces this fixture's database with what a crash of another one's broker would leave at this moment.
+    void copy_database_of(const Fixture& crashed) {
+        store.reset();
+        std::filesystem::remove(file.path());
+        crashed.observe([this](Sqlite& database) { database.run(("VACUUM INTO '" + file.path() + "'").c_str()); });
+    }
+
+    void fail_inserts(const std::string& condition = "true", const std::string& call = "io_error(1)") const {
+        sql({"CREATE TRIGGER bad_inserts BEFORE INSERT ON messages WHEN " + condition + " BEGIN SELECT " + call + "; END"});
+    }
+    void fail_deletes() const { sql({"CREATE TRIGGER bad_deletes BEFORE DELETE ON messages BEGIN SELECT io_error(1); END"}); }
+    void repair_inserts() const { sql({"DROP TRIGGER bad_inserts"}); }
+    void repair_deletes() const { sql({"DROP TRIGGER bad_deletes"}); }
 
     // Reads get the result of this query, and writes fail.
-    void replace_table(const std::string& query) {
-        store.run("ALTER TABLE messages RENAME TO hidden");
-        store.run(("CREATE VIEW messages AS " + query).c_str());
+    void replace_table(const std::string& query) const {
+        sql({"ALTER TABLE messages RENAME TO hidden", "CREATE VIEW messages AS " + query,
+             "CREATE TRIGGER no_inserts INSTEAD OF INSERT ON messages BEGIN SELECT io_error(1); END",
+             "CREATE TRIGGER no_deletes INSTEAD OF DELETE ON messages BEGIN SELECT io_error(1); END"});
     }
-    void hang_reads() {
+    void hang_reads() const {
         replace_table("WITH RECURSIVE endless(n) AS (SELECT 1 UNION ALL SELECT n FROM endless)"
                       " SELECT * FROM hidden WHERE (SELECT count(*) FROM endless)");
     }
-    void restore_table() {
-        store.run("DROP VIEW messages");
-        store.run("ALTER TABLE hidden RENAME TO messages");
-    }
-
-    std::uint64_t count_rows(const std::string& table = "messages") const {
-        std::uint64_t count = 0;
-        Sqlite(file.path()).query(("SELECT count(*) FROM " + table).c_str(), [&](const auto& row) {
-            count = row.number(0);
-            return false;
-        });
-        return count;
-    }
+    void restore_table() const { sql({"DROP VIEW messages", "ALTER TABLE hidden RENAME TO messages"}); }
 
     Confirm count_outcome() {
         return [this](Outcome outcome) {
@@ -100,14 +119,25 @@ class Fixture {
     }
 
     TemporaryFile file;
-    MessageStore store{file.path()};
+    StoreLimits limits; // a restart applies these and the settings below
+    std::optional<MessageStore> store;
     queuecore::Usage memory{100'000};
     std::size_t write_budget = 16 * size_of(order(1));
+    std::size_t max_pending_deletes = 20'000;
     std::chrono::milliseconds read_timeout = 1h;
     int release_percent = 50;
-    std::atomic<int> stored{0}, rejected{0}, unknown{0};
+    std::atomic<int> stored{0}, rejected{0}, unknown{0}, failures{0};
 
   private:
+    void observe(const std::function<void(Sqlite&)>& work) const {
+        disk::is_observer = true;
+        {
+            Sqlite database(file.path());
+            work(database);
+        }
+        disk::is_observer = false;
+    }
+
     static inline std::mutex mutex_; // guards the two below
     static inline std::string log_;
     std::map<std::string, std::vector<int>> deliveries_;

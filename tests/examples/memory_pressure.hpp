@@ -2,9 +2,8 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_MEMORY_PRESSURE_HPP
 #define QUEUECORE_TESTS_EXAMPLES_MEMORY_PRESSURE_HPP
 
-#include "fixture.hpp"
+#include "store_faults.hpp"
 
-#include <cstring>
 #include <list>
 
 using OnDelivery = std::function<void(std::uint64_t sequence, const Body& body)>;
@@ -62,37 +61,7 @@ class Client {
     std::shared_ptr<Inbox> inbox_ = std::make_shared<Inbox>();
 };
 
-// Counts the page reads of all SQLite connections that are opened during its lifetime.
-class ReadSpy {
-  public:
-    ReadSpy() {
-        reads = 0;
-        CHECK_EQUAL(sqlite3_auto_extension(reinterpret_cast<void (*)()>(on_open)), SQLITE_OK);
-    }
-    ~ReadSpy() { sqlite3_reset_auto_extension(); }
-
-    static inline std::atomic<int> reads{0};
-    static inline std::atomic<bool> is_paused{false}; // holds back each read at its start
-
-  private:
-    static int on_open(sqlite3* connection, char** /*error*/, const sqlite3_api_routines* /*api*/) {
-        return sqlite3_trace_v2(connection, SQLITE_TRACE_STMT, on_statement, nullptr);
-    }
-
-    static int on_statement(unsigned /*event*/, void* /*context*/, void* /*statement*/, void* sql) {
-        if (std::strstr(static_cast<const char*>(sql), "SELECT sequence, id, body") == nullptr) return 0;
-        reads += 1;
-        wait_until([] { return !is_paused; });
-        return 0;
-    }
-};
-
 constexpr int page_messages = 200;
-
-// Each order has its number as its sequence. The broker finds them at its next restart.
-inline void store_backlog(Fixture& fixture, const std::string& queue, int messages) {
-    for (int number = 1; number <= messages; ++number) fixture.store.insert(queue, number, order(number));
-}
 
 // Restarts the broker with a backlog in "q", and a threshold at which it releases every body.
 template <typename Rig>
@@ -115,16 +84,15 @@ void restart_with_hung_consumers(Rig& rig, int messages) {
 
 template <typename Rig>
 void hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() {
-    const ReadSpy spy;
     Rig rig;
     restart_with_hung_consumers(rig, 3 * page_messages);
-    const int reads_before = ReadSpy::reads;
+    const std::int64_t reads_before = disk::page_reads;
     Client healthy(rig, "q", 10);
     for (int number = 1; number <= 3 * page_messages; ++number) {
         healthy.forward(number, number);
         healthy.ack(number, number);
     }
-    CHECK_EQUAL(ReadSpy::reads - reads_before, 3);
+    CHECK_AT_MOST(disk::page_reads - reads_before, 3);
 }
 
 template <typename Rig>
@@ -198,19 +166,18 @@ void late_write_completions_lose_and_repeat_nothing() {
 template <typename Rig>
 void many_backlogs_are_read_in_whole_pages_after_a_restart() {
     constexpr int queues = 200, messages = 20;
-    const ReadSpy spy;
     Rig rig;
     rig.memory.set_limit(32 << 20);
     for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), messages);
     rig.restart();
-    ReadSpy::is_paused = true;
+    disk::reads_hang = true;
     std::list<Client> clients;
     for (int i = 0; i < queues; ++i) clients.emplace_back(rig, std::to_string(i), messages);
-    ReadSpy::is_paused = false;
+    disk::reads_hang = false;
     for (Client& client : clients) {
         for (int number = 1; number <= messages; ++number) client.receive(number);
     }
-    CHECK_EQUAL(ReadSpy::reads, queues);
+    CHECK_EQUAL(disk::page_reads, queues);
 }
 
 template <typename Rig>

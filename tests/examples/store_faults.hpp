@@ -16,6 +16,30 @@ void restart_with_backlog(Rig& rig, int messages) {
     rig.restart();
 }
 
+// Stops the broker, and stores orders that have their numbers as their sequence numbers.
+template <typename Rig>
+void store_backlog(Rig& rig, const std::string& name, int messages) {
+    rig.stop();
+    const QueueNumber queue = rig.count_rows("queues") + 1;
+    Batch batch{{NameQueue{queue, name, 1}, nullptr}};
+    for (int number = 1; number <= messages; ++number) {
+        batch.push_back({Insert{queue, static_cast<std::uint64_t>(number), order(number), std::nullopt}, nullptr});
+    }
+    rig.store->commit(batch);
+}
+
+// Keeps the writer in the commit of one message, so that later changes wait.
+template <typename Rig>
+void hang_the_disk(Rig& rig) {
+    const int before = rig.stored;
+    rig.publish("first", order(1));
+    rig.wait_for_stored(before + 1); // its queue now exists, so the next commit has only the message
+    rig.stored -= 1;
+    disk::flushes_hang = true;
+    rig.publish("first", order(2));
+    wait_until([] { return disk::hung_flushes > 0; });
+}
+
 template <typename Rig>
 void concurrent_publishers_keep_their_order() {
     Rig rig;
@@ -30,41 +54,143 @@ void concurrent_publishers_keep_their_order() {
 template <typename Rig>
 void failed_pipelined_writes_lose_and_reorder_nothing() {
     Rig rig;
-    // raise(FAIL) keeps the statement's changes, so the second trigger reports an error for a row that was stored.
-    rig.store.run("CREATE TABLE attempts AS SELECT 0 AS n");
-    rig.store.run("CREATE TRIGGER early BEFORE INSERT ON messages BEGIN UPDATE attempts SET n = n + 1;"
-                  " SELECT raise(FAIL, 'not written') FROM attempts WHERE n % 7 = 0; END");
-    rig.store.run("CREATE TRIGGER late AFTER INSERT ON messages"
-                  " BEGIN SELECT raise(FAIL, 'reply lost') FROM attempts WHERE n % 11 = 0; END");
+    rig.fail_inserts("true", "io_error(23)");
+    disk::lose_every_nth_reply = 5;
     rig.subscribe("q");
     publish_orders(rig, "q", 1, 200);
     rig.wait_for_stored(200);
     rig.expect_deliveries("q", 1, 200);
-    rig.wait_for_log("not written");
-    rig.wait_for_log("reply lost");
-    rig.stop();
-    CHECK_EQUAL(rig.count_rows(), 0);
+    rig.wait_for_log("injected");
+    rig.wait_for_log("disk I/O error");
+    wait_until([&] { return rig.count_rows() == 0; });
+    rig.check_saved_total();
 }
 
 template <typename Rig>
 void an_unstorable_message_blocks_neither_the_queue_nor_its_id() {
     Rig rig;
     rig.subscribe("q");
-    rig.publish("q", order(1, MessageStore::max_row_bytes));
+    rig.publish("q", order(1, MessageStore::max_message_bytes));
     wait_until([&] { return rig.rejected == 1; });
     publish_orders(rig, "q", 1, 3);
     rig.expect_deliveries("q", 1, 3);
 }
 
+// The store refuses the fifth message only when it tries to write it, in the middle of a batch.
+template <typename Rig>
+void an_unstorable_message_does_not_take_its_batch_with_it() {
+    Rig rig;
+    disk::max_row_bytes = 1500;
+    hang_the_disk(rig);
+    for (int number = 1; number <= 9; ++number) rig.publish("q", order(number, number == 5 ? 2000 : 1000));
+    disk::flushes_hang = false;
+    wait_until([&] { return rig.stored + rig.rejected == 10; });
+    CHECK_EQUAL(rig.rejected, 1);
+    rig.publish("q", order(5));
+    rig.subscribe("q");
+    CHECK(rig.take_deliveries("q", 9) == std::vector<int>({1, 2, 3, 4, 6, 7, 8, 9, 5}));
+}
+
+template <typename Rig>
+void waiting_changes_share_one_transaction() {
+    Rig rig;
+    hang_the_disk(rig);
+    const std::int64_t before = disk::commits;
+    publish_orders(rig, "q", 1, 10);
+    disk::flushes_hang = false;
+    rig.wait_for_stored(11);
+    CHECK_EQUAL(disk::commits - before, 2); // including the one that hung
+}
+
+// A producer fills the store. Then a consumer arrives, and everything must get through in order.
+template <typename Rig>
+void fill_and_drain(Rig& rig, int messages, const std::string& error) {
+    std::thread producer([&] { publish_orders(rig, "q", 1, messages); });
+    rig.wait_for_log(error);
+    rig.subscribe("q");
+    rig.expect_deliveries("q", 1, messages);
+    producer.join();
+}
+
 template <typename Rig>
 void a_full_store_does_not_deadlock() {
     Rig rig;
-    rig.store.run("PRAGMA max_page_count = 20");
-    std::thread producer([&] { publish_orders(rig, "q", 1, 600); });
-    rig.wait_for_log("disk is full");
+    rig.limit_store_to(1 << 20);
+    fill_and_drain(rig, 1500, "database or disk is full");
+}
+
+// The file system is full, long before the store's maximum size. SQLite's log is the first to need more room.
+template <typename Rig>
+void a_disk_too_full_for_the_log_does_not_deadlock() {
+    Rig rig;
+    disk::free_bytes = 500'000;
+    fill_and_drain(rig, 2500, "cannot extend");
+}
+
+template <typename Rig>
+void a_disk_too_full_for_the_database_does_not_deadlock() {
+    Rig rig;
+    rig.subscribe("warm-up"); // grows the log to its usual size
+    for (int number = 1; number <= 400; ++number) {
+        rig.publish("warm-up", order(number));
+        rig.wait_for_stored(number);
+    }
+    disk::free_bytes = 1'500'000;
+    fill_and_drain(rig, 4000, "cannot extend");
+}
+
+template <typename Rig>
+void a_permanent_error_stops_the_broker_instead_of_hanging() {
+    Rig rig;
+    restart_with_backlog(rig, 5);
+    rig.fail_inserts("true", "a_function_of_a_later_sqlite()");
+    publish_orders(rig, "q", 6, 45); // more than the write budget
+    wait_until([&] { return rig.unknown == 40 && rig.failures == 1; });
+    rig.wait_for_log("no such function: a_function_of_a_later_sqlite; retrying cannot fix this");
     rig.subscribe("q");
-    rig.expect_deliveries("q", 1, 600);
-    producer.join();
+    let_time_pass();
+    CHECK_EQUAL(rig.take_deliveries("q", 0).size(), 0); // their acknowledgements could not be stored
+    rig.repair_inserts();
+    rig.restart();
+    rig.subscribe("q");
+    rig.expect_deliveries("q", 1, 5);
+}
+
+template <typename Rig>
+void a_busy_database_is_retried() {
+    Rig rig;
+    Sqlite other(rig.file.path());
+    other.run("BEGIN IMMEDIATE");
+    rig.publish("q", order(1));
+    rig.wait_for_log("database is locked");
+    other.run("ROLLBACK");
+    rig.wait_for_stored(1);
+}
+
+// An idempotent consumer would take new messages for redeliveries.
+template <typename Rig>
+void sequence_numbers_are_not_reused_after_a_restart() {
+    Rig rig;
+    rig.subscribe("q");
+    publish_orders(rig, "q", 1, 20);
+    rig.expect_deliveries("q", 1, 20);
+    rig.restart();
+    CHECK_EQUAL(rig.count_rows(), 0);
+    std::atomic<std::uint64_t> next{0};
+    rig.connect("q", 1, [&](std::uint64_t sequence, const Body& /*body*/) { next = sequence; });
+    rig.publish("q", order(21));
+    wait_until([&] { return next != 0; });
+    CHECK_EQUAL(next, 21);
+}
+
+template <typename Rig>
+void startup_does_not_scan_the_backlog() {
+    constexpr int queues = 4;
+    Rig rig;
+    for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), 2500);
+    const std::int64_t before = disk::steps;
+    rig.restart();
+    CHECK_AT_MOST(disk::steps - before, queues * 250);
 }
 
 template <typename Rig>
@@ -91,7 +217,7 @@ void many_backlogs_survive_a_restart_and_an_outage() {
     for (int i = 0; i < 500; ++i) publish_orders(rig, std::to_string(i), 1, 2);
     rig.wait_for_stored(1000);
     rig.restart();
-    rig.replace_table("SELECT 1");
+    rig.replace_table("SELECT * FROM hidden WHERE io_error(1)");
     for (int i = 0; i < 500; ++i) rig.subscribe(std::to_string(i));
     rig.publish("0", order(3));
     rig.wait_for_log("read: ");
@@ -146,8 +272,8 @@ void a_new_consumer_gets_the_unacknowledged_messages() {
 
 template <typename Rig>
 void fill_window_with_pending_deletes(Rig& rig) {
-    publish_orders(rig, "q", 1, 30);
-    rig.wait_for_stored(30);
+    rig.max_pending_deletes = 1;
+    restart_with_backlog(rig, 30);
     rig.fail_deletes();
     rig.subscribe("q");
     rig.wait_for_log("injected");
@@ -158,11 +284,28 @@ template <typename Rig>
 void deletes_do_not_pile_up_behind_a_fast_consumer() {
     Rig rig;
     fill_window_with_pending_deletes(rig);
-    rig.subscribe("q");                // reconnecting must not reopen the window
-    std::this_thread::sleep_for(20ms); // gives a wrong delivery time to arrive
+    rig.subscribe("q"); // reconnecting must not reopen the window
+    let_time_pass();
     CHECK_EQUAL(rig.take_deliveries("q", 0).size(), 0);
-    rig.repair_writes();
+    rig.repair_deletes();
     rig.expect_deliveries("q", 11, 30);
+}
+
+template <typename Rig>
+void credit_returns_before_the_delete_commits() {
+    Rig rig;
+    restart_with_backlog(rig, 50);
+    rig.fail_deletes();
+    rig.subscribe("q");
+    rig.expect_deliveries("q", 1, 50);
+}
+
+template <typename Rig>
+void failing_deletes_do_not_block_inserts() {
+    Rig rig;
+    fill_window_with_pending_deletes(rig);
+    publish_orders(rig, "q", 31, 100);
+    rig.wait_for_stored(100);
 }
 
 template <typename Rig>
@@ -176,8 +319,9 @@ void failing_deletes_do_not_block_shutdown() {
 template <typename Rig>
 void shutdown_stores_nothing_behind_a_failed_write() {
     Rig rig;
-    rig.fail_inserts("new.sequence = 3");
+    rig.fail_inserts("CAST(new.id AS TEXT) = '3'");
     publish_orders(rig, "q", 1, 10);
+    rig.wait_for_stored(2);
     rig.stop();
     CHECK_EQUAL(rig.stored, 2);
     CHECK_EQUAL(rig.unknown, 8);
@@ -206,7 +350,17 @@ std::vector<Test> store_fault_tests() {
         TEST(concurrent_publishers_keep_their_order<Rig>),
         TEST(failed_pipelined_writes_lose_and_reorder_nothing<Rig>),
         TEST(an_unstorable_message_blocks_neither_the_queue_nor_its_id<Rig>),
+        TEST(an_unstorable_message_does_not_take_its_batch_with_it<Rig>),
+        TEST(waiting_changes_share_one_transaction<Rig>),
         TEST(a_full_store_does_not_deadlock<Rig>),
+        TEST(a_disk_too_full_for_the_log_does_not_deadlock<Rig>),
+        TEST(a_disk_too_full_for_the_database_does_not_deadlock<Rig>),
+        TEST(a_permanent_error_stops_the_broker_instead_of_hanging<Rig>),
+        TEST(a_busy_database_is_retried<Rig>),
+        TEST(sequence_numbers_are_not_reused_after_a_restart<Rig>),
+        TEST(startup_does_not_scan_the_backlog<Rig>),
+        TEST(credit_returns_before_the_delete_commits<Rig>),
+        TEST(failing_deletes_do_not_block_inserts<Rig>),
         TEST(hung_subscribers_do_not_block_a_healthy_queue<Rig>),
         TEST(many_backlogs_survive_a_restart_and_an_outage<Rig>),
         TEST(a_hung_read_does_not_stall_its_queue<Rig>),

@@ -15,12 +15,19 @@ struct Rig : Fixture {
     void restart() {
         stop();
         connections = std::make_unique<EventLoop>();
-        server = std::make_unique<Server>(store, memory, write_budget, read_timeout, release_percent);
+        store.emplace(file.path(), limits);
+        const auto on_failure = [this](const std::string& /*reason*/) { failures += 1; };
+        const ServerOptions options{write_budget, max_pending_deletes, release_percent, read_timeout, on_failure};
+        server = std::make_unique<Server>(*store, memory, options);
+    }
+    void limit_store_to(std::uint64_t bytes) {
+        limits.max_bytes = bytes;
+        restart();
     }
     void publish(const std::string& queue, const Body& body) { server->publish(queue, body, count_outcome()); }
     Consumer& subscribe(const std::string& queue, Acks acks = Acks::all) {
         Consumer* consumer = consumers.emplace_back(std::make_shared<Consumer>()).get();
-        consumer->credit = 10;
+        consumer->prefetch = 10;
         consumer->send = [=](std::uint64_t sequence, const Body& body) {
             connections->post([=] {
                 if (acks == Acks::all) server->acknowledge(*consumer, sequence);

@@ -10,7 +10,7 @@ find_package(queuecore REQUIRED)
 find_package(SQLite3 REQUIRED)
 
 # The fault tests of the examples take longer to compile than to run.
-file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp ../examples/paging_test.cpp)
+file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp)
 set_source_files_properties(${example_tests} PROPERTIES COMPILE_OPTIONS -O0)
 
 file(GLOB sources CONFIGURE_DEPENDS *.cpp)

@@ -1,75 +1,136 @@
-// One event loop and its queues: recovery, the timer and shutdown.
+// The reference broker: durable queues with competing consumers, backpressure and deduplication, on one event loop.
+// docs/cursor.md explains it step by step. This file connects the parts, runs the loop and shuts down.
+//
+// Invariant: only events that were passed to post(), and the timer, use the parts. Each ends with settle().
 #ifndef EXAMPLE_BROKER_BROKER_HPP
 #define EXAMPLE_BROKER_BROKER_HPP
 
-#include "queue.hpp"
+#include "producers.hpp"
+#include "queues.hpp"
 
-/// Use the broker and its queues only from tasks that you post(), and destroy it on another thread.
 class Broker {
   public:
-    /// Recovers the queues in the store. The loop stays idle until that has succeeded.
+    /// Recovers the queues in the store, and throws if that fails or the options are invalid.
     Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options = {})
-        : context_{store, options, [this](const auto& task) { post(task); }, owning::Group<Body, Queue>(memory)} {
-        context_.group.set_max_reads(4 * MessageStore::readers); // further queues wait without reserving memory
-        for (const auto& [name, last_sequence] : store.last_sequences()) {
-            queue(name)->recover(last_sequence);
-            context_.last_sequence = std::max(context_.last_sequence, last_sequence);
-        }
-        context_.group.on_signal([this] { post([] {}); });
-        loop_.start_timer([this] { on_timer(); });
-    }
+        : Broker(store, memory, checked(options, store), store.recover()) {}
 
-    /// Every publish gets its outcome first. The context then finishes the deletes and cancels the reads.
+    /// Destroy it on another thread, once the connections no longer post events. Every confirm runs first.
+    // [shutdown]
     ~Broker() {
         loop_.call([this] {
-            context_.is_stopping = true;
-            context_.write_budget.stop();
+            stop_accepting();
+            settle();
         });
-        context_.inserts.stop();
-        loop_.stop();
+        core_.writer.stop(); // waits for the submitted changes
+        loop_.stop();        // runs their confirms
+        core_.pool.stop();   // cancels the running queries, and waits until they return
     }
+    // [shutdown]
 
-    /// Runs a task on the loop. Any thread may call it.
-    void post(const EventLoop::Task& task) {
-        loop_.post([this, task] {
-            task();
-            dispatch_ready();
+    // [loop]
+    /// Runs an event on the loop. Any thread may call it. The event must not block or throw.
+    void post(EventLoop::Task event) {
+        loop_.post([this, event = std::move(event)] {
+            event();
+            settle();
         });
     }
+    // [loop]
 
-    /// Creates the queue if it does not exist.
-    std::shared_ptr<Queue> queue(const std::string& name) {
-        if (const auto found = queues_.find(name); found != queues_.end()) return found->second;
-        const auto queue = std::make_shared<Queue>(name, context_);
-        queue->join_group();
-        return queues_[name] = queue;
-    }
+    // Use these only inside an event, or inside one of the broker's callbacks.
+    Queues& queues() { return queues_; }
+    Producers& producers() { return producers_; }
+    Consumers& consumers() { return consumers_; }
 
-    void remove_queue(const std::string& name) {
-        if (const auto queue = queues_.extract(name)) queue.mapped()->remove();
-    }
+    // Any thread may read these for monitoring; see prometheus/exporter.hpp.
+    qc_group_stats group_stats() const { return core_.group.stats(); }
+    qc_delivery_stats delivery_stats() const { return core_.group.delivery_stats(); }
+    qc_history_stats history_stats() const { return deduplication_.stats(); }
+    owning::ReadPool::Stats pool_stats() const { return core_.pool.stats(); }
+    const queuecore::Usage& write_budget() const { return core_.write_budget; }
+    const queuecore::Usage& disk_quota() const { return core_.disk.for_producers; }
+    const StallWatch& stalls() const { return stalls_; }
 
   private:
-    // Must run before the loop sleeps, because only next_ready() arms the group's wake-up callback.
-    void dispatch_ready() {
-        while (const auto ready = context_.group.next_ready()) ready.store->dispatch();
+    // Nothing runs on the loop until the last step, so a failed recovery leaves no event behind.
+    Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options, const Recovered& state)
+        : core_{store, options, [this](EventLoop::Task event) { post(std::move(event)); },
+                owning::Group<Body, Queue>(memory), Writer(writer_callbacks())},
+          deduplication_(store, state.secret), queues_(core_, consumers_, stalls_, memory.limit()) {
+        queues_.recover(state);
+        start();
+        post([this, state] { queues_.resume_deletions(state); });
     }
 
-    void on_timer() {
-        context_.group.tick();
-        for (const auto& queue : queues_) queue.second->on_timer();
-        if (Queue::Clock::now() >= next_cleanup_) {
-            const auto window = context_.options.deduplication_window;
-            next_cleanup_ = Queue::Clock::now() + std::max(window, std::chrono::seconds(1));
-            context_.deletes.submit([&store = context_.store, window] { store.erase_ids_older_than(window); });
+    static const Options& checked(const Options& options, const MessageStore& store) {
+        // A tracker treats a limit of 0 as unlimited, and so does the history.
+        if (options.write_budget == 0 || options.disk_quota == 0 || options.max_pending_deletes == 0 || store.limits.max_ids == 0) {
+            throw std::invalid_argument("write_budget, disk_quota, max_pending_deletes and max_ids must be positive");
         }
-        dispatch_ready();
+        const std::uint64_t room = store.capacity() - std::min(store.capacity(), MessageStore::max_message_bytes);
+        if (options.disk_quota > room || options.disk_headroom > room - options.disk_quota) {
+            throw std::invalid_argument("disk_quota and disk_headroom may add up to " + std::to_string(room) +
+                                        " bytes in this store; lower them, or raise the store's max_bytes");
+        }
+        return options;
     }
+
+    // [loop]
+    void start() {
+        core_.group.set_max_reads(Core::max_reads);     // further queues wait without reserving memory
+        core_.group.on_signal([this] { post([] {}); }); // the wake-up callback
+        loop_.start_timer([this] {                      // every 10 ms
+            core_.group.tick();
+            deduplication_.on_timer();
+            stalls_.tick(core_.group);
+            settle();
+        });
+    }
+
+    // Sends the confirms and serves the ready queues. Both run callbacks, which can cause more of either.
+    void settle() {
+        for (int turn = 0; turn < 1000 || core_.is_stopping; ++turn) {
+            for (const auto& [confirm, outcome] : std::exchange(core_.answers, {})) confirm(outcome);
+            if (!consumers_.serve_next() && core_.answers.empty()) return;
+        }
+        if (!std::exchange(will_settle_, true)) post([this] { will_settle_ = false; }); // lets other events run first
+    }
+    // [loop]
+
+    Writer::Callbacks writer_callbacks() {
+        const auto commit = [this](Batch& batch) { core_.store.commit(batch); };
+        const auto finish = [this](Batch batch, Outcome outcome) {
+            post([this, batch = std::move(batch), outcome] {
+                for (const Change& change : batch) change.on_done(change, outcome);
+                producers_.after_commit();
+            });
+        };
+        const auto fail = [this](const std::string& reason) {
+            log_error("the store", (reason + "; retrying cannot fix this, so the broker has stopped").c_str());
+            post([this, reason] {
+                stop_accepting();
+                if (core_.options.on_failure) core_.options.on_failure(reason);
+            });
+        };
+        return {commit, finish, fail};
+    }
+
+    // [shutdown]
+    void stop_accepting() {
+        core_.is_stopping = true;
+        producers_.stop(); // waiting messages get Outcome::unknown
+        queues_.stop();    // and so do unfinished purges
+    }
+    // [shutdown]
 
     EventLoop loop_; // first, because the other members post to it until they are destroyed
-    Queue::Context context_;
-    std::map<std::string, std::shared_ptr<Queue>> queues_;
-    Queue::Clock::time_point next_cleanup_;
+    Core core_;
+    Deduplication deduplication_;
+    StallWatch stalls_;
+    Producers producers_{core_, deduplication_};
+    Consumers consumers_{core_};
+    Queues queues_;
+    bool will_settle_ = false;
 };
 
 #endif

@@ -5,8 +5,14 @@
 #include <cstdio>
 #include <stdexcept>
 
+/// Unless it is one of the two kinds below, retrying will not help: the SQL is wrong, or the database is corrupt.
 struct DatabaseError : std::runtime_error {
     using std::runtime_error::runtime_error;
+};
+
+/// The database is busy or full, or an I/O operation has failed. A later attempt may succeed.
+struct TemporaryError : DatabaseError {
+    using DatabaseError::DatabaseError;
 };
 
 /// The store will never accept this message, so a retry would only block the writes behind it.

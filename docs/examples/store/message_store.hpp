@@ -1,121 +1,215 @@
-// The SQL of threads.cpp and broker.cpp. Replace it with your own store.
+// The SQLite store of broker.cpp and threads.cpp, which works with SQLite 3.37 and later. Replace it with your own.
+//
+// Invariants, which hold after every transaction:
+// 1. A message's row ID is its queue's number followed by its sequence number, so the table needs no index.
+// 2. The table `totals` has the size of all messages, and the highest sequence number ever stored, so startup needs no
+//    scan.
+// 3. It also has the ticket of the last change applied from each lane. Lanes are applied in order, so a retry can skip
+//    exactly those changes that a failed commit has stored after all, however the writer has split the batch.
 #ifndef EXAMPLE_STORE_MESSAGE_STORE_HPP
 #define EXAMPLE_STORE_MESSAGE_STORE_HPP
 
-#include "sqlite.hpp"
+#include "change.hpp"
+#include "database_file.hpp"
+#include "key_log.hpp"
 #include <queuecore/owning.hpp>
 
-#include <mutex>
+#include <array>
+#include <tuple>
 
-// [size]
-struct Message {
-    std::string id, text;
+struct StoreLimits {
+    /// The maximum size of the database file. The disk also needs room for SQLite's log, normally under 100 MB.
+    std::uint64_t max_bytes = 16ULL << 30;
+    /// How long a message ID is remembered. It must exceed the longest write outage plus a producer's retry delay.
+    std::chrono::seconds id_window{300};
+    /// The most IDs that are remembered, at 31 bytes of memory each. Beyond that, the window becomes shorter.
+    std::uint64_t max_ids = 3'000'000;
 };
-using Body = std::shared_ptr<const Message>; // the cache, the writer and the sockets share one copy
-// [size]
 
-inline Body make_body(std::string id, std::string text) {
-    return std::make_shared<Message>(Message{std::move(id), std::move(text)});
-}
+/// What a broker has to know after a restart.
+struct Recovered {
+    struct Queue {
+        QueueNumber number;
+        std::string name;                      ///< Empty if the queue was deleted, although it may still have messages.
+        std::uint64_t first_sequence;          ///< The first one that it ever used.
+        std::uint64_t oldest_stored, newest_stored; ///< Both are 0 if it has no messages.
+    };
+    std::vector<Queue> queues;
+    std::uint64_t disk_bytes = 0, last_sequence = 0;
+    qc_key secret{}; ///< For deriving deduplication keys.
+};
 
-// [size]
-inline std::size_t size_of(const Body& body) {
-    return sizeof(Body) + sizeof(Message) + body->id.size() + body->text.size() + QC_MESSAGE_OVERHEAD_BYTES;
-}
-// [size]
-
-/// Any thread may call it. Calls block, and throw a DatabaseError if they fail. Every change is idempotent, because a
-/// change that reports an error may have been applied all the same.
-///
-/// SQLite requires disk space even to delete, so keep the file smaller than the disk with `PRAGMA max_page_count`.
-/// If you deduplicate, give every message a nonempty ID, and leave room for the IDs of two deduplication windows.
+/// All calls block, and throw a DatabaseError if they fail. One thread at a time may recover or commit, while each of
+/// the read pool's workers reads on a connection of its own.
 class MessageStore {
   public:
     static constexpr std::size_t readers = 4;
-    static constexpr int max_row_bytes = 1 << 20;
+    static constexpr std::uint64_t max_message_bytes = 1 << 20; ///< As measured by disk_size_of().
+    static constexpr std::size_t max_name_bytes = 255;
+    /// 45 bits last for 11 years at 100,000 messages per second, and leave 18 for the queue's number.
+    static constexpr std::uint64_t max_sequence = (1ULL << 45) - 1, max_queues = (1 << 18) - 1;
 
-    explicit MessageStore(const std::string& path) : writer_(path) {
-        sqlite3_limit(writer_.handle(), SQLITE_LIMIT_LENGTH, max_row_bytes);
-        run("CREATE TABLE IF NOT EXISTS messages (queue, sequence, id, body, PRIMARY KEY (queue, sequence))");
-        run("CREATE TABLE IF NOT EXISTS ids (queue, sequence, id, time, PRIMARY KEY (queue, sequence)) WITHOUT ROWID");
-        run("CREATE TRIGGER IF NOT EXISTS remember_id AFTER INSERT ON messages WHEN length(new.id) > 0"
-            " BEGIN REPLACE INTO ids VALUES (new.queue, new.sequence, new.id, unixepoch()); END");
+    explicit MessageStore(const std::string& path, const StoreLimits& store_limits = {})
+        : limits(store_limits), file_(path, limits.max_bytes), keys_(file_, limits.id_window, limits.max_ids) {
+        sqlite3_limit(file_.handle(), SQLITE_LIMIT_LENGTH, max_message_bytes);
+        if (file_.number("SELECT count(*) FROM sqlite_master") == 0) file_.transact([this] { create_tables(); });
+        if (file_.number("PRAGMA user_version") != 1) throw DatabaseError(path + " has a format that this store cannot read");
+        last_ticket_ = file_.number("SELECT max(last_write, last_delete) FROM totals");
         while (readers_.size() < readers) readers_.emplace_back(path);
     }
+    virtual ~MessageStore() = default;
 
-    /// Throws Unstorable if the message is too large.
-    void insert(const std::string& queue, std::uint64_t sequence, const Body& body) {
-        run("INSERT OR REPLACE INTO messages VALUES (?, ?, ?, ?)", queue, sequence, body->id, body->text);
+    /// The bytes of messages that fit even in the worst case, in which SQLite's pages are only a third full.
+    std::uint64_t capacity() const {
+        return limits.max_bytes / 3 - std::min(limits.max_bytes / 3, limits.max_ids * sizeof(qc_key));
     }
 
-    void erase(const std::string& queue, std::uint64_t first, std::uint64_t last) {
-        erase_bodies(queue, first, last);
-        run("DELETE FROM ids WHERE queue = ? AND sequence BETWEEN ? AND ?", queue, first, last);
+    /// Takes two index lookups per queue, however many messages it has.
+    Recovered recover() {
+        Recovered state;
+        file_.query("SELECT bytes, last_sequence, secret FROM totals", [&](const Sqlite::Row& row) {
+            state.disk_bytes = row.number(0);
+            state.last_sequence = row.number(1);
+            row.bytes(2).copy(reinterpret_cast<char*>(state.secret.bytes), sizeof state.secret.bytes);
+            return false;
+        });
+        file_.query("SELECT number, name, first_sequence FROM queues ORDER BY number", [&](const Sqlite::Row& row) {
+            const std::uint64_t first = row_id(row.number(0), 0), last = first + max_sequence;
+            const auto oldest = file_.number("SELECT min(key) FROM messages WHERE key BETWEEN ? AND ?", first, last);
+            const auto newest = file_.number("SELECT max(key) FROM messages WHERE key BETWEEN ? AND ?", first, last);
+            state.queues.push_back({row.number(0), row.bytes(1), row.number(2), sequence_of(oldest), sequence_of(newest)});
+            return true;
+        });
+        return state;
     }
 
-    /// Fills a page on the connection of one read pool worker, and leaves out the sequences up to `purged`.
-    void read(std::size_t worker, const std::string& queue, queuecore::owning::Page<Body>& page,
-              std::uint64_t purged = 0) {
+    void load_keys(const KeyLog::Restore& restore) { keys_.load(restore); }
+
+    /// Applies a batch in one transaction. Override this and read() to measure the store.
+    virtual void commit(Batch& batch) {
+        for (Change& change : batch) {
+            if (change.ticket == 0) change.ticket = ++last_ticket_;
+        }
+        file_.transact([&] {
+            Transaction transaction = begin();
+            for (Change& change : batch) {
+                std::uint64_t& last_applied = transaction.last_tickets[change.lane()];
+                if (change.ticket <= last_applied) continue;
+                last_applied = change.ticket;
+                std::visit([&](auto& what) { apply(what, transaction); }, change.what);
+            }
+            finish(transaction);
+        });
+    }
+
+    /// Fills a page on the connection of one read pool worker.
+    virtual void read(std::size_t worker, QueueNumber queue, queuecore::owning::Page<Body>& page) {
         // [read]
         const auto add = [&](const Sqlite::Row& row) {
             const Body body = make_body(row.bytes(1), row.bytes(2));
-            return page.add(row.number(0), size_of(body), body);
+            return page.add(sequence_of(row.number(0)), size_of(body), body);
         };
-        // `purged` is the highest sequence number that a purge is still deleting, or 0.
-        readers_[worker].query("SELECT sequence, id, body FROM messages"
-                               " WHERE queue = ? AND sequence BETWEEN ? AND ? ORDER BY sequence",
-                               add, queue, std::max(page.first(), purged + 1), page.last());
+        readers_[worker].query("SELECT key, id, body FROM messages WHERE key BETWEEN ? AND ? ORDER BY key", add,
+                               row_id(queue, page.first()), row_id(queue, page.last()));
         // [read]
     }
 
+    /// Cancels a worker's read. Any thread may call it.
     void interrupt(std::size_t worker) { sqlite3_interrupt(readers_[worker].handle()); }
 
-    /// Returns the newest sequence of each queue, for recovery.
-    std::map<std::string, std::uint64_t> last_sequences() {
-        std::map<std::string, std::uint64_t> sequences;
-        const std::lock_guard lock(mutex_);
-        const auto on_row = [&](const Sqlite::Row& row) {
-            std::uint64_t& last = sequences[row.bytes(0)];
-            last = std::max<std::uint64_t>(last, row.number(1));
-            return true;
-        };
-        writer_.query("SELECT queue, max(sequence) FROM messages GROUP BY queue"
-                      " UNION ALL SELECT queue, max(sequence) FROM ids GROUP BY queue", on_row);
-        return sequences;
-    }
-
-    template <typename... Values>
-    void run(const char* sql, const Values&... values) {
-        const std::lock_guard lock(mutex_);
-        writer_.run(sql, values...);
-    }
-
-    // ---- For deduplication, a consumed message's ID survives a restart. IDs have their own table, because SQLite
-    // would not reuse the space of a row that has merely lost its body.
-
-    void erase_bodies(const std::string& queue, std::uint64_t first, std::uint64_t last) {
-        run("DELETE FROM messages WHERE queue = ? AND sequence BETWEEN ? AND ?", queue, first, last);
-    }
-
-    void erase_ids_older_than(std::chrono::seconds age) {
-        run("DELETE FROM ids WHERE time < unixepoch() - ? AND NOT EXISTS"
-            " (SELECT 1 FROM messages WHERE queue = ids.queue AND sequence = ids.sequence)", age.count());
-    }
-
-    using OnId = std::function<void(const std::string& id, std::chrono::seconds age, bool is_consumed)>;
-    void read_ids(const std::string& queue, const OnId& on_id) {
-        const auto on_row = [&](const Sqlite::Row& row) {
-            on_id(row.bytes(0), std::chrono::seconds(row.number(1)), row.number(2) != 0);
-            return true;
-        };
-        const std::lock_guard lock(mutex_);
-        writer_.query("SELECT id, max(unixepoch() - time, 0), body IS NULL FROM ids NATURAL LEFT JOIN messages"
-                      " WHERE queue = ? ORDER BY sequence", on_row, queue);
-    }
+    const StoreLimits limits;
 
   private:
-    std::mutex mutex_; // guards writer_
-    Sqlite writer_;
+    struct Transaction {
+        std::uint64_t disk_bytes = 0, last_sequence = 0;
+        std::array<std::uint64_t, 2> last_tickets{}; // indexed by Change::Lane
+        std::vector<qc_key> keys{};
+        std::vector<std::uint64_t> rows_to_erase{};
+    };
+
+    static std::uint64_t row_id(QueueNumber queue, std::uint64_t sequence) {
+        return queue * (max_sequence + 1) + std::min(sequence, max_sequence);
+    }
+    static std::uint64_t sequence_of(std::uint64_t row_id) { return row_id & max_sequence; }
+
+    void create_tables() {
+        file_.run("CREATE TABLE messages (key INTEGER PRIMARY KEY, id, body)");
+        file_.run("CREATE TABLE queues (number INTEGER PRIMARY KEY, name, first_sequence)");
+        file_.run("CREATE TABLE totals (bytes, last_sequence, last_write, last_delete, secret)");
+        file_.run("INSERT INTO totals VALUES (0, 0, 0, 0, randomblob(16))");
+        file_.run(KeyLog::schema);
+        file_.run("PRAGMA user_version = 1");
+    }
+
+    Transaction begin() {
+        Transaction transaction;
+        file_.query("SELECT bytes, last_sequence, last_write, last_delete FROM totals", [&](const Sqlite::Row& row) {
+            transaction = {row.number(0), row.number(1), {row.number(2), row.number(3)}};
+            return false;
+        });
+        return transaction;
+    }
+
+    void apply(const NameQueue& change, Transaction& /*transaction*/) {
+        file_.run("REPLACE INTO queues VALUES (?, ?, ?)", change.queue, change.name, change.first_sequence);
+    }
+
+    void apply(const Insert& insert, Transaction& transaction) {
+        if (insert.sequence > max_sequence) throw DatabaseError("the store has run out of sequence numbers");
+        const Message& message = *insert.body;
+        file_.run("INSERT INTO messages VALUES (?, ?, ?)", row_id(insert.queue, insert.sequence), message.id, message.text);
+        transaction.disk_bytes += disk_size_of(insert.body);
+        transaction.last_sequence = std::max(transaction.last_sequence, insert.sequence);
+        if (insert.key) transaction.keys.push_back(*insert.key);
+    }
+
+    static void apply(const Erase& erase, Transaction& transaction) {
+        transaction.rows_to_erase.push_back(row_id(erase.queue, erase.sequence));
+        transaction.disk_bytes -= erase.disk_bytes;
+    }
+
+    void apply(EraseSlice& slice, Transaction& transaction) {
+        erase_rows(transaction); // or their sizes would be subtracted twice
+        slice = {slice.queue, slice.first, slice.last};
+        const auto on_row = [&](const Sqlite::Row& row) {
+            slice.has_more = slice.erased.size() == EraseSlice::max_messages || slice.disk_bytes >= EraseSlice::max_bytes;
+            if (slice.has_more) return false;
+            slice.erased.push_back(sequence_of(row.number(0)));
+            slice.disk_bytes += row.number(1) + row_overhead_bytes;
+            return true;
+        };
+        const std::uint64_t first = row_id(slice.queue, slice.first);
+        file_.query("SELECT key, length(id) + length(body) FROM messages WHERE key BETWEEN ? AND ? ORDER BY key", on_row,
+                    first, row_id(slice.queue, slice.last));
+        if (!slice.erased.empty()) erase_range(first, row_id(slice.queue, slice.erased.back()));
+        transaction.disk_bytes -= slice.disk_bytes;
+    }
+
+    // Consumers mostly acknowledge in order, so a few ranges cover all the rows.
+    void erase_rows(Transaction& transaction) {
+        std::vector<std::uint64_t>& rows = transaction.rows_to_erase;
+        std::sort(rows.begin(), rows.end());
+        for (std::size_t start = 0, end = 0; start < rows.size(); start = end) {
+            for (end = start + 1; end < rows.size() && rows[end] == rows[end - 1] + 1;) ++end;
+            erase_range(rows[start], rows[end - 1]);
+        }
+        rows.clear();
+    }
+
+    void erase_range(std::uint64_t first, std::uint64_t last) {
+        file_.run("DELETE FROM messages WHERE key BETWEEN ? AND ?", first, last);
+    }
+
+    void finish(Transaction& transaction) {
+        erase_rows(transaction);
+        keys_.append(transaction.keys);
+        file_.run("UPDATE totals SET bytes = ?, last_sequence = ?, last_write = ?, last_delete = ?", transaction.disk_bytes,
+                  transaction.last_sequence, transaction.last_tickets[Change::writes], transaction.last_tickets[Change::deletes]);
+    }
+
+    DatabaseFile file_;
+    KeyLog keys_;
+    std::uint64_t last_ticket_ = 0;
     std::vector<Sqlite> readers_;
 };
 

@@ -32,11 +32,13 @@ class Sqlite {
 
     explicit Sqlite(const std::string& path) {
         sqlite3* connection = nullptr;
-        const int status = sqlite3_open(path.c_str(), &connection);
+        const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
+        const int status = sqlite3_open_v2(path.c_str(), &connection, flags, nullptr);
         connection_.reset(connection);
         check(status);
         // Without a busy timeout, a statement fails at once whenever another connection holds a lock.
         check(sqlite3_busy_timeout(connection, 5000));
+        run("PRAGMA page_size = 16384");  // affects only a new database, and must come before the next line
         run("PRAGMA journal_mode = WAL"); // readers, such as a backup, then do not block the writer
     }
 
@@ -53,6 +55,18 @@ class Sqlite {
         (check(bind(statement, ++place, values)), ...);
         while (sqlite3_step(statement) == SQLITE_ROW && on_row(Row{statement})) {}
         check(sqlite3_reset(statement)); // returns the error of the last step
+    }
+
+    /// Returns the first column of the first row, or 0 if there is none.
+    template <typename... Values>
+    std::uint64_t number(const char* sql, const Values&... values) {
+        std::uint64_t result = 0;
+        const auto on_row = [&](const Row& row) {
+            result = row.number(0);
+            return false;
+        };
+        query(sql, on_row, values...);
+        return result;
     }
 
     sqlite3* handle() const { return connection_.get(); }
@@ -77,8 +91,11 @@ class Sqlite {
     }
 
     void check(int status) const {
+        if (status == SQLITE_OK) return;
         if (status == SQLITE_TOOBIG) throw Unstorable(sqlite3_errstr(status));
-        if (status != SQLITE_OK) throw DatabaseError(sqlite3_errmsg(handle()));
+        const char* reason = sqlite3_errmsg(handle());
+        if (status == SQLITE_BUSY || status == SQLITE_FULL || status == SQLITE_IOERR) throw TemporaryError(reason);
+        throw DatabaseError(reason);
     }
 
     std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, sqlite3_close};

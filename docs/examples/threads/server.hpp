@@ -1,16 +1,17 @@
 // Persistent queues for a multi-threaded server. Any thread may call the server, except from one of its callbacks.
-// broker/queue.hpp adds deduplication, purging and the removal of queues.
+// It shares the store and the writer of the reference broker in ../broker, which adds competing consumers,
+// deduplication, a disk quota, purging and the deletion of queues.
 //
 // Invariants:
 // 1. The group's lock guards the queues and their consumers. Nothing blocks under it.
 // 2. A message gets its sequence, is pushed and is submitted to the writer under one lock, so all three orders agree.
 // 3. The write budget counts only unfinished writes, so producers wait for the store, but never for a consumer's memory.
-// 4. Deletes have their own writer, so they can free a full store while an insert is being retried.
-// 5. A message counts against its queue's prefetch until it is deleted from the store, which bounds pending deletes.
-// 6. A message in flight may have no body in memory, so its row stays in the store until it is acknowledged.
+// 4. Nothing is delivered at `max_pending_deletes`, so the pending deletes never exceed that plus all prefetch windows.
+// 5. A message in flight may have no body in memory, so its row stays in the store until it is acknowledged.
 #ifndef EXAMPLE_THREADS_SERVER_HPP
 #define EXAMPLE_THREADS_SERVER_HPP
 
+#include "../event_loop.hpp"
 #include "../store/message_store.hpp"
 #include "../store/writer.hpp"
 #include <queuecore/read_pool.hpp>
@@ -20,26 +21,36 @@ namespace owning = queuecore::owning;
 
 /// One subscription of a connection. Create a new one for each call of subscribe(), and then leave it to the server.
 struct Consumer {
-    std::size_t credit; ///< Initially the prefetch window, which must be finite.
+    std::size_t prefetch; ///< It must be finite.
     /// Runs under the group's lock, so it only hands the message to the connection's thread. It must not throw.
     std::function<void(std::uint64_t sequence, const Body& body)> send;
     qc_queue_id queue = 0;
+    /// The size on disk of each message by its sequence number, since a released message has no body to measure.
+    std::map<std::uint64_t, std::uint64_t> unacknowledged{};
+};
+
+struct ServerOptions {
+    std::uint64_t write_budget = 4 << 20;           ///< Bytes of unfinished writes, in addition to the memory limit.
+    std::size_t max_pending_deletes = 20'000;       ///< Delivery pauses at this number. A crash redelivers them.
+    int release_percent = 50;                       ///< Sent bodies are released from this much of the memory limit.
+    std::chrono::milliseconds read_timeout{10'000}; ///< Far longer than any healthy read.
+    /// Runs on the writer's thread if the store has failed permanently. Have another thread shut the server down.
+    std::function<void(const std::string& reason)> on_failure{};
 };
 
 class Server {
   public:
-    /// Recovers the queues in the store. Unfinished writes use up to `write_budget` bytes in addition to `memory`.
-    /// Once `release_percent` of the memory limit is in use, the bodies of sent messages are released.
+    /// Recovers the queues in the store.
     // [create]
-    Server(MessageStore& store, const queuecore::Usage& memory, std::size_t write_budget,
-           std::chrono::milliseconds read_timeout, int release_percent = 50)
-        : store_(store), release_percent_(release_percent), write_budget_(write_budget),
-          reads_(MessageStore::readers, read_timeout, [&store](std::size_t worker) { store.interrupt(worker); }),
-          shared_(memory, serve, [this] { loop_.post([this] { shared_.poll(); }); }) {
-        shared_.with([](Group& group) { group.set_max_reads(4 * MessageStore::readers); });
-        for (const auto& stored : store.last_sequences()) {
-            shared_.with([&](Group& group) { open(group, stored.first, stored.second); });
-        }
+    Server(MessageStore& store, const queuecore::Usage& memory, const ServerOptions& options = {})
+        : store_(store), options_(options), write_budget_(options.write_budget),
+          reads_(MessageStore::readers, options.read_timeout, [&store](std::size_t worker) { store.interrupt(worker); }),
+          shared_(memory, [this](Group& group, qc_queue_id id, Queue& queue) { serve(group, id, queue); },
+                  [this] { loop_.post([this] { shared_.poll(); }); }) {
+        shared_.with([this, state = store.recover()](Group& group) {
+            group.set_max_reads(4 * MessageStore::readers);
+            recover(group, state);
+        });
         loop_.start_timer([this] {
             if (!shared_.tick().empty()) log_error("dispatch", "unexpected exception");
         });
@@ -49,31 +60,31 @@ class Server {
     /// To shut down, call this, join the threads that call the server, and destroy it. Every publish gets its outcome.
     void unblock_producers() { write_budget_.stop(); }
     ~Server() {
-        shared_.with([this](Group& group) { // the remaining writes and deletes must not cause deliveries
-            for (const auto& queue : queues_) group.store(queue.second)->consumer = nullptr;
-        });
+        shared_.with([this](Group& /*group*/) { is_stopping_ = true; }); // the remaining writes must not cause deliveries
         loop_.stop();
     }
 
     /// Blocks while the write budget is full, so read the client's acknowledgements on another thread. An event loop
-    /// uses admit_async instead, as in broker/queue.hpp. `confirm` runs on any thread, and must not block or throw.
+    /// uses admit_async instead, as in broker/producers.hpp. `confirm` runs on any thread, possibly under the group's
+    /// lock, and must not block or throw.
     // [publish]
     void publish(const std::string& name, const Body& body, const Confirm& confirm) {
+        if (disk_size_of(body) > MessageStore::max_message_bytes) return confirm(Outcome::rejected);
         if (write_budget_.admit(size_of(body)) != QC_OK) return confirm(Outcome::unknown);
-        const auto admitted = std::make_shared<queuecore::Reservation>(write_budget_.adopt(size_of(body)));
+        queuecore::Reservation admitted = write_budget_.adopt(size_of(body)); // releases the bytes if anything throws
         shared_.with([&](Group& group) {
             const qc_queue_id id = open(group, name);
-            const std::uint64_t sequence = ++group.store(id)->last_sequence;
+            Queue& queue = *group.store(id);
+            const std::uint64_t sequence = ++queue.last_sequence;
             group.push(id, sequence, size_of(body), body, owning::Write::uncommitted);
-            const auto insert = [this, name, sequence, body] { store_.insert(name, sequence, body); };
-            inserts_.submit(insert, [this, id, sequence, admitted, confirm](Outcome outcome) {
-                shared_.with([&](Group& locked) {
-                    if (outcome == Outcome::stored) locked.committed(id, sequence);
-                    else locked.aborted(id, sequence);
-                });
-                admitted->release();
+            const auto on_done = [this, &group, id, confirm](const Insert& insert, Outcome outcome) { // under the lock
+                if (outcome == Outcome::stored) group.committed(id, insert.sequence);
+                else group.aborted(id, insert.sequence);
+                write_budget_.decrease(size_of(insert.body));
                 confirm(outcome);
-            });
+            };
+            writer_.submit(Insert{queue.number, sequence, body, std::nullopt}, on_done);
+            admitted.detach();
         });
     }
     // [publish]
@@ -104,7 +115,7 @@ class Server {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer)) return;
             const qc_queue_id id = consumer.queue;
-            if (group.usage(id)->is_under_pressure(release_percent_)) group.release_body(id, sequence);
+            if (group.usage(id)->is_under_pressure(options_.release_percent)) group.release_body(id, sequence);
         });
     }
 
@@ -114,15 +125,10 @@ class Server {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer) || group.ack(consumer.queue, sequence) != owning::Settled::done) return;
             Queue& queue = *group.store(consumer.queue);
-            queue.consumer->credit += 1;
-            queue.pending_deletes += 1; // serve() withholds this much credit
-            const auto erase = [this, name = queue.name, sequence] { store_.erase(name, sequence, sequence); };
-            deletes_.submit(erase, [this, id = consumer.queue](Outcome) {
-                shared_.with([&](Group& locked) {
-                    locked.store(id)->pending_deletes -= 1;
-                    serve(locked, id, *locked.store(id));
-                });
-            });
+            const std::uint64_t disk_bytes = queue.consumer->unacknowledged.extract(sequence).mapped();
+            pending_deletes_ += 1;
+            writer_.submit(Erase{queue.number, sequence, disk_bytes}, [this](const Erase&, Outcome) { pending_deletes_ -= 1; });
+            serve(group, consumer.queue, queue);
         });
     }
     // [acknowledge]
@@ -130,39 +136,79 @@ class Server {
   private:
     struct Queue {
         void read(owning::Page<Body>& page) {
-            reader.submit(page, [&store = store, name = name](auto& rows, std::size_t worker) {
-                store.read(worker, name, rows);
+            reader.submit(page, [&store = store, number = number](auto& rows, std::size_t worker) {
+                store.read(worker, number, rows);
             });
         }
 
-        std::string name;
-        std::uint64_t last_sequence;
         MessageStore& store;
         owning::ReadPool::Reader reader;
+        QueueNumber number;
+        std::uint64_t last_sequence;
         std::shared_ptr<Consumer> consumer{};
-        std::size_t pending_deletes = 0; // including those of earlier consumers
+        bool is_held_back = false;
     };
     using Group = owning::Group<Body, Queue>;
 
-    static void serve(Group& group, qc_queue_id id, Queue& queue) {
-        if (!queue.consumer || queue.consumer->credit <= queue.pending_deletes) return;
+    void serve(Group& group, qc_queue_id id, Queue& queue) {
+        if (!queue.consumer || is_stopping_) return;
+        if (pending_deletes_ >= options_.max_pending_deletes) {
+            if (!std::exchange(queue.is_held_back, true)) held_back_.push_back(id);
+            return;
+        }
+        Consumer& consumer = *queue.consumer;
         try {
-            group.pull(id, queue.consumer->credit - queue.pending_deletes, [&](const owning::Delivery<Body>& message) {
-                queue.consumer->send(message.sequence, message.body);
-                queue.consumer->credit -= 1;
+            group.pull(id, consumer.prefetch - consumer.unacknowledged.size(), [&](const owning::Delivery<Body>& message) {
+                consumer.unacknowledged.emplace(message.sequence, disk_size_of(message.body));
+                consumer.send(message.sequence, message.body);
             });
         } catch (const std::exception& error) { // a DatabaseError, QC_ERR_TIMEOUT or QC_ERR_STORE
             log_error("read", error.what());    // no message is lost, and the group reads the page again
         }
     }
 
-    // Creates the queue if it does not exist.
-    qc_queue_id open(Group& group, const std::string& name, std::uint64_t last_stored = 0) {
+    // One lock covers the whole batch.
+    void finish(const Batch& batch, Outcome outcome) {
+        shared_.with([&](Group& group) {
+            for (const Change& change : batch) change.on_done(change, outcome);
+            for (const qc_queue_id id : std::exchange(held_back_, {})) {
+                group.store(id)->is_held_back = false;
+                serve(group, id, *group.store(id));
+            }
+        });
+    }
+
+    // From now on, the writer finishes every change as `unknown`.
+    void fail(const std::string& reason) {
+        log_error("the store", (reason + "; retrying cannot fix this, so the server has stopped").c_str());
+        shared_.with([this](Group& /*group*/) { is_stopping_ = true; });
+        if (options_.on_failure) options_.on_failure(reason);
+    }
+
+    void recover(Group& group, const Recovered& state) {
+        recovered_sequence_ = state.last_sequence;
+        for (const Recovered::Queue& stored : state.queues) {
+            last_number_ = stored.number;
+            if (!stored.name.empty()) add(group, stored);
+        }
+    }
+
+    // Creates the queue if it does not exist, and throws if that is impossible.
+    qc_queue_id open(Group& group, const std::string& name) {
         if (const auto found = queues_.find(name); found != queues_.end()) return found->second;
-        const auto queue = std::make_shared<Queue>(Queue{name, last_stored, store_, owning::ReadPool::Reader(reads_)});
-        const qc_queue_id id = group.add_queue(queue);
-        group.open(id, 1, last_stored);
-        return queues_[name] = id;
+        if (name.empty() || name.size() > MessageStore::max_name_bytes) {
+            throw std::invalid_argument("a queue's name must have 1 to 255 bytes");
+        }
+        if (last_number_ == MessageStore::max_queues) throw std::length_error("there are too many queues");
+        writer_.submit(NameQueue{++last_number_, name, recovered_sequence_ + 1}, [](const NameQueue&, Outcome) {});
+        return add(group, {last_number_, name, recovered_sequence_ + 1, 0, 0});
+    }
+
+    qc_queue_id add(Group& group, const Recovered::Queue& stored) {
+        Queue queue{store_, owning::ReadPool::Reader(reads_), stored.number, recovered_sequence_};
+        const qc_queue_id id = group.add_queue(std::make_shared<Queue>(std::move(queue)));
+        group.open(id, stored.oldest_stored, stored.newest_stored);
+        return queues_[stored.name] = id;
     }
 
     // A consumer that has lost its queue is ignored, because its successor may have the same message in flight.
@@ -172,15 +218,22 @@ class Server {
     }
     // [takeover]
 
-    // Members are destroyed from the bottom up: the inserts finish, then the deletes, and then the reads are cancelled.
+    // Members are destroyed from the bottom up: the writes finish, and then the reads are cancelled.
     MessageStore& store_;
-    const int release_percent_;
+    const ServerOptions options_;
     std::map<std::string, qc_queue_id> queues_;
+    QueueNumber last_number_ = 0;
+    std::uint64_t recovered_sequence_ = 0; // all queues continue above it, so that clients never see a number twice
+    std::size_t pending_deletes_ = 0;
+    std::vector<qc_queue_id> held_back_; // by the pending deletes
+    bool is_stopping_ = false;
     queuecore::Usage write_budget_; // not a child of the memory tracker
     EventLoop loop_;
     owning::ReadPool reads_;
     owning::SharedGroup<Body, Queue> shared_;
-    Writer deletes_, inserts_;
+    Writer writer_{{[this](Batch& batch) { store_.commit(batch); },
+                    [this](const Batch& batch, Outcome outcome) { finish(batch, outcome); },
+                    [this](const std::string& reason) { fail(reason); }}};
 };
 
 #endif

@@ -1,0 +1,37 @@
+// What all parts of the broker share. Only the event loop uses it.
+#ifndef EXAMPLE_BROKER_CORE_HPP
+#define EXAMPLE_BROKER_CORE_HPP
+
+#include "../event_loop.hpp"
+#include "../store/writer.hpp"
+#include "disk_quota.hpp"
+#include "options.hpp"
+#include "queue.hpp"
+
+struct Core {
+    static constexpr std::size_t max_reads = 4 * MessageStore::readers;
+
+    /// Returns null if the queue was deleted.
+    std::shared_ptr<Queue> find(qc_queue_id id) const { return group.contains(id) ? group.store(id) : nullptr; }
+
+    /// Confirms once the current event has ended, so that a client's callback never finds the broker halfway through a
+    /// change, and never recurses.
+    void answer(Confirm confirm, Outcome outcome) { answers.emplace_back(std::move(confirm), outcome); }
+
+    MessageStore& store;
+    const Options options;
+    const std::function<void(EventLoop::Task)> post; ///< Any thread may call it.
+    // [members]
+    owning::Group<Body, Queue> group;                    // its parent tracker limits cached and unacknowledged messages
+    Writer writer;                                       // a thread that commits batches of changes
+    queuecore::Usage write_budget{options.write_budget}; // limits unfinished writes; it has no parent
+    DiskQuota disk{options.disk_quota, options.disk_headroom};
+    owning::ReadPool pool{MessageStore::readers, options.read_timeout,              // workers, query timeout
+                          [this](std::size_t worker) { store.interrupt(worker); }}; // cancels an overdue query
+    // [members]
+    std::uint64_t last_sequence = 0; ///< The highest that any queue has ever used.
+    bool is_stopping = false;        ///< Nothing more is submitted to the writer, or delivered.
+    std::vector<std::pair<Confirm, Outcome>> answers{};
+};
+
+#endif

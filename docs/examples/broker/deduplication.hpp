@@ -1,0 +1,67 @@
+// Recognizes a producer's retry within the deduplication window, with one history for all queues.
+//
+// Invariant: an ID is live exactly while its message's write is pending. So a remembered ID proves that its message was
+// stored, and nothing that later happens to the message has to update the history.
+#ifndef EXAMPLE_BROKER_DEDUPLICATION_HPP
+#define EXAMPLE_BROKER_DEDUPLICATION_HPP
+
+#include "queue.hpp"
+
+class Deduplication {
+  public:
+    enum class Original { none, pending, stored };
+
+    // [restore]
+    Deduplication(MessageStore& store, const qc_key& secret) : secret_(secret), history_(history_for(store.limits)) {
+        store.load_keys([this](const std::vector<qc_record>& records, std::int64_t wall_clock) {
+            history_.restore(records.data(), records.size(), wall_clock, Clock::now());
+        });
+    }
+    // [restore]
+
+    // [key]
+    /// A message without an ID has no key, and is never a duplicate.
+    std::optional<qc_key> key_of(const Queue& queue, const std::string& id) {
+        if (id.empty()) return std::nullopt;
+        const std::uint64_t scope[] = {queue.number, queue.first_sequence}; // IDs are unique per queue
+        buffer_.assign(reinterpret_cast<const char*>(scope), sizeof scope).append(id);
+        return queuecore::key_from_bytes(buffer_, secret_);
+    }
+    // [key]
+
+    // [check]
+    Original original_of(const std::optional<qc_key>& key) const {
+        const qc_presence presence = key ? history_.find(*key, Clock::now()).before : QC_ABSENT;
+        return presence == QC_ABSENT ? Original::none : presence == QC_LIVE ? Original::pending : Original::stored;
+    }
+
+    /// Call it when the message is submitted to the writer. Its window starts now.
+    qc_entry begin_write(const qc_key& key) { return history_.insert(key, 0, Clock::now()).entry; }
+
+    void end_write(qc_entry entry, Outcome outcome) {
+        if (outcome == Outcome::stored) history_.erase(entry); // remembers the ID until its window ends
+        else history_.forget(entry);                           // or the retry of a lost message would be confirmed
+    }
+
+    /// Inserts alone would reclaim the memory of a burst too slowly.
+    void on_timer() { history_.gc(Clock::now(), 1000); }
+    // [check]
+
+    /// Any thread may call it.
+    qc_history_stats stats() const { return history_.stats(); }
+
+  private:
+    using Clock = std::chrono::steady_clock;
+
+    static queuecore::ChronoHistory<> history_for(const StoreLimits& limits) {
+        qc_history_options options{};
+        options.max_remembered = limits.max_ids;
+        return queuecore::ChronoHistory<>(limits.id_window, options);
+    }
+
+    const qc_key secret_;
+    queuecore::ChronoHistory<> history_;
+    std::string buffer_;
+};
+
+#endif

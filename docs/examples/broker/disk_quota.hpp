@@ -1,0 +1,38 @@
+// Bounds the stored messages, so that producers wait before the store itself is full.
+#ifndef EXAMPLE_BROKER_DISK_QUOTA_HPP
+#define EXAMPLE_BROKER_DISK_QUOTA_HPP
+
+#include <queuecore.hpp>
+
+// [quota]
+/// A worker is a consumer that publishes before it acknowledges, so it must not wait for a quota that its input fills.
+enum class Role { producer, worker };
+
+/// Both trackers count every message from its admission until it is deleted. They differ only in their limits.
+struct DiskQuota {
+    DiskQuota(std::uint64_t quota, std::uint64_t headroom) : for_producers(quota), for_workers(quota + headroom) {}
+
+    /// The tracker at which a publish waits.
+    queuecore::Usage& gate(Role role) { return role == Role::producer ? for_producers : for_workers; }
+
+    /// Keeps the bytes that gate(role) has admitted, until release().
+    void keep(Role role, queuecore::Reservation admitted) {
+        (role == Role::producer ? for_workers : for_producers).increase(admitted.bytes());
+        admitted.detach();
+    }
+
+    void recover(std::uint64_t stored_bytes) { // they may exceed the limits
+        for_producers.increase(stored_bytes);
+        for_workers.increase(stored_bytes);
+    }
+
+    void release(std::uint64_t bytes) {
+        for_producers.decrease(bytes);
+        for_workers.decrease(bytes);
+    }
+
+    queuecore::Usage for_producers, for_workers;
+};
+// [quota]
+
+#endif

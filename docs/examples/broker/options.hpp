@@ -1,0 +1,31 @@
+// The settings of the broker. StoreLimits has those of its store, including the deduplication window.
+#ifndef EXAMPLE_BROKER_OPTIONS_HPP
+#define EXAMPLE_BROKER_OPTIONS_HPP
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <string>
+
+struct Options {
+    /// The bytes of unfinished writes, in addition to the memory limit.
+    std::uint64_t write_budget = 4 << 20;
+    /// Producers wait while this many bytes of messages are stored.
+    std::uint64_t disk_quota = 4ULL << 30;
+    /// Consumers that publish may exceed the quota by this much. The sum of both must fit into the store's capacity().
+    std::uint64_t disk_headroom = 1ULL << 30;
+    /// Delivery pauses while this many acknowledged messages are not yet deleted. A crash redelivers them.
+    std::size_t max_pending_deletes = 20'000;
+    /// The bodies of sent messages are released once this percentage of the memory limit is in use.
+    int release_percent = 50;
+    /// The queues' maximum page size. With 0, each is derived from the write budget and the memory limit.
+    std::uint64_t page_bytes = 0;
+    std::uint32_t page_messages = 0;
+    /// Choose far longer than any healthy read.
+    std::chrono::milliseconds read_timeout{10'000};
+    /// Runs on the loop if the store has failed permanently and the broker has stopped. Have another thread close the
+    /// connections, destroy the broker and exit.
+    std::function<void(const std::string& reason)> on_failure{};
+};
+
+#endif

@@ -1,0 +1,188 @@
+// Takes messages from producers: applies backpressure, filters duplicates, stores the messages and confirms them.
+//
+// Invariants:
+// 1. A producer's messages are accepted in the order in which it sent them, and only the oldest one waits for anything.
+// 2. One call numbers a message, pushes it and submits its write, so all three orders agree.
+// 3. The write budget counts a message until its write has an outcome, and the disk quota until it is deleted.
+// 4. A duplicate is confirmed only after its original has been stored.
+#ifndef EXAMPLE_BROKER_PRODUCERS_HPP
+#define EXAMPLE_BROKER_PRODUCERS_HPP
+
+#include "core.hpp"
+#include "deduplication.hpp"
+
+#include <set>
+
+/// Never 0 and never reused.
+using ProducerId = std::uint64_t;
+
+class Producers {
+  public:
+    Producers(Core& core, Deduplication& deduplication) : core_(core), deduplication_(deduplication) {}
+
+    /// Registers a connection. `resume` runs as an event of its own when the connection may publish again.
+    ProducerId add(EventLoop::Task resume, Role role = Role::producer) {
+        if (core_.is_stopping) return 0;
+        producers_.emplace(++last_id_, Producer{std::move(resume), role});
+        return last_id_;
+    }
+
+    /// `confirm` runs exactly once, on the loop, and must not throw. It may call the broker.
+    ///
+    /// After false, stop reading publishes from the connection until `resume` runs. You may still pass on those that
+    /// you have already read, and must keep reading its acknowledgements.
+    // [publish]
+    bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm) {
+        const auto producer = producers_.find(id);
+        const auto queue = core_.find(queue_id);
+        if (producer == producers_.end()) { // it was removed, or the broker is stopping
+            core_.answer(std::move(confirm), Outcome::unknown);
+            return false;
+        }
+        std::deque<Publish>& held = producer->second.held;
+        if (!queue || disk_size_of(body) > MessageStore::max_message_bytes) {
+            core_.answer(std::move(confirm), Outcome::rejected);
+            return held.empty();
+        }
+        const auto key = deduplication_.key_of(*queue, body->id);
+        if (!held.empty() && deduplication_.original_of(key) == Deduplication::Original::stored) {
+            core_.answer(std::move(confirm), Outcome::stored); // now, because the wait could outlast the window
+            return false;
+        }
+        held.push_back({queue_id, std::move(body), key, std::move(confirm)});
+        return held.size() == 1 && advance(id, producer->second);
+    }
+    // [publish]
+
+    /// Call it when the connection closes. Its waiting messages are dropped, and their outcome is `unknown`.
+    // [remove]
+    void remove(ProducerId id) {
+        auto removed = producers_.extract(id);
+        if (!removed) return;
+        Producer& producer = removed.mapped();
+        if (producer.request) producer.tracker->cancel(*producer.request); // if it is too late, admit() cleans up
+        for (Publish& publish : producer.held) core_.answer(std::move(publish.confirm), Outcome::unknown);
+        awaiting_original_.erase(id);
+    }
+    // [remove]
+
+    // ---- The broker calls these.
+
+    void after_commit() {
+        for (const ProducerId id : std::exchange(awaiting_original_, {})) continue_with(id);
+    }
+
+    void stop() {
+        while (!producers_.empty()) remove(producers_.begin()->first);
+    }
+
+  private:
+    struct Publish {
+        qc_queue_id queue;
+        Body body;
+        std::optional<qc_key> key;
+        Confirm confirm;
+        queuecore::Reservation disk{}, budget{};
+    };
+
+    struct Producer {
+        EventLoop::Task resume;
+        Role role;
+        std::deque<Publish> held{};
+        queuecore::Usage* tracker = nullptr; // at which the oldest message has made `request`
+        std::optional<queuecore::Usage::Request> request{};
+    };
+
+    static std::uint64_t budget_for(const Body& body) { return size_of(body) + sizeof(Change); }
+
+    // [advance]
+    // Handles the producer's messages in order. Returns false if one has to wait.
+    bool advance(ProducerId id, Producer& producer) {
+        for (; !producer.held.empty(); producer.held.pop_front()) {
+            Publish& next = producer.held.front();
+            const auto queue = core_.find(next.queue);
+            const auto original = deduplication_.original_of(next.key); // again after every wait
+            if (!queue || original == Deduplication::Original::stored) {
+                core_.answer(std::move(next.confirm), queue ? Outcome::stored : Outcome::rejected);
+                continue;
+            }
+            if (original == Deduplication::Original::pending) {
+                awaiting_original_.insert(id);
+                return false;
+            }
+            // The quota comes first, so that a full disk does not tie up the budget.
+            if (!admit(id, producer, core_.disk.gate(producer.role), disk_size_of(next.body), &Publish::disk)) return false;
+            if (!admit(id, producer, core_.write_budget, budget_for(next.body), &Publish::budget)) return false;
+            accept(*queue, next, producer.role);
+        }
+        return true;
+    }
+
+    // Returns true once the oldest message's `slot` holds the bytes. Otherwise, continue_with() runs when it does.
+    bool admit(ProducerId id, Producer& producer, queuecore::Usage& tracker, std::uint64_t bytes,
+               queuecore::Reservation Publish::*slot) {
+        queuecore::Reservation& admitted = producer.held.front().*slot;
+        if (!admitted && tracker.try_admit(bytes)) admitted = tracker.adopt(bytes);
+        if (admitted) return true;
+        producer.tracker = &tracker;
+        producer.request = tracker.admit_async(bytes, [this, id, &tracker, bytes, slot](qc_status status) {
+            if (status != QC_OK) return; // only a stopped tracker fails, and this broker cancels its requests instead
+            core_.post([this, id, &tracker, bytes, slot] {
+                queuecore::Reservation granted = tracker.adopt(bytes);
+                const auto waiting = producers_.find(id);
+                if (waiting == producers_.end()) return; // releases the bytes
+                waiting->second.held.front().*slot = std::move(granted);
+                continue_with(id);
+            });
+        });
+        return false;
+    }
+    // [advance]
+
+    void continue_with(ProducerId id) {
+        Producer& producer = producers_.at(id);
+        producer.request.reset();
+        if (!advance(id, producer)) return;
+        core_.post([this, id] {
+            const auto found = producers_.find(id);
+            if (found == producers_.end() || !found->second.held.empty()) return; // it has left, or is waiting again
+            const EventLoop::Task resume = found->second.resume; // a copy, because it may remove the producer
+            resume();
+        });
+    }
+
+    // [accept]
+    void accept(Queue& queue, Publish& publish, Role role) {
+        const std::uint64_t sequence = ++queue.last_sequence;
+        core_.last_sequence = std::max(core_.last_sequence, sequence);
+        core_.group.push(queue.id, sequence, size_of(publish.body), publish.body, owning::Write::uncommitted);
+        const qc_entry entry = publish.key ? deduplication_.begin_write(*publish.key) : 0;
+        core_.disk.keep(role, std::move(publish.disk));
+        publish.budget.detach(); // finish() releases it
+        auto on_done = [this, id = queue.id, entry, confirm = std::move(publish.confirm)](const Insert& insert, Outcome outcome) {
+            core_.answer(confirm, finish(id, insert, entry, outcome)); // the publisher confirm
+        };
+        core_.writer.submit(Insert{queue.number, sequence, std::move(publish.body), publish.key}, std::move(on_done));
+    }
+
+    Outcome finish(qc_queue_id id, const Insert& insert, qc_entry entry, Outcome outcome) {
+        core_.write_budget.decrease(budget_for(insert.body));
+        if (outcome != Outcome::stored) core_.disk.release(disk_size_of(insert.body));
+        if (insert.key) deduplication_.end_write(entry, outcome);
+        const auto queue = core_.find(id);
+        if (!queue) return outcome == Outcome::stored ? Outcome::rejected : outcome; // it is deleted with its queue
+        queue->last_committed = insert.sequence;
+        if (outcome == Outcome::stored) core_.group.committed(id, insert.sequence);
+        else core_.group.aborted(id, insert.sequence);
+        return outcome;
+    }
+    // [accept]
+
+    Core& core_;
+    Deduplication& deduplication_;
+    std::map<ProducerId, Producer> producers_;
+    std::set<ProducerId> awaiting_original_; // their oldest message is a duplicate of a pending write
+    ProducerId last_id_ = 0;
+};
+
+#endif

@@ -1,0 +1,166 @@
+// Creates, recovers, purges and deletes queues, and expires their messages.
+//
+// Invariants:
+// 1. A queue continues above every sequence number that the broker has ever stored, both after a restart and when it is
+//    created. So clients never see a number twice, and a late delete cannot hit a recreated queue.
+// 2. A queue's name is stored before its first message, and cleared behind its last one.
+// 3. A queue's number is reused only after its name has been cleared and its messages are gone.
+#ifndef EXAMPLE_BROKER_QUEUES_HPP
+#define EXAMPLE_BROKER_QUEUES_HPP
+
+#include "../prometheus/stall_watch.hpp"
+#include "consumers.hpp"
+#include "sweeper.hpp"
+
+/// Each `confirm` runs exactly once, on the loop. After `stored`, no restart can bring the messages back.
+class Queues {
+  public:
+    Queues(Core& core, Consumers& consumers, StallWatch& stalls, std::uint64_t memory_limit)
+        : core_(core), consumers_(consumers), stalls_(stalls), queue_options_(choose_page_size(core.options, memory_limit)) {}
+
+    /// Returns the queue with this name, and creates it if necessary. If that is impossible, it logs the reason and
+    /// returns 0, which all calls treat like a deleted queue.
+    qc_queue_id open(const std::string& name) {
+        if (const auto found = by_name_.find(name); found != by_name_.end()) return found->second;
+        if (const char* obstacle = obstacle_to_creating(name)) {
+            log_error("creating a queue", obstacle);
+            return 0;
+        }
+        const QueueNumber number = free_numbers_.empty() ? ++last_number_ : free_numbers_.back();
+        if (!free_numbers_.empty()) free_numbers_.pop_back();
+        const std::uint64_t first_sequence = core_.last_sequence + 1;
+        core_.writer.submit(NameQueue{number, name, first_sequence}, [](const NameQueue& /*change*/, Outcome) {});
+        return add({number, name, first_sequence, 0, 0});
+    }
+
+    /// Deletes all confirmed messages, except those in flight. These survive as in AMQP, and can still be requeued.
+    // [purge]
+    void purge(qc_queue_id id, const Confirm& confirm) {
+        const auto queue = core_.find(id);
+        if (!queue || core_.is_stopping) return refuse(confirm);
+        std::vector<std::uint64_t> in_flight;
+        for (const auto& consumer : queue->consumers) {
+            for (const auto& message : consumer.second->unacknowledged) in_flight.push_back(message.first);
+        }
+        std::sort(in_flight.begin(), in_flight.end());
+        std::vector<Sweeper::Range> ranges{{queue->first_sequence, queue->last_committed}};
+        for (const std::uint64_t kept : in_flight) { // splits the last range around it
+            ranges.back().last = kept - 1;
+            ranges.push_back({kept + 1, queue->last_committed});
+        }
+        core_.group.clear(id);
+        remove_ranges(queue, ranges, confirm);
+    }
+    // [purge]
+
+    /// Deletes the confirmed messages from `first` to `last`, including those in flight.
+    void expire(qc_queue_id id, std::uint64_t first, std::uint64_t last, const Confirm& confirm) {
+        const auto queue = core_.find(id);
+        if (!queue || core_.is_stopping) return refuse(confirm);
+        remove_ranges(queue, {{std::max(first, queue->first_sequence), std::min(last, queue->last_committed)}}, confirm);
+    }
+
+    /// Deletes a queue, and unsubscribes its consumers. Its name can be reused at once.
+    // [delete]
+    void remove(const std::string& name, const Confirm& confirm) {
+        // Even a missing queue goes through the writer, so that a retry is not confirmed before the first attempt.
+        const auto queue = core_.find(open(name));
+        if (!queue || core_.is_stopping) return refuse(confirm);
+        by_name_.erase(name);
+        consumers_.forget(*queue);
+        core_.group.remove_queue(queue->id);
+        queue->reader.discard_waiting();
+        // Start at once, since that can free a full store. Sweep again behind the queue's unfinished writes.
+        sweeper_.sweep(0, queue->number, {{queue->first_sequence, queue->last_committed}}, [](Outcome) {});
+        const Sweeper::Range all{queue->first_sequence, queue->last_sequence};
+        core_.writer.submit(NameQueue{queue->number, "", 0}, [this, all, confirm](const NameQueue& change, Outcome outcome) {
+            if (outcome == Outcome::stored) retire(change.queue, all, confirm);
+            else core_.answer(confirm, outcome);
+        });
+    }
+    // [delete]
+
+    // ---- The broker calls these.
+
+    // [recover]
+    void recover(const Recovered& state) {
+        core_.last_sequence = state.last_sequence;
+        core_.disk.recover(state.disk_bytes);
+        for (const Recovered::Queue& stored : state.queues) {
+            last_number_ = stored.number;
+            if (!stored.name.empty()) add(stored);
+        }
+    }
+    // [recover]
+
+    /// Continues the deletions that a restart has interrupted.
+    void resume_deletions(const Recovered& state) {
+        for (const Recovered::Queue& stored : state.queues) {
+            const Sweeper::Range rest{std::max<std::uint64_t>(stored.oldest_stored, 1), stored.newest_stored};
+            if (stored.name.empty()) retire(stored.number, rest, [](Outcome) {});
+        }
+    }
+
+    void stop() { sweeper_.submit_slices(); }
+
+  private:
+    // [page-size]
+    // One queue can have a whole write budget uncommitted, and as much again waiting for delivery. A page must hold both.
+    static qc_queue_options choose_page_size(const Options& options, std::uint64_t memory_limit) {
+        const std::uint64_t affordable = memory_limit / 5 / Core::max_reads; // all reads stay below a quarter of the limit
+        const std::uint64_t bytes = std::clamp<std::uint64_t>(std::min(2 * options.write_budget, affordable), 1 << 20, 16 << 20);
+        qc_queue_options page{};
+        page.page_bytes = options.page_bytes != 0 ? options.page_bytes : bytes;
+        page.page_messages = options.page_messages != 0 ? options.page_messages : bytes / 256; // even of tiny messages
+        return page;
+    }
+    // [page-size]
+
+    const char* obstacle_to_creating(const std::string& name) const {
+        if (core_.is_stopping) return "the broker has stopped";
+        if (name.empty() || name.size() > MessageStore::max_name_bytes) return "its name must have 1 to 255 bytes";
+        if (free_numbers_.empty() && last_number_ == MessageStore::max_queues) return "there are too many queues";
+        return nullptr;
+    }
+
+    // [recover]
+    qc_queue_id add(const Recovered::Queue& stored) {
+        const std::uint64_t last = std::max(core_.last_sequence, stored.first_sequence - 1);
+        const auto queue = std::make_shared<Queue>(
+            Queue{core_.store, owning::ReadPool::Reader(core_.pool), stored.number, stored.first_sequence, last, last});
+        queue->id = core_.group.add_queue(queue, queue_options_);
+        core_.group.open(queue->id, stored.oldest_stored, stored.newest_stored); // a last of 0 means that it is empty
+        stalls_.add(core_.group, queue->id, stored.name);
+        return by_name_[stored.name] = queue->id;
+    }
+    // [recover]
+
+    void remove_ranges(const std::shared_ptr<Queue>& queue, const std::vector<Sweeper::Range>& ranges, const Confirm& confirm) {
+        queue->removals += 1;
+        sweeper_.sweep(queue->id, queue->number, ranges, [this, queue, confirm](Outcome outcome) {
+            queue->removals -= 1;
+            core_.answer(confirm, outcome);
+        });
+    }
+
+    // Deletes the messages of a queue whose name has been cleared.
+    void retire(QueueNumber number, Sweeper::Range messages, const Confirm& confirm) {
+        sweeper_.sweep(0, number, {messages}, [this, number, confirm](Outcome outcome) {
+            if (outcome == Outcome::stored) free_numbers_.push_back(number);
+            core_.answer(confirm, outcome);
+        });
+    }
+
+    void refuse(const Confirm& confirm) { core_.answer(confirm, core_.is_stopping ? Outcome::unknown : Outcome::rejected); }
+
+    Core& core_;
+    Consumers& consumers_;
+    StallWatch& stalls_;
+    const qc_queue_options queue_options_;
+    Sweeper sweeper_{core_};
+    std::map<std::string, qc_queue_id> by_name_;
+    std::vector<QueueNumber> free_numbers_;
+    QueueNumber last_number_ = 0;
+};
+
+#endif

@@ -1,0 +1,69 @@
+// The changes that a broker submits to the writer, and their outcomes.
+#ifndef EXAMPLE_STORE_CHANGE_HPP
+#define EXAMPLE_STORE_CHANGE_HPP
+
+#include "message.hpp"
+
+#include <functional>
+#include <optional>
+#include <variant>
+#include <vector>
+
+enum class Outcome {
+    stored,
+    rejected, ///< The message can never be stored, or its queue was deleted.
+    unknown,  ///< The broker has stopped. The change may have been stored, and the client should send it again.
+};
+using Confirm = std::function<void(Outcome)>;
+
+/// Identifies a queue in the store. It counts from 1, and is reused once a deleted queue's messages are gone.
+using QueueNumber = std::uint64_t;
+
+/// Creates a queue, or marks it as deleted if the name is empty.
+struct NameQueue {
+    QueueNumber queue;
+    std::string name;
+    std::uint64_t first_sequence;
+};
+
+struct Insert {
+    QueueNumber queue;
+    std::uint64_t sequence;
+    Body body;
+    std::optional<qc_key> key; ///< For deduplication.
+};
+
+/// Deletes one message, which must be in the store. Its size saves a lookup.
+struct Erase {
+    QueueNumber queue;
+    std::uint64_t sequence, disk_bytes;
+};
+
+/// Deletes the oldest messages of a range, but only as many as fit into a short transaction.
+struct EraseSlice {
+    static constexpr std::uint64_t max_messages = 1000, max_bytes = 4 << 20;
+
+    QueueNumber queue;
+    std::uint64_t first, last;
+
+    // The store fills in the results.
+    std::vector<std::uint64_t> erased{};
+    std::uint64_t disk_bytes = 0;
+    bool has_more = false;
+};
+
+struct Change {
+    /// Deletes have their own lane in the writer, so that they can free a full store while an insert is being retried.
+    enum Lane { writes, deletes };
+
+    Lane lane() const {
+        return std::holds_alternative<Erase>(what) || std::holds_alternative<EraseSlice>(what) ? deletes : writes;
+    }
+
+    std::variant<NameQueue, Insert, Erase, EraseSlice> what;
+    std::function<void(const Change&, Outcome)> on_done;
+    std::uint64_t ticket = 0; ///< The store numbers each change at its first attempt, to recognize it in a retry.
+};
+using Batch = std::vector<Change>;
+
+#endif

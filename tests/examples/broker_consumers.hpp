@@ -1,0 +1,130 @@
+// The reference broker's deliveries.
+#ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_CONSUMERS_HPP
+#define QUEUECORE_TESTS_EXAMPLES_BROKER_CONSUMERS_HPP
+
+#include "broker_rig.hpp"
+
+inline void competing_consumers_take_turns_within_their_prefetch() {
+    Rig rig;
+    Client first(rig, "q", 2), second(rig, "q", 3);
+    publish_orders(rig, "q", 1, 7);
+    for (const int number : {1, 3}) first.receive(number);
+    for (const int number : {2, 4, 5}) second.receive(number);
+    second.ack(1, 1); // not its message
+    second.ack(4, 4);
+    second.receive(6);
+    first.connection.close();
+    second.ack(5, 6);
+    for (const int number : {1, 3}) second.receive(number);
+    first.ack(1, 1); // too late
+    rig.stop();
+    CHECK_EQUAL(rig.count_rows(), 4);
+}
+
+inline void a_consumer_that_throws_or_detaches_loses_no_message() {
+    Rig rig;
+    restart_with_backlog(rig, 20);
+    rig.connect("q", 10, [](std::uint64_t sequence, const Body& /*body*/) {
+        if (sequence == 5) throw std::runtime_error("the socket is closed");
+    });
+    rig.wait_for_log("the socket is closed");
+    rig.run([&] {
+        rig.add_consumer("q", 10, [&rig](ConsumerId consumer, const owning::Delivery<Body>& message) {
+            rig.broker->consumers().unsubscribe(consumer);
+            rig.record_delivery("q", message.body);
+        });
+    });
+    rig.expect_deliveries("q", 1, 1);
+    rig.subscribe("q");
+    rig.expect_deliveries("q", 1, 20);
+}
+
+inline void a_consumer_that_rejects_everything_at_once_does_not_block_the_loop() {
+    Rig rig;
+    restart_with_backlog(rig, 1);
+    rig.run([&] {
+        rig.add_consumer("q", 1, [&rig](ConsumerId consumer, const auto& message) {
+            rig.broker->consumers().reject(consumer, message.sequence);
+        });
+    });
+    wait_until([&] { return rig.broker->delivery_stats().requeued > 0; });
+    rig.publish("other", order(1));
+    rig.wait_for_stored(2);
+}
+
+inline void a_consumer_that_keeps_up_causes_no_reads() {
+    Rig rig;
+    rig.subscribe("q");
+    for (int number = 1; number <= 20; ++number) {
+        rig.publish("other", order(number, 10));
+        rig.publish("q", order(number));
+        rig.expect_deliveries("q", number, number);
+    }
+    CHECK_EQUAL(rig.broker->group_stats().fetches, 0);
+}
+
+// One commit has far more messages and bytes than a default page, and the memory is already 70 % full.
+inline void large_commits_cause_no_reads_under_memory_pressure() {
+    Rig rig;
+    rig.write_budget = 4 << 20;
+    rig.memory.set_limit(640 << 20);
+    rig.restart();
+    rig.run([&] {
+        for (int i = 0; i < 1000; ++i) rig.id(std::to_string(i));
+    });
+    const queuecore::Reservation other_caches = rig.memory.try_acquire(rig.memory.limit() / 100 * 72);
+    rig.subscribe("q");
+    hang_the_disk(rig);
+    rig.flood("q", 1, 3000);
+    disk::flushes_hang = false;
+    rig.expect_deliveries("q", 1, 3000);
+    CHECK_EQUAL(rig.broker->group_stats().fetches, 0);
+}
+
+inline void a_released_message_is_redelivered_after_a_nack() {
+    Rig rig;
+    restart_releasing_all(rig, 2);
+    Client client(rig, "q", 1);
+    const auto body = client.receive(1);
+    client.connection.on_sent(1);
+    CHECK(body.expired());
+    rig.run([&] {
+        rig.broker->consumers().reject(rig.last_consumer, 1);
+        rig.broker->consumers().on_sent(rig.last_consumer, 1); // late, while the body is being read again
+    });
+    client.forward(1, 1);
+    client.ack(1, 1);
+    client.receive(2);
+    wait_until([&] { return rig.count_rows() == 1; });
+}
+
+inline void a_write_that_completes_during_shutdown_loses_no_message() {
+    Rig rig;
+    restart_releasing_all(rig, 1);
+    const auto body = Client(rig, "q", 1).receive(1);
+    rig.fail_inserts(); // so that the confirm runs only during the shutdown
+    bool is_released = false;
+    rig.run([&] {
+        rig.broker->producers().publish(rig.broker->producers().add([] {}), rig.id("q"), order(2), [&](Outcome) {
+            rig.broker->consumers().on_sent(rig.last_consumer, 1);
+            is_released = body.expired();
+        });
+    });
+    rig.restart();
+    CHECK(is_released);
+    Client(rig, "q", 1).receive(1);
+}
+
+inline std::vector<Test> consumer_tests() {
+    return {
+        TEST(competing_consumers_take_turns_within_their_prefetch),
+        TEST(a_consumer_that_throws_or_detaches_loses_no_message),
+        TEST(a_consumer_that_rejects_everything_at_once_does_not_block_the_loop),
+        TEST(a_consumer_that_keeps_up_causes_no_reads),
+        TEST(large_commits_cause_no_reads_under_memory_pressure),
+        TEST(a_released_message_is_redelivered_after_a_nack),
+        TEST(a_write_that_completes_during_shutdown_loses_no_message),
+    };
+}
+
+#endif

@@ -1,0 +1,147 @@
+// The reference broker's deduplication.
+#ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_DEDUPLICATION_HPP
+#define QUEUECORE_TESTS_EXAMPLES_BROKER_DEDUPLICATION_HPP
+
+#include "broker_rig.hpp"
+
+inline void a_duplicate_is_not_confirmed_before_its_original() {
+    Rig rig;
+    rig.fail_inserts();
+    rig.start_publish("q", order(1));
+    rig.start_publish("q", order(1));
+    CHECK_EQUAL(rig.stored, 0);
+    rig.repair_inserts();
+    rig.wait_for_stored(2);
+    CHECK_EQUAL(rig.count_rows(), 1);
+}
+
+inline void copies_that_both_waited_for_the_budget_are_stored_once() {
+    Rig rig;
+    rig.fill_write_budget();
+    CHECK(rig.start_publish("q", order(1)).valid());
+    CHECK(rig.start_publish("q", order(1)).valid());
+    rig.repair_inserts();
+    rig.wait_for_stored(3);
+    CHECK_EQUAL(rig.count_rows(), 2);
+    CHECK_EQUAL(rig.broker->write_budget().bytes(), 0);
+}
+
+inline void a_retry_does_not_outwait_its_deduplication_window() {
+    Rig rig;
+    restart_with_backlog(rig, 1);
+    rig.fill_write_budget();
+    rig.start_publish("q", order(1));
+    CHECK_EQUAL(rig.stored, 2);
+    rig.run([&] { // even behind a message that has to wait
+        const ProducerId producer = rig.broker->producers().add([] {});
+        for (const int number : {2, 1}) rig.broker->producers().publish(producer, rig.id("q"), order(number), rig.count_outcome());
+    });
+    CHECK_EQUAL(rig.stored, 3);
+}
+
+inline void consumed_messages_are_still_duplicates_after_a_restart() {
+    Rig rig;
+    rig.subscribe("q");
+    publish_orders(rig, "q", 1, 5);
+    rig.expect_deliveries("q", 1, 5);
+    rig.restart();
+    rig.subscribe("q");
+    publish_orders(rig, "q", 1, 6);
+    rig.expect_deliveries("q", 6, 6);
+}
+
+inline void a_backlog_keeps_no_id_live() {
+    Rig rig;
+    publish_orders(rig, "q", 1, 20);
+    rig.wait_for_stored(20);
+    CHECK_EQUAL(rig.broker->history_stats().live, 0);
+    CHECK_EQUAL(rig.broker->history_stats().remembered, 20);
+}
+
+inline void expired_ids_stay_neither_in_memory_nor_in_the_store() {
+    Rig rig;
+    rig.limits.id_window = 1s;
+    rig.restart();
+    publish_orders(rig, "q", 1, 3);
+    rig.wait_for_stored(3);
+    wait_until([&] { return rig.broker->history_stats().remembered == 0; });
+    rig.sql({"UPDATE keys SET time = time - 10000000000"});
+    rig.publish("q", order(1));
+    rig.wait_for_stored(4);
+    CHECK_EQUAL(rig.count_rows(), 4);
+    CHECK_EQUAL(rig.count_rows("keys"), 1);
+}
+
+inline void remembered_ids_are_capped_in_memory_and_in_the_store() {
+    Rig rig;
+    rig.limits.max_ids = 100;
+    rig.restart();
+    rig.flood("q", 1, 1000);
+    rig.wait_for_stored(1000);
+    CHECK_EQUAL(rig.broker->history_stats().remembered, 100);
+    CHECK_AT_MOST(rig.number("SELECT sum(length(keys)) / 16 FROM keys"), 100 + 16); // plus part of one commit
+    rig.restart();
+    rig.flood("q", 901, 1000);
+    rig.wait_for_stored(1100);
+    CHECK_EQUAL(rig.count_rows(), 1000);
+}
+
+inline void messages_without_an_id_are_never_duplicates() {
+    Rig rig;
+    for (int i = 0; i < 100; ++i) rig.publish("q", make_body("", "same"));
+    rig.wait_for_stored(100);
+    CHECK_EQUAL(rig.count_rows(), 100);
+    CHECK_EQUAL(rig.count_rows("keys"), 0);
+}
+
+inline void ids_are_unique_only_within_one_queue() {
+    Rig rig;
+    rig.publish("a", order(1));
+    rig.publish("b", order(1));
+    rig.remove_queue("a", rig.count_outcome());
+    wait_until([&] { return rig.stored + rig.rejected == 3; });
+    rig.restart();
+    rig.publish("a", order(1)); // the new queue has the old one's number
+    wait_until([&] { return rig.stored + rig.rejected == 4; });
+    CHECK_EQUAL(rig.count_rows(), 2);
+    CHECK_EQUAL(rig.count_rows("queues"), 2);
+}
+
+// A commit reports an error although it has succeeded, and the broker crashes once it has retried half of the batch.
+inline void a_crash_after_a_split_batch_loses_no_key() {
+    Rig recovered, rig;
+    std::promise<void> done;
+    hang_the_disk(rig);
+    rig.run([&] {
+        const ProducerId producer = rig.broker->producers().add([] {});
+        rig.broker->producers().publish(producer, rig.id("q"), order(1), [&](Outcome) { done.set_value(); });
+    });
+    publish_orders(rig, "q", 2, 8);
+    disk::lose_every_nth_reply = disk::commits + 2;
+    disk::flushes_hang = false;
+    done.get_future().wait();
+    rig.wait_for_log("disk I/O error");
+    disk::lose_every_nth_reply = 0;
+    recovered.restart_after_crash_of(rig);
+    recovered.check_saved_total();
+    publish_orders(recovered, "q", 1, 9);
+    recovered.subscribe("q");
+    recovered.expect_deliveries("q", 1, 9);
+}
+
+inline std::vector<Test> deduplication_tests() {
+    return {
+        TEST(a_duplicate_is_not_confirmed_before_its_original),
+        TEST(copies_that_both_waited_for_the_budget_are_stored_once),
+        TEST(a_retry_does_not_outwait_its_deduplication_window),
+        TEST(consumed_messages_are_still_duplicates_after_a_restart),
+        TEST(a_backlog_keeps_no_id_live),
+        TEST(expired_ids_stay_neither_in_memory_nor_in_the_store),
+        TEST(remembered_ids_are_capped_in_memory_and_in_the_store),
+        TEST(messages_without_an_id_are_never_duplicates),
+        TEST(ids_are_unique_only_within_one_queue),
+        TEST(a_crash_after_a_split_batch_loses_no_key),
+    };
+}
+
+#endif

@@ -1,0 +1,204 @@
+// Compares the reference broker with a simple model, under seeded calls and store faults. SEEDS sets the number of runs.
+#ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_MODEL_HPP
+#define QUEUECORE_TESTS_EXAMPLES_BROKER_MODEL_HPP
+
+#include "broker_rig.hpp"
+
+#include <random>
+
+// Only the broker's loop uses the model, apart from play().
+class ModelRun {
+  public:
+    explicit ModelRun(unsigned seed) : random_(seed) {}
+
+    void play() {
+        rig_.memory.set_limit(5000 << pick(6));
+        rig_.release_percent = static_cast<int>(pick(2) * 50);
+        rig_.max_pending_deletes = 1 + pick(30);
+        rig_.fail_inserts("true", "io_error(31)");
+        for (int life = 0; life < 2; ++life) {
+            rig_.restart();
+            disk::lose_every_nth_reply = 4 + pick(9);
+            for (int step = 0; step < 300; ++step) rig_.run([this] { make_call(); });
+            disk::lose_every_nth_reply = 0;
+            wait_on_loop([this] { return unanswered_ == 0 && rig_.broker->consumers().pending_deletes() == 0; });
+            rig_.run([this] {
+                while (!consumers_.empty()) unsubscribe(consumers_.begin()->first);
+                producer_ = 0;
+            });
+            rig_.check_saved_total();
+            CHECK_EQUAL(rig_.broker->disk_quota().bytes(), rig_.number("SELECT bytes FROM totals"));
+            CHECK_EQUAL(rig_.count_rows(), messages_.size());
+        }
+        drain();
+    }
+
+  private:
+    struct Stored {
+        std::string queue;
+        ConsumerId holder = 0;
+    };
+    struct Subscription {
+        std::string queue;
+        std::size_t prefetch;
+        std::map<std::uint64_t, int> held{}; // each order's number by its sequence number
+    };
+
+    std::size_t pick(std::size_t choices) { return random_() % choices; }
+
+    void make_call() {
+        const std::string queue = std::to_string(pick(3));
+        const std::size_t choice = pick(100);
+        if (choice < 30) {
+            for (std::size_t count = 1 + pick(5); count > 0; --count) publish(queue);
+        } else if (choice < 38) {
+            if (consumers_.size() < 6) subscribe(queue, 1 + pick(8));
+        } else if (choice < 40) {
+            purge(queue);
+        } else if (choice < 42) {
+            expire_all(queue);
+        } else if (choice < 43) {
+            remove(queue);
+        } else if (!consumers_.empty()) {
+            const ConsumerId id = std::next(consumers_.begin(), pick(consumers_.size()))->first;
+            if (choice < 48) unsubscribe(id);
+            else settle_one(id, choice);
+        }
+    }
+
+    Confirm counted(const Confirm& confirm) {
+        unanswered_ += 1;
+        return [this, confirm](Outcome outcome) {
+            CHECK(outcome != Outcome::unknown);
+            unanswered_ -= 1;
+            confirm(outcome);
+        };
+    }
+
+    void publish(const std::string& queue) {
+        if (producer_ == 0) producer_ = rig_.broker->producers().add([] {});
+        const qc_queue_id id = rig_.id(queue);
+        const int number = ++last_number_;
+        rig_.broker->producers().publish(producer_, id, order(number), counted([=](Outcome outcome) {
+            CHECK_EQUAL(outcome == Outcome::rejected, deleted_.count(id));
+            if (outcome == Outcome::stored) messages_[number] = {queue};
+        }));
+    }
+
+    void subscribe(const std::string& queue, std::size_t prefetch) {
+        const auto on_message = [this](ConsumerId id, const owning::Delivery<Body>& message) { receive(id, message); };
+        consumers_[rig_.add_consumer(queue, prefetch, on_message)] = {queue, prefetch};
+    }
+
+    // A delivery must be the queue's oldest message that nobody holds. One that is expiring may be skipped.
+    void receive(ConsumerId id, const owning::Delivery<Body>& message) {
+        Subscription& consumer = consumers_.at(id);
+        const int number = std::stoi(message.body->id);
+        const auto next = std::find_if(messages_.begin(), messages_.end(), [&](const auto& entry) {
+            const bool may_be_gone = expiring_.count(entry.first) != 0 && entry.first != number;
+            return entry.second.queue == consumer.queue && entry.second.holder == 0 && !may_be_gone;
+        });
+        CHECK(next != messages_.end());
+        CHECK_EQUAL(number, next->first);
+        CHECK(message.body->text == order(number)->text);
+        next->second.holder = id;
+        consumer.held[message.sequence] = number;
+        CHECK_AT_MOST(consumer.held.size(), consumer.prefetch);
+    }
+
+    void settle_one(ConsumerId id, std::size_t choice) {
+        std::map<std::uint64_t, int>& held = consumers_.at(id).held;
+        if (held.empty()) return;
+        const auto [sequence, number] = *std::next(held.begin(), pick(held.size()));
+        rig_.broker->consumers().on_sent(id, sequence);
+        if (choice < 60) return;
+        held.erase(sequence);
+        if (choice < 70) {
+            rig_.broker->consumers().reject(id, sequence);
+            if (messages_.count(number) != 0) messages_[number].holder = 0;
+        } else {
+            rig_.broker->consumers().acknowledge(id, sequence);
+            messages_.erase(number);
+        }
+    }
+
+    void unsubscribe(ConsumerId id) {
+        rig_.broker->consumers().unsubscribe(id);
+        consumers_.erase(id);
+        for (auto& message : messages_) {
+            if (message.second.holder == id) message.second.holder = 0;
+        }
+    }
+
+    std::vector<int> messages_of(const std::string& queue) const {
+        std::vector<int> numbers;
+        for (const auto& message : messages_) {
+            if (message.second.queue == queue) numbers.push_back(message.first);
+        }
+        return numbers;
+    }
+
+    void purge(const std::string& queue) {
+        rig_.broker->queues().purge(rig_.id(queue), counted([](Outcome) {}));
+        for (const int number : messages_of(queue)) {
+            if (messages_[number].holder == 0) messages_.erase(number);
+        }
+    }
+
+    void expire_all(const std::string& queue) {
+        const std::vector<int> numbers = messages_of(queue);
+        expiring_.insert(numbers.begin(), numbers.end());
+        rig_.broker->queues().expire(rig_.id(queue), 0, UINT64_MAX, counted([this, numbers](Outcome) {
+            for (const int number : numbers) messages_.erase(number);
+        }));
+    }
+
+    void remove(const std::string& queue) {
+        deleted_.insert(rig_.id(queue));
+        rig_.broker->queues().remove(queue, counted([](Outcome) {}));
+        for (const int number : messages_of(queue)) messages_.erase(number);
+        for (auto consumer = consumers_.begin(); consumer != consumers_.end();) {
+            consumer = consumer->second.queue == queue ? consumers_.erase(consumer) : std::next(consumer);
+        }
+    }
+
+    void drain() {
+        rig_.run([this] {
+            for (const char* queue : {"0", "1", "2"}) subscribe(queue, 5);
+        });
+        wait_on_loop([this] {
+            for (const auto& consumer : consumers_) {
+                while (!consumer.second.held.empty()) settle_one(consumer.first, 99);
+            }
+            return messages_.empty();
+        });
+        rig_.expect_empty_store();
+    }
+
+    void wait_on_loop(const std::function<bool()>& condition) {
+        wait_until([&] {
+            bool is_met = false;
+            rig_.run([&] { is_met = condition(); });
+            return is_met;
+        });
+    }
+
+    std::mt19937 random_;
+    std::map<int, Stored> messages_; // confirmed, and not yet gone
+    std::set<int> expiring_;
+    std::set<qc_queue_id> deleted_;
+    std::map<ConsumerId, Subscription> consumers_;
+    ProducerId producer_ = 0;
+    int last_number_ = 0, unanswered_ = 0;
+    Rig rig_;
+};
+
+inline void random_calls_and_faults_agree_with_a_model() {
+    const int seeds = std::getenv("SEEDS") != nullptr ? std::atoi(std::getenv("SEEDS")) : 5;
+    for (int seed = 0; seed < seeds; ++seed) {
+        alarm(120);
+        ModelRun(seed).play();
+    }
+}
+
+#endif
