@@ -78,7 +78,8 @@ void print_row(const Workload& workload, const std::vector<Result>& results, con
 
 int main(int count, char** arguments) {
     const std::string filter = count > 1 ? arguments[1] : "";
-    const int rounds = std::getenv("ROUNDS") != nullptr ? std::atoi(std::getenv("ROUNDS")) : 5;
+    const char* rounds_text = std::getenv("ROUNDS");
+    const int rounds = rounds_text != nullptr ? std::atoi(rounds_text) : 5;
     const std::vector<Workload> all = workloads();
     const auto is_selected = [&](const Workload& workload) { return workload.name.find(filter) != std::string::npos; };
     if (count > 2 || rounds < 1 || std::none_of(all.begin(), all.end(), is_selected)) {

@@ -24,7 +24,8 @@ class OrderSource {
     void send() {
         for (bool may_continue = true; may_continue && sent_ < orders_;) {
             const Body body = make_body("order-" + std::to_string(++sent_), std::string(1000, 'x'));
-            may_continue = broker_.producers().publish(producer_, queue_, body, [this](Outcome outcome) { count(outcome); });
+            const auto confirm = [this](Outcome outcome) { count(outcome); };
+            may_continue = broker_.producers().publish(producer_, queue_, body, confirm);
         }
     }
 

@@ -250,6 +250,7 @@ void polling() {
     Broker broker;
     const auto stored = std::make_shared<Queue>();
     broker.publish(*stored, "stored");
+    stored->last += 1;      // an expired message, so the last read finds nothing
     stored->is_slow = true; // as with a read pool, a pull only starts the read
     Queue& queue = broker.connect(stored);
     const auto send = [&](const Delivery& delivery) { broker.ack(queue, delivery.sequence); };
@@ -257,14 +258,16 @@ void polling() {
         // [poll]
         if (broker.group.pull(queue.id, 1, send) > 0) return "delivered";
         if (broker.group.queue_stats(queue.id).last_wait == QC_WAIT_MESSAGES) return "empty";
-        return "still open"; // poll again when next_ready returns the queue
+        return "still open"; // poll again when next_ready returns the queue, and at every tick
         // [poll]
     };
-    std::cout << "polls: " << poll();
-    queue.deferred->finish();
-    while (broker.group.next_ready()) {}
-    std::cout << ", " << poll();
-    std::cout << ", " << poll();
+    std::cout << "polls:";
+    for (int tick = 0; tick < 4; ++tick) {
+        std::cout << " [" << poll() << ']';
+        queue.deferred->finish();
+        broker.group.tick();
+        while (broker.group.next_ready()) {}
+    }
 }
 
 int main() {
@@ -281,4 +284,4 @@ int main() {
 // prints: cached up to 70 % of the queue's limit, read ahead of 199 messages
 // prints: reads: 21272 with windows of 20, 6982 with 6
 // prints: 1 queue during its read, 0 while offline, then: unacknowledged unread missed
-// prints: polls: still open, delivered, empty
+// prints: polls: [still open] [delivered] [still open] [empty]

@@ -39,6 +39,29 @@ inline void a_retry_does_not_outwait_its_deduplication_window() {
     CHECK_EQUAL(rig.stored, 3);
 }
 
+// One copy waits behind another message while its original is pending, and one waits at the quota beside its original.
+inline void waiting_copies_are_duplicates_even_after_the_window() {
+    Rig rig;
+    rig.limits.id_window = 1s;
+    rig.options.disk_quota = 1;
+    rig.restart();
+    rig.run([&] {
+        Producers& producers = rig.broker->producers();
+        for (const std::vector<int>& numbers : {std::vector{1, 2}, {3, 1}, {2}}) {
+            const ProducerId producer = producers.add([] {});
+            for (const int number : numbers) producers.publish(producer, rig.id("q"), order(number), rig.count_outcome());
+        }
+    });
+    Client client(rig, "q", 1);
+    for (int sequence = 1; sequence <= 3; ++sequence) {
+        wait_until([&] { return rig.stored >= sequence && rig.broker->delivery_stats().delivered == std::uint64_t(sequence); });
+        wait_until([&] { return rig.broker->history_stats().remembered == 0; });
+        client.ack(sequence, sequence);
+    }
+    rig.wait_for_stored(5);
+    CHECK_EQUAL(rig.number("SELECT last_sequence FROM totals"), 3);
+}
+
 inline void consumed_messages_are_still_duplicates_after_a_restart() {
     Rig rig;
     rig.subscribe("q");
@@ -58,7 +81,7 @@ inline void a_backlog_keeps_no_id_live() {
     CHECK_EQUAL(rig.broker->history_stats().remembered, 20);
 }
 
-inline void expired_ids_stay_neither_in_memory_nor_in_the_store() {
+inline void expired_ids_leave_memory_at_once_and_the_store_with_the_next_key() {
     Rig rig;
     rig.limits.id_window = 1s;
     rig.restart();
@@ -110,16 +133,16 @@ inline void ids_are_unique_only_within_one_queue() {
 // A commit reports an error although it has succeeded, and the broker crashes once it has retried half of the batch.
 inline void a_crash_after_a_split_batch_loses_no_key() {
     Rig recovered, rig;
-    std::promise<void> done;
+    std::promise<Outcome> done;
     hang_the_disk(rig);
     rig.run([&] {
         const ProducerId producer = rig.broker->producers().add([] {});
-        rig.broker->producers().publish(producer, rig.id("q"), order(1), [&](Outcome) { done.set_value(); });
+        rig.broker->producers().publish(producer, rig.id("q"), order(1), [&](Outcome outcome) { done.set_value(outcome); });
     });
     publish_orders(rig, "q", 2, 8);
     disk::lose_every_nth_reply = disk::commits + 2;
     disk::flushes_hang = false;
-    done.get_future().wait();
+    CHECK(done.get_future().get() == Outcome::stored);
     rig.wait_for_log("disk I/O error");
     disk::lose_every_nth_reply = 0;
     recovered.restart_after_crash_of(rig);
@@ -134,9 +157,10 @@ inline std::vector<Test> deduplication_tests() {
         TEST(a_duplicate_is_not_confirmed_before_its_original),
         TEST(copies_that_both_waited_for_the_budget_are_stored_once),
         TEST(a_retry_does_not_outwait_its_deduplication_window),
+        TEST(waiting_copies_are_duplicates_even_after_the_window),
         TEST(consumed_messages_are_still_duplicates_after_a_restart),
         TEST(a_backlog_keeps_no_id_live),
-        TEST(expired_ids_stay_neither_in_memory_nor_in_the_store),
+        TEST(expired_ids_leave_memory_at_once_and_the_store_with_the_next_key),
         TEST(remembered_ids_are_capped_in_memory_and_in_the_store),
         TEST(messages_without_an_id_are_never_duplicates),
         TEST(ids_are_unique_only_within_one_queue),

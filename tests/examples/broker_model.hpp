@@ -19,7 +19,9 @@ class ModelRun {
         for (int life = 0; life < 2; ++life) {
             rig_.restart();
             disk::lose_every_nth_reply = 4 + pick(9);
-            for (int step = 0; step < 300; ++step) rig_.run([this] { make_call(); });
+            rig_.run([this] { may_call_back_ = true; });
+            for (int step = 0; step < 300; ++step) rig_.run([this] { make_call(pick(100)); });
+            rig_.run([this] { may_call_back_ = false; });
             disk::lose_every_nth_reply = 0;
             wait_on_loop([this] { return unanswered_ == 0 && rig_.broker->consumers().pending_deletes() == 0; });
             rig_.run([this] {
@@ -46,9 +48,8 @@ class ModelRun {
 
     std::size_t pick(std::size_t choices) { return random_() % choices; }
 
-    void make_call() {
+    void make_call(std::size_t choice) {
         const std::string queue = std::to_string(pick(3));
-        const std::size_t choice = pick(100);
         if (choice < 30) {
             for (std::size_t count = 1 + pick(5); count > 0; --count) publish(queue);
         } else if (choice < 38) {
@@ -104,6 +105,9 @@ class ModelRun {
         next->second.holder = id;
         consumer.held[message.sequence] = number;
         CHECK_AT_MOST(consumer.held.size(), consumer.prefetch);
+        // A requeue inside the pull would let the pull's later messages overtake, so those calls are left out.
+        const std::size_t choice = pick(300);
+        if (may_call_back_ && (choice < 43 || (choice >= 70 && choice < 100))) make_call(choice);
     }
 
     void settle_one(ConsumerId id, std::size_t choice) {
@@ -190,11 +194,12 @@ class ModelRun {
     std::map<ConsumerId, Subscription> consumers_;
     ProducerId producer_ = 0;
     int last_number_ = 0, unanswered_ = 0;
+    bool may_call_back_ = false;
     Rig rig_;
 };
 
 inline void random_calls_and_faults_agree_with_a_model() {
-    const int seeds = std::getenv("SEEDS") != nullptr ? std::atoi(std::getenv("SEEDS")) : 5;
+    const int seeds = setting("SEEDS", 5);
     for (int seed = 0; seed < seeds; ++seed) {
         alarm(120);
         ModelRun(seed).play();

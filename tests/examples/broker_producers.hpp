@@ -25,12 +25,12 @@ inline void shutdown_under_load_answers_every_publish() {
             });
         };
         rig.run([&] {
-            for (int i = 0; i < 24; ++i) send(rig.broker->producers().add([] {}), rig.id("q"), 2000);
+            for (int i = 0; i < 24; ++i) send(rig.broker->producers().add([] {}), rig.id("q"), i == 0 ? 20'000 : 300);
         });
         wait_until([&] { return rig.stored >= 60 + 7 * round; });
         rig.stop();
         CHECK(rig.unknown > 0);
-        CHECK_EQUAL(rig.stored + rig.unknown, 24 * 2000);
+        CHECK_EQUAL(rig.stored + rig.unknown, 20'000 + 23 * 300);
         CHECK_EQUAL(rig.count_rows(), rig.stored);
     }
 }
@@ -124,13 +124,13 @@ inline void a_worker_makes_progress_on_a_full_quota() {
     constexpr int jobs = 500;
     Rig rig;
     rig.options.disk_quota = 100'000;
-    rig.options.disk_headroom = 5000; // less than the results of one prefetch window
     rig.restart();
     rig.flood("jobs", 1, jobs, 3000);
-    wait_until([&] { return rig.broker->disk_quota().is_full(); });
+    rig.wait_for_stored(33);
+    CHECK(rig.broker->disk_quota().is_full());
     rig.subscribe("results");
     rig.run([&] {
-        const ProducerId worker = rig.broker->producers().add([] {}, Role::worker);
+        const ProducerId worker = rig.broker->producers().add([] {}, Role::consumer);
         rig.add_consumer("jobs", 10, [&rig, worker](ConsumerId consumer, const owning::Delivery<Body>& job) {
             const auto acknowledge = [&rig, consumer, sequence = job.sequence](Outcome) {
                 rig.broker->consumers().acknowledge(consumer, sequence);
@@ -142,14 +142,46 @@ inline void a_worker_makes_progress_on_a_full_quota() {
     rig.expect_empty_store();
 }
 
-inline void workers_cannot_exceed_their_headroom() {
+// A producer has exceeded the quota by a large message, and the broker has restarted with a lower one.
+inline void consumers_that_publish_can_use_the_stores_capacity_and_no_more() {
+    constexpr std::size_t bytes = 1'000'000;
     Rig rig;
-    rig.options.disk_quota = rig.options.disk_headroom = 2 * disk_size_of(order(1));
-    restart_with_backlog(rig, 2);
-    CHECK(rig.start_publish("q", order(3)).valid());
-    CHECK(!rig.start_publish("q", order(4), Role::worker).valid());
-    CHECK(!rig.start_publish("q", order(5), Role::worker).valid());
-    CHECK(rig.start_publish("q", order(6), Role::worker).valid());
+    rig.limits = {16 << 20, 1h, 100}; // a capacity of 4.5 million bytes
+    rig.options.disk_quota = 2 * bytes + 1000;
+    rig.restart();
+    for (int number = 1; number <= 3; ++number) rig.publish("q", order(number, bytes));
+    rig.wait_for_stored(3);
+    rig.options.disk_quota = 1;
+    rig.restart();
+    CHECK(rig.start_publish("q", order(4)).valid());
+    for (int number = 5; number <= 6; ++number) {
+        rig.start_publish("q", order(number, bytes), Role::consumer);
+        rig.wait_for_stored(number - 1);
+    }
+    CHECK(rig.start_publish("q", order(7), Role::consumer).valid());
+}
+
+inline void a_confirm_that_always_publishes_again_blocks_neither_the_loop_nor_the_shutdown() {
+    Rig rig;
+    const Body body = make_body("", "again");
+    ProducerId producer = 0;
+    const Confirm send = [&](Outcome) { rig.broker->producers().publish(producer, 0, body, std::cref(send)); };
+    rig.fail_inserts("true", "a_function_of_a_later_sqlite()");
+    rig.run([&] { rig.broker->producers().publish(producer = rig.broker->producers().add([] {}), rig.id("q"), body, send); });
+    wait_until([&] { return rig.failures == 1; });
+    rig.run([] {});
+    rig.stop();
+}
+
+// No consumer is waiting for the write, and the write budget is almost empty.
+inline void a_write_outage_is_reported_as_a_stall() {
+    Rig rig;
+    restart_with_backlog(rig, 5);
+    rig.fail_inserts();
+    rig.publish("q", order(6));
+    const auto write_stall = [&] { return rig.broker->stalls().longest()[1]; };
+    wait_until([&] { return write_stall().duration > 0s; });
+    CHECK(write_stall().queue == "q");
 }
 
 template <typename Error>
@@ -194,7 +226,9 @@ inline std::vector<Test> producer_tests() {
         TEST(the_disk_quota_pauses_producers_and_survives_a_restart),
         TEST(released_messages_return_their_disk_quota),
         TEST(a_worker_makes_progress_on_a_full_quota),
-        TEST(workers_cannot_exceed_their_headroom),
+        TEST(consumers_that_publish_can_use_the_stores_capacity_and_no_more),
+        TEST(a_confirm_that_always_publishes_again_blocks_neither_the_loop_nor_the_shutdown),
+        TEST(a_write_outage_is_reported_as_a_stall),
         TEST(a_quota_that_the_store_cannot_hold_is_refused),
         TEST(a_store_refuses_a_second_broker_and_a_foreign_database),
         TEST(a_bad_queue_name_is_rejected),

@@ -197,10 +197,38 @@ inline void a_recreated_queue_does_not_read_undeleted_rows() {
 inline void temporary_queues_do_not_use_up_the_queue_numbers() {
     Rig rig;
     for (int i = 1; i <= 20; ++i) {
+        rig.publish("reply-" + std::to_string(i), order(1));
+        rig.wait_for_stored(2 * i - 1);
         rig.remove_queue("reply-" + std::to_string(i), rig.count_outcome());
-        rig.wait_for_stored(i);
+        rig.wait_for_stored(2 * i);
     }
     CHECK_EQUAL(rig.count_rows("queues"), 1);
+}
+
+inline void unused_queues_are_deleted_even_during_an_outage() {
+    Rig rig;
+    hang_the_disk(rig);
+    for (int i = 1; i <= 20; ++i) rig.remove_queue("reply-" + std::to_string(i), rig.count_outcome());
+    CHECK_EQUAL(rig.stored, 20);
+}
+
+inline void the_retry_of_a_deletion_is_not_confirmed_before_the_first_attempt() {
+    Rig rig;
+    restart_with_backlog(rig, 1);
+    disk::flushes_hang = true;
+    for (int attempt = 0; attempt < 2; ++attempt) rig.remove_queue("q", rig.count_outcome());
+    CHECK_EQUAL(rig.stored, 1);
+    disk::flushes_hang = false;
+    rig.wait_for_stored(3);
+}
+
+inline void a_removed_queue_answers_producers_that_wait_for_the_quota() {
+    Rig rig;
+    rig.options.disk_quota = 1;
+    restart_with_backlog(rig, 1);
+    CHECK(rig.start_publish("other", order(1)).valid());
+    rig.remove_queue("other");
+    CHECK_EQUAL(rig.rejected, 1);
 }
 
 inline void a_hung_read_does_not_block_removal() {
@@ -252,6 +280,9 @@ inline std::vector<Test> removal_tests() {
         TEST(a_removed_queue_leaves_nothing_to_its_successor),
         TEST(a_recreated_queue_does_not_read_undeleted_rows),
         TEST(temporary_queues_do_not_use_up_the_queue_numbers),
+        TEST(unused_queues_are_deleted_even_during_an_outage),
+        TEST(the_retry_of_a_deletion_is_not_confirmed_before_the_first_attempt),
+        TEST(a_removed_queue_answers_producers_that_wait_for_the_quota),
         TEST(a_hung_read_does_not_block_removal),
         TEST(a_removed_queue_answers_its_waiting_producers),
         TEST(a_write_may_complete_after_its_queue_is_removed),

@@ -29,9 +29,8 @@ struct Rig : Fixture {
     }
     // Something else has taken most of the store's room, so it fills before the quota does.
     void limit_store_to(std::uint64_t bytes) {
-        limits = {8 << 20, limits.id_window, 100};
-        options.disk_quota = 1 << 20;
-        options.disk_headroom = 0;
+        limits = {16 << 20, limits.id_window, 100};
+        options.disk_quota = 2 << 20;
         sql({"CREATE TABLE ballast AS SELECT zeroblob(" + std::to_string(limits.max_bytes - bytes) + ")"});
         restart();
     }

@@ -3,8 +3,8 @@
 // Link with -lsqlite3.
 #include "../../docs/examples/broker/broker.hpp"
 #include "../../docs/examples/store/temporary_file.hpp"
-#include "../check.h"
 #include "disk.hpp"
+#include "runner.hpp"
 
 #include <csignal>
 #include <list>
@@ -95,7 +95,7 @@ class Clients {
         disk::reset();
         disk::lose_every_nth_reply = 3;
     }
-    MessageStore store(path, StoreLimits{16ULL << 30, std::chrono::hours(1), 1'000'000});
+    MessageStore store(path, StoreLimits{4ULL << 30, std::chrono::hours(1), 1'000'000});
     Broker broker(store, queuecore::Usage(1 << 20));
     std::list<Clients> clients;
     broker.post([&] {
@@ -118,7 +118,7 @@ std::uint64_t total(const Memory* memory, std::atomic<std::uint64_t> Memory::*fi
 } // namespace
 
 int main() {
-    const int kills = std::getenv("KILLS") != nullptr ? std::atoi(std::getenv("KILLS")) : 5;
+    const int kills = setting("KILLS", 5);
     const TemporaryFile file;
     void* shared = mmap(nullptr, queues * sizeof(Memory), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     CHECK(shared != MAP_FAILED);

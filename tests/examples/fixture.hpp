@@ -60,7 +60,7 @@ class Fixture {
     // Replaces this fixture's database with what a crash of another one's broker would leave at this moment.
     void copy_database_of(const Fixture& crashed) {
         store.reset();
-        std::filesystem::remove(file.path());
+        for (const char* suffix : {"", "-wal", "-shm"}) std::filesystem::remove(file.path() + suffix);
         crashed.observe([this](Sqlite& database) { database.run(("VACUUM INTO '" + file.path() + "'").c_str()); });
     }
 

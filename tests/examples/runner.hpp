@@ -14,6 +14,12 @@ struct Test {
 };
 #define TEST(...) (Test{#__VA_ARGS__, __VA_ARGS__})
 
+// Returns the number in an environment variable.
+inline int setting(const char* name, int otherwise) {
+    const char* text = getenv(name);
+    return text != nullptr ? std::stoi(text) : otherwise;
+}
+
 inline void run_tests(char** arguments, const std::vector<Test>& tests) {
     for (const Test& test : tests) {
         if (arguments[1] != nullptr && test.name.rfind(arguments[1], 0) != 0) continue;

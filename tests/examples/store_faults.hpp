@@ -140,6 +140,43 @@ void a_disk_too_full_for_the_database_does_not_deadlock() {
 }
 
 template <typename Rig>
+void a_disk_that_fills_during_a_restart_can_be_drained() {
+    Rig rig;
+    store_backlog(rig, "q", 500);
+    rig.restart();
+    disk::free_bytes = 0;
+    rig.subscribe("q");
+    rig.expect_deliveries("q", 1, 500);
+    wait_until([&] { return rig.count_rows() == 0; });
+}
+
+// Two connections stand in for slow reads, of which one is always in progress.
+template <typename Rig>
+void overlapping_reads_do_not_make_the_log_grow_without_bound() {
+    Rig rig;
+    std::atomic<bool> is_done{false};
+    std::thread reads([&] {
+        Sqlite connections[] = {Sqlite(rig.file.path()), Sqlite(rig.file.path())};
+        connections[1].run("BEGIN");
+        for (int turn = 0; !is_done; turn = 1 - turn) {
+            connections[turn].run("BEGIN");
+            connections[turn].run("SELECT * FROM totals");
+            connections[1 - turn].run("COMMIT");
+            const std::int64_t commits = disk::commits; // the read lasts until the next commit, or for 50 ms
+            for (int i = 0; i < 50 && disk::commits == commits; ++i) std::this_thread::sleep_for(1ms);
+        }
+    });
+    std::uint64_t peak = 0;
+    for (int number = 1; number <= 100; ++number) {
+        rig.publish("q", order(number, 1'000'000));
+        peak = std::max<std::uint64_t>(peak, std::filesystem::file_size(rig.file.path() + "-wal"));
+    }
+    is_done = true;
+    reads.join();
+    CHECK_AT_MOST(peak, DatabaseFile::max_log_bytes + (4 << 20));
+}
+
+template <typename Rig>
 void a_permanent_error_stops_the_broker_instead_of_hanging() {
     Rig rig;
     restart_with_backlog(rig, 5);
@@ -355,6 +392,8 @@ std::vector<Test> store_fault_tests() {
         TEST(a_full_store_does_not_deadlock<Rig>),
         TEST(a_disk_too_full_for_the_log_does_not_deadlock<Rig>),
         TEST(a_disk_too_full_for_the_database_does_not_deadlock<Rig>),
+        TEST(a_disk_that_fills_during_a_restart_can_be_drained<Rig>),
+        TEST(overlapping_reads_do_not_make_the_log_grow_without_bound<Rig>),
         TEST(a_permanent_error_stops_the_broker_instead_of_hanging<Rig>),
         TEST(a_busy_database_is_retried<Rig>),
         TEST(sequence_numbers_are_not_reused_after_a_restart<Rig>),

@@ -5,7 +5,6 @@
 #ifndef EXAMPLE_BROKER_BROKER_HPP
 #define EXAMPLE_BROKER_BROKER_HPP
 
-#include "producers.hpp"
 #include "queues.hpp"
 
 class Broker {
@@ -17,13 +16,11 @@ class Broker {
     /// Destroy it on another thread, once the connections no longer post events. Every confirm runs first.
     // [shutdown]
     ~Broker() {
-        loop_.call([this] {
-            stop_accepting();
-            settle();
-        });
-        core_.writer.stop(); // waits for the submitted changes
-        loop_.stop();        // runs their confirms
-        core_.pool.stop();   // cancels the running queries, and waits until they return
+        loop_.call([this] { stop_accepting(); });
+        core_.writer.stop();                     // waits for the submitted changes
+        loop_.call([this] { settle(100'000); }); // runs the last confirms, unless they keep making new calls
+        loop_.stop();
+        core_.pool.stop(); // cancels the running queries, and waits until they return
     }
     // [shutdown]
 
@@ -56,22 +53,25 @@ class Broker {
     Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options, const Recovered& state)
         : core_{store, options, [this](EventLoop::Task event) { post(std::move(event)); },
                 owning::Group<Body, Queue>(memory), Writer(writer_callbacks())},
-          deduplication_(store, state.secret), queues_(core_, consumers_, stalls_, memory.limit()) {
+          deduplication_(store, state.secret), queues_(core_, producers_, consumers_, stalls_, memory.limit()) {
         queues_.recover(state);
         start();
         post([this, state] { queues_.resume_deletions(state); });
     }
 
     static const Options& checked(const Options& options, const MessageStore& store) {
-        // A tracker treats a limit of 0 as unlimited, and so does the history.
-        if (options.write_budget == 0 || options.disk_quota == 0 || options.max_pending_deletes == 0 || store.limits.max_ids == 0) {
-            throw std::invalid_argument("write_budget, disk_quota, max_pending_deletes and max_ids must be positive");
-        }
-        const std::uint64_t room = store.capacity() - std::min(store.capacity(), MessageStore::max_message_bytes);
-        if (options.disk_quota > room || options.disk_headroom > room - options.disk_quota) {
-            throw std::invalid_argument("disk_quota and disk_headroom may add up to " + std::to_string(room) +
-                                        " bytes in this store; lower them, or raise the store's max_bytes");
-        }
+        const auto require = [](bool is_valid, const std::string& rule) {
+            if (!is_valid) throw std::invalid_argument(rule);
+        };
+        // The library would take a limit of 0 to mean unlimited.
+        require(options.write_budget > 0 && options.disk_quota > 0, "write_budget and disk_quota must be positive");
+        require(options.max_pending_deletes > 0, "max_pending_deletes must be positive");
+        require(store.limits.max_ids > 0, "max_ids must be positive");
+        require(options.release_percent >= 0 && options.release_percent <= 100, "release_percent must be from 0 to 100");
+        // Producers can exceed their quota by one message, which must not use up the headroom.
+        const std::uint64_t most = store.capacity() - std::min(store.capacity(), 2 * MessageStore::max_message_bytes);
+        require(options.disk_quota <= most, "disk_quota can be at most " + std::to_string(most) +
+                                                " in this store; lower it or max_ids, or raise the store's max_bytes");
         return options;
     }
 
@@ -88,8 +88,8 @@ class Broker {
     }
 
     // Sends the confirms and serves the ready queues. Both run callbacks, which can cause more of either.
-    void settle() {
-        for (int turn = 0; turn < 1000 || core_.is_stopping; ++turn) {
+    void settle(int max_turns = 1000) {
+        for (int turn = 0; turn < max_turns; ++turn) {
             for (const auto& [confirm, outcome] : std::exchange(core_.answers, {})) confirm(outcome);
             if (!consumers_.serve_next() && core_.answers.empty()) return;
         }

@@ -50,7 +50,7 @@ class Consumers {
     // [sent]
     void on_sent(ConsumerId id, std::uint64_t sequence) {
         const auto consumer = consumers_.find(id);
-        if (consumer == consumers_.end()) return;
+        if (consumer == consumers_.end() || consumer->second->unacknowledged.count(sequence) == 0) return;
         const qc_queue_id queue = consumer->second->queue;
         if (core_.group.usage(queue)->is_under_pressure(core_.options.release_percent)) {
             core_.group.release_body(queue, sequence);

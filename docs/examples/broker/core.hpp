@@ -16,7 +16,15 @@ struct Core {
 
     /// Confirms once the current event has ended, so that a client's callback never finds the broker halfway through a
     /// change, and never recurses.
-    void answer(Confirm confirm, Outcome outcome) { answers.emplace_back(std::move(confirm), outcome); }
+    void answer(Confirm confirm, Outcome outcome) {
+        if (confirm) answers.emplace_back(std::move(confirm), outcome);
+    }
+
+    /// A queue reaches the store only with its first message, so unused temporary queues cost no writes.
+    void store_name(Queue& queue) {
+        if (std::exchange(queue.is_stored, true)) return;
+        writer.submit(NameQueue{queue.number, queue.name, queue.first_sequence}, [](const NameQueue&, Outcome) {});
+    }
 
     MessageStore& store;
     const Options options;
@@ -25,7 +33,7 @@ struct Core {
     owning::Group<Body, Queue> group;                    // its parent tracker limits cached and unacknowledged messages
     Writer writer;                                       // a thread that commits batches of changes
     queuecore::Usage write_budget{options.write_budget}; // limits unfinished writes; it has no parent
-    DiskQuota disk{options.disk_quota, options.disk_headroom};
+    DiskQuota disk{options.disk_quota, store.capacity()};
     owning::ReadPool pool{MessageStore::readers, options.read_timeout,              // workers, query timeout
                           [this](std::size_t worker) { store.interrupt(worker); }}; // cancels an overdue query
     // [members]

@@ -38,20 +38,45 @@ class Deduplication {
     /// Call it when the message is submitted to the writer. Its window starts now.
     qc_entry begin_write(const qc_key& key) { return history_.insert(key, 0, Clock::now()).entry; }
 
-    void end_write(qc_entry entry, Outcome outcome) {
-        if (outcome == Outcome::stored) history_.erase(entry); // remembers the ID until its window ends
-        else history_.forget(entry);                           // or the retry of a lost message would be confirmed
+    void end_write(const qc_key& key, qc_entry entry, Outcome outcome) {
+        if (outcome == Outcome::stored) {
+            history_.erase(entry); // remembers the ID until its window ends
+            tell_waiting_copies(key);
+        } else {
+            history_.forget(entry); // or the retry of a lost message would be confirmed
+        }
     }
 
     /// Inserts alone would reclaim the memory of a burst too slowly.
     void on_timer() { history_.gc(Clock::now(), 1000); }
     // [check]
 
+    /// For a message that has to wait, because that can outlast the window. The flag becomes true when another copy
+    /// has been stored. It must not outlive this object.
+    std::shared_ptr<const bool> watch(const qc_key& key) {
+        std::weak_ptr<bool>& shared = watched_[key];
+        if (const auto flag = shared.lock()) return flag;
+        const std::shared_ptr<bool> flag(new bool(false), [this, key](const bool* is_stored) {
+            if (!*is_stored) watched_.erase(key);
+            delete is_stored;
+        });
+        shared = flag;
+        return flag;
+    }
+
     /// Any thread may call it.
     qc_history_stats stats() const { return history_.stats(); }
 
   private:
     using Clock = std::chrono::steady_clock;
+
+    struct ByBytes {
+        bool operator()(const qc_key& a, const qc_key& b) const { return std::memcmp(&a, &b, sizeof a) < 0; }
+    };
+
+    void tell_waiting_copies(const qc_key& key) {
+        if (const auto watched = watched_.extract(key)) *watched.mapped().lock() = true;
+    }
 
     static queuecore::ChronoHistory<> history_for(const StoreLimits& limits) {
         qc_history_options options{};
@@ -61,6 +86,7 @@ class Deduplication {
 
     const qc_key secret_;
     queuecore::ChronoHistory<> history_;
+    std::map<qc_key, std::weak_ptr<bool>, ByBytes> watched_; // exactly the flags that are still false
     std::string buffer_;
 };
 

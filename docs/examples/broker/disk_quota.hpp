@@ -5,33 +5,33 @@
 #include <queuecore.hpp>
 
 // [quota]
-/// A worker is a consumer that publishes before it acknowledges, so it must not wait for a quota that its input fills.
-enum class Role { producer, worker };
+/// Who publishes. A consumer that publishes before it acknowledges must not wait for a quota that its input fills.
+enum class Role { producer, consumer };
 
 /// Both trackers count every message from its admission until it is deleted. They differ only in their limits.
 struct DiskQuota {
-    DiskQuota(std::uint64_t quota, std::uint64_t headroom) : for_producers(quota), for_workers(quota + headroom) {}
+    DiskQuota(std::uint64_t quota, std::uint64_t capacity) : for_producers(quota), for_consumers(capacity) {}
 
     /// The tracker at which a publish waits.
-    queuecore::Usage& gate(Role role) { return role == Role::producer ? for_producers : for_workers; }
+    queuecore::Usage& gate(Role role) { return role == Role::producer ? for_producers : for_consumers; }
 
     /// Keeps the bytes that gate(role) has admitted, until release().
     void keep(Role role, queuecore::Reservation admitted) {
-        (role == Role::producer ? for_workers : for_producers).increase(admitted.bytes());
+        (role == Role::producer ? for_consumers : for_producers).increase(admitted.bytes());
         admitted.detach();
     }
 
     void recover(std::uint64_t stored_bytes) { // they may exceed the limits
         for_producers.increase(stored_bytes);
-        for_workers.increase(stored_bytes);
+        for_consumers.increase(stored_bytes);
     }
 
     void release(std::uint64_t bytes) {
         for_producers.decrease(bytes);
-        for_workers.decrease(bytes);
+        for_consumers.decrease(bytes);
     }
 
-    queuecore::Usage for_producers, for_workers;
+    queuecore::Usage for_producers, for_consumers;
 };
 // [quota]
 

@@ -10,10 +10,9 @@
 struct Options {
     /// The bytes of unfinished writes, in addition to the memory limit.
     std::uint64_t write_budget = 4 << 20;
-    /// Producers wait while this many bytes of messages are stored.
-    std::uint64_t disk_quota = 4ULL << 30;
-    /// Consumers that publish may exceed the quota by this much. The sum of both must fit into the store's capacity().
-    std::uint64_t disk_headroom = 1ULL << 30;
+    /// Producers wait while this many bytes of messages are stored. The rest of the store's capacity() is headroom for
+    /// consumers that publish, and must be at least 2 MiB.
+    std::uint64_t disk_quota = 1ULL << 30;
     /// Delivery pauses while this many acknowledged messages are not yet deleted. A crash redelivers them.
     std::size_t max_pending_deletes = 20'000;
     /// The bodies of sent messages are released once this percentage of the memory limit is in use.

@@ -31,7 +31,6 @@ class Producers {
     ///
     /// After false, stop reading publishes from the connection until `resume` runs. You may still pass on those that
     /// you have already read, and must keep reading its acknowledgements.
-    // [publish]
     bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm) {
         const auto producer = producers_.find(id);
         const auto queue = core_.find(queue_id);
@@ -50,12 +49,12 @@ class Producers {
             return false;
         }
         held.push_back({queue_id, std::move(body), key, std::move(confirm)});
-        return held.size() == 1 && advance(id, producer->second);
+        if (held.size() == 1 && advance(id, producer->second)) return true;
+        if (key) held.back().is_copy_stored = deduplication_.watch(*key);
+        return false;
     }
-    // [publish]
 
     /// Call it when the connection closes. Its waiting messages are dropped, and their outcome is `unknown`.
-    // [remove]
     void remove(ProducerId id) {
         auto removed = producers_.extract(id);
         if (!removed) return;
@@ -64,9 +63,17 @@ class Producers {
         for (Publish& publish : producer.held) core_.answer(std::move(publish.confirm), Outcome::unknown);
         awaiting_original_.erase(id);
     }
-    // [remove]
 
-    // ---- The broker calls these.
+    // ---- The other parts of the broker call these.
+
+    /// Rejects the messages that wait for a deleted queue. Only a wait for the disk quota might not end by itself.
+    void after_deletion(qc_queue_id queue) {
+        if (!core_.disk.for_producers.is_full()) return;
+        for (auto& [id, producer] : producers_) {
+            const bool is_affected = producer.request && producer.held.front().queue == queue;
+            if (is_affected && producer.tracker->cancel(*producer.request)) continue_with(id);
+        }
+    }
 
     void after_commit() {
         for (const ProducerId id : std::exchange(awaiting_original_, {})) continue_with(id);
@@ -83,6 +90,7 @@ class Producers {
         std::optional<qc_key> key;
         Confirm confirm;
         queuecore::Reservation disk{}, budget{};
+        std::shared_ptr<const bool> is_copy_stored{}; // set if it has a key and has had to wait
     };
 
     struct Producer {
@@ -95,13 +103,18 @@ class Producers {
 
     static std::uint64_t budget_for(const Body& body) { return size_of(body) + sizeof(Change); }
 
+    Deduplication::Original original_of(const Publish& publish) const {
+        if (publish.is_copy_stored && *publish.is_copy_stored) return Deduplication::Original::stored;
+        return deduplication_.original_of(publish.key);
+    }
+
     // [advance]
     // Handles the producer's messages in order. Returns false if one has to wait.
     bool advance(ProducerId id, Producer& producer) {
         for (; !producer.held.empty(); producer.held.pop_front()) {
             Publish& next = producer.held.front();
             const auto queue = core_.find(next.queue);
-            const auto original = deduplication_.original_of(next.key); // again after every wait
+            const auto original = original_of(next); // again after every wait
             if (!queue || original == Deduplication::Original::stored) {
                 core_.answer(std::move(next.confirm), queue ? Outcome::stored : Outcome::rejected);
                 continue;
@@ -111,7 +124,8 @@ class Producers {
                 return false;
             }
             // The quota comes first, so that a full disk does not tie up the budget.
-            if (!admit(id, producer, core_.disk.gate(producer.role), disk_size_of(next.body), &Publish::disk)) return false;
+            queuecore::Usage& quota = core_.disk.gate(producer.role);
+            if (!admit(id, producer, quota, disk_size_of(next.body), &Publish::disk)) return false;
             if (!admit(id, producer, core_.write_budget, budget_for(next.body), &Publish::budget)) return false;
             accept(*queue, next, producer.role);
         }
@@ -159,7 +173,9 @@ class Producers {
         const qc_entry entry = publish.key ? deduplication_.begin_write(*publish.key) : 0;
         core_.disk.keep(role, std::move(publish.disk));
         publish.budget.detach(); // finish() releases it
-        auto on_done = [this, id = queue.id, entry, confirm = std::move(publish.confirm)](const Insert& insert, Outcome outcome) {
+        core_.store_name(queue);
+        auto on_done = [this, id = queue.id, entry, confirm = std::move(publish.confirm)](const Insert& insert,
+                                                                                         Outcome outcome) {
             core_.answer(confirm, finish(id, insert, entry, outcome)); // the publisher confirm
         };
         core_.writer.submit(Insert{queue.number, sequence, std::move(publish.body), publish.key}, std::move(on_done));
@@ -168,7 +184,7 @@ class Producers {
     Outcome finish(qc_queue_id id, const Insert& insert, qc_entry entry, Outcome outcome) {
         core_.write_budget.decrease(budget_for(insert.body));
         if (outcome != Outcome::stored) core_.disk.release(disk_size_of(insert.body));
-        if (insert.key) deduplication_.end_write(entry, outcome);
+        if (insert.key) deduplication_.end_write(*insert.key, entry, outcome);
         const auto queue = core_.find(id);
         if (!queue) return outcome == Outcome::stored ? Outcome::rejected : outcome; // it is deleted with its queue
         queue->last_committed = insert.sequence;

@@ -13,8 +13,8 @@ namespace owning = queuecore::owning;
 /// Never 0 and never reused, so a late event from a closed connection cannot affect another consumer.
 using ConsumerId = std::uint64_t;
 
-/// Hands a message to the consumer's connection, without blocking. It may call the broker, and if it throws, the
-/// consumer is unsubscribed. A socket write that completes later must keep its own copy of the `Body` pointer.
+/// Hands a message to the consumer's connection, without blocking. It may call the broker, and if it throws a
+/// std::exception, the consumer is unsubscribed. A socket write that completes later must copy the `Body` pointer.
 using Deliver = std::function<void(const owning::Delivery<Body>&)>;
 
 struct Consumer {
@@ -39,10 +39,12 @@ struct Queue {
 
     MessageStore& store;
     owning::ReadPool::Reader reader;
+    const std::string name;
     const QueueNumber number;
     const std::uint64_t first_sequence; ///< Distinguishes it from earlier queues with the same number.
     std::uint64_t last_sequence;        ///< Its messages are numbered consecutively, so the store can delete ranges.
     std::uint64_t last_committed;       ///< Writes finish in order, so exactly the later messages are uncommitted.
+    bool is_stored = false;             ///< Its name is in the store, or on the way there.
     qc_queue_id id = 0;
 
     std::map<ConsumerId, std::shared_ptr<Consumer>> consumers{};

@@ -10,13 +10,16 @@
 
 #include "../prometheus/stall_watch.hpp"
 #include "consumers.hpp"
+#include "producers.hpp"
 #include "sweeper.hpp"
 
-/// Each `confirm` runs exactly once, on the loop. After `stored`, no restart can bring the messages back.
+/// Each `confirm` runs exactly once, on the loop. After `stored`, no restart can bring the messages back. These calls
+/// apply no backpressure, so let a connection wait for the confirm before its next one.
 class Queues {
   public:
-    Queues(Core& core, Consumers& consumers, StallWatch& stalls, std::uint64_t memory_limit)
-        : core_(core), consumers_(consumers), stalls_(stalls), queue_options_(choose_page_size(core.options, memory_limit)) {}
+    Queues(Core& core, Producers& producers, Consumers& consumers, StallWatch& stalls, std::uint64_t memory_limit)
+        : core_(core), producers_(producers), consumers_(consumers), stalls_(stalls),
+          queue_options_(choose_page_size(core.options, memory_limit)) {}
 
     /// Returns the queue with this name, and creates it if necessary. If that is impossible, it logs the reason and
     /// returns 0, which all calls treat like a deleted queue.
@@ -28,9 +31,7 @@ class Queues {
         }
         const QueueNumber number = free_numbers_.empty() ? ++last_number_ : free_numbers_.back();
         if (!free_numbers_.empty()) free_numbers_.pop_back();
-        const std::uint64_t first_sequence = core_.last_sequence + 1;
-        core_.writer.submit(NameQueue{number, name, first_sequence}, [](const NameQueue& /*change*/, Outcome) {});
-        return add({number, name, first_sequence, 0, 0});
+        return add({number, name, core_.last_sequence + 1, 0, 0}).id;
     }
 
     /// Deletes all confirmed messages, except those in flight. These survive as in AMQP, and can still be requeued.
@@ -61,24 +62,18 @@ class Queues {
     }
 
     /// Deletes a queue, and unsubscribes its consumers. Its name can be reused at once.
-    // [delete]
     void remove(const std::string& name, const Confirm& confirm) {
-        // Even a missing queue goes through the writer, so that a retry is not confirmed before the first attempt.
-        const auto queue = core_.find(open(name));
+        const auto queue = core_.find(open(name)); // so that a missing queue needs no special case
         if (!queue || core_.is_stopping) return refuse(confirm);
         by_name_.erase(name);
         consumers_.forget(*queue);
         core_.group.remove_queue(queue->id);
         queue->reader.discard_waiting();
-        // Start at once, since that can free a full store. Sweep again behind the queue's unfinished writes.
-        sweeper_.sweep(0, queue->number, {{queue->first_sequence, queue->last_committed}}, [](Outcome) {});
-        const Sweeper::Range all{queue->first_sequence, queue->last_sequence};
-        core_.writer.submit(NameQueue{queue->number, "", 0}, [this, all, confirm](const NameQueue& change, Outcome outcome) {
-            if (outcome == Outcome::stored) retire(change.queue, all, confirm);
-            else core_.answer(confirm, outcome);
-        });
+        producers_.after_deletion(queue->id);
+        // The retry of an unfinished deletion goes through the writer too, so that it is not confirmed too early.
+        if (queue->is_stored || unfinished_deletions_.count(name) > 0) remove_from_store(*queue, confirm);
+        else retire(queue->number, {1, 0}, confirm);
     }
-    // [delete]
 
     // ---- The broker calls these.
 
@@ -87,8 +82,8 @@ class Queues {
         core_.last_sequence = state.last_sequence;
         core_.disk.recover(state.disk_bytes);
         for (const Recovered::Queue& stored : state.queues) {
-            last_number_ = stored.number;
-            if (!stored.name.empty()) add(stored);
+            while (++last_number_ < stored.number) free_numbers_.push_back(last_number_);
+            if (!stored.name.empty()) add(stored).is_stored = true;
         }
     }
     // [recover]
@@ -105,10 +100,11 @@ class Queues {
 
   private:
     // [page-size]
-    // One queue can have a whole write budget uncommitted, and as much again waiting for delivery. A page must hold both.
+    // One queue can have a whole write budget uncommitted, and as much again waiting for delivery. A page should hold
+    // both, if all reads together stay well below a quarter of the memory limit. It is at least the default of 1 MiB.
     static qc_queue_options choose_page_size(const Options& options, std::uint64_t memory_limit) {
-        const std::uint64_t affordable = memory_limit / 5 / Core::max_reads; // all reads stay below a quarter of the limit
-        const std::uint64_t bytes = std::clamp<std::uint64_t>(std::min(2 * options.write_budget, affordable), 1 << 20, 16 << 20);
+        const std::uint64_t affordable = std::min(2 * options.write_budget, memory_limit / 5 / Core::max_reads);
+        const std::uint64_t bytes = std::clamp<std::uint64_t>(affordable, 1 << 20, 16 << 20);
         qc_queue_options page{};
         page.page_bytes = options.page_bytes != 0 ? options.page_bytes : bytes;
         page.page_messages = options.page_messages != 0 ? options.page_messages : bytes / 256; // even of tiny messages
@@ -124,18 +120,20 @@ class Queues {
     }
 
     // [recover]
-    qc_queue_id add(const Recovered::Queue& stored) {
+    Queue& add(const Recovered::Queue& stored) {
         const std::uint64_t last = std::max(core_.last_sequence, stored.first_sequence - 1);
-        const auto queue = std::make_shared<Queue>(
-            Queue{core_.store, owning::ReadPool::Reader(core_.pool), stored.number, stored.first_sequence, last, last});
+        const auto queue = std::make_shared<Queue>(Queue{core_.store, owning::ReadPool::Reader(core_.pool), stored.name,
+                                                         stored.number, stored.first_sequence, last, last});
         queue->id = core_.group.add_queue(queue, queue_options_);
         core_.group.open(queue->id, stored.oldest_stored, stored.newest_stored); // a last of 0 means that it is empty
         stalls_.add(core_.group, queue->id, stored.name);
-        return by_name_[stored.name] = queue->id;
+        by_name_[stored.name] = queue->id;
+        return *queue;
     }
     // [recover]
 
-    void remove_ranges(const std::shared_ptr<Queue>& queue, const std::vector<Sweeper::Range>& ranges, const Confirm& confirm) {
+    void remove_ranges(const std::shared_ptr<Queue>& queue, const std::vector<Sweeper::Range>& ranges,
+                       const Confirm& confirm) {
         queue->removals += 1;
         sweeper_.sweep(queue->id, queue->number, ranges, [this, queue, confirm](Outcome outcome) {
             queue->removals -= 1;
@@ -143,7 +141,20 @@ class Queues {
         });
     }
 
-    // Deletes the messages of a queue whose name has been cleared.
+    // Starts at once, since that can free a full store, and sweeps again behind the queue's unfinished writes.
+    void remove_from_store(const Queue& queue, const Confirm& confirm) {
+        sweeper_.sweep(0, queue.number, {{queue.first_sequence, queue.last_committed}}, [](Outcome) {});
+        const Sweeper::Range all{queue.first_sequence, queue.last_sequence};
+        const auto deletion = unfinished_deletions_.insert(queue.name);
+        const auto on_done = [this, all, deletion, confirm](const NameQueue& change, Outcome outcome) {
+            unfinished_deletions_.erase(deletion);
+            if (outcome == Outcome::stored) retire(change.queue, all, confirm);
+            else core_.answer(confirm, outcome);
+        };
+        core_.writer.submit(NameQueue{queue.number, "", 0}, on_done);
+    }
+
+    // Deletes the messages of a queue that has no name in the store, and frees its number.
     void retire(QueueNumber number, Sweeper::Range messages, const Confirm& confirm) {
         sweeper_.sweep(0, number, {messages}, [this, number, confirm](Outcome outcome) {
             if (outcome == Outcome::stored) free_numbers_.push_back(number);
@@ -151,14 +162,18 @@ class Queues {
         });
     }
 
-    void refuse(const Confirm& confirm) { core_.answer(confirm, core_.is_stopping ? Outcome::unknown : Outcome::rejected); }
+    void refuse(const Confirm& confirm) {
+        core_.answer(confirm, core_.is_stopping ? Outcome::unknown : Outcome::rejected);
+    }
 
     Core& core_;
+    Producers& producers_;
     Consumers& consumers_;
     StallWatch& stalls_;
     const qc_queue_options queue_options_;
     Sweeper sweeper_{core_};
     std::map<std::string, qc_queue_id> by_name_;
+    std::multiset<std::string> unfinished_deletions_; // the names that are not yet cleared in the store
     std::vector<QueueNumber> free_numbers_;
     QueueNumber last_number_ = 0;
 };

@@ -12,7 +12,7 @@
 enum class Outcome {
     stored,
     rejected, ///< The message can never be stored, or its queue was deleted.
-    unknown,  ///< The broker has stopped. The change may have been stored, and the client should send it again.
+    unknown,  ///< The broker has stopped or the connection has closed. The client should reconnect and resend.
 };
 using Confirm = std::function<void(Outcome)>;
 

@@ -15,11 +15,10 @@
 #include <queuecore/owning.hpp>
 
 #include <array>
-#include <tuple>
 
 struct StoreLimits {
-    /// The maximum size of the database file. The disk also needs room for SQLite's log, normally under 100 MB.
-    std::uint64_t max_bytes = 16ULL << 30;
+    /// The maximum size of the database file. The disk also needs about 100 MB for SQLite's log.
+    std::uint64_t max_bytes = 4ULL << 30;
     /// How long a message ID is remembered. It must exceed the longest write outage plus a producer's retry delay.
     std::chrono::seconds id_window{300};
     /// The most IDs that are remembered, at 31 bytes of memory each. Beyond that, the window becomes shorter.
@@ -30,8 +29,8 @@ struct StoreLimits {
 struct Recovered {
     struct Queue {
         QueueNumber number;
-        std::string name;                      ///< Empty if the queue was deleted, although it may still have messages.
-        std::uint64_t first_sequence;          ///< The first one that it ever used.
+        std::string name;                           ///< Empty if the queue was deleted. It may still have messages.
+        std::uint64_t first_sequence;               ///< The first one that it ever used.
         std::uint64_t oldest_stored, newest_stored; ///< Both are 0 if it has no messages.
     };
     std::vector<Queue> queues;
@@ -39,8 +38,8 @@ struct Recovered {
     qc_key secret{}; ///< For deriving deduplication keys.
 };
 
-/// All calls block, and throw a DatabaseError if they fail. One thread at a time may recover or commit, while each of
-/// the read pool's workers reads on a connection of its own.
+/// All calls block, and throw a DatabaseError if they fail. It serves one broker at a time, whose writer commits
+/// while each of the read pool's workers reads on a connection of its own.
 class MessageStore {
   public:
     static constexpr std::size_t readers = 4;
@@ -53,15 +52,20 @@ class MessageStore {
         : limits(store_limits), file_(path, limits.max_bytes), keys_(file_, limits.id_window, limits.max_ids) {
         sqlite3_limit(file_.handle(), SQLITE_LIMIT_LENGTH, max_message_bytes);
         if (file_.number("SELECT count(*) FROM sqlite_master") == 0) file_.transact([this] { create_tables(); });
-        if (file_.number("PRAGMA user_version") != 1) throw DatabaseError(path + " has a format that this store cannot read");
+        if (file_.number("PRAGMA user_version") != 1) {
+            throw DatabaseError(path + " has a format that this store cannot read");
+        }
         last_ticket_ = file_.number("SELECT max(last_write, last_delete) FROM totals");
         while (readers_.size() < readers) readers_.emplace_back(path);
     }
     virtual ~MessageStore() = default;
 
-    /// The bytes of messages that fit even in the worst case, in which SQLite's pages are only a third full.
+    /// The highest safe limit for a tracker of stored bytes. SQLite's pages can be as little as a third full, the
+    /// deduplication keys need room too, and `admit` can exceed a limit by one message.
     std::uint64_t capacity() const {
-        return limits.max_bytes / 3 - std::min(limits.max_bytes / 3, limits.max_ids * sizeof(qc_key));
+        const std::uint64_t usable = limits.max_bytes / 3;
+        const std::uint64_t reserved = std::min(limits.max_ids, usable / sizeof(qc_key)) * sizeof(qc_key) + max_message_bytes;
+        return usable - std::min(usable, reserved);
     }
 
     /// Takes two index lookups per queue, however many messages it has.
@@ -203,8 +207,9 @@ class MessageStore {
     void finish(Transaction& transaction) {
         erase_rows(transaction);
         keys_.append(transaction.keys);
-        file_.run("UPDATE totals SET bytes = ?, last_sequence = ?, last_write = ?, last_delete = ?", transaction.disk_bytes,
-                  transaction.last_sequence, transaction.last_tickets[Change::writes], transaction.last_tickets[Change::deletes]);
+        const auto [last_write, last_delete] = transaction.last_tickets;
+        file_.run("UPDATE totals SET bytes = ?, last_sequence = ?, last_write = ?, last_delete = ?",
+                  transaction.disk_bytes, transaction.last_sequence, last_write, last_delete);
     }
 
     DatabaseFile file_;

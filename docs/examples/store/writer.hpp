@@ -20,7 +20,7 @@
 #include <mutex>
 #include <thread>
 
-/// Any thread may submit changes. The writer does not bound them; a write budget does that.
+/// Any thread may submit changes. The writer does not bound them, so use a write budget for inserts.
 class Writer {
   public:
     /// The most changes that one transaction takes from each lane.

@@ -47,6 +47,9 @@ class Server {
           reads_(MessageStore::readers, options.read_timeout, [&store](std::size_t worker) { store.interrupt(worker); }),
           shared_(memory, [this](Group& group, qc_queue_id id, Queue& queue) { serve(group, id, queue); },
                   [this] { loop_.post([this] { shared_.poll(); }); }) {
+        if (options.write_budget == 0 || options.max_pending_deletes == 0) {
+            throw std::invalid_argument("write_budget and max_pending_deletes must be positive");
+        }
         shared_.with([this, state = store.recover()](Group& group) {
             group.set_max_reads(4 * MessageStore::readers);
             recover(group, state);
@@ -127,7 +130,8 @@ class Server {
             Queue& queue = *group.store(consumer.queue);
             const std::uint64_t disk_bytes = queue.consumer->unacknowledged.extract(sequence).mapped();
             pending_deletes_ += 1;
-            writer_.submit(Erase{queue.number, sequence, disk_bytes}, [this](const Erase&, Outcome) { pending_deletes_ -= 1; });
+            const auto on_done = [this](const Erase& /*erase*/, Outcome) { pending_deletes_ -= 1; };
+            writer_.submit(Erase{queue.number, sequence, disk_bytes}, on_done);
             serve(group, consumer.queue, queue);
         });
     }
