@@ -25,12 +25,12 @@ inline void shutdown_under_load_answers_every_publish() {
             });
         };
         rig.run([&] {
-            for (int i = 0; i < 24; ++i) send(rig.broker->producers().add([] {}), rig.id("q"), i == 0 ? 20'000 : 300);
+            for (int i = 0; i < 24; ++i) send(rig.broker->producers().add([] {}), rig.id("q"), i == 0 ? 40'000 : 300);
         });
         wait_until([&] { return rig.stored >= 60 + 7 * round; });
         rig.stop();
         CHECK(rig.unknown > 0);
-        CHECK_EQUAL(rig.stored + rig.unknown, 20'000 + 23 * 300);
+        CHECK_EQUAL(rig.stored + rig.unknown, 40'000 + 23 * 300);
         CHECK_EQUAL(rig.count_rows(), rig.stored);
     }
 }
@@ -161,6 +161,20 @@ inline void consumers_that_publish_can_use_the_stores_capacity_and_no_more() {
     CHECK(rig.start_publish("q", order(7), Role::consumer).valid());
 }
 
+inline void messages_that_wait_for_the_budget_count_against_the_stores_capacity() {
+    Rig rig;
+    rig.limits = {16 << 20, 1h, 100}; // a capacity of 4.5 million bytes
+    rig.options.disk_quota = 2'000'000;
+    rig.restart();
+    rig.fill_write_budget();
+    for (int i = 1; i <= 12; ++i) rig.start_publish("q", order(i, 1'000'000), i <= 6 ? Role::producer : Role::consumer);
+    CHECK_AT_MOST(rig.broker->disk_quota().bytes(), rig.store->capacity() + MessageStore::max_message_bytes);
+    rig.repair_inserts();
+    wait_until([&] { return rig.stored >= 6 && rig.broker->write_budget().bytes() == 0; });
+    let_time_pass();
+    CHECK_EQUAL(rig.stored, 6);
+}
+
 inline void a_confirm_that_always_publishes_again_blocks_neither_the_loop_nor_the_shutdown() {
     Rig rig;
     const Body body = make_body("", "again");
@@ -227,6 +241,7 @@ inline std::vector<Test> producer_tests() {
         TEST(released_messages_return_their_disk_quota),
         TEST(a_worker_makes_progress_on_a_full_quota),
         TEST(consumers_that_publish_can_use_the_stores_capacity_and_no_more),
+        TEST(messages_that_wait_for_the_budget_count_against_the_stores_capacity),
         TEST(a_confirm_that_always_publishes_again_blocks_neither_the_loop_nor_the_shutdown),
         TEST(a_write_outage_is_reported_as_a_stall),
         TEST(a_quota_that_the_store_cannot_hold_is_refused),

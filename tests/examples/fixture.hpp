@@ -111,11 +111,12 @@ class Fixture {
         CHECK_EQUAL(first - 1, last);
     }
 
+    static bool has_logged(const std::string& text) {
+        const std::lock_guard lock(mutex_);
+        return log_.find(text) != std::string::npos;
+    }
     static void wait_for_log(const std::string& text) {
-        wait_until([&] {
-            const std::lock_guard lock(mutex_);
-            return log_.find(text) != std::string::npos;
-        });
+        wait_until([&] { return has_logged(text); });
     }
 
     TemporaryFile file;

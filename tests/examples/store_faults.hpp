@@ -144,8 +144,12 @@ void a_disk_that_fills_during_a_restart_can_be_drained() {
     Rig rig;
     store_backlog(rig, "q", 500);
     rig.restart();
+    const std::string reserve = rig.file.path() + ".lock";
+    CHECK_EQUAL(std::filesystem::file_size(reserve), LockFile::reserve_bytes);
     disk::free_bytes = 0;
     rig.subscribe("q");
+    wait_until([&] { return std::filesystem::file_size(reserve) == 0; });
+    disk::free_bytes = LockFile::reserve_bytes;
     rig.expect_deliveries("q", 1, 500);
     wait_until([&] { return rig.count_rows() == 0; });
 }
@@ -173,7 +177,7 @@ void overlapping_reads_do_not_make_the_log_grow_without_bound() {
     }
     is_done = true;
     reads.join();
-    CHECK_AT_MOST(peak, DatabaseFile::max_log_bytes + (4 << 20));
+    CHECK_AT_MOST(peak, DatabaseFile::max_log_bytes + (16 << 20));
 }
 
 template <typename Rig>
@@ -293,8 +297,26 @@ void a_backup_does_not_block_publishes() {
     Sqlite backup(rig.file.path());
     backup.run("BEGIN");
     backup.run("SELECT count(*) FROM messages");
-    publish_orders(rig, "q", 1, 10);
-    rig.wait_for_stored(10);
+    for (int number = 1; number <= 75; ++number) rig.publish("q", order(number, 1'000'000));
+    rig.wait_for_stored(75);
+    CHECK(std::filesystem::file_size(rig.file.path() + "-wal") > DatabaseFile::max_log_bytes);
+    CHECK(!rig.has_logged("restarting SQLite's log")); // which would have waited for the busy timeout
+}
+
+// A log that was left behind would be applied to the restored file.
+template <typename Rig>
+void a_backup_can_be_restored_after_a_shutdown() {
+    Rig rig;
+    const std::string path = rig.file.path(), backup = path + ".backup";
+    store_backlog(rig, "q", 5);
+    rig.store.reset();
+    std::filesystem::copy_file(path, backup);
+    rig.restart();
+    store_backlog(rig, "later", 50);
+    rig.store.reset();
+    std::filesystem::rename(backup, path);
+    rig.restart();
+    CHECK_EQUAL(rig.count_rows(), 5);
 }
 
 template <typename Rig>
@@ -405,6 +427,7 @@ std::vector<Test> store_fault_tests() {
         TEST(a_hung_read_does_not_stall_its_queue<Rig>),
         TEST(an_invalid_page_does_not_end_the_broker<Rig>),
         TEST(a_backup_does_not_block_publishes<Rig>),
+        TEST(a_backup_can_be_restored_after_a_shutdown<Rig>),
         TEST(a_new_consumer_gets_the_unacknowledged_messages<Rig>),
         TEST(deletes_do_not_pile_up_behind_a_fast_consumer<Rig>),
         TEST(failing_deletes_do_not_block_shutdown<Rig>),

@@ -13,12 +13,13 @@ class Broker {
     Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options = {})
         : Broker(store, memory, checked(options, store), store.recover()) {}
 
-    /// Destroy it on another thread, once the connections no longer post events. Every confirm runs first.
+    /// Destroy it on another thread, once the connections no longer post events. Every confirm runs first, except
+    /// that it ends a chain of confirms that keep making new calls after `unknown`.
     // [shutdown]
     ~Broker() {
         loop_.call([this] { stop_accepting(); });
-        core_.writer.stop();                     // waits for the submitted changes
-        loop_.call([this] { settle(100'000); }); // runs the last confirms, unless they keep making new calls
+        core_.writer.stop();                       // waits for the submitted changes
+        loop_.call([this] { settle(1'000'000); }); // runs the last confirms
         loop_.stop();
         core_.pool.stop(); // cancels the running queries, and waits until they return
     }
@@ -88,8 +89,9 @@ class Broker {
     }
 
     // Sends the confirms and serves the ready queues. Both run callbacks, which can cause more of either.
-    void settle(int max_turns = 1000) {
-        for (int turn = 0; turn < max_turns; ++turn) {
+    void settle(std::size_t max_steps = 10'000) {
+        for (std::size_t steps = 0; steps < max_steps; ++steps) {
+            steps += core_.answers.size();
             for (const auto& [confirm, outcome] : std::exchange(core_.answers, {})) confirm(outcome);
             if (!consumers_.serve_next() && core_.answers.empty()) return;
         }

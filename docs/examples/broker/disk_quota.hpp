@@ -15,10 +15,11 @@ struct DiskQuota {
     /// The tracker at which a publish waits.
     queuecore::Usage& gate(Role role) { return role == Role::producer ? for_producers : for_consumers; }
 
-    /// Keeps the bytes that gate(role) has admitted, until release().
-    void keep(Role role, queuecore::Reservation admitted) {
-        (role == Role::producer ? for_consumers : for_producers).increase(admitted.bytes());
-        admitted.detach();
+    /// Counts the bytes that gate(role) has admitted in the other tracker too.
+    queuecore::Reservation mirror(Role role, std::uint64_t bytes) {
+        queuecore::Usage& other = role == Role::producer ? for_consumers : for_producers;
+        other.increase(bytes);
+        return other.adopt(bytes);
     }
 
     void recover(std::uint64_t stored_bytes) { // they may exceed the limits

@@ -89,7 +89,7 @@ class Producers {
         Body body;
         std::optional<qc_key> key;
         Confirm confirm;
-        queuecore::Reservation disk{}, budget{};
+        queuecore::Reservation disk{}, disk_mirror{}, budget{};
         std::shared_ptr<const bool> is_copy_stored{}; // set if it has a key and has had to wait
     };
 
@@ -126,8 +126,9 @@ class Producers {
             // The quota comes first, so that a full disk does not tie up the budget.
             queuecore::Usage& quota = core_.disk.gate(producer.role);
             if (!admit(id, producer, quota, disk_size_of(next.body), &Publish::disk)) return false;
+            if (!next.disk_mirror) next.disk_mirror = core_.disk.mirror(producer.role, next.disk.bytes());
             if (!admit(id, producer, core_.write_budget, budget_for(next.body), &Publish::budget)) return false;
-            accept(*queue, next, producer.role);
+            accept(*queue, next);
         }
         return true;
     }
@@ -166,13 +167,13 @@ class Producers {
     }
 
     // [accept]
-    void accept(Queue& queue, Publish& publish, Role role) {
+    void accept(Queue& queue, Publish& publish) {
         const std::uint64_t sequence = ++queue.last_sequence;
         core_.last_sequence = std::max(core_.last_sequence, sequence);
         core_.group.push(queue.id, sequence, size_of(publish.body), publish.body, owning::Write::uncommitted);
         const qc_entry entry = publish.key ? deduplication_.begin_write(*publish.key) : 0;
-        core_.disk.keep(role, std::move(publish.disk));
-        publish.budget.detach(); // finish() releases it
+        // The bytes stay counted, until finish() or the message's delete releases them.
+        for (auto* admitted : {&publish.disk, &publish.disk_mirror, &publish.budget}) admitted->detach();
         core_.store_name(queue);
         auto on_done = [this, id = queue.id, entry, confirm = std::move(publish.confirm)](const Insert& insert,
                                                                                          Outcome outcome) {

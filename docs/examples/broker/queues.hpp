@@ -13,8 +13,8 @@
 #include "producers.hpp"
 #include "sweeper.hpp"
 
-/// Each `confirm` runs exactly once, on the loop. After `stored`, no restart can bring the messages back. These calls
-/// apply no backpressure, so let a connection wait for the confirm before its next one.
+/// Each `confirm` runs exactly once, on the loop. After `stored`, no restart can bring back the messages that its own
+/// call has removed. These calls apply no backpressure, so let a connection wait for the confirm before its next one.
 class Queues {
   public:
     Queues(Core& core, Producers& producers, Consumers& consumers, StallWatch& stalls, std::uint64_t memory_limit)
@@ -22,7 +22,7 @@ class Queues {
           queue_options_(choose_page_size(core.options, memory_limit)) {}
 
     /// Returns the queue with this name, and creates it if necessary. If that is impossible, it logs the reason and
-    /// returns 0, which all calls treat like a deleted queue.
+    /// returns 0, which all calls treat like a deleted queue. A queue survives a restart only once it has had a message.
     qc_queue_id open(const std::string& name) {
         if (const auto found = by_name_.find(name); found != by_name_.end()) return found->second;
         if (const char* obstacle = obstacle_to_creating(name)) {
