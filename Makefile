@@ -293,7 +293,7 @@ bench-fan-out: build bench-deps ## Compare the fan-out recipe with paging whole 
 	@$(call cmake,benches/fan_out,bench-build/fan-out)
 	@$(target)/bench-build/fan-out/bench-fan-out | tee $(target)/bench/fan-out.txt
 
-bench-broker: build bench-deps ## Measure the C++ reference broker end to end on SQLite (options: ROUNDS, WORKLOAD)
+bench-broker: build bench-deps ## Measure the C++ reference broker end to end (35 minutes; options: ROUNDS, WORKLOAD)
 	@$(call cmake,benches/broker,bench-build/broker)
 	@$(target)/bench-build/broker/bench-broker "$(WORKLOAD)" | tee $(target)/bench/broker.txt
 
