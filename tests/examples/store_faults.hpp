@@ -143,15 +143,15 @@ template <typename Rig>
 void a_disk_that_fills_during_a_restart_can_be_drained() {
     Rig rig;
     store_backlog(rig, "q", 500);
-    rig.restart();
-    const std::string reserve = rig.file.path() + ".lock";
-    CHECK_EQUAL(std::filesystem::file_size(reserve), LockFile::reserve_bytes);
+    rig.store.reset();
     disk::free_bytes = 0;
+    rig.restart();
+    rig.publish("large", order(1, 900'000)); // fits only once the backlog is gone
+    rig.wait_for_log("cannot extend");
     rig.subscribe("q");
-    wait_until([&] { return std::filesystem::file_size(reserve) == 0; });
-    disk::free_bytes = LockFile::reserve_bytes;
     rig.expect_deliveries("q", 1, 500);
-    wait_until([&] { return rig.count_rows() == 0; });
+    rig.wait_for_stored(1);
+    wait_until([&] { return rig.count_rows() == 1; });
 }
 
 // Two connections stand in for slow reads, of which one is always in progress.

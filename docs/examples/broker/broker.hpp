@@ -14,7 +14,7 @@ class Broker {
         : Broker(store, memory, checked(options, store), store.recover()) {}
 
     /// Destroy it on another thread, once the connections no longer post events. Every confirm runs first, except
-    /// that it ends a chain of confirms that keep making new calls after `unknown`.
+    /// that confirms which keep making new calls are cut off after a million in total.
     // [shutdown]
     ~Broker() {
         loop_.call([this] { stop_accepting(); });

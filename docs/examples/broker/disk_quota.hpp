@@ -8,7 +8,8 @@
 /// Who publishes. A consumer that publishes before it acknowledges must not wait for a quota that its input fills.
 enum class Role { producer, consumer };
 
-/// Both trackers count every message from its admission until it is deleted. They differ only in their limits.
+/// Both trackers count every message until it is deleted, and differ only in their limits. After a wait, the second one
+/// catches up an event later, so one batch of deletes can admit messages at both gates.
 struct DiskQuota {
     DiskQuota(std::uint64_t quota, std::uint64_t capacity) : for_producers(quota), for_consumers(capacity) {}
 

@@ -3,6 +3,7 @@
 #define EXAMPLE_STORE_DATABASE_FILE_HPP
 
 #include "lock_file.hpp"
+#include "log_reserve.hpp"
 #include "sqlite.hpp"
 
 #include <algorithm>
@@ -10,13 +11,13 @@
 #include <optional>
 #include <utility>
 
-class DatabaseFile : LockFile, public Sqlite {
+class DatabaseFile : LockFile, LogReserve, public Sqlite {
   public:
-    /// SQLite's log is a second file. It can exceed this size by what is written during the longest read or backup.
+    /// SQLite's log is a second file. It stays near this size, unless a backup or reads that take seconds pin it.
     static constexpr std::uint64_t max_log_bytes = 64 << 20;
 
     DatabaseFile(const std::string& path, std::uint64_t max_bytes)
-        : LockFile(path), Sqlite(path), path_(sqlite3_db_filename(handle(), "main")),
+        : LockFile(path), LogReserve(path), Sqlite(path), path_(sqlite3_db_filename(handle(), "main")),
           page_bytes_(number("PRAGMA page_size")) {
         if (path_.empty()) throw DatabaseError("the store requires a file, not an in-memory or temporary database");
         run("PRAGMA synchronous = FULL");  // every commit is flushed before it is confirmed
@@ -30,7 +31,6 @@ class DatabaseFile : LockFile, public Sqlite {
         if (std::filesystem::space(path_).available + std::filesystem::file_size(path_) < max_bytes) {
             log_error("checking the disk", "it has less room than the store's max_bytes, and may fill before the quota");
         }
-        hold_reserve();
     }
 
     /// Commits what `work` does, or throws.
@@ -43,7 +43,6 @@ class DatabaseFile : LockFile, public Sqlite {
             allocate_pages();
             run("COMMIT");
         } catch (const TemporaryError&) {
-            release_reserve(); // the disk may be full
             roll_back();
             // If the log could not grow, this lets the retry reuse it from the start.
             sqlite3_wal_checkpoint(handle(), nullptr);
@@ -73,12 +72,15 @@ class DatabaseFile : LockFile, public Sqlite {
     // SQLite reuses its log only at a moment when no read is using it, and slow reads always overlap. So wait for the
     // current ones, but only if checkpoints are advancing. Otherwise a backup has the log, and waiting would not help.
     void restart_long_log() {
-        if (size_of_file(path_ + "-wal") <= max_log_bytes) return checkpointed_pages_.reset();
+        const std::uint64_t bytes = size_of_file(path_ + "-wal");
+        if (bytes <= max_log_bytes) restart_log_above_ = max_log_bytes;
+        if (bytes <= restart_log_above_) return checkpointed_pages_.reset();
         int pages = 0;
         if (sqlite3_wal_checkpoint_v2(handle(), nullptr, SQLITE_CHECKPOINT_PASSIVE, nullptr, &pages) != SQLITE_OK) return;
         if (std::exchange(checkpointed_pages_, pages).value_or(pages) == pages) return;
         if (sqlite3_wal_checkpoint_v2(handle(), nullptr, SQLITE_CHECKPOINT_RESTART, nullptr, nullptr) != SQLITE_OK) {
             log_error("restarting SQLite's log", sqlite3_errmsg(handle()));
+            restart_log_above_ = 2 * bytes; // each attempt can pause the writer for the whole busy timeout
         }
         checkpointed_pages_.reset();
     }
@@ -91,6 +93,7 @@ class DatabaseFile : LockFile, public Sqlite {
 
     const std::string path_;
     const std::uint64_t page_bytes_;
+    std::uint64_t restart_log_above_ = max_log_bytes;
     std::optional<int> checkpointed_pages_; // at the last transaction, if the log was too long then
 };
 
