@@ -9,7 +9,7 @@ add_link_options(-fsanitize=thread)
 find_package(queuecore REQUIRED)
 find_package(SQLite3 REQUIRED)
 
-# The fault tests of the examples take longer to compile than to run.
+# Optimizing the fault tests of the examples would take longer than it saves.
 file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp)
 set_source_files_properties(${example_tests} PROPERTIES COMPILE_OPTIONS -O0)
 
@@ -19,13 +19,15 @@ foreach(source IN LISTS sources example_tests)
   add_library(${name} OBJECT ${source})
   target_link_libraries(${name} PRIVATE queuecore::queuecore Threads::Threads SQLite::SQLite3)
   set(libraries queuecore)
+  set(timeout 600) # the examples' programs have dozens of tests, each with a timeout of its own
   if(NOT source IN_LIST example_tests)
+    set(timeout 120)
     list(APPEND libraries static)
   endif()
   foreach(library IN LISTS libraries)
     add_executable(${name}-${library} $<TARGET_OBJECTS:${name}>)
     target_link_libraries(${name}-${library} PRIVATE queuecore::${library} Threads::Threads SQLite::SQLite3)
     add_test(NAME ${name}-${library} COMMAND ${name}-${library})
-    set_tests_properties(${name}-${library} PROPERTIES TIMEOUT 120)
+    set_tests_properties(${name}-${library} PROPERTIES TIMEOUT ${timeout})
   endforeach()
 endforeach()
