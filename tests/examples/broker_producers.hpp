@@ -223,6 +223,14 @@ inline void a_store_refuses_a_second_broker_and_a_foreign_database() {
     expect_error<DatabaseError>("has a format", [&] { MessageStore{foreign.path()}; });
 }
 
+inline void a_producer_needs_no_resume_callback() {
+    Rig rig;
+    rig.fill_write_budget();
+    rig.run([&] { rig.broker->producers().publish(rig.broker->producers().add(nullptr), rig.id("q"), order(1), rig.count_outcome()); });
+    rig.repair_inserts();
+    rig.wait_for_stored(2);
+}
+
 inline void a_bad_queue_name_is_rejected() {
     Rig rig;
     for (const std::string& name : {std::string(), std::string(256, 'n')}) rig.publish(name, order(1));
@@ -246,6 +254,7 @@ inline std::vector<Test> producer_tests() {
         TEST(a_write_outage_is_reported_as_a_stall),
         TEST(a_quota_that_the_store_cannot_hold_is_refused),
         TEST(a_store_refuses_a_second_broker_and_a_foreign_database),
+        TEST(a_producer_needs_no_resume_callback),
         TEST(a_bad_queue_name_is_rejected),
     };
 }

@@ -1,7 +1,7 @@
 // The reference broker: durable queues with competing consumers, backpressure and deduplication, on one event loop.
 // docs/cursor.md explains it step by step. This file connects the parts, runs the loop and shuts down.
 //
-// Invariant: only events that were passed to post(), and the timer, use the parts. Each ends with settle().
+// Invariant: only events that were passed to post(), and the timer, use the parts. Each ends with dispatch().
 #ifndef EXAMPLE_BROKER_BROKER_HPP
 #define EXAMPLE_BROKER_BROKER_HPP
 
@@ -13,13 +13,13 @@ class Broker {
     Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options = {})
         : Broker(store, memory, checked(options, store), store.recover()) {}
 
-    /// Destroy it on another thread, once the connections no longer post events. Every confirm runs first, except
-    /// that confirms which keep making new calls are cut off after a million in total.
+    /// Destroy it on another thread, once the connections no longer post events. It runs all outstanding confirms.
+    /// If those keep making calls that need further confirms, it gives up after a million.
     // [shutdown]
     ~Broker() {
         loop_.call([this] { stop_accepting(); });
-        core_.writer.stop();                       // waits for the submitted changes
-        loop_.call([this] { settle(1'000'000); }); // runs the last confirms
+        core_.writer.stop();                         // waits for the submitted changes
+        loop_.call([this] { dispatch(1'000'000); }); // runs the last confirms
         loop_.stop();
         core_.pool.stop(); // cancels the running queries, and waits until they return
     }
@@ -30,7 +30,7 @@ class Broker {
     void post(EventLoop::Task event) {
         loop_.post([this, event = std::move(event)] {
             event();
-            settle();
+            dispatch();
         });
     }
     // [loop]
@@ -84,18 +84,18 @@ class Broker {
             core_.group.tick();
             deduplication_.on_timer();
             stalls_.tick(core_.group);
-            settle();
+            dispatch();
         });
     }
 
     // Sends the confirms and serves the ready queues. Both run callbacks, which can cause more of either.
-    void settle(std::size_t max_steps = 10'000) {
+    void dispatch(std::size_t max_steps = 10'000) {
         for (std::size_t steps = 0; steps < max_steps; ++steps) {
             steps += core_.answers.size();
             for (const auto& [confirm, outcome] : std::exchange(core_.answers, {})) confirm(outcome);
             if (!consumers_.serve_next() && core_.answers.empty()) return;
         }
-        if (!std::exchange(will_settle_, true)) post([this] { will_settle_ = false; }); // lets other events run first
+        if (!std::exchange(will_dispatch_, true)) post([this] { will_dispatch_ = false; }); // lets other events run first
     }
     // [loop]
 
@@ -132,7 +132,7 @@ class Broker {
     Producers producers_{core_, deduplication_};
     Consumers consumers_{core_};
     Queues queues_;
-    bool will_settle_ = false;
+    bool will_dispatch_ = false;
 };
 
 #endif

@@ -20,10 +20,10 @@ struct Options {
     /// The queues' maximum page size. With 0, each is derived from the write budget and the memory limit.
     std::uint64_t page_bytes = 0;
     std::uint32_t page_messages = 0;
-    /// Choose far longer than any healthy read.
+    /// The timeout of a store read. It should be far longer than any healthy read takes.
     std::chrono::milliseconds read_timeout{10'000};
-    /// Runs on the loop if the store has failed permanently and the broker has stopped. Have another thread close the
-    /// connections, destroy the broker and exit.
+    /// Runs on the loop if the store has failed permanently and the broker has stopped. Close the connections and end the
+    /// process. Exiting at once loses no confirmed message; for a clean shutdown, destroy the broker on another thread.
     std::function<void(const std::string& reason)> on_failure{};
 };
 

@@ -13,7 +13,7 @@
 
 #include <set>
 
-/// Never 0 and never reused.
+/// It is never reused, so a late event from a closed connection cannot affect another producer.
 using ProducerId = std::uint64_t;
 
 class Producers {
@@ -21,6 +21,7 @@ class Producers {
     Producers(Core& core, Deduplication& deduplication) : core_(core), deduplication_(deduplication) {}
 
     /// Registers a connection. `resume` runs as an event of its own when the connection may publish again.
+    /// Returns 0 if the broker has stopped; publishes then get the outcome `unknown`.
     ProducerId add(EventLoop::Task resume, Role role = Role::producer) {
         if (core_.is_stopping) return 0;
         producers_.emplace(++last_id_, Producer{std::move(resume), role});
@@ -29,8 +30,9 @@ class Producers {
 
     /// `confirm` runs exactly once, on the loop, and must not throw. It may call the broker.
     ///
-    /// After false, stop reading publishes from the connection until `resume` runs. You may still pass on those that
-    /// you have already read, and must keep reading its acknowledgements.
+    /// If this returns false, stop reading publishes from the connection until `resume` runs. You may still pass on those
+    /// that you have already read, and must keep reading its acknowledgements. Once the broker has stopped, `resume` never
+    /// runs, so close the connections from Options::on_failure.
     bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm) {
         const auto producer = producers_.find(id);
         const auto queue = core_.find(queue_id);
@@ -162,7 +164,7 @@ class Producers {
             const auto found = producers_.find(id);
             if (found == producers_.end() || !found->second.held.empty()) return; // it has left, or is waiting again
             const EventLoop::Task resume = found->second.resume; // a copy, because it may remove the producer
-            resume();
+            if (resume) resume();
         });
     }
 

@@ -13,8 +13,8 @@
 #include "producers.hpp"
 #include "sweeper.hpp"
 
-/// Each `confirm` runs exactly once, on the loop. After `stored`, no restart can bring back the messages that its own
-/// call has removed. These calls apply no backpressure, so let a connection wait for the confirm before its next one.
+/// Each `confirm` runs exactly once, on the loop. `stored` means that the removal is durable. These calls apply no
+/// backpressure, so let a connection wait for each confirm before it makes another one.
 class Queues {
   public:
     Queues(Core& core, Producers& producers, Consumers& consumers, StallWatch& stalls, std::uint64_t memory_limit)
@@ -72,7 +72,7 @@ class Queues {
         producers_.after_deletion(queue->id);
         // The retry of an unfinished deletion goes through the writer too, so that it is not confirmed too early.
         if (queue->is_stored || unfinished_deletions_.count(name) > 0) remove_from_store(*queue, confirm);
-        else retire(queue->number, {1, 0}, confirm);
+        else retire(queue->number, {1, 0}, confirm); // an empty range
     }
 
     // ---- The broker calls these.
@@ -107,7 +107,7 @@ class Queues {
         const std::uint64_t bytes = std::clamp<std::uint64_t>(affordable, 1 << 20, 16 << 20);
         qc_queue_options page{};
         page.page_bytes = options.page_bytes != 0 ? options.page_bytes : bytes;
-        page.page_messages = options.page_messages != 0 ? options.page_messages : bytes / 256; // even of tiny messages
+        page.page_messages = options.page_messages != 0 ? options.page_messages : bytes / 256; // so bytes limit a page
         return page;
     }
     // [page-size]
