@@ -61,7 +61,7 @@ impl fmt::Display for Error {
                 write!(f, "{argument} {value} does not exist, or not any more")
             }
             Error::Timeout => f.write_str("the timeout has expired"),
-            Error::Stopped => f.write_str("the tracker or one of its parents is stopped"),
+            Error::Stopped => f.write_str("the component that would serve this request is stopped"),
             Error::Store(code) => write!(f, "the store failed with code {code}"),
             Error::BadPage(reason) => write!(f, "the store returned a wrong page: {reason}"),
             Error::Internal => {

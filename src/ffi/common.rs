@@ -91,7 +91,11 @@ pub extern "C" fn qc_last_error() -> *const c_char {
         let end = text.len() - 1;
         let mut rest = &mut text[..end];
         // A text that is too long is cut off. The last byte is always 0.
-        _ = write!(rest, "{error}");
+        _ = match error {
+            // The C API has no read pool, so this text can be more specific than Rust's.
+            Error::Stopped => write!(rest, "the tracker or one of its parents is stopped"),
+            _ => write!(rest, "{error}"),
+        };
         let used = end - rest.len();
         text[used] = 0;
         text.as_ptr().cast()

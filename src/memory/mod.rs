@@ -35,7 +35,9 @@ pub struct HostAllocator {
 
 /// The allocator of one object. Clones are the same allocator.
 ///
-/// The default one is the allocator of the process. It does not count what it returns.
+/// The default is Rust's global allocator, and does not count its bytes. Give a [history](crate::history) a
+/// [`Heap::system`] instead, because the global allocator tends to keep the memory of a burst resident after the IDs
+/// have expired.
 #[derive(Default)]
 pub struct Heap(Option<NonNull<Source>>);
 

@@ -77,7 +77,7 @@ pub mod read_pool;
 
 pub use crate::cursor::MESSAGE_OVERHEAD_BYTES;
 pub use crate::group::{DetailedGroupStats, Monitor, QueueId, QueueOptions, Stats};
-pub use deliveries::{Deliveries, Delivery};
+pub use deliveries::{Deliveries, Delivery, MessageRef};
 pub use outcomes::{PullError, PushError, Pushed, Settled, Write};
 pub use page::Page;
 
@@ -96,7 +96,7 @@ use std::marker::PhantomData;
 pub trait Store {
     /// The content of a message. If its `drop` panics during an eviction or a purge, the panic hook reports that, and the call goes on.
     type Body;
-    /// Why a read has failed. [`Group::pull`] returns it.
+    /// Why a read has failed. [`Group::pull`] returns it. If you would use `Box<dyn Error>`, see [`PullError`].
     type Error;
 
     /// Fills a page. To read in the background, submit the page to a [`read_pool`] or call [`Page::defer`], and return

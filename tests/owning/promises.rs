@@ -1,6 +1,7 @@
 //! The promises that the seeded calls do not check.
 
-use crate::host::{DiskError, Group, Journal, Lives, Page, Read, tracker};
+use crate::host::{DiskError, Group, Journal, Lives, MESSAGE_BYTES, Page, Read, tracker};
+use queuecore::cursor::Wait;
 use queuecore::owning::{self, PullError, Pushed, QueueId, QueueOptions, Write};
 use queuecore::{Error, Heap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -52,6 +53,55 @@ fn a_page_comes_back_from_another_thread_with_the_signal() {
     assert!(future.poll(&mut Context::from_waker(Waker::noop())).is_ready());
     assert_eq!(broker.group.next_ready(), Some(broker.queue));
     assert_eq!(thread::spawn(move || broker.consume()).join().unwrap(), Ok(vec![1, 2, 3]));
+}
+
+#[test]
+fn a_poll_can_tell_an_empty_queue_from_one_that_is_being_read() {
+    let mut broker = Broker::with_backlog(1, Journal::defer);
+    let (group, queue) = (&mut broker.group, broker.queue);
+    assert_eq!(group.pull(queue, 1).unwrap().waits_for(), Some(Wait::Commit));
+    assert_eq!(group.pull(queue, 0).unwrap().waits_for(), None, "the wait of the earlier pull");
+    group.store_mut(queue).unwrap().deferred.pop().unwrap().finish(Ok(()));
+    assert_eq!(group.next_ready(), Some(queue));
+
+    let mut deliveries = group.pull(queue, 5).unwrap();
+    deliveries.next().unwrap().ack();
+    assert_eq!(deliveries.waits_for(), None, "after the last message was taken");
+    drop(deliveries);
+    assert_eq!(group.pull(queue, 1).unwrap().waits_for(), Some(Wait::Messages));
+}
+
+#[test]
+fn a_removed_delivery_is_gone_without_counting_as_progress() {
+    let mut broker = Broker::with_backlog(3, Journal::fill);
+    let mut deliveries = broker.group.pull(broker.queue, 3).unwrap();
+    deliveries.next().unwrap().remove();
+    assert_eq!(broker.lives.count(), 2);
+    assert_eq!(deliveries.next().unwrap().body().sequence, 2);
+    deliveries.consumers_left();
+    assert_eq!(broker.group.detailed_stats().deliveries.acknowledged, 0);
+    assert_eq!(broker.consume(), Ok(vec![2, 3]));
+}
+
+#[test]
+fn a_message_can_be_inspected_while_the_store_is_borrowed() {
+    let mut broker = Broker::with_backlog(2, Journal::fill);
+    let mut deliveries = broker.group.pull(broker.queue, 2).unwrap();
+    deliveries.next().unwrap().ack();
+    deliveries.next().unwrap().requeue();
+    drop(deliveries);
+    let mut deliveries = broker.group.pull(broker.queue, 1).unwrap();
+    let mut delivery = deliveries.next().unwrap();
+    let (message, store) = delivery.message_and_store();
+    assert!(store.rows.remove(&message.sequence));
+    assert_eq!((message.sequence, message.body.sequence), (2, 2));
+    assert_eq!((message.redeliveries, message.size_bytes), (1, MESSAGE_BYTES));
+}
+
+#[test]
+fn the_error_of_a_stopped_read_pool_does_not_blame_a_tracker() {
+    assert_eq!(PullError::<Error>::Group(Error::Stopped).to_string(), "the read pool has stopped");
+    assert!(!Error::Stopped.to_string().contains("tracker"), "{}", Error::Stopped);
 }
 
 #[test]
