@@ -42,7 +42,7 @@ test-slow: ## Run the remaining CI tests
 		test-demo test-monitoring test-sanitizers $(if $(has_nightly),test-asan,skip-asan) test-install-sample test-group-sample test-loads-sample
 
 ##@ Build
-.PHONY: build build-demo docs header install clean deps
+.PHONY: build build-demo build-stomp-broker docs header install clean deps
 build: ## Build the shared and static libraries: target/release/libqueuecore.{so,a}
 # Each build replaces the static library, so suites that run in parallel must not repeat it.
 ifneq ($(LIBRARY_BUILT_IN),$(target))
@@ -57,6 +57,12 @@ build-demo: ## Build the demo without running it: target/demo-build/queuecore-de
 	@echo "Building the library and the demo"
 	@$(MAKE) build
 	@$(call cmake,cpp-example,demo-build)
+
+# It enables other features of the library, so sharing a target directory would recompile that each time.
+stomp_broker := --release --package stomp-broker --target-dir $(target)/stomp
+build-stomp-broker: ## Build the example STOMP broker: target/stomp/release/stomp-broker
+	@scripts/install-deps.sh
+	@cargo build --locked --quiet $(stomp_broker)
 
 docs: ## Build the API reference for C, C++, Rust and Java: target/docs/index.html
 	@scripts/build-docs.sh
@@ -80,8 +86,10 @@ test-crate: ## Run the Rust unit, model-based, incident and documentation tests
 	@cargo $(cargo_test) --features async --no-fail-fast --lib --test '*'
 	@cargo $(cargo_test) --features async --doc
 
-test-rust-examples: ## Test the example brokers in examples/
-	@cargo $(cargo_test) --features async --no-fail-fast --examples
+test-rust-examples: build-stomp-broker ## Test the STOMP broker in examples/, also with stomp.py
+	@scripts/install-deps.sh python venv
+	@cargo $(cargo_test) $(stomp_broker)
+	@scripts/test-stomp.sh $(target)/stomp/release/stomp-broker
 
 test-rust: test-crate test-rust-examples ## Run test-crate and test-rust-examples
 
@@ -238,10 +246,10 @@ skip-asan:
 test-miri: nightly ## Check the unsafe Rust in src/{memory,history,usage,owning} with Miri
 	@scripts/test-miri.sh
 
-fuzz: nightly ## Fuzz the history and the cursor for FUZZ_SECONDS each (default: 60)
+fuzz: nightly ## Fuzz the history, the cursor and the STOMP codec for FUZZ_SECONDS each (default: 60)
 	@RUSTFLAGS="$(fuzz_flags)" cargo +nightly build --locked --quiet --manifest-path fuzz/Cargo.toml \
 		--target $(host) --target-dir $(target)/fuzz
-	@cd $(target)/fuzz && for part in history cursor; do mkdir -p corpus/$$part; \
+	@cd $(target)/fuzz && for part in history cursor stomp; do mkdir -p corpus/$$part; \
 		$(host)/debug/$$part -max_total_time=$(or $(FUZZ_SECONDS),60) corpus/$$part >$$part.log 2>&1 || \
 			{ cat $$part.log; exit 1; }; \
 		echo "$$part: $$(tail -n 1 $$part.log)"; done
@@ -257,8 +265,8 @@ nightly:
 	@[[ -n "$(has_nightly)" ]] || { echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
 
 ##@ Benchmarks (results are written to target/bench)
-.PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-broker bench-blazingmq bench-java
-bench: bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq ## Run all benchmarks except bench-broker and bench-java (17 minutes)
+.PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-broker bench-stomp bench-blazingmq bench-java
+bench: bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq ## Run all benchmarks except bench-broker, bench-stomp and bench-java (17 minutes)
 
 bench-history: build bench-deps ## Compare the deduplication history with BlazingMQ's map, std, Boost and hashbrown
 	@benches/history/run.sh
@@ -296,6 +304,10 @@ bench-fan-out: build bench-deps ## Compare the fan-out recipe with paging whole 
 bench-broker: build bench-deps ## Measure the C++ reference broker end to end (35 minutes; options: ROUNDS, WORKLOAD)
 	@$(call cmake,benches/broker,bench-build/broker)
 	@$(target)/bench-build/broker/bench-broker "$(WORKLOAD)" | tee $(target)/bench/broker.txt
+
+bench-stomp: build-stomp-broker ## Compare the example STOMP broker with ActiveMQ (8 minutes; options: ROUNDS, WORKLOAD)
+	@scripts/install-deps.sh java
+	@benches/stomp/run.sh $(target)/stomp/release/stomp-broker
 
 bench-blazingmq: build bench-deps ## Compare the BlazingMQ drop-in with our reimplementation of the original
 	@$(call cmake,benches/blazingmq,bench-build/blazingmq)

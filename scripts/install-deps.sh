@@ -44,6 +44,7 @@ for part in "$@"; do
         command -v clang-tidy >/dev/null || missing+=(clang-tidy)
         ;;
     python) command -v python3 >/dev/null || missing+=(python3) ;;
+    venv) python3 -c "import ensurepip" 2>/dev/null || missing+=(python3-venv) ;;
     valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;
     wine) command -v wine >/dev/null || missing+=(wine wine64) ;;
     compat) command -v patch >/dev/null || missing+=(patch) ;;

@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 
-echo "format" && cargo fmt --all --check
+echo "format" && cargo fmt --all --check && rustfmt --edition 2024 --check fuzz/stomp.rs
 echo "clippy" && cargo clippy --workspace --all-targets --features async --locked --quiet -- -D warnings
 echo "clippy for loom" &&
     RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
@@ -26,6 +26,7 @@ fi
 echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,mutants,scripts,seeded_groups}/*.py
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" benches/owning/run.py scripts/{count_java_tests,run_suites}.py tests/monitoring/judge.py
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" scripts/api-reference/*.py scripts/{check_docs,follow_tutorial}.py
+mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" examples/stomp-broker/{.,tests}/*.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

@@ -1,0 +1,136 @@
+//! The broker's view of its connections.
+//!
+//! Invariant: a reply is sent only once all of its client's earlier SENDs and ACKs are durable. It never waits for a
+//! change that came later.
+
+use super::Broker;
+use super::consumers::{SubscriptionId, Verdict};
+use super::outbox::{Outbox, Output, Reply, Signals};
+use crate::store::{MessageId, Position};
+use crate::{Result, log};
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::mem;
+use std::ops::{Index, IndexMut};
+use std::sync::Arc;
+
+/// Valid from `add_client` until `remove_client`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ClientId(usize);
+
+#[derive(Default)]
+pub struct Client {
+    pub outbox: Outbox,
+    /// The writer's position just behind this client's last changes.
+    pub changes: Position,
+    pub subscriptions: HashMap<String, SubscriptionId>,
+    /// The subscriptions that have credit, but wait for room in the outbox.
+    pub parked: VecDeque<SubscriptionId>,
+    /// The messages that wait for this client's ACK, and their size on disk.
+    pub held: HashMap<MessageId, SubscriptionId>,
+    pub held_bytes: u64,
+}
+
+#[derive(Default)]
+pub struct Clients {
+    slots: Vec<Client>,
+    free_slots: Vec<ClientId>,
+    awaiting_commit: HashSet<ClientId>,
+}
+
+impl Clients {
+    pub fn release_replies(&mut self, durable: Position) {
+        self.awaiting_commit.retain(|client| self.slots[client.0].outbox.release_replies(durable));
+    }
+}
+
+impl Index<ClientId> for Clients {
+    type Output = Client;
+
+    fn index(&self, client: ClientId) -> &Client {
+        &self.slots[client.0]
+    }
+}
+
+impl IndexMut<ClientId> for Clients {
+    fn index_mut(&mut self, client: ClientId) -> &mut Client {
+        &mut self.slots[client.0]
+    }
+}
+
+impl Broker {
+    pub fn add_client(&mut self) -> (ClientId, Arc<Signals>) {
+        let client = self.clients.free_slots.pop().unwrap_or_else(|| {
+            self.clients.slots.push(Client::default());
+            ClientId(self.clients.slots.len() - 1)
+        });
+        (client, self.signals(client))
+    }
+
+    pub fn signals(&self, client: ClientId) -> Arc<Signals> {
+        self.clients[client].outbox.signals.clone()
+    }
+
+    /// Sends a frame once the client's earlier changes are durable.
+    pub fn reply(&mut self, client: ClientId, frame: Vec<u8>) {
+        self.hold_reply(client, frame, false);
+    }
+
+    /// Requeues the client's unacknowledged messages at once, and ends its output with a last reply.
+    pub fn close(&mut self, client: ClientId, last_frame: Vec<u8>) {
+        if let Err(error) = self.abandon_subscriptions(client) {
+            log::write(format_args!("error: cannot requeue the messages of a closed connection: {error}"));
+        }
+        self.hold_reply(client, last_frame, true);
+    }
+
+    pub fn remove_client(&mut self, client: ClientId) {
+        self.close(client, Vec::new());
+        self.clients[client] = Client::default();
+        self.clients.free_slots.push(client);
+    }
+
+    fn hold_reply(&mut self, client: ClientId, frame: Vec<u8>, is_last: bool) {
+        let Client { outbox, changes, .. } = &mut self.clients[client];
+        outbox.hold(Reply { frame, after: *changes, is_last });
+        if outbox.release_replies(self.durable) {
+            self.clients.awaiting_commit.insert(client);
+        }
+    }
+
+    /// Makes the connection write something. STOMP allows newlines between frames.
+    pub fn probe(&mut self, client: ClientId) {
+        let outbox = &mut self.clients[client].outbox;
+        if outbox.is_empty() {
+            outbox.output().bytes.push(b'\n');
+        }
+    }
+
+    pub fn take_output(&mut self, client: ClientId) -> Output {
+        self.clients[client].outbox.take()
+    }
+
+    /// Call it when the socket has taken the output. The client's subscriptions can then get messages again.
+    pub fn finish_write(&mut self, client: ClientId, written: Output) -> Result {
+        self.clients[client].outbox.finish_write(&written);
+        let mut parked = mem::take(&mut self.clients[client].parked);
+        if !parked.is_empty() {
+            parked.rotate_left(1); // or the same queue would fill the outbox every time
+        }
+        for id in parked {
+            self.queues.offer(self.subscriptions.get(id)?.queue, id)?;
+        }
+        // Only now, so that a message which is stuck in the outbox is not lost with the connection.
+        written
+            .auto_acks
+            .into_iter()
+            .try_for_each(|(id, message)| self.return_credit(id, message, Verdict::Acknowledge))
+    }
+
+    pub fn has_many_replies(&self, client: ClientId) -> bool {
+        self.clients[client].outbox.has_many_replies()
+    }
+
+    pub fn held_bytes(&self, client: ClientId) -> u64 {
+        self.clients[client].held_bytes
+    }
+}

@@ -1,0 +1,74 @@
+//! Accepts admitted messages, and makes them deliverable once they are durable.
+//!
+//! Invariants:
+//! 1. One call numbers a message, pushes it and submits its write, so all three orders agree.
+//! 2. The write budget counts a message until it is committed, and the disk quota until it is acknowledged.
+//! 3. A duplicate is confirmed only after its original has been committed.
+
+use super::{Broker, ClientId};
+use crate::Result;
+use crate::store::{Insert, MessageId, memory_size};
+use bytes::Bytes;
+use queuecore::history::Key;
+use queuecore::owning::{QueueId, Write};
+use queuecore::usage::Reservation;
+use std::mem;
+
+impl Broker {
+    pub fn find_or_add_queue(&mut self, name: &str) -> Result<QueueId> {
+        self.queues.find_or_add(name)
+    }
+
+    /// A message without an ID has no key, and is never a duplicate.
+    pub fn key_of(&self, queue: QueueId, id: Option<&str>) -> Result<Option<Key>> {
+        let name = &self.queues.group.store(queue)?.name;
+        Ok(id.filter(|id| !id.is_empty()).map(|id| self.deduplication.key_of(name, id)))
+    }
+
+    /// Returns whether the key belongs to a duplicate. If so, the client's receipts wait until the original is durable.
+    pub fn absorb_duplicate(&mut self, client: ClientId, key: Option<Key>) -> bool {
+        let Some(position) = key.and_then(|key| self.deduplication.find_original(&key)) else { return false };
+        let changes = &mut self.clients[client].changes;
+        changes.inserts = changes.inserts.max(position);
+        true
+    }
+
+    pub fn publish(
+        &mut self,
+        client: ClientId,
+        queue: QueueId,
+        content: Bytes,
+        key: Option<Key>,
+        disk: Reservation<'static>,
+        budget: Reservation<'static>,
+    ) -> Result {
+        if self.absorb_duplicate(client, key) {
+            return Ok(()); // another copy was accepted while this one waited
+        }
+        let state = self.queues.group.store_mut(queue)?;
+        if state.last_sequence == MessageId::MAX_SEQUENCE {
+            return Err("the store has run out of sequence numbers".into());
+        }
+        state.last_sequence += 1;
+        let id = MessageId::new(state.number, state.last_sequence);
+        let position = self.writer.submitted().inserts + 1;
+
+        let group = &mut self.queues.group;
+        group.push(queue, id.sequence(), memory_size(content.len()), content.clone(), Write::Uncommitted)?;
+        if let Err(error) = key.map_or(Ok(()), |key| self.deduplication.begin_write(&key, position)) {
+            group.aborted(queue, id.sequence())?; // or it would block the queue forever
+            return Err(error);
+        }
+        let state = group.store_mut(queue)?;
+        let new_queue_name = (!mem::replace(&mut state.is_stored, true)).then(|| state.name.clone());
+        disk.detach();
+        self.writer.insert(Insert { id, content, key, new_queue_name, queue, _budget: budget });
+        self.clients[client].changes.inserts = position;
+        Ok(())
+    }
+
+    pub(super) fn finish_insert(&mut self, insert: Insert) -> Result {
+        self.queues.group.committed(insert.queue, insert.id.sequence())?;
+        insert.key.map_or(Ok(()), |key| self.deduplication.end_write(&key))
+    }
+}

@@ -1,0 +1,99 @@
+//! Moves bytes between one client's socket and the broker.
+//!
+//! Reading and writing run concurrently, so a client whose SEND is paused still gets its messages and receipts.
+
+use crate::Result;
+use crate::broker::ClientId;
+use crate::server::Server;
+use crate::session::Session;
+use crate::stomp::{self, Decoder};
+use bytes::BytesMut;
+use std::ops::ControlFlow;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{self, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::task::yield_now;
+use tokio::time::{Instant, timeout, timeout_at};
+
+const READ_BYTES: usize = 32 << 10;
+/// Without it, sockets that never send anything would use up the connection limit.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a closing connection waits for its writes to be committed, and for the client to take the receipts.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+const LINGER: Duration = Duration::from_secs(1);
+
+pub async fn run(server: Arc<Server>, socket: impl AsyncRead + AsyncWrite) {
+    let (mut input, output) = io::split(socket);
+    let mut is_stopping = server.is_stopping.subscribe();
+    let slot = server.connection_slots.try_acquire();
+    let mut session = Session::new(&server);
+    let client = session.client;
+
+    let mut writing = pin!(write_output(&server, client, output));
+    let last_frame = if slot.is_err() {
+        stomp::error("there are too many connections; see --max-connections", None)
+    } else {
+        tokio::select! {
+            end = read_frames(&mut session, &mut input) => end.unwrap_or_else(|error| stomp::error(error, None)),
+            _ = is_stopping.wait_for(|is_stopping| *is_stopping) => stomp::error("the broker is shutting down", None),
+            _ = &mut writing => return, // the socket has failed
+        }
+    };
+    server.broker().close(client, last_frame);
+
+    // Discard further input. A client may not read until its own write has completed, and closing a socket with unread
+    // input resets the connection, which can destroy the last receipts on their way.
+    let mut discarding = pin!(async { io::copy(&mut input, &mut io::sink()).await });
+    let closing = async {
+        tokio::select! {
+            _ = &mut writing => drop(timeout(LINGER, discarding).await),
+            _ = &mut discarding => drop(writing.await),
+        }
+    };
+    _ = timeout(CLOSE_TIMEOUT, closing).await;
+}
+
+/// Handles frames until the connection ends. Returns the last frame to send, which may be empty.
+async fn read_frames(session: &mut Session<'_>, socket: &mut (impl AsyncRead + Unpin)) -> Result<Vec<u8>> {
+    let mut decoder = Decoder::new(session.server.options.max_header_bytes as usize);
+    let mut input = BytesMut::new();
+    let connect_deadline = Instant::now() + CONNECT_TIMEOUT;
+    loop {
+        session.wait_until_receipts_drain().await;
+        if input.is_empty() {
+            input = BytesMut::new(); // frees the space of a large frame
+        }
+        if input.len() == input.capacity() {
+            input.reserve(READ_BYTES);
+        }
+        let read = async { socket.take(READ_BYTES as u64).read_buf(&mut input).await };
+        let count = if session.is_connected {
+            read.await?
+        } else {
+            timeout_at(connect_deadline, read).await.map_err(|_| "no CONNECT frame has arrived in time")??
+        };
+        if count == 0 {
+            return Ok(Vec::new());
+        }
+        while let Some(frame) = decoder.decode(&mut input)? {
+            if let ControlFlow::Break(last_frame) = session.handle(&frame).await {
+                return Ok(last_frame);
+            }
+        }
+        yield_now().await; // admission does not yield while there is room
+    }
+}
+
+async fn write_output(server: &Server, client: ClientId, mut socket: impl AsyncWrite + Unpin) -> Result {
+    let signals = server.broker().signals(client);
+    loop {
+        signals.has_output.notified().await;
+        let output = server.broker().take_output(client);
+        socket.write_all(&output.bytes).await?;
+        if output.is_last {
+            return Ok(socket.shutdown().await?);
+        }
+        server.broker().finish_write(client, output)?;
+    }
+}

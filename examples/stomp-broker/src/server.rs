@@ -1,0 +1,103 @@
+//! Shares the broker between tasks, and runs those that belong to no client: the dispatcher and the listener.
+
+use crate::broker::{Broker, DiskQuota};
+use crate::options::Options;
+use crate::store::Commits;
+use crate::{Result, connection, log};
+use queuecore::usage::{self, Usage};
+use queuecore::{Heap, Shared};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use std::{io, process};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::{Semaphore, watch};
+use tokio::task::yield_now;
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
+
+pub struct Server {
+    pub options: Options,
+    broker: Mutex<Broker>,
+    /// Counts unfinished writes. It is not a child of the memory tracker, so hung consumers cannot block producers.
+    pub write_budget: Shared<Usage>,
+    pub disk: DiskQuota,
+    pub connection_slots: Semaphore,
+    /// Becomes true at shutdown. Each connection holds a receiver until it has closed.
+    pub is_stopping: watch::Sender<bool>,
+}
+
+impl Server {
+    /// Recovers the stored queues. Pass the second result to `dispatch`.
+    pub fn open(options: Options) -> Result<(Arc<Server>, Commits)> {
+        let disk = DiskQuota::new(options.disk_limit)?;
+        let (broker, commits) = Broker::open(&options, disk.clone())?;
+        let limit = (options.memory_limit / 4).min(4 << 20);
+        let server = Server {
+            broker: Mutex::new(broker),
+            write_budget: Usage::new(usage::Options { limit, ..Default::default() }, &Heap::default())?,
+            disk,
+            connection_slots: Semaphore::new(options.max_connections as usize),
+            is_stopping: watch::Sender::new(false),
+            options,
+        };
+        Ok((Arc::new(server), commits))
+    }
+
+    /// Locks the broker. The compiler ensures that no spawned task holds the lock across an `await`.
+    pub fn broker(&self) -> MutexGuard<'_, Broker> {
+        // After a panic under the lock, only the store can be trusted.
+        self.broker.lock().unwrap_or_else(|_| process::abort())
+    }
+
+    /// Delivers messages and completes writes. It returns only after an error that no retry can fix.
+    pub async fn dispatch(&self, commits: &mut Commits) -> Result {
+        let has_due_queues = self.broker().has_due_queues();
+        let mut timer = interval(Duration::from_millis(10));
+        timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // [dispatch]
+        loop {
+            let ready = self.broker().serve_queues()?; // serves a few, and returns the group's `ready()` future
+            tokio::select! {
+                () = ready => {}
+                () = has_due_queues.notified() => {} // a consumer has new credit
+                _ = timer.tick() => self.broker().tick(),
+                commit = commits.recv() => self.broker().finish(commit.ok_or("the writer has panicked")??)?,
+            }
+            yield_now().await; // lets the connections run, even if there is always more to serve
+        }
+        // [dispatch]
+    }
+
+    /// Starts a task for each connection, and never returns.
+    pub async fn listen<S>(self: &Arc<Self>, mut accept: impl AsyncFnMut() -> io::Result<S>)
+    where
+        S: AsyncRead + AsyncWrite + Send + 'static,
+    {
+        let mut failures = log::Throttled::default();
+        loop {
+            match accept().await {
+                Ok(socket) => drop(tokio::spawn(connection::run(self.clone(), socket))),
+                Err(error) => {
+                    // The process may be out of file descriptors, so give other connections time to close.
+                    failures.warn(format_args!("cannot accept a connection: {error}"));
+                    sleep(Duration::from_millis(100)).await;
+                }
+            }
+        }
+    }
+
+    /// Stops reading from the clients, and waits until they have the receipts for all that they have sent so far.
+    pub async fn shut_down(&self) {
+        self.is_stopping.send_replace(true);
+        let flushed = async {
+            self.is_stopping.closed().await;
+            while !self.broker().is_flushed() {
+                sleep(Duration::from_millis(1)).await; // for the changes of clients that have gone
+            }
+        };
+        if timeout(SHUTDOWN_TIMEOUT, flushed).await.is_err() && !self.broker().is_flushed() {
+            log::write(format_args!("warning: stopping with unfinished writes, none of which was confirmed"));
+        }
+    }
+}

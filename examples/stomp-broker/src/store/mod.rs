@@ -1,0 +1,161 @@
+//! The SQLite store. All of its calls block, so they run at startup, on the writer's thread or in the read pool.
+//!
+//! Invariants, which hold after every transaction:
+//! 1. The table `totals` has the size of all messages and the highest sequence number ever stored, so startup needs no
+//!    scan, and no message ID is used twice.
+//! 2. It also has the writer's position. A commit that reports an error may have been applied, so a retry skips exactly
+//!    the changes before that position, however the writer has split the batch.
+
+mod change;
+mod database;
+mod key_log;
+mod writer;
+
+pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
+pub use writer::{Commit, Commits, Writer};
+
+use crate::Result;
+use crate::options::Options;
+use bytes::Bytes;
+use database::Database;
+use key_log::KeyLog;
+use queuecore::history::{Key, Record};
+use queuecore::owning::Page;
+use rusqlite::Connection;
+
+const SCHEMA: &str = "
+    CREATE TABLE messages (id INTEGER PRIMARY KEY, content BLOB);
+    CREATE TABLE queues (number INTEGER PRIMARY KEY, name TEXT UNIQUE);
+    CREATE TABLE keys (total INTEGER PRIMARY KEY, time INTEGER, keys BLOB);
+    CREATE TABLE totals (disk_bytes, last_sequence, inserts, deletes, secret);
+    INSERT INTO totals VALUES (0, 0, 0, 0, randomblob(16));";
+
+pub struct Totals {
+    pub disk_bytes: u64,
+    pub last_sequence: u64,
+    pub position: Position,
+    /// For deriving deduplication keys.
+    pub secret: Key,
+}
+
+/// A queue with stored messages.
+pub struct Backlog {
+    pub name: String,
+    pub oldest: MessageId,
+    pub newest: MessageId,
+}
+
+pub struct Store {
+    database: Database,
+    keys: KeyLog,
+}
+
+impl Store {
+    pub fn open(options: &Options) -> Result<Store> {
+        Ok(Store { database: Database::open(options, SCHEMA)?, keys: KeyLog::new(options) })
+    }
+
+    /// Opens a connection for `read_page`.
+    pub fn open_reader(&self) -> rusqlite::Result<Connection> {
+        self.database.open_reader()
+    }
+
+    pub fn totals(&self) -> rusqlite::Result<Totals> {
+        read_totals(self.database.connection())
+    }
+
+    /// Takes two index lookups per queue. The row of an empty queue stays until its name or number is used again.
+    pub fn backlogs(&self) -> rusqlite::Result<Vec<Backlog>> {
+        let rows = "FROM messages WHERE id BETWEEN number << ?1 AND (number << ?1) + ?2";
+        let sql = format!(
+            "SELECT name, (SELECT min(id) {rows}) AS oldest, (SELECT max(id) {rows})
+             FROM queues WHERE oldest IS NOT NULL"
+        );
+        let mut select = self.database.connection().prepare(&sql)?;
+        let backlogs = select.query_map((MessageId::SEQUENCE_BITS, MessageId::MAX_SEQUENCE), |row| {
+            Ok(Backlog { name: row.get(0)?, oldest: MessageId(row.get(1)?), newest: MessageId(row.get(2)?) })
+        })?;
+        backlogs.collect()
+    }
+
+    /// Passes the saved deduplication keys to `restore`, oldest first, with the present time on their clock.
+    pub fn load_keys(&self, restore: impl FnMut(&[Record], i64) -> queuecore::Result<()>) -> Result {
+        self.keys.load(self.database.connection(), restore)
+    }
+
+    /// Applies the changes that follow `start`, atomically and durably.
+    pub fn commit(&mut self, start: Position, inserts: &[Insert], deletes: &[Row]) -> rusqlite::Result<()> {
+        self.database.transact(|connection| {
+            let mut totals = read_totals(connection)?;
+            let inserts =
+                inserts.get((totals.position.inserts - start.inserts) as usize..).unwrap_or_default();
+            let deletes =
+                deletes.get((totals.position.deletes - start.deletes) as usize..).unwrap_or_default();
+            delete_messages(connection, deletes, &mut totals)?; // first, so that the inserts can reuse the pages
+            insert_messages(connection, inserts, &mut totals)?;
+            self.keys.append(connection, &Vec::from_iter(inserts.iter().filter_map(|insert| insert.key)))?;
+            let Totals { disk_bytes, last_sequence, position, .. } = totals;
+            connection
+                .prepare_cached(
+                    "UPDATE totals SET disk_bytes = ?, last_sequence = ?, inserts = ?, deletes = ?",
+                )?
+                .execute([disk_bytes, last_sequence, position.inserts, position.deletes])?;
+            Ok(())
+        })
+    }
+}
+
+pub fn read_page(
+    connection: &Connection,
+    queue_number: u64,
+    page: &mut Page<Bytes, rusqlite::Error>,
+) -> rusqlite::Result<()> {
+    let range =
+        [*page.range().start(), *page.range().end()].map(|sequence| MessageId::new(queue_number, sequence).0);
+    let mut select =
+        connection.prepare_cached("SELECT id, content FROM messages WHERE id BETWEEN ? AND ? ORDER BY id")?;
+    let mut rows = select.query(range)?;
+    while let Some(row) = rows.next()? {
+        let content = Bytes::copy_from_slice(row.get_ref(1)?.as_blob()?);
+        if !page.add(MessageId(row.get(0)?).sequence(), memory_size(content.len()), content) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn read_totals(connection: &Connection) -> rusqlite::Result<Totals> {
+    let mut select = connection
+        .prepare_cached("SELECT disk_bytes, last_sequence, inserts, deletes, secret FROM totals")?;
+    let (disk_bytes, last_sequence, inserts, deletes, secret) = select.query_one([], |row| row.try_into())?;
+    Ok(Totals { disk_bytes, last_sequence, position: Position { inserts, deletes }, secret })
+}
+
+fn insert_messages(connection: &Connection, inserts: &[Insert], totals: &mut Totals) -> rusqlite::Result<()> {
+    let mut statement = connection.prepare_cached("INSERT INTO messages VALUES (?, ?)")?;
+    for Insert { id, content, new_queue_name, .. } in inserts {
+        if let Some(name) = new_queue_name {
+            connection
+                .prepare_cached("REPLACE INTO queues VALUES (?, ?)")?
+                .execute((id.queue_number(), name))?;
+        }
+        statement.execute((id.0, &content[..]))?;
+        totals.disk_bytes += disk_size(content.len());
+        totals.last_sequence = totals.last_sequence.max(id.sequence());
+        totals.position.inserts += 1;
+    }
+    Ok(())
+}
+
+/// Consumers mostly acknowledge in order, so a few ranges cover all the rows.
+fn delete_messages(connection: &Connection, deletes: &[Row], totals: &mut Totals) -> rusqlite::Result<()> {
+    let mut statement = connection.prepare_cached("DELETE FROM messages WHERE id BETWEEN ? AND ?")?;
+    let mut ids = Vec::from_iter(deletes.iter().map(|row| row.id.0));
+    ids.sort_unstable();
+    for range in ids.chunk_by(|id, next| id + 1 == *next) {
+        statement.execute([range[0], range[range.len() - 1]])?;
+    }
+    totals.disk_bytes -= deletes.iter().map(|row| row.disk_bytes).sum::<u64>();
+    totals.position.deletes += deletes.len() as u64;
+    Ok(())
+}

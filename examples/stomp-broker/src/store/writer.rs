@@ -1,0 +1,140 @@
+//! A thread that commits all waiting changes in one transaction (group commit), and retries them in order.
+//!
+//! Invariants:
+//! 1. Inserts and deletes each have a lane, and leave it only from the front, once they are durable. So no failure
+//!    reorders or drops a change, and one `Position` describes what is durable.
+//! 2. After a failure, each lane gets transactions of its own, so deletes can free a disk that is too full for inserts.
+//! 3. The thread shares nothing with the broker except two channels. The write budget bounds the inserts in them, and
+//!    the broker bounds the deletes.
+
+use super::{Insert, Position, Row, Store};
+use crate::{Result, log};
+use rusqlite::ErrorCode;
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
+use std::thread;
+use std::time::Duration;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+const MIN_BACKOFF: Duration = Duration::from_millis(1);
+const MAX_BACKOFF: Duration = Duration::from_millis(200);
+
+/// A completed transaction.
+pub struct Commit {
+    pub inserts: Vec<Insert>,
+    pub durable: Position,
+}
+
+/// Ends with an error if the store has failed in a way that no retry can fix.
+pub type Commits = UnboundedReceiver<Result<Commit>>;
+
+enum Change {
+    Insert(Insert),
+    Delete(Row),
+}
+
+/// Submits changes without blocking. Dropping it stops the thread.
+pub struct Writer {
+    changes: Sender<Change>,
+    submitted: Position,
+}
+
+impl Writer {
+    pub fn start(store: Store, durable: Position) -> Result<(Writer, Commits)> {
+        let ((changes, inbox), (reports, commits)) = (channel(), unbounded_channel());
+        let (inserts, deletes, failures) = Default::default();
+        let mut lanes = Lanes { store, inserts, deletes, durable, reports, failures };
+        thread::Builder::new().name("writer".into()).spawn(move || {
+            if let Err(error) = lanes.run(&inbox) {
+                _ = lanes.reports.send(Err(format!("the store has failed permanently: {error}").into()));
+            }
+        })?;
+        Ok((Writer { changes, submitted: durable }, commits))
+    }
+
+    /// The position just behind the last submitted changes.
+    pub fn submitted(&self) -> Position {
+        self.submitted
+    }
+
+    pub fn insert(&mut self, insert: Insert) {
+        self.submitted.inserts += 1;
+        _ = self.changes.send(Change::Insert(insert)); // `Commits` reports why the thread has ended
+    }
+
+    pub fn delete(&mut self, row: Row) {
+        self.submitted.deletes += 1;
+        _ = self.changes.send(Change::Delete(row));
+    }
+}
+
+struct Lanes {
+    store: Store,
+    inserts: Vec<Insert>,
+    deletes: Vec<Row>,
+    durable: Position,
+    reports: UnboundedSender<Result<Commit>>,
+    failures: log::Throttled,
+}
+
+impl Lanes {
+    fn run(&mut self, inbox: &Receiver<Change>) -> rusqlite::Result<()> {
+        let mut backoff = MIN_BACKOFF;
+        while self.receive(inbox) {
+            if self.try_commit(self.inserts.len(), self.deletes.len())? || self.commit_what_fits()? {
+                backoff = MIN_BACKOFF;
+            } else {
+                thread::sleep(backoff);
+                backoff = MAX_BACKOFF.min(2 * backoff);
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes whatever is waiting. No timer is needed: the changes that arrive during one commit form the next batch.
+    /// Returns false once the `Writer` has been dropped.
+    fn receive(&mut self, inbox: &Receiver<Change>) -> bool {
+        loop {
+            let is_idle = self.inserts.is_empty() && self.deletes.is_empty();
+            let next = if is_idle { inbox.recv().map_err(TryRecvError::from) } else { inbox.try_recv() };
+            match next {
+                Ok(Change::Insert(insert)) => self.inserts.push(insert),
+                Ok(Change::Delete(row)) => self.deletes.push(row),
+                Err(error) => return error == TryRecvError::Empty,
+            }
+        }
+    }
+
+    /// Tries ever shorter batches from each lane, because a nearly full disk may have room for those.
+    fn commit_what_fits(&mut self) -> rusqlite::Result<bool> {
+        let (mut deletes, mut inserts) = (self.deletes.len(), self.inserts.len());
+        while deletes > 0 && !self.try_commit(0, deletes)? {
+            deletes /= 2;
+        }
+        while inserts > 0 && !self.try_commit(inserts, 0)? {
+            inserts /= 2;
+        }
+        Ok(deletes + inserts > 0)
+    }
+
+    /// Commits this many changes from the front of each lane. Returns false after an error that may be temporary.
+    fn try_commit(&mut self, inserts: usize, deletes: usize) -> rusqlite::Result<bool> {
+        use ErrorCode::{DatabaseBusy, DiskFull, SystemIoFailure};
+        match self.store.commit(self.durable, &self.inserts[..inserts], &self.deletes[..deletes]) {
+            Ok(()) => {
+                self.durable.inserts += inserts as u64;
+                self.durable.deletes += deletes as u64;
+                self.deletes.drain(..deletes);
+                let inserts = self.inserts.drain(..inserts).collect();
+                _ = self.reports.send(Ok(Commit { inserts, durable: self.durable }));
+                Ok(true)
+            }
+            Err(error)
+                if matches!(error.sqlite_error_code(), Some(DatabaseBusy | DiskFull | SystemIoFailure)) =>
+            {
+                self.failures.warn(format_args!("a write has failed and will be retried: {error}"));
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,125 @@
+"""A full store, a flooding producer or a stalled consumer does not stop the clients that could make progress.
+
+The store holds message bodies worth at least a quarter of --disk-limit, and the data directory never exceeds twice
+that limit plus 8 MiB. When the store is full, a SEND either waits or gets an ERROR. However, a connection that holds
+unacknowledged messages may publish one result of the same size for each of them, because otherwise a worker could
+never finish the jobs that fill the store.
+
+A consumer that stops acknowledging does not block other consumers, however large its prefetch-count is.
+
+The time limits in this module only detect starvation. They allow for a heavily loaded machine, and say nothing about
+the broker's speed.
+"""
+
+import time
+
+from broker import BrokerTest
+from client import MIB, Client, Closed, encode, in_background, new_queue, number_of
+
+
+class Producers(BrokerTest):
+    def test_a_flood_does_not_starve_a_quiet_producer(self) -> None:
+        broker = self.start_broker(disk=8192 * MIB)
+        client, queue = broker.connect(), new_queue()
+        in_background(broker.connect().flood, new_queue(), 1000)
+        latencies = []
+        end = time.monotonic() + 1.5
+        while (start := time.monotonic()) < end:
+            client.publish(queue, [0])
+            latencies.append(time.monotonic() - start)
+            time.sleep(0.02)
+        self.assertLess(max(latencies), 10, "the quiet producer starved: its longest wait for a receipt, in seconds")
+        self.assert_memory_bounded(broker)
+
+
+class FullStore(BrokerTest):
+    def test_a_full_store_can_be_drained_and_accepts_messages_again(self) -> None:
+        broker, queue = self.start_broker(disk=4 * MIB), new_queue()
+        producer, count = self.fill(broker, queue, 1000)
+        producer.close()
+        # Messages that were still unconfirmed may follow the confirmed ones.
+        numbers = broker.drain(queue, count)
+        self.assert_numbers(numbers, range(len(numbers)))
+
+    def test_a_worker_that_floods_the_store_leaves_room_for_the_results_of_another(self) -> None:
+        broker, jobs = self.start_broker(disk=4 * MIB), new_queue()
+        self.fill(broker, jobs, 1000)
+        flooder, worker = broker.connect().subscribe(jobs, prefetch=1), broker.connect().subscribe(jobs, prefetch=500)
+        flooder.receive()
+        held = [worker.receive() for _ in range(500)]
+        with self.assertRaisesRegex(Closed, "the store is full"):
+            flooder.publish(new_queue(), range(10_000), 1000)
+        worker.publish(new_queue(), range(len(held) - 2), 1000)  # two fewer, for the flooder's own job
+        self.assert_disk_bounded(broker)
+
+    def test_a_full_store_does_not_deadlock_a_worker_that_publishes_results(self) -> None:
+        """The worker acknowledges a job only after its result is confirmed, while a flood takes any free space."""
+        size = 1000
+        broker, jobs, results = self.start_broker(disk=4 * MIB), new_queue(), new_queue()
+        _, stored = self.fill(broker, jobs, size)
+        in_background(broker.connect().flood, new_queue(), size)
+        worker, count = broker.connect().subscribe(jobs, prefetch=10), min(stored, 500)
+        for _ in range(count):
+            job = worker.receive()
+            worker.publish(results, [number_of(job)], size)
+            worker.ack(job)
+        worker.flush()
+        self.assert_disk_bounded(broker)
+        self.assert_numbers(broker.connect().subscribe(results).consume(count), range(count), "the results")
+
+
+class StalledConsumers(BrokerTest):
+    def test_fifty_stalled_consumers_do_not_block_a_healthy_one_on_the_same_queue(self) -> None:
+        """They read, but never acknowledge. Even without bodies, their windows would exceed the memory limit."""
+        for size, prefetch, backlog in (8000, 100, 6000), (20, 10_000, 60_000):
+            with self.subTest(size=size, prefetch=prefetch):
+                broker, queue = self.start_broker(memory=MIB), new_queue()
+                broker.connect().publish(queue, range(backlog), size, window=1000)
+                stalled = [broker.connect().subscribe(queue, prefetch=prefetch) for _ in range(50)]
+                held = [number_of(client.receive()) for client in stalled]
+                readers = [in_background(self.read_until_silent, client) for client in stalled]
+                held += [number for reader in readers for number in reader.result()]
+                numbers = broker.connect().subscribe(queue).consume(1000)
+                self.assert_numbers(numbers, sorted(set(numbers) - set(held)), "the healthy consumer's messages")
+                self.assert_memory_bounded(broker)
+
+    @staticmethod
+    def read_until_silent(client: Client) -> list[int]:
+        return [number_of(message) for message in iter(lambda: client.read(0.5), None) if message]
+
+    def test_consumers_that_do_not_read_large_messages_do_not_block_a_healthy_one_on_the_same_queue(self) -> None:
+        broker, queue = self.start_broker(memory=4 * MIB), new_queue()
+        broker.connect().publish(queue, range(50 * 40 + 100), 100_000)
+        for _ in range(50):
+            broker.connect().subscribe(queue, prefetch=40)
+        numbers = broker.connect().subscribe(queue).consume(100)
+        self.assert_numbers(numbers, sorted(set(numbers)), "the order of the messages")
+        self.assert_memory_bounded(broker)
+
+    def test_stalled_consumers_do_not_starve_another_queue(self) -> None:
+        """Five consumers that neither read nor acknowledge each request more than the memory limit."""
+        broker = self.start_broker(memory=4 * MIB)
+        for _ in range(5):
+            queue = new_queue()
+            stalled = broker.connect().publish(queue, range(2000), 4000)
+            options = {"ack": "client-individual", "prefetch-count": 10000}
+            stalled.write(encode("SUBSCRIBE", {"id": 0, "destination": queue, **options}))
+            stalled.flush()
+        time.sleep(0.3)
+        queue, count, start = new_queue(), 4000, time.monotonic()
+        client = broker.connect().publish(queue, range(count), 1000).subscribe(queue)
+        self.assert_numbers(client.consume(count), range(count), "the healthy queue")
+        self.assertLess(time.monotonic() - start, 60, "the healthy queue starved: its duration, in seconds")
+        self.assert_memory_bounded(broker)
+
+    def test_a_stalled_consumer_does_not_block_another_on_the_same_queue(self) -> None:
+        """The stalled consumer reads, but never acknowledges. Its prefetch is about twice the memory limit."""
+        prefetch, count = 1000, 1000
+        broker, queue = self.start_broker(memory=4 * MIB), new_queue()
+        broker.connect().publish(queue, range(prefetch + count), 8000)
+        stalled = broker.connect().subscribe(queue, prefetch=prefetch)
+        while stalled.read(0.2):
+            pass
+        numbers = broker.connect().subscribe(queue).consume(count)
+        self.assert_numbers(numbers, sorted(set(numbers)), "the order of the messages")
+        self.assert_memory_bounded(broker)

@@ -1,0 +1,93 @@
+"""Whatever exceeds a limit gets an ERROR that names it, except prefetch-count, which is clamped."""
+
+from __future__ import annotations
+
+import time
+
+from broker import BrokerTest
+from client import MIB, Closed, encode, new_queue
+
+
+class Limits(BrokerTest):
+    def test_a_connection_beyond_the_limit_is_refused_until_another_closes(self) -> None:
+        broker = self.start_broker("--max-connections", "2")
+        first, _ = broker.connect(), broker.connect()
+        with self.assertRaisesRegex(Closed, "--max-connections"):
+            broker.connect()
+        first.disconnect()
+        while True:  # until the broker has noticed the close
+            try:
+                broker.connect().publish(new_queue(), [0])
+                return
+            except Closed:
+                time.sleep(0.01)
+
+    def test_a_subscription_beyond_the_limit_is_refused_until_another_ends(self) -> None:
+        broker, queue = self.start_broker("--max-subscriptions", "2"), new_queue()
+        client = broker.connect().subscribe(queue, id="a").subscribe(queue, id="b")
+        with self.assertRaisesRegex(Closed, "--max-subscriptions"):
+            broker.connect().subscribe(queue)
+        client.call("UNSUBSCRIBE", {"id": "a"})
+        broker.connect().subscribe(queue)
+
+    def test_a_queue_beyond_the_limit_is_refused_until_a_restart_finds_another_empty(self) -> None:
+        broker, (kept, emptied, third) = self.start_broker("--max-queues", "2"), [new_queue() for _ in range(3)]
+        broker.connect().publish(kept, [1]).publish(emptied, [2], with_id=True)
+        self.assertEqual(broker.drain(emptied), [2])
+        with self.assertRaisesRegex(Closed, "--max-queues"):
+            broker.connect().subscribe(third)
+        broker.kill()
+        broker.start()
+        broker.connect().publish(third, [3])
+        broker.kill()
+        broker.arguments = []
+        broker.start()
+        broker.connect().publish(emptied, [2, 4], with_id=True)
+        broker.kill()
+        broker.start()
+        self.assertEqual([broker.drain(queue) for queue in (kept, emptied, third)], [[1], [4], [3]])
+
+    def test_oversized_headers_names_and_messages_are_refused(self) -> None:
+        broker, queue = self.start_broker("--max-header-bytes", "1000", disk=MIB), new_queue()
+        requests = {
+            "--max-header-bytes": encode("SEND", {"destination": queue, "key": "x" * 1000}),
+            "destination, with 1 to 255 bytes": encode("SEND", {"destination": queue + "x" * 255}),
+            "id, with 1 to 255 bytes": encode("SUBSCRIBE", {"destination": queue, "id": "x" * 256}),
+            "/queue/NAME": encode("SEND", {"destination": "/topic/news"}),
+            "half of --disk-limit": encode("SEND", {"destination": queue}, b"x" * (MIB // 2)),
+        }
+        for reason, request in requests.items():
+            client = broker.connect()
+            client.write(request)
+            self.assertIn(reason, client.expect("ERROR").headers["message"])
+
+    def test_prefetch_count_is_finite_and_never_refused(self) -> None:
+        broker, queue = self.start_broker(memory=64 * MIB), new_queue()
+        broker.connect().publish(queue, range(10_500), window=1000)
+        for requested, granted in (None, 100), (0, 100), (-1, 100), (70_000, 10_000), (10**30, 10_000):
+            with self.subTest(requested=requested):
+                client = broker.connect()
+                headers: dict[str, object] = {"id": "0", "destination": queue, "ack": "client"}
+                client.call("SUBSCRIBE", headers if requested is None else {**headers, "prefetch-count": requested})
+                for _ in range(granted):
+                    client.receive()
+                self.assertIsNone(client.unexpected_frame())
+                client.disconnect()
+
+    def test_the_broker_warns_when_max_ids_shortens_the_window(self) -> None:
+        broker, queue = self.start_broker("--max-ids", "100"), new_queue()
+        producer = broker.connect().publish(queue, range(100), with_id=True).publish(queue, [0], with_id=True)
+        self.assertEqual(broker.stderr, "")
+        producer.publish(queue, range(100, 300), with_id=True)
+        broker.wait_for_log("--max-ids is shortening the deduplication window")
+        producer.publish(queue, [299, 0], with_id=True)
+        self.assert_numbers(broker.drain(queue), [*range(300), 0])
+
+    def test_an_id_can_be_used_again_after_its_window_and_at_another_queue(self) -> None:
+        broker, queues = self.start_broker("--id-window", "1"), [new_queue(), new_queue()]
+        client = broker.connect()
+        for queue in queues:
+            client.call("SEND", {"destination": queue, "deduplication-id": "x"}, b"1 ")
+        time.sleep(1.1)
+        client.call("SEND", {"destination": queues[0], "deduplication-id": "x"}, b"2 ")
+        self.assertEqual([broker.drain(queue) for queue in queues], [[1, 2], [1]])

@@ -1,0 +1,60 @@
+"""An unmodified client library, stomp.py, can publish, consume and disconnect without a login."""
+
+import queue
+import subprocess
+import sys
+import threading
+from pathlib import Path
+from typing import Any
+
+import stomp  # type: ignore[import]
+
+from broker import ProtocolTest
+from client import TIMEOUT
+
+
+class StockClient(ProtocolTest):
+    def test_the_program_in_the_readme_runs(self) -> None:
+        command = [sys.executable, str(Path(__file__).parent.parent / "hello.py"), str(self.broker.port)]
+        output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+        self.assertEqual(output, "RECEIPT\nRECEIPT\norder 42\n")
+        self.assertEqual(self.broker.drain("/queue/orders"), [])
+
+    def test_the_default_connection_of_stomp_py_can_acknowledge_with_stomp_1_1(self) -> None:
+        frames: queue.Queue[Any] = queue.Queue()
+        listener = stomp.ConnectionListener()
+        listener.on_message = listener.on_error = frames.put
+        client = stomp.Connection([("127.0.0.1", self.broker.port)])
+        client.set_listener("", listener)
+        client.connect(wait=True)
+        self.broker.connect().publish(self.queue, [0, 1])
+        client.subscribe(self.queue, id="0", ack="client")
+        client.ack(frames.get(timeout=TIMEOUT).headers["message-id"], "0")
+        client.disconnect(receipt="bye")
+        self.assertEqual(self.broker.drain(self.queue, 1), [1])
+
+    def test_stomp_py_can_publish_consume_and_acknowledge(self) -> None:
+        frames: queue.Queue[Any] = queue.Queue()
+        disconnected = threading.Event()
+        listener = stomp.ConnectionListener()
+        listener.on_message = listener.on_error = frames.put
+        address = ("127.0.0.1", self.broker.port)
+        client = stomp.Connection12([address], vhost="/", heartbeats=(1000, 1000), auto_decode=False)
+        client.set_listener("", listener)
+        client.connect(wait=True)
+
+        bodies = b"one", b"t\0wo"
+        for body in bodies:
+            client.send(self.queue, body, headers={"colour": "a:b\nc", "persistent": "true"})
+        client.subscribe(self.queue, id="s:1", ack="client-individual")
+        for body in bodies:
+            message = frames.get(timeout=TIMEOUT)
+            self.assertEqual(message.cmd, "MESSAGE", message.headers)
+            self.assertEqual(message.body, body)
+            self.assertEqual(message.headers.get("colour"), "a:b\nc")
+            client.ack(message.headers["ack"])
+
+        listener.on_disconnected = disconnected.set
+        client.disconnect(receipt="bye")
+        self.assertTrue(disconnected.wait(TIMEOUT), "the client did not disconnect")
+        self.assertEqual(self.broker.drain(self.queue), [])

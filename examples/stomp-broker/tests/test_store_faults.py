@@ -1,0 +1,154 @@
+"""A store that fails or hangs delays messages and receipts, but loses and reorders nothing.
+
+The faults are real: the tests lock or alter the broker's database from outside, or limit the size of its files.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import resource
+import sqlite3
+from collections.abc import Iterator
+
+from broker import Broker, BrokerTest
+from client import MIB, TIMEOUT, in_background, new_queue, send_frame
+
+FAILING = "abs(-9223372036854775807 - 1 + 0 * id)"  # an integer overflow
+ENDLESS = "(WITH RECURSIVE n(i) AS (SELECT id UNION ALL SELECT i FROM n) SELECT count(*) FROM n)"
+
+
+@contextlib.contextmanager
+def database_of(broker: Broker) -> Iterator[sqlite3.Connection]:
+    with contextlib.closing(sqlite3.connect(broker.data / "queues.db", TIMEOUT, isolation_level=None)) as database:
+        yield database
+
+
+@contextlib.contextmanager
+def hung_writes(broker: Broker) -> Iterator[None]:
+    with database_of(broker) as database:
+        database.execute("BEGIN IMMEDIATE")
+        yield
+
+
+@contextlib.contextmanager
+def failing_writes(broker: Broker) -> Iterator[None]:
+    """Any write beyond the start of a file fails, but the broker can still log."""
+    limits = resource.prlimit(broker.process.pid, resource.RLIMIT_FSIZE)
+    resource.prlimit(broker.process.pid, resource.RLIMIT_FSIZE, (10_000, limits[1]))
+    yield
+    resource.prlimit(broker.process.pid, resource.RLIMIT_FSIZE, limits)
+
+
+@contextlib.contextmanager
+def reads_that_evaluate(broker: Broker, condition: str) -> Iterator[None]:
+    """Replaces the table of messages with a view, through which nothing can be written."""
+    with database_of(broker) as database:
+        view = f"CREATE VIEW messages AS SELECT * FROM hidden WHERE {condition}"
+        database.executescript(f"BEGIN; ALTER TABLE messages RENAME TO hidden; {view}; COMMIT")
+        yield
+        database.executescript("BEGIN; DROP VIEW messages; ALTER TABLE hidden RENAME TO messages; COMMIT")
+
+
+class Writes(BrokerTest):
+    def test_nothing_is_confirmed_during_an_outage_and_everything_is_stored_once_afterwards(self) -> None:
+        for outage in hung_writes, failing_writes:
+            with self.subTest(outage.__name__):
+                broker, queue, count = self.start_broker(memory=4 * MIB), new_queue(), 20_000
+                producer, retrier = broker.connect().publish(queue, [0], 2000), broker.connect()
+                with outage(broker):
+                    numbers = range(1, count)
+                    publishing = in_background(producer.publish, queue, numbers, 2000, with_id=True, window=count)
+                    broker.wait_for_log("a write has failed")
+                    retrier.write(send_frame(queue, 1, 2000, with_id=True))
+                    self.assertIsNone(retrier.unexpected_frame(), "a duplicate was confirmed before its original")
+                    self.assertEqual(producer.confirmed, {0})
+                    broker.connect().subscribe(new_queue())  # this receipt depends on no write
+                publishing.result()
+                retrier.expect("RECEIPT")
+                self.assert_memory_bounded(broker)
+                broker.kill()
+                broker.start()
+                self.assert_numbers(broker.drain(queue), range(count))
+
+    def test_deletes_pass_an_insert_that_keeps_failing(self) -> None:
+        broker, queue = self.start_broker(), new_queue()
+        producer = broker.connect().publish(queue, range(10))
+        resource.prlimit(broker.process.pid, resource.RLIMIT_FSIZE, (MIB, resource.RLIM_INFINITY))
+        producer.write(send_frame(queue, 10, MIB))
+        producer.flush()
+        broker.wait_for_log("a write has failed")
+        consumer = broker.connect().subscribe(queue)
+        self.assert_numbers(consumer.consume(10), range(10))
+        consumer.disconnect()
+        broker.stop()
+        self.assertIn("stopping with unfinished writes", broker.stderr)
+        broker.start()
+        self.assertEqual(broker.drain(queue), [])
+
+    def test_deletes_do_not_pile_up_during_an_outage(self) -> None:
+        broker, queue, count = self.start_broker(), new_queue(), 25_000
+        broker.connect().publish(queue, range(count), window=1000)
+        with hung_writes(broker):
+            consumer = broker.connect().subscribe(queue, "auto")
+            received = len([consumer.receive() for _ in range(20_000)])
+            while consumer.unexpected_frame():
+                received += 1
+            self.assertLessEqual(received, 20_100, "the deliveries without a delete")
+        for _ in range(count - received):
+            consumer.receive()
+
+    def test_a_permanent_failure_stops_the_broker_without_a_receipt(self) -> None:
+        broker = self.start_broker()
+        producer = broker.connect()
+        with database_of(broker) as database:
+            database.execute("DROP TABLE messages")
+        self.assertEqual(producer.publish_until_stopped(new_queue(), 0, 1), 0, "the first unconfirmed message")
+        self.assertEqual(broker.process.wait(TIMEOUT), 1)
+        self.assertIn("the store has failed permanently: no such table", broker.stderr)
+
+    def test_overlapping_reads_do_not_let_the_log_grow(self) -> None:
+        broker, queue = self.start_broker(disk=8 * MIB), new_queue()
+        consuming = in_background(broker.connect().subscribe(queue).consume, 1000)
+        publishing = in_background(broker.connect().publish, queue, range(1000), 50_000, window=4)
+        with database_of(broker) as first, database_of(broker) as second:
+            while not publishing.done():
+                first.executescript("BEGIN; SELECT count(*) FROM totals")
+                second.rollback()
+                first, second = second, first
+                self.assert_disk_bounded(broker)
+        self.assert_numbers(consuming.result(), range(1000))
+
+
+class Reads(BrokerTest):
+    def start_with_backlog(self, queue: str, *arguments: str) -> Broker:
+        broker = self.start_broker(*arguments)
+        broker.connect().publish(queue, range(100))
+        broker.stop()
+        broker.start()
+        return broker
+
+    def test_failed_reads_are_retried(self) -> None:
+        broker = self.start_with_backlog(queue := new_queue())
+        with reads_that_evaluate(broker, FAILING):
+            consumer = broker.connect().subscribe(queue)
+            broker.wait_for_log("a read has failed and will be retried: integer overflow")
+        self.assert_numbers(consumer.consume(100), range(100))
+
+    def test_hung_reads_are_cancelled_so_that_they_do_not_use_up_the_pool(self) -> None:
+        """More reads hang than the pool has workers, and none of them would ever return by itself."""
+        broker, queues = self.start_broker("--read-timeout", "100"), [new_queue() for _ in range(6)]
+        for queue in queues:
+            broker.connect().publish(queue, range(100))
+        broker.stop()
+        broker.start()
+        with reads_that_evaluate(broker, ENDLESS):
+            consumers = [broker.connect().subscribe(queue) for queue in queues]
+            broker.wait_for_log("a read has failed and will be retried: the timeout has expired")
+        for consumer in consumers:
+            self.assert_numbers(consumer.consume(100), range(100))
+
+    def test_a_hung_read_does_not_delay_the_shutdown(self) -> None:
+        broker = self.start_with_backlog(queue := new_queue())
+        with reads_that_evaluate(broker, ENDLESS):
+            self.assertIsNone(broker.connect().subscribe(queue).unexpected_frame())
+            broker.stop()
