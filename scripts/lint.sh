@@ -17,7 +17,7 @@ for source in docs/examples/*.rs; do
         --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$(rust_dependencies)"
 done
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
-echo "shell scripts" && shellcheck -x scripts/*.sh benches/{.,history}/*.sh .ci/run
+echo "shell scripts" && shellcheck -x scripts/*.sh benches/{.,history,stomp}/*.sh .ci/run
 if command -v actionlint >/dev/null; then
     echo "workflows" && actionlint
 else
