@@ -38,7 +38,8 @@ pub enum Error {
     },
     /// The time for a wait is over.
     Timeout,
-    /// The tracker, or a parent of it, does not accept waits. From a pull, it means that the read pool has stopped.
+    /// The tracker, or a parent of it, does not accept waits. From a pull, it can also mean that the read pool has
+    /// stopped.
     Stopped,
     /// The store returned this error code.
     Store(i32),
@@ -61,7 +62,7 @@ impl fmt::Display for Error {
                 write!(f, "{argument} {value} does not exist, or not any more")
             }
             Error::Timeout => f.write_str("the timeout has expired"),
-            Error::Stopped => f.write_str("the component that would serve this request is stopped"),
+            Error::Stopped => f.write_str("the Usage or the read pool that this call waits for is stopped"),
             Error::Store(code) => write!(f, "the store failed with code {code}"),
             Error::BadPage(reason) => write!(f, "the store returned a wrong page: {reason}"),
             Error::Internal => {

@@ -146,6 +146,24 @@ impl Broker {
     }
 }
 
+/// There are no ticks, so only the workers can wake the task.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_task_that_awaits_ready_is_woken_by_every_finished_read() {
+    let (pool, mut broker) = (pool(2, NEVER), Broker::new());
+    let queues: Vec<_> = (0..50).map(|_| broker.add(&pool, fill)).collect();
+    let dispatcher = tokio::spawn(async move {
+        while queues.iter().any(|queue| broker.group.store(*queue).unwrap().delivered < MESSAGES) {
+            match broker.group.next_ready() {
+                Some(queue) => broker.serve(queue).unwrap(),
+                None => broker.group.ready().await,
+            }
+        }
+        broker.group.detailed_stats().loaded
+    });
+    let loaded = tokio::time::timeout(Duration::from_secs(120), dispatcher).await.unwrap().unwrap();
+    assert_eq!(loaded, 50 * MESSAGES);
+}
+
 #[test]
 fn a_pool_that_could_never_read_is_refused() {
     assert_eq!(ReadPool::new([(); 0], SHORT).unwrap_err().kind(), ErrorKind::InvalidInput);

@@ -43,18 +43,17 @@ pub async fn publish(session: &Session<'_>, destination: &str, frame: &Frame) ->
 /// behind this SEND. It uses the headroom instead, even if it gets its first message only during the wait.
 async fn admit_to_disk(session: &Session<'_>, bytes: u64) -> Result<Reservation<'static>> {
     let Session { server, client, .. } = *session;
-    let held_bytes = async {
+    let headroom = async {
         loop {
-            let held_bytes = server.broker().held_bytes(client);
-            if held_bytes > 0 {
-                return held_bytes;
+            if let Some(result) = server.broker().take_headroom(client, bytes) {
+                return result;
             }
             session.signals.holds_messages.notified().await;
         }
     };
     tokio::select! {
         biased;
-        held_bytes = held_bytes => server.disk.take_headroom(bytes, held_bytes),
+        admitted = headroom => admitted,
         admitted = server.disk.acquire(bytes) => admitted,
     }
 }

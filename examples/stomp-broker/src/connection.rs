@@ -8,11 +8,14 @@ use crate::server::Server;
 use crate::session::Session;
 use crate::stomp::{self, Decoder};
 use bytes::BytesMut;
+use std::future::poll_fn;
+use std::mem::MaybeUninit;
 use std::ops::ControlFlow;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::{Poll, ready};
 use std::time::Duration;
-use tokio::io::{self, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{self, AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -61,13 +64,7 @@ async fn read_frames(session: &mut Session<'_>, socket: &mut (impl AsyncRead + U
     let connect_deadline = Instant::now() + CONNECT_TIMEOUT;
     loop {
         session.wait_until_receipts_drain().await;
-        if input.is_empty() {
-            input = BytesMut::new(); // frees the space of a large frame
-        }
-        if input.len() == input.capacity() {
-            input.reserve(READ_BYTES);
-        }
-        let read = async { socket.take(READ_BYTES as u64).read_buf(&mut input).await };
+        let read = read_some(socket, &mut input);
         let count = if session.is_connected {
             read.await?
         } else {
@@ -76,13 +73,35 @@ async fn read_frames(session: &mut Session<'_>, socket: &mut (impl AsyncRead + U
         if count == 0 {
             return Ok(Vec::new());
         }
-        while let Some(frame) = decoder.decode(&mut input)? {
-            if let ControlFlow::Break(last_frame) = session.handle(&frame).await {
+        loop {
+            let next = match decoder.decode(&mut input) {
+                Ok(Some(frame)) => session.handle(&frame).await,
+                Ok(None) => break,
+                Err(error) => {
+                    ControlFlow::Break(stomp::error(error, decoder.partial_frame().header("receipt")))
+                }
+            };
+            if let ControlFlow::Break(last_frame) = next {
                 return Ok(last_frame);
             }
         }
+        if input.is_empty() {
+            input = BytesMut::new(); // frees the buffer
+        }
         yield_now().await; // admission does not yield while there is room
     }
+}
+
+/// Reads through the stack, so that an idle connection needs no buffer. Returns 0 at the end of the stream.
+async fn read_some(socket: &mut (impl AsyncRead + Unpin), input: &mut BytesMut) -> io::Result<usize> {
+    poll_fn(|context| {
+        let mut space = [MaybeUninit::uninit(); READ_BYTES];
+        let mut chunk = ReadBuf::uninit(&mut space);
+        ready!(Pin::new(&mut *socket).poll_read(context, &mut chunk))?;
+        input.extend_from_slice(chunk.filled());
+        Poll::Ready(Ok(chunk.filled().len()))
+    })
+    .await
 }
 
 async fn write_output(server: &Server, client: ClientId, mut socket: impl AsyncWrite + Unpin) -> Result {

@@ -71,7 +71,6 @@ async fn run(options: Options) -> Result {
             1
         }
     };
-    // Exit without closing the database. That could hang with the disk, and it would delete SQLite's log, whose space
-    // the next run needs to drain a disk that has filled up in the meantime.
+    // Exit without joining the threads, which a hung disk could block. All confirmed changes are durable.
     process::exit(status)
 }

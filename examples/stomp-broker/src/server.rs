@@ -14,7 +14,9 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::yield_now;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
+/// Together, these bound a shutdown.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub struct Server {
     pub options: Options,
@@ -52,7 +54,7 @@ impl Server {
 
     /// Delivers messages and completes writes. It returns only after an error that no retry can fix.
     pub async fn dispatch(&self, commits: &mut Commits) -> Result {
-        let has_due_queues = self.broker().has_due_queues();
+        let due_signal = self.broker().due_signal();
         let mut timer = interval(Duration::from_millis(10));
         timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // [dispatch]
@@ -60,8 +62,8 @@ impl Server {
             let ready = self.broker().serve_queues()?; // serves a few, and returns the group's `ready()` future
             tokio::select! {
                 () = ready => {}
-                () = has_due_queues.notified() => {} // a consumer has new credit
-                _ = timer.tick() => self.broker().tick(),
+                () = due_signal.notified() => {} // a consumer has new credit
+                _ = timer.tick() => self.broker().tick()?,
                 commit = commits.recv() => self.broker().finish(commit.ok_or("the writer has panicked")??)?,
             }
             yield_now().await; // lets the connections run, even if there is always more to serve
@@ -96,7 +98,11 @@ impl Server {
                 sleep(Duration::from_millis(1)).await; // for the changes of clients that have gone
             }
         };
-        if timeout(SHUTDOWN_TIMEOUT, flushed).await.is_err() && !self.broker().is_flushed() {
+        _ = timeout(FLUSH_TIMEOUT, flushed).await;
+        if self.broker().is_flushed() {
+            let checkpoint = self.broker().checkpoint();
+            _ = timeout(CHECKPOINT_TIMEOUT, checkpoint).await; // interrupting it loses nothing
+        } else {
             log::write(format_args!("warning: stopping with unfinished writes, none of which was confirmed"));
         }
     }

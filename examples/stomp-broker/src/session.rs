@@ -67,6 +67,11 @@ impl<'a> Session<'a> {
                 Err("transactions are not supported".into())
             }
             "SEND" => admission::publish(self, destination(frame)?, frame).await,
+            // Ignoring these would consume messages that the client meant to leave in the queue.
+            "SUBSCRIBE" if frame.header("selector").is_some_and(|selector| !selector.is_empty()) => {
+                Err("selectors are not supported".into())
+            }
+            "SUBSCRIBE" if frame.header("browser") == Some("true") => Err("browsing is not supported".into()),
             "SUBSCRIBE" => server.broker().subscribe(
                 client,
                 name(frame, "id")?,

@@ -70,6 +70,8 @@ class Broker:
             raise RuntimeError("STOMP_BROKER must name the broker executable; scripts/test-stomp.sh sets it")
         self.executable = os.environ["STOMP_BROKER"]
         self.arguments = list(arguments)
+        # A command that runs the broker, such as nsenter.
+        self.launcher: list[str] = []
         self.memory = memory
         self.disk = disk
         self._root = tempfile.TemporaryDirectory(prefix="stomp-broker-")
@@ -90,7 +92,7 @@ class Broker:
     def start(self) -> None:
         """Starts or restarts the broker on a new port, and waits until it accepts connections."""
         self.port = free_port()
-        command = [self.executable, "--listen", f"127.0.0.1:{self.port}", "--data", str(self.data)]
+        command = [*self.launcher, self.executable, "--listen", f"127.0.0.1:{self.port}", "--data", str(self.data)]
         command += ["--memory-limit", str(self.memory), "--disk-limit", str(self.disk), *self.arguments]
         with self._log.open("ab") as log:
             # The broker inherits Python's ignored SIGXFSZ and SIGPIPE. A write beyond a file size limit therefore

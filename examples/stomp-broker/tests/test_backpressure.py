@@ -20,8 +20,9 @@ from client import MIB, Client, Closed, encode, in_background, new_queue, number
 class Producers(BrokerTest):
     def test_a_flood_does_not_starve_a_quiet_producer(self) -> None:
         broker = self.start_broker(disk=8192 * MIB)
-        client, queue = broker.connect(), new_queue()
-        in_background(broker.connect().flood, new_queue(), 1000)
+        client, queue, flooded = broker.connect(), new_queue(), new_queue()
+        in_background(broker.connect().flood, flooded, 1000)
+        broker.connect().subscribe(flooded, prefetch=1).receive()  # the flood has begun
         latencies = []
         end = time.monotonic() + 1.5
         while (start := time.monotonic()) < end:
@@ -41,16 +42,20 @@ class FullStore(BrokerTest):
         numbers = broker.drain(queue, count)
         self.assert_numbers(numbers, range(len(numbers)))
 
-    def test_a_worker_that_floods_the_store_leaves_room_for_the_results_of_another(self) -> None:
-        broker, jobs = self.start_broker(disk=4 * MIB), new_queue()
-        self.fill(broker, jobs, 1000)
-        flooder, worker = broker.connect().subscribe(jobs, prefetch=1), broker.connect().subscribe(jobs, prefetch=500)
-        flooder.receive()
-        held = [worker.receive() for _ in range(500)]
-        with self.assertRaisesRegex(Closed, "the store is full"):
-            flooder.publish(new_queue(), range(10_000), 1000)
-        worker.publish(new_queue(), range(len(held) - 2), 1000)  # two fewer, for the flooder's own job
-        self.assert_disk_bounded(broker)
+    def test_every_worker_can_publish_a_result_per_job_even_after_another_has_flooded_the_store(self) -> None:
+        for size, prefetch in (1000, 80), (100_000, 1):
+            with self.subTest(size=size):
+                broker, jobs, results = self.start_broker(disk=4 * MIB), new_queue(), new_queue()
+                _, count = self.fill(broker, jobs, size)
+                flooder = broker.connect().subscribe(jobs, prefetch=1)
+                flooder.receive()
+                with self.assertRaisesRegex(Closed, "the store is full"):
+                    flooder.publish(new_queue(), range(10_000), size)
+                workers = [broker.connect().subscribe(jobs, prefetch=prefetch) for _ in range(count // prefetch)]
+                held = [[worker.receive() for _ in range(prefetch)] for worker in workers]
+                for worker, messages in zip(workers, held):
+                    worker.publish(results, map(number_of, messages), size)
+                self.assert_disk_bounded(broker)
 
     def test_a_full_store_does_not_deadlock_a_worker_that_publishes_results(self) -> None:
         """The worker acknowledges a job only after its result is confirmed, while a flood takes any free space."""
@@ -82,6 +87,17 @@ class StalledConsumers(BrokerTest):
                 numbers = broker.connect().subscribe(queue).consume(1000)
                 self.assert_numbers(numbers, sorted(set(numbers) - set(held)), "the healthy consumer's messages")
                 self.assert_memory_bounded(broker)
+
+    def test_a_stalled_consumer_does_not_keep_the_largest_message_from_fitting_into_memory(self) -> None:
+        for memory in MIB, 4 * MIB:
+            with self.subTest(memory=memory):
+                broker, queue = self.start_broker(memory=memory), new_queue()
+                stalled, producer = broker.connect().subscribe(queue, prefetch=9), broker.connect()
+                for number in range(9):
+                    producer.publish(queue, [number], memory // 20)
+                    stalled.receive()
+                producer.publish(queue, [9], MIB)
+                self.assertEqual(broker.connect().subscribe(queue).consume(1), [9])
 
     @staticmethod
     def read_until_silent(client: Client) -> list[int]:

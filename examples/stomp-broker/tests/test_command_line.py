@@ -53,6 +53,7 @@ class CommandLine(BrokerTest):
     def test_bad_options_are_explained(self) -> None:
         self.assert_fails("expected a size such as", "--memory-limit", "lots")
         self.assert_fails("must be from 1MiB", "--disk-limit", "0")
+        self.assert_fails("must be from 256 to 1MiB", "--max-header-bytes", "2MiB")
         self.assert_fails("--max-ids", "--max-ids", "0")
         self.assert_fails("unexpected argument", "--colour")
         self.assert_fails("cannot listen on nonsense", listen="nonsense")

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import resource
 import time
 
 from broker import BrokerTest
-from client import MIB, Closed, encode, new_queue
+from client import MIB, Closed, encode, new_queue, number_of, send_frame
 
 
 class Limits(BrokerTest):
@@ -47,19 +48,57 @@ class Limits(BrokerTest):
         broker.start()
         self.assertEqual([broker.drain(queue) for queue in (kept, emptied, third)], [[1], [4], [3]])
 
-    def test_oversized_headers_names_and_messages_are_refused(self) -> None:
+    def test_oversized_and_unsupported_requests_are_refused(self) -> None:
         broker, queue = self.start_broker("--max-header-bytes", "1000", disk=MIB), new_queue()
         requests = {
             "--max-header-bytes": encode("SEND", {"destination": queue, "key": "x" * 1000}),
             "destination, with 1 to 255 bytes": encode("SEND", {"destination": queue + "x" * 255}),
             "id, with 1 to 255 bytes": encode("SUBSCRIBE", {"destination": queue, "id": "x" * 256}),
+            "selectors": encode("SUBSCRIBE", {"destination": queue, "id": 0, "selector": "a = 1"}),
+            "browsing": encode("SUBSCRIBE", {"destination": queue, "id": 0, "browser": "true"}),
             "/queue/NAME": encode("SEND", {"destination": "/topic/news"}),
-            "half of --disk-limit": encode("SEND", {"destination": queue}, b"x" * (MIB // 2)),
+            "45 % of --disk-limit": encode("SEND", {"destination": queue}, b"x" * (MIB // 2)),
         }
         for reason, request in requests.items():
             client = broker.connect()
             client.write(request)
             self.assertIn(reason, client.expect("ERROR").headers["message"])
+
+    def test_the_error_for_an_oversized_body_identifies_its_frame(self) -> None:
+        client = self.start_broker().connect()
+        client.write(encode("SEND", {"destination": new_queue(), "receipt": "7", "content-length": 2 * MIB}))
+        self.assertEqual(client.expect("ERROR").headers.get("receipt-id"), "7")
+
+    def test_a_window_shrinks_only_while_others_hold_messages(self) -> None:
+        broker, idle, hung, queue = self.start_broker(memory=MIB), new_queue(), new_queue(), new_queue()
+        broker.connect().publish(hung, range(5000), window=1000).publish(queue, range(200))
+        others = broker.connect()
+        for number in range(50):
+            others.subscribe(idle, prefetch=10_000, id=f"idle{number}")
+        first = broker.connect().subscribe(queue)
+        self.assert_numbers([number_of(first.receive()) for _ in range(100)], range(100))
+
+        for number in range(400):  # each gets at least 10, so the budget of 4,096 messages runs out
+            others.subscribe(hung, prefetch=10_000, id=f"hung{number}")
+        for _ in range(4000):
+            others.receive()
+        second = broker.connect().subscribe(queue)
+        self.assert_numbers([number_of(second.receive()) for _ in range(10)], range(100, 110))
+        self.assertIsNone(second.unexpected_frame())
+        others.close()
+        self.assert_numbers([number_of(second.receive()) for _ in range(90)], range(110, 200))
+
+    def test_running_out_of_file_descriptors_does_not_stop_the_writer(self) -> None:
+        broker = self.start_broker()
+        producer = broker.connect()
+        resource.prlimit(broker.process.pid, resource.RLIMIT_NOFILE, (50, 50))
+        for _ in range(50):
+            broker.connect(handshake=False)
+        broker.wait_for_log("cannot accept a connection")
+        for _ in range(3000):
+            producer.write(send_frame(new_queue() + "x" * 200, 0, receipt=False))
+        producer.disconnect()
+        self.assertNotIn("a write has failed", broker.stderr)
 
     def test_prefetch_count_is_finite_and_never_refused(self) -> None:
         broker, queue = self.start_broker(memory=64 * MIB), new_queue()

@@ -27,6 +27,14 @@ def consume_queues(client: Client, queues: list[str], count: int) -> dict[str, l
 
 
 class Memory(BrokerTest):
+    def test_idle_connections_do_not_keep_the_memory_of_a_burst(self) -> None:
+        for connections, count, size in (600, 1, 60_000), (150, 2000, 16):
+            with self.subTest(size=size):
+                broker, queue = self.start_broker(memory=MIB), new_queue()
+                for _ in range(connections):
+                    broker.connect().publish(queue, range(count), size, window=count)
+                self.assert_memory_bounded(broker)
+
     def test_publishers_that_reconnect_to_a_full_store_do_not_accumulate_memory(self) -> None:
         """Eight waves of 50 publishers each send a large message, give up, and close their connections."""
         broker, queue = self.start_broker(memory=4 * MIB, disk=4 * MIB), new_queue()

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import resource
 import sqlite3
+import subprocess
 from collections.abc import Iterator
 
 from broker import Broker, BrokerTest
@@ -65,6 +66,7 @@ class Writes(BrokerTest):
                     broker.connect().subscribe(new_queue())  # this receipt depends on no write
                 publishing.result()
                 retrier.expect("RECEIPT")
+                broker.wait_for_log("writes have resumed")
                 self.assert_memory_bounded(broker)
                 broker.kill()
                 broker.start()
@@ -106,6 +108,22 @@ class Writes(BrokerTest):
         self.assertEqual(broker.process.wait(TIMEOUT), 1)
         self.assertIn("the store has failed permanently: no such table", broker.stderr)
 
+    def test_a_database_that_has_lost_a_commit_confirms_nothing_more(self) -> None:
+        broker, queue = self.start_broker(), new_queue()
+        producer = broker.connect().publish(queue, range(3))
+        with database_of(broker) as database:
+            database.execute("UPDATE totals SET inserts = 1")
+        self.assertEqual(producer.publish_until_stopped(queue, 3, 4), 3, "the first unconfirmed message")
+        broker.wait_for_log("the database has lost a committed transaction")
+
+    def test_a_clean_stop_leaves_no_message_in_the_log(self) -> None:
+        broker, queue = self.start_broker(), new_queue()
+        broker.connect().publish(queue, range(100))
+        broker.stop()
+        (broker.data / "queues.db-wal").unlink()
+        broker.start()
+        self.assert_numbers(broker.drain(queue), range(100))
+
     def test_overlapping_reads_do_not_let_the_log_grow(self) -> None:
         broker, queue = self.start_broker(disk=8 * MIB), new_queue()
         consuming = in_background(broker.connect().subscribe(queue).consume, 1000)
@@ -117,6 +135,36 @@ class Writes(BrokerTest):
                 first, second = second, first
                 self.assert_disk_bounded(broker)
         self.assert_numbers(consuming.result(), range(1000))
+
+
+class FullDisk(BrokerTest):
+    def start_on_small_disk(self) -> Broker:
+        """Mounts 16 MiB over the data directory, in a private namespace that disappears with the test."""
+        broker = self.new_broker(disk=40 * MIB)
+        script = 'mount -t tmpfs -o size=16m disk "$0" && echo mounted && exec cat'
+        command = ["unshare", "--map-root-user", "--mount", "sh", "-c", script, str(broker.data)]
+        holder = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.addCleanup(holder.communicate)
+        if not (holder.stdout and holder.stdout.readline()):
+            self.skipTest("this machine does not allow user namespaces")
+        broker.launcher = ["nsenter", "--target", str(holder.pid), "--user", "--mount", "--preserve-credentials"]
+        broker.start()
+        return broker
+
+    def test_a_full_disk_can_be_drained_even_if_something_else_takes_the_rest_during_a_restart(self) -> None:
+        for stop in Broker.kill, Broker.stop:
+            with self.subTest(stop.__name__):
+                broker, queue = self.start_on_small_disk(), new_queue()
+                producer = broker.connect().publish(queue, range(2000), 4000)
+                if stop is Broker.kill:
+                    in_background(producer.publish_until_stopped, queue, 2000, size=4000)
+                    broker.wait_for_log("a write has failed")
+                stop(broker)
+                fill = ["sh", "-c", 'cat /dev/zero >"$0/other"', str(broker.data)]
+                subprocess.run([*broker.launcher, *fill], stderr=subprocess.DEVNULL)
+                broker.start()
+                numbers = broker.drain(queue, 2000)
+                self.assert_numbers(numbers, range(max(len(numbers), len(producer.confirmed))))
 
 
 class Reads(BrokerTest):

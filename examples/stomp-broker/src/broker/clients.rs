@@ -4,8 +4,10 @@
 //! change that came later.
 
 use super::Broker;
-use super::consumers::{SubscriptionId, Verdict};
+use super::consumers::Verdict;
+use super::disk_quota::Holdings;
 use super::outbox::{Outbox, Output, Reply, Signals};
+use super::subscriptions::SubscriptionId;
 use crate::store::{MessageId, Position};
 use crate::{Result, log};
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -20,14 +22,14 @@ pub struct ClientId(usize);
 #[derive(Default)]
 pub struct Client {
     pub outbox: Outbox,
-    /// The writer's position just behind this client's last changes.
+    /// The writer's position just after this client's last changes.
     pub changes: Position,
     pub subscriptions: HashMap<String, SubscriptionId>,
     /// The subscriptions that have credit, but wait for room in the outbox.
     pub parked: VecDeque<SubscriptionId>,
-    /// The messages that wait for this client's ACK, and their size on disk.
+    /// The messages that wait for this client's ACK.
     pub held: HashMap<MessageId, SubscriptionId>,
-    pub held_bytes: u64,
+    pub holdings: Holdings,
 }
 
 #[derive(Default)]
@@ -128,9 +130,5 @@ impl Broker {
 
     pub fn has_many_replies(&self, client: ClientId) -> bool {
         self.clients[client].outbox.has_many_replies()
-    }
-
-    pub fn held_bytes(&self, client: ClientId) -> u64 {
-        self.clients[client].held_bytes
     }
 }

@@ -2,8 +2,8 @@
 
 use super::Broker;
 use super::clients::Clients;
-use super::consumers::{AckMode, SubscriptionId, Subscriptions};
 use super::queues::Queue;
+use super::subscriptions::{AckMode, Subscriptions};
 use crate::store::{MessageId, Row, disk_size};
 use crate::{Result, stomp};
 use bytes::Bytes;
@@ -16,13 +16,17 @@ const MAX_TURNS: usize = 64;
 const MAX_PULL: usize = 128;
 /// Delivery pauses while this many acknowledged messages are not yet deleted. A crash redelivers them.
 const MAX_PENDING_DELETES: u64 = 20_000;
-/// The bodies of delivered messages are released once this percentage of the memory limit is in use.
-const RELEASE_PERCENT: u32 = 50;
+
+/// The bodies of delivered messages are released once this percentage of the memory limit is in use. Hung consumers
+/// can keep that much, and the rest must have room for the largest message.
+pub fn release_percent(memory_limit: u64) -> u32 {
+    if memory_limit >= 4 * stomp::MAX_BODY_BYTES as u64 { 50 } else { 0 }
+}
 
 impl Broker {
     /// Tells the dispatcher to call `serve_queues` for a reason that the group does not know about.
-    pub fn has_due_queues(&self) -> Arc<Notify> {
-        self.queues.has_due.clone()
+    pub fn due_signal(&self) -> Arc<Notify> {
+        self.queues.due_signal.clone()
     }
 
     /// Serves some of the due queues. The future completes when the group has more to do.
@@ -47,9 +51,9 @@ impl Broker {
         }
         let mut credit = 0;
         for subscription in queue.turns.iter().take(MAX_PULL) {
-            credit += subscriptions.get(*subscription)?.credit();
+            credit += subscriptions.credit(subscriptions.get(*subscription)?);
         }
-        let is_under_pressure = queues.group.usage(id)?.is_under_pressure(RELEASE_PERCENT);
+        let is_under_pressure = queues.group.usage(id)?.is_under_pressure(self.release_percent);
         match queues.group.pull(id, credit.min(MAX_PULL)) {
             Ok(mut deliveries) => {
                 // If the outboxes fill up, the remaining deliveries return to the queue.
@@ -72,14 +76,18 @@ impl Broker {
     }
 }
 
-/// Parks subscriptions whose outbox is full, until the next in turn can take a message. Returns whether there is one.
+/// Sets aside the subscriptions that cannot take a message now. Returns whether one is left, which is then next in turn.
 fn find_taker(queue: &mut Queue, subscriptions: &mut Subscriptions, clients: &mut Clients) -> Result<bool> {
     while let Some(&id) = queue.turns.front() {
-        let client = &mut clients[subscriptions.get(id)?.client];
-        if !client.outbox.is_full() {
+        let subscription = subscriptions.get(id)?;
+        let client = &mut clients[subscription.client];
+        if subscriptions.credit(subscription) == 0 {
+            subscriptions.suspend(id);
+        } else if client.outbox.is_full() {
+            client.parked.push_back(id);
+        } else {
             return Ok(true);
         }
-        client.parked.push_back(id);
         queue.turns.pop_front();
     }
     Ok(false)
@@ -92,14 +100,11 @@ fn copy_to_outbox(
     subscriptions: &mut Subscriptions,
     clients: &mut Clients,
 ) -> Result {
-    let taker: SubscriptionId = queue.turns.pop_front().ok_or("no subscription has credit")?;
-    let subscription = subscriptions.get(taker)?;
+    let taker = queue.turns.pop_front().ok_or("no subscription has credit")?;
+    queue.turns.push_back(taker);
     let row =
         Row { id: MessageId::new(queue.number, message.sequence), disk_bytes: disk_size(message.body.len()) };
-    subscription.unacknowledged.push_back(row);
-    if subscription.credit() > 0 {
-        queue.turns.push_back(taker);
-    }
+    let subscription = subscriptions.hold(taker, row)?;
 
     let client = &mut clients[subscription.client];
     let output = client.outbox.output();
@@ -118,7 +123,7 @@ fn copy_to_outbox(
             client.outbox.signals.holds_messages.notify_one();
         }
         client.held.insert(row.id, taker);
-        client.held_bytes += row.disk_bytes;
+        client.holdings.held_bytes += row.disk_bytes;
     }
     Ok(())
 }

@@ -9,19 +9,25 @@ mod disk_quota;
 mod outbox;
 mod producers;
 mod queues;
+mod subscriptions;
 
 pub use clients::ClientId;
-pub use consumers::{AckMode, Verdict};
+pub use consumers::Verdict;
 pub use disk_quota::DiskQuota;
 pub use outbox::Signals;
+pub use subscriptions::AckMode;
 
 use crate::options::Options;
 use crate::store::{Commit, Commits, Position, Store, Writer};
 use crate::{Result, log};
 use clients::Clients;
-use consumers::Subscriptions;
 use deduplication::Deduplication;
 use queues::Queues;
+use subscriptions::Subscriptions;
+use tokio::sync::oneshot;
+
+/// A client's collections shrink to this when they become empty, so that an idle client does not keep a burst's memory.
+const IDLE_CAPACITY: usize = 16;
 
 pub struct Broker {
     queues: Queues,
@@ -32,6 +38,7 @@ pub struct Broker {
     writer: Writer,
     /// The writer has committed all changes before this position.
     durable: Position,
+    release_percent: u32,
     read_failures: log::Throttled,
 }
 
@@ -52,6 +59,7 @@ impl Broker {
             disk,
             writer,
             durable: totals.position,
+            release_percent: delivery::release_percent(options.memory_limit),
             read_failures: log::Throttled::default(),
         };
         Ok((broker, commits))
@@ -69,10 +77,19 @@ impl Broker {
         self.durable == self.writer.submitted()
     }
 
+    /// Call it at shutdown, once the broker is flushed. The receiver completes when the checkpoint has ended.
+    pub fn checkpoint(&self) -> oneshot::Receiver<()> {
+        self.writer.checkpoint()
+    }
+
     /// Call it every 10 to 100 ms.
-    pub fn tick(&mut self) {
+    pub fn tick(&mut self) -> Result {
         self.queues.group.tick();
         self.deduplication.tick();
+        for id in self.subscriptions.resume_grown() {
+            self.queues.offer(self.subscriptions.get(id)?.queue, id)?;
+        }
+        Ok(())
     }
 
     #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Buffers one client's output, and holds back each reply until the changes before it are durable.
 
-use super::consumers::SubscriptionId;
+use super::subscriptions::SubscriptionId;
 use crate::store::{MessageId, Position};
 use std::collections::VecDeque;
 use std::mem;
@@ -9,8 +9,8 @@ use tokio::sync::Notify;
 
 /// A client gets no further message while this much output waits for its socket.
 const MAX_OUTPUT_BYTES: usize = 64 << 10;
-/// The broker stops reading from a client while this many bytes of its replies are unsent.
-const MAX_REPLY_BYTES: usize = 128 << 10;
+/// The broker stops reading from a client while its unsent replies use this much memory.
+const MAX_REPLY_BYTES: usize = 256 << 10;
 
 /// Wake-ups for a connection's task.
 #[derive(Default)]
@@ -34,6 +34,12 @@ pub struct Reply {
     pub frame: Vec<u8>,
     pub after: Position,
     pub is_last: bool,
+}
+
+impl Reply {
+    fn memory_size(&self) -> usize {
+        size_of::<Reply>() + self.frame.capacity()
+    }
 }
 
 #[derive(Default)]
@@ -80,7 +86,7 @@ impl Outbox {
     }
 
     pub fn hold(&mut self, reply: Reply) {
-        self.unsent_reply_bytes += reply.frame.len();
+        self.unsent_reply_bytes += reply.memory_size();
         self.held_replies.push_back(reply);
     }
 
@@ -89,8 +95,11 @@ impl Outbox {
         while let Some(reply) = self.held_replies.pop_front_if(|reply| durable.has_reached(reply.after)) {
             let output = self.output();
             output.bytes.extend_from_slice(&reply.frame);
-            output.reply_bytes += reply.frame.len();
+            output.reply_bytes += reply.memory_size();
             output.is_last = reply.is_last;
+        }
+        if self.held_replies.is_empty() {
+            self.held_replies.shrink_to(super::IDLE_CAPACITY);
         }
         !self.held_replies.is_empty()
     }

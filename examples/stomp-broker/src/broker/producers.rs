@@ -33,6 +33,12 @@ impl Broker {
         true
     }
 
+    /// Returns `None` if the client holds no unacknowledged message, and so can safely wait for the disk quota.
+    pub fn take_headroom(&mut self, client: ClientId, bytes: u64) -> Option<Result<Reservation<'static>>> {
+        let client = &mut self.clients[client];
+        (!client.held.is_empty()).then(|| self.disk.take_headroom(bytes, &mut client.holdings))
+    }
+
     pub fn publish(
         &mut self,
         client: ClientId,

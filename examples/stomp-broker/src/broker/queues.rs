@@ -1,6 +1,6 @@
 //! Creates and recovers queues. They share one group, which decides what is in memory, and one read pool.
 
-use super::consumers::SubscriptionId;
+use super::subscriptions::SubscriptionId;
 use crate::Result;
 use crate::options::Options;
 use crate::store::{self, MessageId, Store};
@@ -25,7 +25,7 @@ pub struct Queue {
     /// Whether its name is in the store, or on the way there.
     pub is_stored: bool,
     pub subscription_count: usize,
-    /// The subscriptions that can take a message, in round-robin order.
+    /// The subscriptions that may be able to take a message, in round-robin order.
     pub turns: VecDeque<SubscriptionId>,
     is_due: bool,
     reader: Reader<Connection>,
@@ -54,7 +54,7 @@ pub struct Queues {
     last_recovered_sequence: u64,
     /// The queues that wait to be served, and the dispatcher's wake-up for them.
     due: VecDeque<QueueId>,
-    pub has_due: Arc<Notify>,
+    pub due_signal: Arc<Notify>,
 }
 
 impl Queues {
@@ -80,7 +80,7 @@ impl Queues {
                 .collect(),
             last_recovered_sequence: last_sequence,
             due: VecDeque::new(),
-            has_due: Arc::default(),
+            due_signal: Arc::default(),
         };
         for backlog in backlogs {
             let queue = queues.add(&backlog.name, backlog.oldest.queue_number(), true)?;
@@ -115,7 +115,7 @@ impl Queues {
         Ok(id)
     }
 
-    /// Adds a subscription that can take a message to the queue's turns.
+    /// Adds a subscription to the queue's turns.
     pub fn offer(&mut self, queue: QueueId, subscription: SubscriptionId) -> Result {
         self.group.store_mut(queue)?.turns.push_back(subscription);
         self.make_due(queue)
@@ -127,7 +127,7 @@ impl Queues {
         if !queue.is_due && !queue.turns.is_empty() {
             queue.is_due = true;
             self.due.push_back(id);
-            self.has_due.notify_one();
+            self.due_signal.notify_one();
         }
         Ok(())
     }
@@ -139,7 +139,7 @@ impl Queues {
             self.group.store_mut(*id)?.is_due = false;
         }
         if !self.due.is_empty() {
-            self.has_due.notify_one();
+            self.due_signal.notify_one();
         }
         Ok(taken)
     }

@@ -53,6 +53,11 @@ impl Decoder {
         }
     }
 
+    /// What has been parsed of the current frame, or of the one that was refused.
+    pub fn partial_frame(&self) -> &Frame {
+        &self.frame
+    }
+
     /// Returns the position of the first delimiter, or the length of the input if there is none yet.
     fn search(&mut self, input: &[u8], is_delimiter: impl Fn(u8) -> bool) -> usize {
         let unseen = &input[self.searched..];

@@ -16,9 +16,11 @@ pub fn receipt(id: &str) -> Vec<u8> {
     frame("RECEIPT", [("receipt-id", id)])
 }
 
+/// Lists the supported versions, which the specification asks of a failed negotiation.
 pub fn error(message: impl Display, receipt: Option<&str>) -> Vec<u8> {
     let message = message.to_string();
-    frame("ERROR", [("message", message.as_str())].into_iter().chain(receipt.map(|id| ("receipt-id", id))))
+    let headers = [("message", message.as_str()), ("version", "1.1,1.2")];
+    frame("ERROR", headers.into_iter().chain(receipt.map(|id| ("receipt-id", id))))
 }
 
 /// The end of a MESSAGE frame, which is the same in every delivery. Messages are cached and stored in this form.

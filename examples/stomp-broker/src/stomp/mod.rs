@@ -8,7 +8,7 @@ mod encoder;
 #[cfg(any(test, fuzzing))]
 pub mod tests;
 
-pub use decoder::Decoder;
+pub use decoder::{Decoder, MAX_BODY_BYTES};
 pub use encoder::{Content, Message, connected, error, receipt};
 
 /// A frame from a client, with its headers unescaped.

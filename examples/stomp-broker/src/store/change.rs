@@ -45,8 +45,9 @@ pub struct Insert {
     pub key: Option<Key>,
     /// A queue's name is stored with its first message.
     pub new_queue_name: Option<String>,
-    /// These two only travel with the write. Dropping the reservation returns its bytes to the write budget.
+    /// The group's ID of the queue, for reporting the commit.
     pub queue: QueueId,
+    /// Dropping it returns its bytes to the write budget.
     pub _budget: Reservation<'static>,
 }
 

@@ -4,17 +4,19 @@ use crate::Result;
 use crate::options::Options;
 use rusqlite::{Connection, ffi};
 use std::fs::{self, File, TryLockError};
+use std::io::{self, Read};
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
 const FORMAT: u32 = 1;
 const PAGE_BYTES: u64 = 16_384;
+const MIN_LOG_BYTES: u64 = 2 << 20;
 
 pub struct Database {
     connection: Connection,
     path: PathBuf,
     log_path: PathBuf,
-    /// SQLite's write-ahead log stays near this size, unless a backup or reads that take seconds pin it.
+    /// SQLite's write-ahead log stays near this size, unless reads that take seconds pin it.
     max_log_bytes: u64,
     restart_log_above: u64,
     /// SQLite would let a second broker in, which would deliver the same messages.
@@ -33,7 +35,7 @@ impl Database {
         }
         let (path, log_path) = (directory.join("queues.db"), directory.join("queues.db-wal"));
         let connection = Connection::open(&path)?;
-        let max_log_bytes = (options.disk_limit / 4).clamp(2 << 20, 64 << 20);
+        let max_log_bytes = (options.disk_limit / 8).clamp(MIN_LOG_BYTES, 64 << 20);
         connection.busy_timeout(Duration::from_secs(1))?;
         connection.pragma_update(None, "page_size", PAGE_BYTES)?;
         connection.pragma_update(None, "journal_mode", "WAL")?;
@@ -43,6 +45,7 @@ impl Database {
             "cache_size",
             (options.memory_limit / 4).min(32 << 20) / PAGE_BYTES,
         )?;
+        connection.pragma_update(None, "temp_store", "MEMORY")?; // the clients may have used up the file descriptors
         connection.pragma_update(None, "wal_autocheckpoint", max_log_bytes / 2 / PAGE_BYTES)?;
         connection.pragma_update(None, "journal_size_limit", max_log_bytes)?;
         let mut chunk_bytes: i32 = 1 << 20;
@@ -95,6 +98,17 @@ impl Database {
         result
     }
 
+    /// Moves all data to the main file, as closing the database would. Instead of deleting the log, it leaves a file of
+    /// zeros, which SQLite treats as an empty log. Even a delete needs that space, and something else may fill the disk.
+    pub fn empty_log(&self) -> Result {
+        if self.connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0))? {
+            return Err("a read is still using the log".into());
+        }
+        let mut log = File::options().append(true).open(&self.log_path)?;
+        _ = io::copy(&mut io::repeat(0).take(MIN_LOG_BYTES), &mut log); // as much as fits
+        Ok(())
+    }
+
     /// SQLite commits to its log, and extends the main file only at a later checkpoint. If the disk is full by then,
     /// the log can never be reused, and even deletes fail. Extending the file first makes the insert fail instead.
     fn allocate_pages(&self) -> rusqlite::Result<()> {
@@ -105,7 +119,7 @@ impl Database {
     }
 
     /// SQLite reuses its log only at a moment when no read is using it, and the reads of a busy broker always overlap.
-    /// So wait for the current ones. If they outlast the busy timeout, as a backup does, let the log double first.
+    /// So wait for the current ones. If they outlast the busy timeout, let the log double first.
     fn restart_long_log(&mut self) {
         let bytes = file_size(&self.log_path);
         if bytes <= self.max_log_bytes {
@@ -138,9 +152,10 @@ unsafe fn control_file<T>(connection: &Connection, operation: i32, argument: &mu
         )
     } {
         ffi::SQLITE_OK => Ok(()),
-        code => Err(rusqlite::Error::SqliteFailure(
-            ffi::Error::new(code),
-            Some("cannot extend the database file".into()),
-        )),
+        code => Err(error(code, "cannot allocate space for the database file")),
     }
+}
+
+pub fn error(code: i32, message: &str) -> rusqlite::Error {
+    rusqlite::Error::SqliteFailure(ffi::Error::new(code), Some(message.into()))
 }

@@ -21,7 +21,7 @@ use database::Database;
 use key_log::KeyLog;
 use queuecore::history::{Key, Record};
 use queuecore::owning::Page;
-use rusqlite::Connection;
+use rusqlite::{Connection, ffi};
 
 const SCHEMA: &str = "
     CREATE TABLE messages (id INTEGER PRIMARY KEY, content BLOB);
@@ -64,7 +64,7 @@ impl Store {
         read_totals(self.database.connection())
     }
 
-    /// Takes two index lookups per queue. The row of an empty queue stays until its name or number is used again.
+    /// Uses two index lookups per queue. The row of an empty queue stays until its name or number is used again.
     pub fn backlogs(&self) -> rusqlite::Result<Vec<Backlog>> {
         let rows = "FROM messages WHERE id BETWEEN number << ?1 AND (number << ?1) + ?2";
         let sql = format!(
@@ -87,6 +87,12 @@ impl Store {
     pub fn commit(&mut self, start: Position, inserts: &[Insert], deletes: &[Row]) -> rusqlite::Result<()> {
         self.database.transact(|connection| {
             let mut totals = read_totals(connection)?;
+            if !totals.position.has_reached(start) {
+                return Err(database::error(
+                    ffi::SQLITE_CORRUPT,
+                    "the database has lost a committed transaction",
+                ));
+            }
             let inserts =
                 inserts.get((totals.position.inserts - start.inserts) as usize..).unwrap_or_default();
             let deletes =

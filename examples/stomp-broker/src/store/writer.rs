@@ -14,6 +14,7 @@ use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
 use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::oneshot;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(1);
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
@@ -30,6 +31,7 @@ pub type Commits = UnboundedReceiver<Result<Commit>>;
 enum Change {
     Insert(Insert),
     Delete(Row),
+    Checkpoint { done: oneshot::Sender<()> },
 }
 
 /// Submits changes without blocking. Dropping it stops the thread.
@@ -41,8 +43,8 @@ pub struct Writer {
 impl Writer {
     pub fn start(store: Store, durable: Position) -> Result<(Writer, Commits)> {
         let ((changes, inbox), (reports, commits)) = (channel(), unbounded_channel());
-        let (inserts, deletes, failures) = Default::default();
-        let mut lanes = Lanes { store, inserts, deletes, durable, reports, failures };
+        let failures = log::Throttled::default();
+        let mut lanes = Lanes { store, inserts: Vec::new(), deletes: Vec::new(), durable, reports, failures };
         thread::Builder::new().name("writer".into()).spawn(move || {
             if let Err(error) = lanes.run(&inbox) {
                 _ = lanes.reports.send(Err(format!("the store has failed permanently: {error}").into()));
@@ -51,7 +53,7 @@ impl Writer {
         Ok((Writer { changes, submitted: durable }, commits))
     }
 
-    /// The position just behind the last submitted changes.
+    /// The position just after the last submitted changes.
     pub fn submitted(&self) -> Position {
         self.submitted
     }
@@ -64,6 +66,12 @@ impl Writer {
     pub fn delete(&mut self, row: Row) {
         self.submitted.deletes += 1;
         _ = self.changes.send(Change::Delete(row));
+    }
+
+    pub fn checkpoint(&self) -> oneshot::Receiver<()> {
+        let (done, completion) = oneshot::channel();
+        _ = self.changes.send(Change::Checkpoint { done });
+        completion
     }
 }
 
@@ -80,7 +88,10 @@ impl Lanes {
     fn run(&mut self, inbox: &Receiver<Change>) -> rusqlite::Result<()> {
         let mut backoff = MIN_BACKOFF;
         while self.receive(inbox) {
-            if self.try_commit(self.inserts.len(), self.deletes.len())? || self.commit_what_fits()? {
+            if self.try_commit(self.inserts.len(), self.deletes.len())? {
+                self.failures.resolve("writes have resumed");
+                backoff = MIN_BACKOFF;
+            } else if self.commit_what_fits()? {
                 backoff = MIN_BACKOFF;
             } else {
                 thread::sleep(backoff);
@@ -99,6 +110,12 @@ impl Lanes {
             match next {
                 Ok(Change::Insert(insert)) => self.inserts.push(insert),
                 Ok(Change::Delete(row)) => self.deletes.push(row),
+                Ok(Change::Checkpoint { done }) => {
+                    if let Err(error) = self.store.database.empty_log() {
+                        log::write(format_args!("warning: the final checkpoint has failed: {error}"));
+                    }
+                    _ = done.send(());
+                }
                 Err(error) => return error == TryRecvError::Empty,
             }
         }
@@ -118,7 +135,7 @@ impl Lanes {
 
     /// Commits this many changes from the front of each lane. Returns false after an error that may be temporary.
     fn try_commit(&mut self, inserts: usize, deletes: usize) -> rusqlite::Result<bool> {
-        use ErrorCode::{DatabaseBusy, DiskFull, SystemIoFailure};
+        use ErrorCode::{CannotOpen, DatabaseBusy, DiskFull, SystemIoFailure};
         match self.store.commit(self.durable, &self.inserts[..inserts], &self.deletes[..deletes]) {
             Ok(()) => {
                 self.durable.inserts += inserts as u64;
@@ -129,7 +146,10 @@ impl Lanes {
                 Ok(true)
             }
             Err(error)
-                if matches!(error.sqlite_error_code(), Some(DatabaseBusy | DiskFull | SystemIoFailure)) =>
+                if matches!(
+                    error.sqlite_error_code(),
+                    Some(CannotOpen | DatabaseBusy | DiskFull | SystemIoFailure)
+                ) =>
             {
                 self.failures.warn(format_args!("a write has failed and will be retried: {error}"));
                 Ok(false)

@@ -4,8 +4,8 @@ use super::*;
 use tokio::task::JoinSet;
 
 const SMALL_DISK: &str = "--disk-limit 1MiB";
-/// The producers' half of that disk holds five such messages.
-const LARGE: usize = 100_000;
+/// Producers can store five such messages on that disk.
+const LARGE: usize = 90_000;
 
 #[test]
 fn traffic_and_probes_do_not_cost_a_paused_send_its_place_in_line() -> Result {
@@ -129,8 +129,9 @@ fn one_backlog_does_not_starve_the_other_subscriptions_of_its_connection() -> Re
 fn receipts_for_a_client_that_does_not_read_do_not_pile_up() -> Result {
     run("", async |server| {
         let mut client = Client::connect_with_buffer(server, 1000).await?;
-        let frames = format!("ACK\nid:1\nreceipt:{:01000}\n\n\0", 0).repeat(1000);
-        let sent = timeout(Duration::from_millis(300), client.write(&frames)).await;
+        let frame = format!("ACK\nid:1\nreceipt:{:01000}\n\n\0", 0);
+        client.write(&frame.repeat(100)).await?;
+        let sent = timeout(Duration::from_millis(300), client.write(&frame.repeat(900))).await;
         assert!(sent.is_err(), "the broker has buffered a megabyte of receipts");
         Ok(())
     })
