@@ -62,7 +62,7 @@ impl fmt::Display for Error {
                 write!(f, "{argument} {value} does not exist, or not any more")
             }
             Error::Timeout => f.write_str("the timeout has expired"),
-            Error::Stopped => f.write_str("the Usage or the read pool that this call waits for is stopped"),
+            Error::Stopped => f.write_str("waits for memory or for the read pool have been stopped"),
             Error::Store(code) => write!(f, "the store failed with code {code}"),
             Error::BadPage(reason) => write!(f, "the store returned a wrong page: {reason}"),
             Error::Internal => {

@@ -13,7 +13,7 @@ use std::{fs, thread};
 
 /// The memory limit of both brokers, in bytes.
 pub const MEMORY_LIMIT: u64 = 64 << 20;
-/// The example broker pauses producers at half of this limit, which leaves ample room for the largest backlog.
+/// The example broker pauses producers at 45 % of this limit, which leaves ample room for the largest backlog.
 const DISK_LIMIT: u64 = 4 << 30;
 /// The unit of CPU times in /proc.
 const TICK: Duration = Duration::from_millis(10);

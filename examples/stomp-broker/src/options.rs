@@ -20,7 +20,7 @@ pub struct Options {
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_limit)]
     pub memory_limit: u64,
 
-    /// The maximum size of the stored messages. Producers wait at 45 % of it, and the files can take twice as much
+    /// The maximum size of the stored messages. Producers wait at 45 % of it, and the files can take twice the limit
     #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = parse_limit)]
     pub disk_limit: u64,
 

@@ -101,7 +101,9 @@ impl Server {
         _ = timeout(FLUSH_TIMEOUT, flushed).await;
         if self.broker().is_flushed() {
             let checkpoint = self.broker().checkpoint();
-            _ = timeout(CHECKPOINT_TIMEOUT, checkpoint).await; // interrupting it loses nothing
+            if timeout(CHECKPOINT_TIMEOUT, checkpoint).await.is_err() {
+                log::write(format_args!("warning: the final checkpoint has timed out, so keep SQLite's log"));
+            }
         } else {
             log::write(format_args!("warning: stopping with unfinished writes, none of which was confirmed"));
         }

@@ -51,11 +51,23 @@ class FullStore(BrokerTest):
                 flooder.receive()
                 with self.assertRaisesRegex(Closed, "the store is full"):
                     flooder.publish(new_queue(), range(10_000), size)
+                with self.assertRaisesRegex(Closed, "the store is full"):
+                    greedy = broker.connect().subscribe(jobs, prefetch=1)
+                    greedy.publish(results, [number_of(greedy.receive())], 3 * size)
                 workers = [broker.connect().subscribe(jobs, prefetch=prefetch) for _ in range(count // prefetch)]
                 held = [[worker.receive() for _ in range(prefetch)] for worker in workers]
                 for worker, messages in zip(workers, held):
                     worker.publish(results, map(number_of, messages), size)
                 self.assert_disk_bounded(broker)
+
+    def test_extra_headers_and_nacks_do_not_use_up_the_headroom_of_a_worker(self) -> None:
+        broker, jobs, results = self.start_broker(disk=MIB), new_queue(), new_queue()
+        _, count = self.fill(broker, jobs, 1000)
+        worker = broker.connect().subscribe(jobs, prefetch=1)
+        for answer in ["ACK"] * (count - 1) + ["NACK"] * 3:
+            job = worker.receive()
+            worker.call("SEND", {"destination": results, "correlation-id": "x" * 200}, job.body)
+            worker.ack(job, answer)
 
     def test_a_full_store_does_not_deadlock_a_worker_that_publishes_results(self) -> None:
         """The worker acknowledges a job only after its result is confirmed, while a flood takes any free space."""
@@ -98,6 +110,16 @@ class StalledConsumers(BrokerTest):
                     stalled.receive()
                 producer.publish(queue, [9], MIB)
                 self.assertEqual(broker.connect().subscribe(queue).consume(1), [9])
+
+    def test_thousands_of_stalled_subscriptions_do_not_block_a_healthy_one_on_the_same_queue(self) -> None:
+        broker, queue = self.start_broker(memory=MIB), new_queue()
+        stalled = broker.connect().publish(queue, range(45_000), window=1000)
+        for number in range(4000):
+            options = {"ack": "client", "prefetch-count": 10}
+            stalled.write(encode("SUBSCRIBE", {"id": number, "destination": queue, **options}))
+        self.assertGreater(len(self.read_until_silent(stalled)), 4000, "the messages that they hold")
+        numbers = broker.connect().subscribe(queue).consume(100)
+        self.assert_numbers(numbers, sorted(set(numbers)), "the order of the messages")
 
     @staticmethod
     def read_until_silent(client: Client) -> list[int]:

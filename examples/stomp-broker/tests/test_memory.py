@@ -27,13 +27,25 @@ def consume_queues(client: Client, queues: list[str], count: int) -> dict[str, l
 
 
 class Memory(BrokerTest):
-    def test_idle_connections_do_not_keep_the_memory_of_a_burst(self) -> None:
-        for connections, count, size in (600, 1, 60_000), (150, 2000, 16):
+    def test_idle_connections_do_not_keep_the_buffer_of_a_large_frame(self) -> None:
+        for connections, size, remainder in (600, 60_000, b""), (40, MIB, b"S"):
             with self.subTest(size=size):
                 broker, queue = self.start_broker(memory=MIB), new_queue()
                 for _ in range(connections):
-                    broker.connect().publish(queue, range(count), size, window=count)
+                    client = broker.connect()
+                    client.write(send_frame(queue, 0, size) + remainder)
+                    client.expect("RECEIPT")
                 self.assert_memory_bounded(broker)
+
+    def test_idle_consumers_do_not_keep_the_memory_of_a_large_window(self) -> None:
+        broker, queue, count = self.start_broker(memory=4 * MIB), new_queue(), 3000
+        broker.connect().publish(queue, range(count), window=1000)
+        for _ in range(120):
+            client = broker.connect().subscribe(queue, prefetch=count)
+            for _ in range(count):
+                client.receive()
+            client.call("UNSUBSCRIBE", {"id": "0"})
+        self.assertLess(broker.memory_growth(), 8 * MIB, "the growth of the peak RSS, in bytes")
 
     def test_publishers_that_reconnect_to_a_full_store_do_not_accumulate_memory(self) -> None:
         """Eight waves of 50 publishers each send a large message, give up, and close their connections."""

@@ -25,7 +25,7 @@ pub struct Client {
     /// The writer's position just after this client's last changes.
     pub changes: Position,
     pub subscriptions: HashMap<String, SubscriptionId>,
-    /// The subscriptions that have credit, but wait for room in the outbox.
+    /// The subscriptions that wait for room in the outbox.
     pub parked: VecDeque<SubscriptionId>,
     /// The messages that wait for this client's ACK.
     pub held: HashMap<MessageId, SubscriptionId>,

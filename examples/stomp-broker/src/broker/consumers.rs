@@ -92,16 +92,18 @@ impl Broker {
         message: MessageId,
         verdict: Verdict,
     ) -> Result {
-        let Some((subscription, rows)) = self.subscriptions.release(id, message) else { return Ok(()) };
-        let (client, queue) = (subscription.client, subscription.queue);
-        rows.into_iter().try_for_each(|row| self.settle(client, queue, row, verdict))?;
-        if self.subscriptions.resume(id) { self.queues.offer(queue, id) } else { self.queues.make_due(queue) }
+        let Ok(&Subscription { client, queue, .. }) = self.subscriptions.get(id) else { return Ok(()) };
+        let was_suspended = self.subscriptions.resume(id);
+        for row in self.subscriptions.release(id, message)? {
+            self.settle(client, queue, row, verdict)?;
+        }
+        if was_suspended { self.queues.offer(queue, id) } else { self.queues.make_due(queue) }
     }
 
     fn settle(&mut self, client: ClientId, queue: QueueId, row: Row, verdict: Verdict) -> Result {
         let client = &mut self.clients[client];
         if client.held.remove(&row.id).is_some() {
-            client.holdings.held_bytes -= row.disk_bytes;
+            client.holdings.remove(row.disk_bytes);
         }
         if client.held.is_empty() {
             client.held.shrink_to(super::IDLE_CAPACITY);
@@ -114,6 +116,6 @@ impl Broker {
         self.queues.group.settle(queue, row.id.sequence())?;
         self.writer.delete(row);
         client.changes.deletes = self.writer.submitted().deletes;
-        self.disk.release(row.disk_bytes, &mut client.holdings)
+        self.disk.release(row.disk_bytes)
     }
 }

@@ -76,7 +76,7 @@ impl Broker {
     }
 }
 
-/// Sets aside the subscriptions that cannot take a message now. Returns whether one is left, which is then next in turn.
+/// Sets aside the subscriptions that cannot take a message now. Returns whether the next in turn can.
 fn find_taker(queue: &mut Queue, subscriptions: &mut Subscriptions, clients: &mut Clients) -> Result<bool> {
     while let Some(&id) = queue.turns.front() {
         let subscription = subscriptions.get(id)?;
@@ -123,7 +123,7 @@ fn copy_to_outbox(
             client.outbox.signals.holds_messages.notify_one();
         }
         client.held.insert(row.id, taker);
-        client.holdings.held_bytes += row.disk_bytes;
+        client.holdings.add(row.disk_bytes);
     }
     Ok(())
 }

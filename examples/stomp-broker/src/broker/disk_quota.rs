@@ -5,19 +5,34 @@
 //!
 //! - Producers wait at 45 %.
 //! - Workers may continue up to 50 %, for results that are larger or more numerous than their jobs.
-//! - Beyond that, a worker borrows against the messages that it holds, and repays with each ACK. The workers cannot
-//!   hold more than the first half, so the second has room for all of their results.
+//! - The second half is only for one result per held message. That is enough even if workers hold the whole first half.
+//!
+//! No finite limit covers workers that hold each other's results, or that keep publishing without ever acknowledging.
+//! Those are refused at 100 %.
 
 use crate::Result;
 use queuecore::usage::{AcquireError, Options, Reservation, Usage};
 use queuecore::{Heap, Shared};
 
-/// One client's claim to the headroom.
+/// A result may be this much larger than its job, for headers such as a correlation ID.
+const EXTRA_RESULT_BYTES: u64 = 256;
+
+/// One client's claim to the second half: it borrows against the messages that it holds.
 #[derive(Default)]
 pub struct Holdings {
-    /// The size of the messages that wait for its ACK.
-    pub held_bytes: u64,
+    allowed_bytes: u64,
     borrowed_bytes: u64,
+}
+
+impl Holdings {
+    pub fn add(&mut self, message_bytes: u64) {
+        self.allowed_bytes += message_bytes + EXTRA_RESULT_BYTES;
+    }
+
+    pub fn remove(&mut self, message_bytes: u64) {
+        self.allowed_bytes -= message_bytes + EXTRA_RESULT_BYTES;
+        self.borrowed_bytes = self.borrowed_bytes.saturating_sub(message_bytes + EXTRA_RESULT_BYTES);
+    }
 }
 
 /// Clones share one tracker.
@@ -46,11 +61,11 @@ impl DiskQuota {
         })
     }
 
-    /// Counts a worker's bytes at once, or fails. Like `admit`, it lets one message exceed what the worker may borrow.
+    /// Counts a worker's bytes at once, or fails.
     pub fn take_headroom(&self, bytes: u64, worker: &mut Holdings) -> Result<Reservation<'static>> {
         let total = self.stored.bytes() as u64 + bytes;
         if total > self.limit / 2 {
-            if total > self.limit || worker.borrowed_bytes >= worker.held_bytes {
+            if total > self.limit || worker.borrowed_bytes + bytes > worker.allowed_bytes {
                 return Err("the store is full; see --disk-limit".into());
             }
             worker.borrowed_bytes += bytes;
@@ -60,8 +75,7 @@ impl DiskQuota {
     }
 
     /// Call it when a delete is submitted. The writer applies that before any insert that takes its place.
-    pub fn release(&self, bytes: u64, worker: &mut Holdings) -> Result {
-        worker.borrowed_bytes = worker.borrowed_bytes.saturating_sub(bytes);
+    pub fn release(&self, bytes: u64) -> Result {
         Ok(self.stored.decrease(bytes)?)
     }
 }

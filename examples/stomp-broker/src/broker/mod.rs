@@ -86,7 +86,7 @@ impl Broker {
     pub fn tick(&mut self) -> Result {
         self.queues.group.tick();
         self.deduplication.tick();
-        for id in self.subscriptions.resume_grown() {
+        while let Some(id) = self.subscriptions.resume_next() {
             self.queues.offer(self.subscriptions.get(id)?.queue, id)?;
         }
         Ok(())

@@ -1,22 +1,20 @@
 //! The subscriptions of all clients, and their prefetch windows.
 //!
 //! Even without its body, an unacknowledged message uses some memory. So all subscriptions share a budget of messages,
-//! and none may hold more than a quarter of what is left of it. Hung consumers then cannot fill the memory limit,
-//! however many there are, and idle ones cost nothing.
+//! and one that holds a quarter of what is left gets no further message. Hung consumers then cannot fill the memory
+//! limit, and idle ones cost nothing.
 
 use super::ClientId;
 use crate::Result;
 use crate::options::Options;
 use crate::store::{MessageId, Row};
 use queuecore::owning::QueueId;
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 
-/// The budget never shrinks a window below the first, and no window exceeds the second.
-const ASSURED_WINDOW: usize = 10;
 const MAX_WINDOW: usize = 10_000;
 
 /// Never reused, so a late event cannot affect another subscription.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubscriptionId(u64);
 
 #[derive(Clone, Copy, PartialEq)]
@@ -37,10 +35,18 @@ pub struct Subscription {
     pub unacknowledged: VecDeque<Row>,
 }
 
+impl Subscription {
+    /// The shared window at which it would have credit. No window is enough once it has reached its own prefetch.
+    fn window_to_resume(&self) -> usize {
+        let count = self.unacknowledged.len();
+        if count < self.prefetch { count + 1 } else { usize::MAX }
+    }
+}
+
 pub struct Subscriptions {
     by_id: HashMap<SubscriptionId, Subscription>,
-    /// Those that have left their queue's turns for lack of credit.
-    out_of_credit: HashSet<SubscriptionId>,
+    /// Those that have left their queue's turns for lack of credit, ordered by `window_to_resume`.
+    suspended: BTreeSet<(usize, SubscriptionId)>,
     last_id: u64,
     max_count: usize,
     total_unacknowledged: usize,
@@ -51,7 +57,7 @@ impl Subscriptions {
     pub fn new(options: &Options) -> Subscriptions {
         Subscriptions {
             by_id: HashMap::new(),
-            out_of_credit: HashSet::new(),
+            suspended: BTreeSet::new(),
             last_id: 0,
             max_count: options.max_subscriptions as usize,
             total_unacknowledged: 0,
@@ -70,7 +76,7 @@ impl Subscriptions {
 
     pub fn remove(&mut self, id: SubscriptionId) -> Result<Subscription> {
         let removed = self.by_id.remove(&id).ok_or("the subscription has ended")?;
-        self.out_of_credit.remove(&id);
+        self.suspended.remove(&(removed.window_to_resume(), id));
         self.total_unacknowledged -= removed.unacknowledged.len();
         Ok(removed)
     }
@@ -81,9 +87,13 @@ impl Subscriptions {
 
     /// How many more messages the subscription can take now.
     pub fn credit(&self, subscription: &Subscription) -> usize {
-        let share = self.budget.saturating_sub(self.total_unacknowledged) / 4;
-        let window = subscription.prefetch.min(share.clamp(ASSURED_WINDOW, MAX_WINDOW));
-        window.saturating_sub(subscription.unacknowledged.len())
+        subscription.prefetch.min(self.shared_window()).saturating_sub(subscription.unacknowledged.len())
+    }
+
+    /// A spent budget still leaves a small window, so that healthy consumers continue beside hung ones.
+    fn shared_window(&self) -> usize {
+        let least = if self.total_unacknowledged < 2 * self.budget { 10 } else { 1 };
+        (self.budget.saturating_sub(self.total_unacknowledged) / 4).clamp(least, MAX_WINDOW)
     }
 
     pub fn hold(&mut self, id: SubscriptionId, row: Row) -> Result<&Subscription> {
@@ -93,33 +103,33 @@ impl Subscriptions {
         Ok(subscription)
     }
 
-    /// Removes the messages that an ACK or NACK covers. Returns `None` if the subscription no longer has this one.
-    pub fn release(&mut self, id: SubscriptionId, message: MessageId) -> Option<(&Subscription, Vec<Row>)> {
-        let subscription = self.by_id.get_mut(&id)?;
-        let last = subscription.unacknowledged.iter().position(|row| row.id == message)?;
+    /// Removes and returns the messages that an ACK or NACK covers. Resume the subscription first.
+    pub fn release(&mut self, id: SubscriptionId, message: MessageId) -> Result<Vec<Row>> {
+        let subscription = self.by_id.get_mut(&id).ok_or("the subscription has ended")?;
+        let Some(last) = subscription.unacknowledged.iter().position(|row| row.id == message) else {
+            return Ok(Vec::new());
+        };
         let first = if subscription.mode == AckMode::Cumulative { 0 } else { last };
         let rows = Vec::from_iter(subscription.unacknowledged.drain(first..=last));
         if subscription.unacknowledged.is_empty() {
             subscription.unacknowledged.shrink_to(super::IDLE_CAPACITY);
         }
         self.total_unacknowledged -= rows.len();
-        Some((subscription, rows))
+        Ok(rows)
     }
 
     pub fn suspend(&mut self, id: SubscriptionId) {
-        self.out_of_credit.insert(id);
+        self.suspended.insert((self.by_id[&id].window_to_resume(), id));
     }
 
     /// Returns whether the subscription was suspended.
     pub fn resume(&mut self, id: SubscriptionId) -> bool {
-        self.out_of_credit.remove(&id)
+        self.suspended.remove(&(self.by_id[&id].window_to_resume(), id))
     }
 
-    /// Resumes the subscriptions whose windows have grown because others have released messages.
-    pub fn resume_grown(&mut self) -> Vec<SubscriptionId> {
-        let has_credit = |id: &SubscriptionId| self.credit(&self.by_id[id]) > 0;
-        let grown = Vec::from_iter(self.out_of_credit.iter().copied().filter(has_credit));
-        grown.iter().for_each(|id| _ = self.out_of_credit.remove(id));
-        grown
+    /// Resumes a subscription whose window has grown because others have released messages.
+    pub fn resume_next(&mut self) -> Option<SubscriptionId> {
+        let &(needed, _) = self.suspended.first()?;
+        if needed <= self.shared_window() { self.suspended.pop_first().map(|(_, id)| id) } else { None }
     }
 }

@@ -6,6 +6,7 @@ use std::mem;
 
 pub const MAX_HEADERS: usize = 128;
 pub const MAX_BODY_BYTES: usize = 1 << 20;
+const LARGE_BODY_BYTES: usize = 32 << 10;
 
 type Result<T> = std::result::Result<T, &'static str>;
 
@@ -105,6 +106,9 @@ impl Decoder {
             Some(0) => {
                 self.frame.body = input.split_to(length).freeze();
                 input.advance(1);
+                if length > LARGE_BODY_BYTES {
+                    *input = BytesMut::from(&input[..]); // or the rest would keep the body's buffer alive
+                }
                 Ok(Some(mem::replace(self, Decoder::new(self.max_head_bytes)).frame))
             }
             Some(_) => Err("the body is longer than content-length"),

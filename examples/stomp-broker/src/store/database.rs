@@ -99,7 +99,7 @@ impl Database {
     }
 
     /// Moves all data to the main file, as closing the database would. Instead of deleting the log, it leaves a file of
-    /// zeros, which SQLite treats as an empty log. Even a delete needs that space, and something else may fill the disk.
+    /// zeros, which SQLite treats as an empty log. Even a delete needs that space, and others may fill the disk.
     pub fn empty_log(&self) -> Result {
         if self.connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0))? {
             return Err("a read is still using the log".into());
