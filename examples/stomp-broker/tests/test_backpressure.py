@@ -14,7 +14,7 @@ the broker's speed.
 import time
 
 from broker import BrokerTest
-from client import MIB, Client, Closed, encode, in_background, new_queue, number_of
+from client import MIB, Client, Closed, encode, in_background, new_queue, number_of, send_frame
 
 
 class Producers(BrokerTest):
@@ -68,6 +68,20 @@ class FullStore(BrokerTest):
             job = worker.receive()
             worker.call("SEND", {"destination": results, "correlation-id": "x" * 200}, job.body)
             worker.ack(job, answer)
+
+    def test_a_worker_that_keeps_growing_the_store_is_refused_before_the_others_are(self) -> None:
+        for answer, extra in ("ACK", 200), ("NACK", 0):
+            with self.subTest(answer):
+                broker, jobs, results = self.start_broker(disk=MIB), new_queue(), new_queue()
+                self.fill(broker, jobs, 100)
+                other, grower = broker.connect().subscribe(jobs), broker.connect().subscribe(jobs, prefetch=1)
+                held = [number_of(other.receive()) for _ in range(100)]
+                with self.assertRaisesRegex(Closed, "the store is full"):
+                    while True:
+                        job = grower.receive()
+                        grower.write(send_frame(results, 0, 100 + extra, receipt=False))
+                        grower.ack(job, answer)
+                other.publish(results, held, 100)
 
     def test_a_full_store_does_not_deadlock_a_worker_that_publishes_results(self) -> None:
         """The worker acknowledges a job only after its result is confirmed, while a flood takes any free space."""

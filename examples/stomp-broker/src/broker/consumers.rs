@@ -103,7 +103,7 @@ impl Broker {
     fn settle(&mut self, client: ClientId, queue: QueueId, row: Row, verdict: Verdict) -> Result {
         let client = &mut self.clients[client];
         if client.held.remove(&row.id).is_some() {
-            client.holdings.remove(row.disk_bytes);
+            self.disk.repay(&mut client.holdings, row.disk_bytes, verdict == Verdict::Acknowledge);
         }
         if client.held.is_empty() {
             client.held.shrink_to(super::IDLE_CAPACITY);

@@ -7,8 +7,8 @@
 //! - Workers may continue up to 50 %, for results that are larger or more numerous than their jobs.
 //! - The second half is only for one result per held message. That is enough even if workers hold the whole first half.
 //!
-//! No finite limit covers workers that hold each other's results, or that keep publishing without ever acknowledging.
-//! Those are refused at 100 %.
+//! No finite limit covers workers that hold each other's results, or that keep reconnecting to publish more. At 100 %,
+//! all workers are refused.
 
 use crate::Result;
 use queuecore::usage::{AcquireError, Options, Reservation, Usage};
@@ -27,11 +27,6 @@ pub struct Holdings {
 impl Holdings {
     pub fn add(&mut self, message_bytes: u64) {
         self.allowed_bytes += message_bytes + EXTRA_RESULT_BYTES;
-    }
-
-    pub fn remove(&mut self, message_bytes: u64) {
-        self.allowed_bytes -= message_bytes + EXTRA_RESULT_BYTES;
-        self.borrowed_bytes = self.borrowed_bytes.saturating_sub(message_bytes + EXTRA_RESULT_BYTES);
     }
 }
 
@@ -72,6 +67,19 @@ impl DiskQuota {
         }
         self.stored.increase(bytes)?;
         Ok(self.stored.adopt(bytes)?.into_owned())
+    }
+
+    /// Call it when a worker no longer holds a message. Near the limit, it repays only the bytes that are deleted, so
+    /// that its extra headers and NACKs cannot take the last quarter from the other workers.
+    pub fn repay(&self, worker: &mut Holdings, message_bytes: u64, is_deleted: bool) {
+        let allowance = message_bytes + EXTRA_RESULT_BYTES;
+        let repaid = match self.stored.bytes() as u64 {
+            stored if stored < self.limit / 4 * 3 => allowance,
+            _ if is_deleted => message_bytes,
+            _ => 0,
+        };
+        worker.allowed_bytes -= allowance;
+        worker.borrowed_bytes = worker.borrowed_bytes.saturating_sub(repaid);
     }
 
     /// Call it when a delete is submitted. The writer applies that before any insert that takes its place.
