@@ -7,7 +7,7 @@ use crate::options::Options;
 use crate::store::Store;
 use crate::{Result, log};
 use queuecore::Heap;
-use queuecore::history::{self, History, Key, key_from_bytes};
+use queuecore::history::{self, Entry, History, Key, key_from_bytes};
 use std::time::{Duration, Instant};
 
 pub struct Deduplication {
@@ -46,16 +46,14 @@ impl Deduplication {
     }
 
     /// Starts the window of a new key.
-    pub fn begin_write(&mut self, key: &Key, position: u64) -> Result {
+    pub fn begin_write(&mut self, key: &Key, position: u64) -> Result<Entry> {
         let now = self.now();
-        self.history.insert(key, position, now, now)?;
-        Ok(())
+        Ok(self.history.insert(key, position, now, now)?.entry.ok_or("the ID is a duplicate")?)
     }
 
     /// The history remembers an erased key until its window ends.
-    pub fn end_write(&mut self, key: &Key) -> Result {
-        let entry = self.history.find(key, self.now()).entry;
-        Ok(self.history.erase(entry.ok_or("the ID of a pending write is not live")?)?)
+    pub fn end_write(&mut self, entry: Entry) -> Result {
+        Ok(self.history.erase(entry)?)
     }
 
     pub fn tick(&mut self) {

@@ -61,20 +61,18 @@ impl Broker {
 
         let group = &mut self.queues.group;
         group.push(queue, id.sequence(), memory_size(content.len()), content.clone(), Write::Uncommitted)?;
-        if let Err(error) = key.map_or(Ok(()), |key| self.deduplication.begin_write(&key, position)) {
-            group.aborted(queue, id.sequence())?; // or it would block the queue forever
-            return Err(error);
-        }
+        let entry = key.map(|key| self.deduplication.begin_write(&key, position)).transpose();
+        let entry = entry.inspect_err(|_| _ = group.aborted(queue, id.sequence()))?; // or it would block the queue
         let state = group.store_mut(queue)?;
         let new_queue_name = (!mem::replace(&mut state.is_stored, true)).then(|| state.name.clone());
         disk.detach();
-        self.writer.insert(Insert { id, content, key, new_queue_name, queue, _budget: budget });
+        self.writer.insert(Insert { id, content, key, entry, new_queue_name, queue, _budget: budget });
         self.clients[client].changes.inserts = position;
         Ok(())
     }
 
     pub(super) fn finish_insert(&mut self, insert: Insert) -> Result {
         self.queues.group.committed(insert.queue, insert.id.sequence())?;
-        insert.key.map_or(Ok(()), |key| self.deduplication.end_write(&key))
+        insert.entry.map_or(Ok(()), |entry| self.deduplication.end_write(entry))
     }
 }

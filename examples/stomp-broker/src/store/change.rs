@@ -1,7 +1,7 @@
 //! The changes that the broker submits to the writer.
 
 use bytes::Bytes;
-use queuecore::history::Key;
+use queuecore::history::{Entry, Key};
 use queuecore::owning::{MESSAGE_OVERHEAD_BYTES, QueueId};
 use queuecore::usage::Reservation;
 
@@ -41,8 +41,9 @@ pub fn disk_size(length: usize) -> u64 {
 pub struct Insert {
     pub id: MessageId,
     pub content: Bytes,
-    /// The key of its deduplication ID.
+    /// The key of its deduplication ID, and that key's entry in the history.
     pub key: Option<Key>,
+    pub entry: Option<Entry>,
     /// A queue's name is stored with its first message.
     pub new_queue_name: Option<String>,
     /// The group's ID of the queue, for reporting the commit.
