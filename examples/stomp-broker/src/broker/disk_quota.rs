@@ -7,7 +7,7 @@
 //! - Workers may continue up to 50 %, for results that are larger or more numerous than their jobs.
 //! - The second half is only for one result per held message. That is enough even if workers hold the whole first half.
 //!
-//! No finite limit covers workers that hold each other's results, or that keep reconnecting to publish more. At 100 %,
+//! No finite limit covers workers that hold each other's results, or that publish several for the same job. At 100 %,
 //! all workers are refused.
 
 use crate::Result;
@@ -70,7 +70,7 @@ impl DiskQuota {
     }
 
     /// Call it when a worker no longer holds a message. Near the limit, it repays only the bytes that are deleted, so
-    /// that its extra headers and NACKs cannot take the last quarter from the other workers.
+    /// that its extra headers and NACKs add at most one more window before it is refused.
     pub fn repay(&self, worker: &mut Holdings, message_bytes: u64, is_deleted: bool) {
         let allowance = message_bytes + EXTRA_RESULT_BYTES;
         let repaid = match self.stored.bytes() as u64 {
