@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::yield_now;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-/// Together, these bound a shutdown.
+/// A shutdown waits this long for the last commits and receipts, and then for the checkpoint.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -102,7 +102,9 @@ impl Server {
         if self.broker().is_flushed() {
             let checkpoint = self.broker().checkpoint();
             if timeout(CHECKPOINT_TIMEOUT, checkpoint).await.is_err() {
-                log::write(format_args!("warning: the final checkpoint has timed out, so keep SQLite's log"));
+                log::write(format_args!(
+                    "warning: the final checkpoint timed out; do not delete queues.db-wal"
+                ));
             }
         } else {
             log::write(format_args!("warning: stopping with unfinished writes, none of which was confirmed"));

@@ -1,7 +1,7 @@
 //! Bounds the stored messages, so that producers wait before the disk is full.
 //!
-//! A worker publishes a result before it acknowledges a job, and would deadlock if it waited for a quota that its own
-//! input fills. So the limit has three parts:
+//! A worker is a client that publishes a result before it acknowledges a job. It would deadlock if it waited for a
+//! quota that its own input fills, so the limit has three parts:
 //!
 //! - Producers wait at 45 %.
 //! - Workers may continue up to 50 %, for results that are larger or more numerous than their jobs.
@@ -43,7 +43,7 @@ impl DiskQuota {
         Ok(DiskQuota { stored, limit })
     }
 
-    /// The stored messages may exceed the limit, if that was lowered.
+    /// Counts the messages that are in the store at startup. They can exceed a limit that has been lowered.
     pub fn recover(&self, bytes: u64) -> Result {
         Ok(self.stored.increase(bytes)?)
     }

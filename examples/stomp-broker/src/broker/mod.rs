@@ -1,5 +1,5 @@
 //! The broker's state: queues, clients and subscriptions. It lives behind one mutex, and after `open` no call blocks or
-//! touches a socket. Each file of this module adds the methods for one topic.
+//! touches a socket. Its methods are spread over the files of this module.
 
 mod clients;
 mod consumers;
