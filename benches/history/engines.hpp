@@ -5,7 +5,7 @@
 //   name
 #pragma once
 
-#include "../blazingmq_map.hpp"
+#include "../../cpp-example/history/blazingmq_map.hpp"
 
 #include <queuecore.hpp>
 

@@ -1,7 +1,7 @@
 // The maps of message IDs, with the calls that the dispatcher makes. Times are nanoseconds.
 #pragma once
 
-#include "../../benches/blazingmq_map.hpp"
+#include "blazingmq_map.hpp"
 #include <queuecore.hpp>
 
 struct MapSize {

@@ -1,6 +1,6 @@
 #include "at_limit.hpp"
 
-#include "../../benches/activemq_counters.hpp"
+#include "activemq_counters.hpp"
 #include "../median.hpp"
 #include "../progress.hpp"
 #include <queuecore.hpp>

@@ -1,7 +1,7 @@
 #include "incident.hpp"
 
-#include "../../benches/activemq_counters.hpp"
-#include "../../benches/message_pattern.hpp"
+#include "activemq_counters.hpp"
+#include "message_pattern.hpp"
 #include "../conclusions.hpp"
 #include "../median.hpp"
 #include "../output/text.hpp"

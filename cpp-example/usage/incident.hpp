@@ -1,8 +1,7 @@
 // Each message of an ActiveMQ broker took the lock of one memory counter several times, and 60 threads waited for it, far below
 // the limit: https://github.com/apache/activemq/pull/2671
 //
-// This repeats the benchmark of that pull request, whose loop is in benches/message_pattern.hpp. The rivals are in
-// benches/activemq_counters.hpp.
+// This repeats the benchmark of that pull request, whose loop is in message_pattern.hpp. The baselines are in activemq_counters.hpp.
 #pragma once
 
 #include "../report.hpp"
