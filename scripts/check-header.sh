@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks that include/queuecore.h is generated from the current code, compiles in all versions of C and C++, and declares the
-# interface recorded in tests/abi.txt. `check-header.sh --update` rewrites that file.
+# Checks that include/queuecore.h is generated from the current code, compiles in all versions of C and C++ with GCC and Clang,
+# and declares the interface recorded in tests/abi.txt. `check-header.sh --update` rewrites that file.
 #
 # Both modes fail if the interface breaks that of the latest release, so they need a clone with its history.
 set -euo pipefail
@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 source scripts/common.sh
 
 # The header without comments, one declaration per line.
-interface() { grep -v '^#' include/queuecore.h | sed 's|//.*||' | gcc -fpreprocessed -E -P - | tr -s ' \n' ' ' | sed 's/; /;\n/g'; }
+interface() { grep -v '^#' include/queuecore.h | sed 's|//.*||; s|QUEUECORE_NO_PLT||' | gcc -fpreprocessed -E -P - | tr -s ' \n' ' ' | sed 's/; /;\n/g'; }
 
 read -r release commit < <(releases | tail -n 1)
 scripts/has-commit.sh "$commit"
@@ -34,11 +34,14 @@ if [[ $before != "$(cat include/queuecore.h)" ]]; then
     echo "include/queuecore.h was out of date. It is written now: commit it." >&2
     exit 1
 fi
-for standard in c99 c11 c17 c2x; do
-    gcc -std=$standard -Wall -Wextra -Wpedantic -Werror -fsyntax-only -x c include/queuecore.h
-done
-for standard in c++11 c++14 c++17 c++20; do
-    g++ -std=$standard -Wall -Wextra -Wpedantic -Werror -fsyntax-only -x c++ include/queuecore.h
+# The header chooses attributes by compiler and by CPU. It includes only freestanding headers, so Clang needs no aarch64 sysroot.
+for compiler in gcc clang 'clang --target=aarch64-linux-gnu -ffreestanding'; do
+    read -ra compile <<<"$compiler -Wall -Wextra -Wpedantic -Wundef -Werror -fsyntax-only"
+    for standard in c99 c11 c17 c2x c++11 c++14 c++17 c++20; do
+        language=c
+        [[ $standard != c++* ]] || language=c++
+        "${compile[@]}" -std=$standard -x $language include/queuecore.h
+    done
 done
 if ! diff tests/abi.txt <(interface); then
     echo "tests/abi.txt does not match include/queuecore.h. Run 'scripts/check-header.sh --update' and commit the result." >&2

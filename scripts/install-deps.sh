@@ -41,6 +41,7 @@ for part in "$@"; do
     lint)
         command -v shellcheck >/dev/null || missing+=(shellcheck)
         command -v mypy >/dev/null || missing+=(mypy)
+        command -v clang >/dev/null || missing+=(clang)
         command -v clang-tidy >/dev/null || missing+=(clang-tidy)
         ;;
     python) command -v python3 >/dev/null || missing+=(python3) ;;

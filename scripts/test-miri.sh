@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Runs the tests that reach the crate's unsafe code under Miri, which finds undefined behaviour, data races and leaks.
 #
-# Miri does not see mapped memory or rseq, which `cfg(miri)` turns off. Of the C interface, it sees only src/ffi/object.rs.
-# `make test-asan test-sanitizers` runs those parts.
+# Miri does not see mapped memory or rseq, which `cfg(miri)` turns off. Of the C interface, it sees only object.rs and
+# per_message/. `make test-asan test-sanitizers` runs those parts.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh

@@ -41,11 +41,11 @@ def public_comments(header: Path) -> Iterator[tuple[str, str]]:
             continue
         if not code.startswith("}"):
             comment += re.sub(r"^/?<? ?(- |\d\. )?|[\s`]", "", remark)
-        if line and (not code or code.startswith(("template", "using Base::"))):
+        if line and (not code or code.startswith(("template", "using Base::")) or code == "QUEUECORE_NO_PLT"):
             continue
         name = re.search(r"(?:class|struct|enum|using|#define) (?:class |\[\[\w+\]\] )?(\w+)", code)
         name = name or re.search(r"(operator[^(]+|~?\w+)(?:\)?\(|;| =)", re.sub(r"\[\[.*?\]\]", "", code))
-        if comment and name:
+        if comment and name and not code.startswith("#if"):
             yield name[1].replace(" ", ""), comment
         comment = ""
         if code == "private:":

@@ -117,9 +117,10 @@ impl Usage {
         service
     }
 
+    /// Takes the slow path that this level has left, and counts the change on the levels above.
     #[cold]
     #[inline(never)]
-    fn finish_adding(&self, change: i64, slow_path: SlowPath) -> Service {
+    pub(crate) fn finish_adding(&self, change: i64, slow_path: SlowPath) -> Service {
         let service = self.counter.finish(change, slow_path);
         self.parent.as_ref().map_or(service, |parent| service | parent.add(change))
     }

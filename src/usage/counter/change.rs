@@ -5,7 +5,8 @@ use crate::sync::{self, Ordering::*};
 
 /// What is left to do after the one atomic operation that most calls need.
 #[derive(Clone, Copy, PartialEq)]
-pub(in crate::usage) enum SlowPath {
+#[repr(u8)] // It is an argument of an `extern "C"` function.
+pub(crate) enum SlowPath {
     /// The shard is empty or full, or another thread came first.
     NotCounted,
     /// The change is in a shard that had been emptied.

@@ -46,7 +46,7 @@ mod shards;
 
 pub(super) use bounds::Interest;
 pub(crate) use bounds::Service;
-pub(super) use change::SlowPath;
+pub(crate) use change::SlowPath;
 pub(super) use room::Attempt;
 pub(super) use shards::Shard;
 
@@ -171,12 +171,23 @@ impl Counter {
 
     #[inline]
     pub(super) fn is_full(&self) -> bool {
-        // These two tests only save time. On credit, other processors may be writing to `total`.
-        if self.unit.load(Relaxed) != 0 || self.total.load(Acquire) < self.limit() {
+        if self.clearly_has_room() {
             return false;
         }
         std::hint::cold_path();
         self.exact().is_some_and(|usage| usage >= self.limit())
+    }
+
+    /// Whether the counter is below its limit. A false result is inconclusive, because `total` may have included credit.
+    #[inline(always)]
+    pub(super) fn clearly_has_room(&self) -> bool {
+        // A counter on credit is below its limit, and reading its `total` would contend with other processors.
+        if self.unit.load(Relaxed) != 0 {
+            // This case is common. The hint only keeps jumps out of the path of a tracker without contention.
+            std::hint::cold_path();
+            return true;
+        }
+        self.total.load(Acquire) < self.limit()
     }
 
     #[inline]

@@ -50,6 +50,18 @@ mod played {
 }
 
 impl Shared<Usage> {
+    /// Puts the counter on credit for small changes, as contention would.
+    pub(crate) fn put_on_credit(&self) {
+        self.counter.shards.allocate();
+        self.counter.countdown.store(0, Relaxed);
+        _ = self.counter.add(0, 0);
+        assert!(self.is_on_credit());
+    }
+
+    pub(crate) fn is_on_credit(&self) -> bool {
+        self.counter.exact().is_none()
+    }
+
     /// Checks what must hold while no call runs and no request waits.
     pub(crate) fn check(&self, bytes: i64) {
         self.counter.check(bytes);

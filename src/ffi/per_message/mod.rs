@@ -1,0 +1,156 @@
+//! The bodies of the tracker's calls that a broker makes for every message. `usage.rs` exports them.
+//!
+//! They chain the steps of `usage/steps.rs` with tail calls, so that the common cases need no stack frame. That is why each step is
+//! a function that is never inlined, and why it is `extern "C"`: a call that could unwind cannot be a tail call.
+//!
+//! The steps take a level as a pointer, because the last one may run a callback that destroys the tracker. A reference argument
+//! would have to stay valid until its function returns.
+
+#[cfg(test)]
+mod tests;
+
+use super::common::{fail, qc_status};
+use super::usage::{arguments, call_usage, qc_usage, tracker};
+use crate::error::Error;
+use crate::usage::{Next, Service, SlowPath, Usage};
+
+/// Calls the function for a [`Next`]. As a function, this would take the level's reference as an argument.
+macro_rules! take_step {
+    ($usage:ident, $amount:ident, $next:expr) => {
+        match $next {
+            Next::Done => qc_status::QC_OK,
+            Next::Totals(level) => add_to_totals::<SIGN>($usage, $amount, level),
+            Next::Shard(level, unit) => add_to_shard::<SIGN>($usage, $amount, level, unit),
+            Next::Finish(level, slow_path) => finish($usage, signed::<SIGN>($amount), level, slow_path),
+            Next::Undivided(level) => add_undivided($usage, signed::<SIGN>($amount), level),
+        }
+    };
+}
+
+/// Adds the bytes if `SIGN` is 1, and subtracts them if it is -1.
+///
+/// # Safety
+/// `usage` is NULL, or a tracker that is valid when the call begins.
+#[inline(always)]
+pub(super) unsafe fn count<const SIGN: i64>(usage: *const qc_usage, bytes: u64) -> qc_status {
+    // SAFETY: the caller guarantees the pointer, and `found` is its tracker.
+    unsafe {
+        let Ok((found, amount)) = arguments(usage, bytes) else { return refuse(usage, bytes) };
+        take_step!(usage, amount, found.add_to_totals(signed::<SIGN>(amount)))
+    }
+}
+
+/// Amounts are never negative. The mask tells the compiler so, which saves each step from testing the sign.
+#[inline(always)]
+fn signed<const SIGN: i64>(amount: i64) -> i64 {
+    (amount & i64::MAX) * SIGN
+}
+
+/// # Safety
+/// `usage` is valid when the call begins, and `level` is its tracker or an ancestor, which the tracker keeps alive.
+#[inline(never)]
+unsafe extern "C" fn add_to_totals<const SIGN: i64>(
+    usage: *const qc_usage,
+    amount: i64,
+    level: *const Usage,
+) -> qc_status {
+    // SAFETY: the caller guarantees both pointers, and the next step is at this level or above.
+    unsafe { take_step!(usage, amount, (*level).add_to_totals(signed::<SIGN>(amount))) }
+}
+
+/// # Safety
+/// As for `add_to_totals`.
+#[inline(never)]
+unsafe extern "C" fn add_to_shard<const SIGN: i64>(
+    usage: *const qc_usage,
+    amount: i64,
+    level: *const Usage,
+    unit: i64,
+) -> qc_status {
+    // SAFETY: the caller guarantees both pointers, and the next step is at this level or above.
+    unsafe { take_step!(usage, amount, (*level).add_to_shard(signed::<SIGN>(amount), unit)) }
+}
+
+/// # Safety
+/// As for `add_to_totals`.
+#[cold]
+#[inline(never)]
+unsafe extern "C" fn finish(
+    usage: *const qc_usage,
+    change: i64,
+    level: *const Usage,
+    slow_path: SlowPath,
+) -> qc_status {
+    // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.
+    unsafe { serve_if(usage, (*level).finish_adding(change, slow_path)) }
+}
+
+/// # Safety
+/// As for `add_to_totals`.
+#[inline(never)]
+unsafe extern "C" fn add_undivided(usage: *const qc_usage, change: i64, level: *const Usage) -> qc_status {
+    // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.
+    unsafe { serve_if(usage, (*level).add(change)) }
+}
+
+/// # Safety
+/// As for `count`.
+#[inline(always)]
+unsafe fn serve_if(usage: *const qc_usage, service: Service) -> qc_status {
+    // SAFETY: the caller guarantees the pointer.
+    if service == Service::Needed { unsafe { serve(usage) } } else { qc_status::QC_OK }
+}
+
+/// Grants waiting requests and runs callbacks.
+///
+/// # Safety
+/// As for `count`.
+#[cold]
+#[inline(never)]
+unsafe extern "C" fn serve(usage: *const qc_usage) -> qc_status {
+    // SAFETY: the caller guarantees the pointer.
+    unsafe { call_usage(usage, |usage| Ok(usage.serve(Service::Needed))) }
+}
+
+/// Reports what is wrong with the arguments.
+///
+/// # Safety
+/// As for `count`.
+#[cold]
+#[inline(never)]
+pub(super) unsafe extern "C" fn refuse(usage: *const qc_usage, bytes: u64) -> qc_status {
+    // SAFETY: the caller guarantees the pointer.
+    fail(unsafe { arguments(usage, bytes) }.err().unwrap_or(Error::Internal))
+}
+
+/// Returns 1 if any level is full.
+///
+/// # Safety
+/// As for `count`.
+#[inline(always)]
+pub(super) unsafe fn is_full(usage: *const qc_usage) -> i32 {
+    // SAFETY: the caller guarantees the pointer, and no callback runs.
+    match unsafe { tracker(usage) } {
+        Ok(found) => found.first_possibly_full().map_or(0, |level| is_full_from(level)),
+        // SAFETY: the same pointer.
+        Err(_) => unsafe { refuse_with_zero(usage) },
+    }
+}
+
+#[inline(never)]
+extern "C" fn is_full_from(level: &Usage) -> i32 {
+    level.is_full().into()
+}
+
+/// Reports what is wrong with the pointer, for a call that has no status and returns 0 instead.
+///
+/// # Safety
+/// As for `count`.
+#[cold]
+#[inline(never)]
+unsafe extern "C" fn refuse_with_zero(usage: *const qc_usage) -> i32 {
+    // SAFETY: the caller guarantees the pointer.
+    unsafe { refuse(usage, 0) };
+    // If the compiler knew the result, it would compute that in the caller instead of making a tail call.
+    std::hint::black_box(0)
+}

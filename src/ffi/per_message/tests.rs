@@ -1,0 +1,170 @@
+//! Calls the exported functions as a C program would. Unlike such a program, these tests run under Miri, and take the divided
+//! path under ThreadSanitizer.
+#![allow(clippy::unwrap_used, reason = "these are tests")]
+
+use super::*;
+use crate::ffi::object::create;
+use crate::ffi::usage::*;
+use crate::memory::{Heap, Shared};
+use crate::random::{Random, rounds, unless_miri};
+use crate::sync::{AtomicI64, AtomicPtr, Ordering::*, PLAYED};
+use crate::usage::Options;
+use std::cell::UnsafeCell;
+use std::sync::Arc;
+use std::thread;
+
+/// A tracker, with the pointer that a C program would hold.
+struct Level {
+    handle: *mut qc_usage,
+    usage: Shared<Usage>,
+}
+
+// SAFETY: any thread may use a `qc_usage`.
+unsafe impl Sync for Level {}
+
+impl Level {
+    fn change(&self, bytes: i64) {
+        let call = if bytes < 0 { qc_usage_decrease } else { qc_usage_increase };
+        // SAFETY: the handle is valid until `drop`.
+        assert_eq!(unsafe { call(self.handle, bytes.unsigned_abs()) }, qc_status::QC_OK);
+    }
+
+    fn is_full(&self) -> bool {
+        // SAFETY: the handle is valid until `drop`.
+        unsafe { qc_usage_is_full(self.handle) == 1 }
+    }
+}
+
+impl Drop for Level {
+    fn drop(&mut self) {
+        // SAFETY: nothing else destroys the handle.
+        unsafe { qc_usage_destroy(self.handle) };
+    }
+}
+
+/// Trackers with these limits, starting at the root.
+fn chain(limits: &[i64]) -> Vec<Level> {
+    let mut levels: Vec<Level> = Vec::new();
+    for &limit in limits {
+        let parent = levels.last().map(|parent| parent.usage.clone());
+        let options = Options { parent, limit: limit as u64, ..Options::default() };
+        let usage = Usage::new(options, &Heap::default()).unwrap();
+        levels.push(Level { handle: create(Handle(usage.clone()), &Heap::default()).unwrap(), usage });
+    }
+    levels
+}
+
+#[test]
+fn no_level_misses_a_change_or_its_limit_at_any_depth() {
+    let (mut on_credit, mut exact, mut full) = (0, 0, 0);
+    for seed in 0..unless_miri(60 * rounds(), 6) {
+        let mut random = Random::new(seed);
+        let limits: Vec<i64> = (0..=seed % 6).map(|_| 50_000_000 + random.below(50_000_000) as i64).collect();
+        let levels = chain(&limits);
+        for level in &levels {
+            if random.one_in(2) {
+                level.usage.put_on_credit();
+            }
+        }
+        let watched = random.below(limits.len() as u64) as usize;
+        let reported = Arc::new(AtomicI64::new(0));
+        let report = reported.clone();
+        levels[watched].usage.listen(move |_, percent| report.store(percent.into(), Relaxed)).unwrap();
+
+        let mut bytes = vec![0; limits.len()];
+        for step in 0..unless_miri(10_000, 40) {
+            PLAYED.set(Some(random.below(2) as usize));
+            let origin = random.below(limits.len() as u64) as usize;
+            let most = if random.one_in(unless_miri(300, 3)) { 60_000_000 } else { 2000 };
+            let size = random.below(most) as i64;
+            let is_increase = bytes[origin] < 0 || (bytes[0] < 150_000_000 && random.one_in(2));
+            let change = if is_increase { size } else { -size };
+            *(if levels[origin].usage.is_on_credit() { &mut on_credit } else { &mut exact }) += 1;
+            levels[origin].change(change);
+            bytes[..=origin].iter_mut().for_each(|bytes| *bytes += change);
+
+            let mut is_full = false;
+            for (index, level) in levels.iter().enumerate() {
+                is_full |= bytes[index] >= limits[index];
+                assert_eq!(level.is_full(), is_full, "seed {seed}, step {step}, level {index}");
+                level.usage.check(bytes[index]);
+            }
+            let percent = bytes[watched].max(0) * 100 / limits[watched];
+            assert_eq!(reported.load(Relaxed), percent, "seed {seed}, step {step}");
+            full += u64::from(is_full);
+        }
+    }
+    assert!(on_credit.min(exact).min(full) > unless_miri(10_000, 0), "{on_credit}, {exact}, {full}");
+}
+
+#[test]
+fn concurrent_changes_are_not_lost() {
+    for depth in 1..=unless_miri(5, 3) as usize {
+        let levels = chain(&vec![1 << 24; depth]);
+        levels.iter().step_by(2).for_each(|level| level.usage.put_on_credit());
+        let leaf = &levels[depth - 1];
+        let work = |thread: usize| {
+            PLAYED.set(Some(thread));
+            let mut random = Random::new(thread as u64);
+            for _ in 0..unless_miri(20_000, 20) {
+                let size = if random.one_in(500) { 1 << 24 } else { random.below(2000) as i64 };
+                leaf.change(size + 1);
+                assert!(leaf.is_full() || size < 1 << 24, "this thread alone has filled the limit");
+                leaf.change(-size);
+            }
+        };
+        thread::scope(|scope| (0..4).for_each(|thread| _ = scope.spawn(move || work(thread))));
+        levels.iter().for_each(|level| level.usage.check(4 * unless_miri(20_000, 20) as i64));
+    }
+}
+
+/// ThreadSanitizer and Miri report a race on the data unless the tracker orders the two threads.
+#[test]
+fn a_thread_that_sees_room_also_sees_the_writes_before_the_decrease() {
+    struct Data(UnsafeCell<usize>);
+    // SAFETY: the reader waits for the writer's decrease, which is what this test checks.
+    unsafe impl Sync for Data {}
+
+    for depth in 1..=5 {
+        let mut limits = vec![0; depth];
+        limits[0] = 100;
+        let (levels, data) = (chain(&limits), Data(UnsafeCell::new(0)));
+        let (leaf, data) = (&levels[depth - 1], &data);
+        leaf.change(100);
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                // SAFETY: the other thread does not read while the tracker is full.
+                unsafe { *data.0.get() = depth };
+                leaf.change(-1);
+            });
+            while leaf.is_full() {
+                thread::yield_now();
+            }
+            // SAFETY: the other thread wrote before its decrease, and does not write again.
+            assert_eq!(unsafe { *data.0.get() }, depth);
+        });
+    }
+}
+
+/// Miri reports a step that still holds a reference to a level at that moment.
+#[test]
+fn a_callback_may_free_every_level_during_the_call() {
+    for (depth, is_on_credit) in (1..=4).flat_map(|depth| [(depth, false), (depth, true)]) {
+        let mut levels = chain(&vec![1 << 24; depth]);
+        let leaf = std::mem::take(&mut levels[depth - 1].handle);
+        let handle = Arc::new(AtomicPtr::new(leaf));
+        let owned = handle.clone();
+        // SAFETY: the swap passes the handle on only once.
+        let destroy = move |_, _| unsafe { qc_usage_destroy(owned.swap(std::ptr::null_mut(), SeqCst)) };
+        levels[depth - 1].usage.listen(destroy).unwrap();
+        if is_on_credit {
+            levels.iter().for_each(|level| level.usage.put_on_credit());
+        }
+        // From here on, only `leaf` keeps the trackers alive.
+        drop(levels);
+        while !handle.load(SeqCst).is_null() {
+            // SAFETY: the listener has not destroyed the handle yet.
+            assert_eq!(unsafe { qc_usage_increase(leaf, 2000) }, qc_status::QC_OK);
+        }
+    }
+}

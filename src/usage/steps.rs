@@ -1,0 +1,79 @@
+//! [`Usage::add`] and [`Usage::is_full`], divided into short steps for the C interface.
+//!
+//! A Rust caller inlines the tracker, but a C caller pays for every saved register and every jump on each call. Each step here
+//! has no loop, calls no function and uses few registers, so it needs no stack frame. It returns the step that must follow, which
+//! `ffi/per_message` turns into a tail call. `benches/compare.sh tracker` checks the resulting instruction count.
+//!
+//! # Invariant
+//! Together, the steps perform the same atomic operations in the same order as the undivided calls. The counter's invariants
+//! therefore apply unchanged, and threads may mix both forms on one tracker.
+
+use super::counter::SlowPath;
+use super::tracker::Usage;
+use crate::sync::{self, tsan};
+
+/// The levels per step. The compiler unrolls these loops, so a queue under a broker is handled without a jump. That case is
+/// measurably slower with three levels per step, or with a loop over all levels.
+const LEVELS: usize = 2;
+
+/// How a change continues. All levels below the given one have counted it, and need no service.
+#[must_use = "the remaining levels have not counted the change"]
+pub(crate) enum Next<'a> {
+    /// All levels have counted the change.
+    Done,
+    /// Call [`add_to_totals`](Usage::add_to_totals).
+    Totals(&'a Usage),
+    /// The level is on credit. Call [`add_to_shard`](Usage::add_to_shard) with this unit.
+    Shard(&'a Usage, i64),
+    /// Call [`finish_adding`](Usage::finish_adding), which completes this level and those above it.
+    Finish(&'a Usage, SlowPath),
+    /// Counting requires a function call. Call [`add`](Usage::add), which completes this level and those above it.
+    Undivided(&'a Usage),
+}
+
+impl Usage {
+    /// The first step of a change. Adds it to the totals of the next levels, for as long as nothing else is required.
+    #[inline(always)]
+    pub(crate) fn add_to_totals(&self, change: i64) -> Next<'_> {
+        // Only `add` describes the change to the ThreadSanitizer of a host.
+        if tsan::is_active() {
+            return Next::Undivided(self);
+        }
+        let mut level = self;
+        for _ in 0..LEVELS {
+            if let Some(unit) = level.counter.unit_for(change) {
+                return Next::Shard(level, unit);
+            }
+            if let Some(slow_path) = level.counter.add_to_total(change) {
+                return Next::Finish(level, slow_path);
+            }
+            let Some(parent) = &level.parent else { return Next::Done };
+            level = parent;
+        }
+        Next::Totals(level)
+    }
+
+    /// Counts a change in this level's shard for the current processor.
+    #[inline(always)]
+    pub(crate) fn add_to_shard(&self, change: i64, unit: i64) -> Next<'_> {
+        let Some(processor) = sync::known_processor() else { return Next::Undivided(self) };
+        match self.counter.add_on_credit(change, unit, processor) {
+            Some(slow_path) => Next::Finish(self, slow_path),
+            None => self.parent.as_deref().map_or(Next::Done, Next::Totals),
+        }
+    }
+
+    /// Skips the next levels if they clearly have room. Returns the level whose [`is_full`](Usage::is_full) gives the answer, or
+    /// `None` if no level is full.
+    #[inline(always)]
+    pub(crate) fn first_possibly_full(&self) -> Option<&Usage> {
+        let mut level = self;
+        for _ in 0..LEVELS {
+            if !level.counter.clearly_has_room() {
+                break;
+            }
+            level = level.parent.as_deref()?;
+        }
+        Some(level)
+    }
+}
