@@ -273,7 +273,8 @@ bench-history: build bench-deps ## Compare the deduplication history with Blazin
 
 bench-usage: build bench-deps ## Compare the memory tracker with an atomic counter and a lock (e.g. THREADS=1,8,32,64)
 	@$(call cmake,benches/usage,bench-build/usage)
-	@cd $(target)/bench-build/usage && { ./per-message && ./many-cpus && ./two-threads 717 && ./two-threads 7170 && ./two-threads --placement && \
+	@cd $(target)/bench-build/usage && { ./per-message && ./core-states shared && ./core-states-static static && \
+		./many-cpus && ./two-threads 717 && ./two-threads 7170 && ./two-threads --placement && \
 		printf '\nWithout rseq:' && GLIBC_TUNABLES=glibc.pthread.rseq=0 ./two-threads 717 && ./waiters && echo; } | \
 		tee $(target)/bench/usage.txt
 	@cargo bench --locked --quiet --bench usage

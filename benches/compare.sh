@@ -16,7 +16,9 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
   history        instructions for each message of a history
   history-times  nanoseconds of messages and of the slowest inserts, in three alternating rounds,
                  with 20 million keys; with --quick, 1 million
-  usage-times    throughput of a tracker that is half full, in 31 alternating rounds; with --quick, 3
+  tracker        instructions of the demo's message on one thread, through the shared library. Fails above the budget
+  tracker-times  throughput of that message on 1, 2 and 8 threads, in 101 alternating rounds; with --quick, 3
+  usage-times    throughput of a half-full tracker in Rust, in 31 alternating rounds; with --quick, 3
 END
     exit 2
 }
@@ -26,7 +28,7 @@ for word in "$@"; do
     if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
 done
 what=${words[0]:-}
-[[ $what =~ ^(cursor|group|full-broker|history|history-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+[[ $what =~ ^(cursor|group|full-broker|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
 commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
 if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
     echo "$commit is no commit of this clone." >&2
@@ -40,6 +42,13 @@ build() {
     cargo build --release --locked --quiet
     scripts/link-soname.sh "$target/release"
     g++ -std=c++17 -O2 -Wl,-z,lazy -I"${headers:-include}" "$@" -L"$target/release" -lqueuecore -o "$program"
+}
+
+# build_both SOURCE [FLAG...]: for code that depends on the headers. The commit's library gets a program with the commit's headers.
+build_both() {
+    old_program=$program-before
+    headers=$(sources_of "$commit")/include program=$old_program build "$@"
+    build "$@"
 }
 
 # These four print a name and a figure on each line, with a tab between them.
@@ -80,6 +89,31 @@ compare() {
     paste "$program"-{before,today}.txt | print_ratios "$commit" today
 }
 
+# The count depends on how the compilers arrange the code, so no test would notice if it rose. The budget is for GCC on x86-64.
+check_tracker_budget() {
+    local budget=240
+    [[ $(uname -m) == x86_64 ]] || return 0
+    awk -F '\t' -v budget=$budget '$1 == "2 levels" { count = $2 } END { exit !(count > 0 && count <= budget) }' "$program-today.txt" ||
+        { echo "With 2 levels, a message exceeds its budget of $budget instructions." >&2 && exit 1; }
+}
+
+# Each measurement is a short process of its own, so that both libraries usually meet the same state of the machine.
+compare_tracker_times() {
+    local levels threads round rounds=$((${#quick[@]} ? 3 : 101))
+    old=$(library_of "$commit")
+    echo "today's throughput divided by that of $commit: median and quartiles of $rounds rounds"
+    for levels in 2 3; do
+        for threads in 1 2 8; do
+            for ((round = 0; round < rounds; ++round)); do
+                echo "$(LD_LIBRARY_PATH=$target/release "$program" $threads $levels)" \
+                    "$(LD_LIBRARY_PATH=${old%/*} "$old_program" $threads $levels)"
+            done | awk '{ print $1 / $2 }' | sort -g | awk -v row="$levels levels, $threads threads" '
+                { ratio[NR] = $1 }
+                END { printf "%s: %.2f (%.2f to %.2f)\n", row, ratio[(NR + 1) / 2], ratio[int(NR / 4) + 1], ratio[NR - int(NR / 4)] }'
+        done
+    done
+}
+
 time_tracker() { cargo bench --locked --quiet --bench usage -- --tracker-only; }
 
 # This benchmark is in Rust, so it is compiled with the commit's sources.
@@ -114,11 +148,7 @@ case $what in
         ;;
     full-broker)
         unit='instructions per message'
-        # The owning group is in the headers, so the commit's library gets a program with the commit's headers.
-        arguments=(benches/instructions/full_broker.cpp cpp-example/{cursor/database,progress}.cpp -O3 -DNDEBUG -pthread -lsqlite3)
-        old_program=$program-before
-        headers=$(sources_of "$commit")/include program=$old_program build "${arguments[@]}"
-        build "${arguments[@]}"
+        build_both benches/instructions/full_broker.cpp cpp-example/{cursor/database,progress}.cpp -O3 -DNDEBUG -pthread -lsqlite3
         compare count_at_full_broker
         ;;
     history)
@@ -131,6 +161,16 @@ case $what in
         cargo build --release --locked --quiet --example hashbrown_history
         build benches/history/main.cpp -O3 -DNDEBUG "$target/release/examples/libhashbrown_history.a"
         for _ in 1 2 3; do compare time_history; done
+        ;;
+    tracker)
+        unit='instructions per message'
+        build_both benches/instructions/tracker.cpp -O3 -DNDEBUG
+        compare count_instructions
+        check_tracker_budget
+        ;;
+    tracker-times)
+        build_both benches/usage/message_rate.cpp -O3 -DNDEBUG -pthread
+        compare_tracker_times
         ;;
     usage-times) compare_trackers ;;
 esac

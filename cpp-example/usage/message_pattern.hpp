@@ -21,14 +21,40 @@ bool count_message(Counter& destination, const Counter& broker) {
     return !is_full && percent < 100 && !is_broker_full;
 }
 
+// A broker and its 16 destinations. With more than two levels, tenants stand between them.
+template <typename Counter>
+class CounterTree {
+  public:
+    static constexpr std::int64_t limit = 123'000'000'000;
+
+    explicit CounterTree(std::size_t levels = 2) {
+        parents_.emplace_back(limit);
+        while (parents_.size() + 1 < levels) parents_.emplace_back(limit, &parents_.back());
+        while (destinations_.size() < 16) destinations_.emplace_back(limit, &parents_.back());
+        broker().increase(limit / 1000 * 485);
+    }
+
+    Counter& broker() { return parents_.front(); }
+    Counter& destination(std::size_t thread) { return destinations_[thread % destinations_.size()]; }
+
+  private:
+    std::deque<Counter> parents_, destinations_;
+};
+
+// Counts a batch of messages while the memory is half full.
+template <typename Counter>
+void count_messages(Counter& destination, const Counter& broker, std::int64_t messages) {
+    for (std::int64_t i = 0; i < messages; ++i) {
+        if (!count_message(destination, broker)) throw std::logic_error("a counter is full at half of its limit");
+    }
+}
+
 // The rate of so many threads together. Each of them keeps to one destination.
 template <typename Counter>
-double messages_per_second(int threads, std::chrono::milliseconds duration) {
-    constexpr std::int64_t limit = 123'000'000'000, batch = 64;
-    Counter broker(limit);
-    std::deque<Counter> destinations;
-    while (destinations.size() < 16) destinations.emplace_back(limit, &broker);
-    broker.increase(limit / 1000 * 485);
+double messages_per_second(int threads, std::chrono::milliseconds duration, std::size_t levels = 2) {
+    constexpr std::int64_t batch = 64;
+    CounterTree<Counter> tree(levels);
+    const Counter& broker = tree.broker();
 
     std::atomic<bool> is_over{false};
     std::vector<std::future<std::int64_t>> counts;
@@ -36,15 +62,11 @@ double messages_per_second(int threads, std::chrono::milliseconds duration) {
     const auto work = [&, started = start.get_future().share()](Counter* destination) {
         started.get();
         std::int64_t count = 0;
-        for (; !is_over; count += batch) {
-            for (int i = 0; i < batch; ++i) {
-                if (!count_message(*destination, broker)) throw std::logic_error("a counter is full at half of its limit");
-            }
-        }
+        for (; !is_over; count += batch) count_messages(*destination, broker, batch);
         return count;
     };
     for (int thread = 0; thread < threads; ++thread) {
-        counts.push_back(std::async(std::launch::async, work, &destinations[thread % destinations.size()]));
+        counts.push_back(std::async(std::launch::async, work, &tree.destination(thread)));
     }
     const auto begin = std::chrono::steady_clock::now();
     start.set_value();
