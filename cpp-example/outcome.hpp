@@ -22,7 +22,7 @@ struct CounterRates {
 inline bool has_fewer_threads(const CounterRates& first, const CounterRates& second) { return first.threads < second.threads; }
 
 struct CursorOutcomes {
-    Outcome reads, most_percent, messages_per_second, delivered_beside_idle_queue;
+    Outcome reads, most_percent, messages_per_second, delivered_beside_idle_queue, reads_beside_idle_queue;
 };
 
 // What it took to deliver the backlogs of many queues.

@@ -70,6 +70,7 @@ struct Report {
     std::string title;
     std::string url; // of the incident's report
     std::vector<Finding> findings;
+    std::string summary_note; // what a reader of the findings has to know, or empty
     std::string conclusion;
     std::vector<std::pair<std::string, std::string>> legend; // each name in the tables, and what stands behind it
     std::string setup;

@@ -10,6 +10,20 @@ Finding judge(const std::string& measure, const Outcome& outcome, const Scale& s
     return {measure, scale.text(outcome.incident), scale.text(outcome.fix), scale.text(outcome.queuecore), verdict};
 }
 
+// A contender that stalls makes few reads, but that is no win.
+Finding judge_reads_beside_idle_queue(const CursorOutcomes& outcomes) {
+    const Outcome& delivered = outcomes.delivered_beside_idle_queue;
+    Finding finding = judge("Store reads while an idle queue fills memory", outcomes.reads_beside_idle_queue, scales::count, Order::less);
+    if (delivered.fix < delivered.queuecore) {
+        finding.fix = "stalled";
+        finding.verdict = "better";
+    } else if (delivered.queuecore < delivered.fix) {
+        finding.queuecore = "stalled";
+        finding.verdict = "worse";
+    }
+    return finding;
+}
+
 } // namespace
 
 std::vector<Finding> summarize_history(const Outcome& megabytes, const Outcome& pause_milliseconds) {
@@ -37,5 +51,6 @@ std::vector<Finding> summarize_cursor(const CursorOutcomes& outcomes) {
     return {judge("Store reads to drain a backlog", outcomes.reads, scales::count, Order::less),
             judge("Messages per second", outcomes.messages_per_second, scales::throughput, Order::more),
             judge("Peak memory, relative to the limit", outcomes.most_percent, scales::percent, Order::less),
-            judge("Delivered while an idle queue fills memory", outcomes.delivered_beside_idle_queue, scales::count, Order::more)};
+            judge("Delivered while an idle queue fills memory", outcomes.delivered_beside_idle_queue, scales::count, Order::more),
+            judge_reads_beside_idle_queue(outcomes)};
 }

@@ -11,4 +11,6 @@ class BareQueue : public queuecore::Cursor {
 
     BareQueue(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
         : Cursor(queuecore::Usage(0, &broker), store, settings.page_options<qc_cursor_options>()) {}
+
+    void on_sent(std::uint64_t /*sequence*/) {}
 };

@@ -11,11 +11,14 @@
 #include "owning_queue.hpp"
 #include "rivals.hpp"
 
-#include <array>
 #include <deque>
 #include <filesystem>
 
 namespace {
+
+constexpr const char* about_releasing =
+    "Releasing bodies is a different technique, which the original broker did not have. It makes each requeue cost a store read, "
+    "but these consumers never requeue.";
 
 // Producers send to a queue without consumers, for as long as it keeps their messages in memory.
 template <typename Queue>
@@ -25,7 +28,8 @@ void fill(Queue& idle, const CursorSettings& settings) {
 }
 
 // The queues take turns. A consumer takes all that it can get, and acknowledges a message when it gets nothing. A broker would
-// pull only after on_ready, and delete the message from the store; here it stays for the next run.
+// pull only after on_ready, and delete the message from the store; here it stays for the next run. Socket writes complete at once,
+// but only after the peak memory has been sampled.
 template <typename Queue>
 Row drain(const Label& label, Database& database, const CursorSettings& settings, bool has_idle_queue) {
     typename Queue::Memory broker(settings.limit);
@@ -47,6 +51,7 @@ Row drain(const Label& label, Database& database, const CursorSettings& settings
         for (std::size_t i = 0; i < queues.size(); ++i) {
             const auto pulled = static_cast<std::ptrdiff_t>(queues[i].pull(page.data(), page.size()));
             most_bytes = std::max(most_bytes, static_cast<double>(broker.bytes()));
+            std::for_each(page.begin(), page.begin() + pulled, [&](const qc_message& sent) { queues[i].on_sent(sent.sequence); });
             held[i].insert(held[i].end(), page.begin(), page.begin() + pulled);
             is_moving = is_moving || !held[i].empty();
             if (pulled > 0 || held[i].empty()) continue;
@@ -69,12 +74,15 @@ std::vector<Row> drain_in_turns(Database& database, const CursorSettings& settin
     const int max_rounds = has_idle_queue ? 1 : 9; // beside that queue, the fix has no throughput to compare
     const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(6);
     std::vector<Row> rows;
-    std::array<std::vector<double>, 3> throughputs;
+    std::vector<std::vector<double>> throughputs;
     int round = 0;
     do {
         rows = {drain<RivalQueue<Reads::whole_pages>>({"whole pages below 70 %", fix_label}, database, settings, has_idle_queue),
                 drain<BareQueue>({"queuecore", our_bare_cursors}, database, settings, has_idle_queue),
-                drain<OwningQueue<Database>>({"a group", our_group}, database, settings, has_idle_queue)};
+                drain<OwningQueue<Database>>(keeping_group, database, settings, has_idle_queue),
+                drain<LimitedQueue<Database>>(limited_group, database, settings, has_idle_queue),
+                drain<ReleasingQueue<Database>>(releasing_group, database, settings, has_idle_queue)};
+        throughputs.resize(rows.size());
         for (std::size_t i = 0; i < rows.size(); ++i) throughputs[i].push_back(rows[i].values[throughput_column].value_or(0));
     } while (++round < max_rounds && std::chrono::steady_clock::now() < end);
     for (std::size_t i = 0; i < rows.size(); ++i) rows[i].values[throughput_column] = median(throughputs[i]);
@@ -105,7 +113,7 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
         throw std::runtime_error("--limit: the backlog of " + size_text(stored) + " may not fit in the free disk space of " + folder);
     }
     Database database(folder + "/backlog.db", messages, settings.message_size);
-    const Table alone = compare("backlog", "The reported workload, with no idle queue. Peak memory is relative to the limit.",
+    const Table alone = compare("backlog", std::string("The reported workload, with no idle queue. Peak memory is relative to the limit. ") + about_releasing,
                                 database, settings, false);
     const Table beside = compare("beside_an_idle_queue", "The same workload, after an idle queue has filled 70 % of the memory limit.",
                                  database, settings, true);
@@ -122,14 +130,18 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
     report.legend = {{before_label, "ActiveMQ's original design, which reads whatever fits after each acknowledgement"},
                      {fix_label, "reads whole pages, but only while memory use is below 70 % of the limit"},
                      {our_bare_cursors, "queuecore's cursors, used without a group"},
-                     {our_group, "an owning group, the recommended API, used in the conclusion and summary"}};
-    const CursorOutcomes outcomes{outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(alone, 2), outcome_of(beside, 0)};
+                     {keeping_group.name, "queuecore's owning group, which holds each body until it is acknowledged"},
+                     {limited_group.name, "the same, but a queue stops at 70 % of the limit, like the proposed fix"},
+                     {releasing_group.name, "frees sent bodies once memory is half full, as the manual teaches"}};
+    report.summary_note = "The paging rows show the group that releases sent bodies, as the manual teaches. " + std::string(about_releasing);
+    const CursorOutcomes outcomes{outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(alone, 2), outcome_of(beside, 0),
+                                  outcome_of(beside, 1)};
     report.findings = summarize_cursor(outcomes);
-    report.conclusion = conclude_cursor(outcomes) + " " +
+    report.conclusion = "Here, queuecore means the group that releases bodies. " + conclude_cursor(outcomes) + " " +
                         conclude_group(many_queues, drain_of(many.rows.front()), drain_of(many.rows.back()));
     report.setup = "Consumers drain a backlog of " + count_of(static_cast<double>(messages), "message") + " of " + size_text(message_size) +
                    " from " + count_of(queues, "queue") + ", in pages of up to " + count_of(settings.page, "message") +
-                   ". The broker has a memory limit of " + size_text(limit) + " and no per-queue limits. Consumers have unlimited "
+                   ". The broker has a memory limit of " + size_text(limit) + ". Consumers have unlimited "
                    "prefetch and acknowledge one message at a time.";
     report.simulated = "the single-threaded broker and its consumers, which process messages instantly. The SQLite store, its reads and "
                        "the timings are real. queuecore may use up to 110 % of the limit, plus one message per queue.";
@@ -138,6 +150,7 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
     const std::string with_many = "With " + count_of(many_queues, "queue");
     report.bar_charts = {{"Store reads to drain a backlog", {bars_of(alone, 1)}},
                          {"Throughput (messages per second)", {bars_of(alone, 2)}},
+                         {"Peak memory (% of the limit)", {bars_of(alone, 3)}},
                          {"Throughput while an idle queue fills memory (messages per second)", {bars_of(beside, 2)}},
                          {with_many + ": round trips to drain the backlog (fewer is faster)", {bars_of(many, 3)}},
                          {with_many + ": store reads", {bars_of(many, 1)}}};

@@ -12,7 +12,9 @@
 #include <string>
 
 inline constexpr const char* our_bare_cursors = "bare cursors";
-inline constexpr const char* our_group = "queuecore (group)";
+inline const Label keeping_group{"a group", "group, keeps bodies"};
+inline const Label limited_group{"a group with queue limits", "group, per-queue limit"};
+inline const Label releasing_group{"a group that releases bodies", "group, releases bodies"};
 
 struct CursorSettings {
     std::uint64_t queues = 1;
@@ -42,10 +44,12 @@ struct CursorSettings {
         return many;
     }
 
-    // A page and a message of each queue may come on top of the limit, and each message has its bookkeeping.
+    // A page and a message of each queue may come on top of the limit, and each message has its bookkeeping. Once bodies are
+    // released, far more messages can be in flight.
     double most_bytes() const {
         const std::uint64_t in_memory = std::max(limit, with_many_queues().limit) / message_size + page + queues;
-        return static_cast<double>(in_memory) * static_cast<double>(message_size + 100) * 1.1;
+        const std::uint64_t released = std::min(messages_per_queue() * queues, limit / 32);
+        return (static_cast<double>(in_memory) * static_cast<double>(message_size + 100) + static_cast<double>(released) * 100) * 1.1;
     }
 };
 

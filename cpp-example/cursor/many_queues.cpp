@@ -31,6 +31,7 @@ class PagedRival {
         next_ += count;
         return count;
     }
+    void on_sent(std::uint64_t /*sequence*/) {}
     void ack(std::uint64_t sequence) { queue_.ack(sequence); }
 
   private:
@@ -59,6 +60,7 @@ Row drain(const Label& label, Database& database, const CursorSettings& settings
             if (count == 0) break;
             held[queue].insert(held[queue].end(), out.data(), out.data() + count);
             most_bytes = std::max(most_bytes, static_cast<double>(broker.bytes()));
+            for (std::size_t i = 0; i < count; ++i) queues[queue].on_sent(out[i].sequence);
         }
     };
     Progress progress("Paging, prefetch workload, " + label.name);
@@ -99,5 +101,7 @@ Table compare_many_queues(Database& database, const CursorSettings& settings) {
              {"most_percent", "peak memory (%)"}},
             {drain<PagedRival>({"whole pages below 70 %", fix_label}, database, settings),
              drain<BareQueue>({"bare cursors", our_bare_cursors}, database, settings),
-             drain<OwningQueue<Database>>({"a group", our_group}, database, settings)}};
+             drain<OwningQueue<Database>>(keeping_group, database, settings),
+             drain<LimitedQueue<Database>>(limited_group, database, settings),
+             drain<ReleasingQueue<Database>>(releasing_group, database, settings)}};
 }

@@ -1,11 +1,12 @@
-// A queue of an owning group, with the calls of the rivals. The replays pull at each queue in turn and have no clock, so
+// Queues of an owning group, with the calls of the baselines. The replays pull at each queue in turn and have no clock, so
 // they call neither next_ready() nor tick(). A broker needs both: see docs/cursor.md.
 #pragma once
 
 #include "incident.hpp"
 #include <queuecore/owning.hpp>
 
-// As in the report, a queue has no limit of its own. As with the rivals, a message counts only the bytes of its body.
+// Keeps each body until its acknowledgement. As in the report, the queue has no limit of its own. As with the baselines, a message
+// counts only the bytes of its body.
 template <typename Store>
 class OwningQueue {
     // All queues read from one store, which outlives them.
@@ -24,8 +25,11 @@ class OwningQueue {
         Group group;
     };
 
-    OwningQueue(Memory& broker, Store& store, const CursorSettings& settings)
-        : group_(broker.group), id_(group_.add_queue(std::make_shared<Reader>(Reader{store}), settings.page_options<qc_queue_options>())) {}
+    OwningQueue(Memory& broker, Store& store, const CursorSettings& settings, std::uint64_t limit_bytes = 0) : group_(broker.group) {
+        auto options = settings.page_options<qc_queue_options>();
+        options.limit_bytes = limit_bytes;
+        id_ = group_.add_queue(std::make_shared<Reader>(Reader{store}), options);
+    }
 
     void open(std::uint64_t first, std::uint64_t last) { group_.open(id_, first, last); }
 
@@ -35,14 +39,35 @@ class OwningQueue {
         return group_.push(id_, message.sequence, message.size_bytes, std::move(body)) == queuecore::owning::Pushed::cached;
     }
 
-    // The bodies stay with the group until ack(), so the messages in `out` have none to discard.
+    // The bodies stay with the group, so the messages in `out` have none to discard.
     std::size_t pull(qc_message* out, std::size_t credit) {
         return group_.pull(id_, credit, [&](const auto& message) { *out++ = {message.sequence, 0, message.size_bytes, 0}; });
     }
 
+    void on_sent(std::uint64_t /*sequence*/) {}
     void ack(std::uint64_t sequence) { group_.ack(id_, sequence); }
 
-  private:
+  protected:
     Group& group_;
-    qc_queue_id id_;
+    qc_queue_id id_{};
+};
+
+// Has the broker's limit as its own. A queue stops reading at 70 % of its own limit, so for a single queue this is the rule of the
+// proposed fix.
+template <typename Store>
+class LimitedQueue : public OwningQueue<Store> {
+  public:
+    LimitedQueue(typename OwningQueue<Store>::Memory& broker, Store& store, const CursorSettings& settings)
+        : OwningQueue<Store>(broker, store, settings, settings.limit) {}
+};
+
+// Follows "Release a body once it is sent" in docs/cursor.md.
+template <typename Store>
+class ReleasingQueue : public OwningQueue<Store> {
+  public:
+    using OwningQueue<Store>::OwningQueue;
+
+    void on_sent(std::uint64_t sequence) {
+        if (this->group_.usage(this->id_)->is_under_pressure(50)) this->group_.release_body(this->id_, sequence);
+    }
 };

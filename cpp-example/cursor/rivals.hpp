@@ -50,6 +50,7 @@ class RivalQueue {
         return count;
     }
 
+    void on_sent(std::uint64_t /*sequence*/) {}
     void ack(std::uint64_t /*sequence*/) { broker_.decrease(message_size_); }
 
   private:

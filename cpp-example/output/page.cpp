@@ -81,7 +81,7 @@ std::string summary_of(const std::vector<Report>& reports) {
         }
     }
     html << "\n</table>\n";
-    for (const Report& report : reports) html << warning_of(report);
+    for (const Report& report : reports) html << warning_of(report) << (report.summary_note.empty() ? "" : paragraph(report.summary_note));
     return html.str();
 }
 

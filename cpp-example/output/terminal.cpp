@@ -59,4 +59,5 @@ void print_summary(std::FILE* out, const std::vector<Report>& reports) {
         for (const Finding& finding : report.findings) cells.push_back(cells_of(finding));
     }
     print_table(out, cells);
+    for (const Report& report : reports) print_paragraph(out, report.summary_note);
 }

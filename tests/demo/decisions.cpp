@@ -1,7 +1,7 @@
 // Feeds made-up measurements to the parts of the demo that judge them, and prints the result for test_demo.py.
 //   decisions warning ROOT...: each ROOT is a moment, with files as in /proc and /sys. Only processor 1 is permitted.
 //   decisions history|cursor|usage|disturbed NUMBER...: three numbers are the incident's, the fix's and queuecore's. history has memory and
-//   pauses. cursor has reads, memory, throughput and messages beside an idle queue.
+//   pauses. cursor has reads, memory and throughput, then messages and reads beside an idle queue.
 //   The others have the rates at the limit, then those with 1, 2, ... threads.
 //   decisions summary KIND NUMBER...: the same, but prints the measure and the verdict of each row of the summary.
 #include "../../cpp-example/conclusions.hpp"
@@ -38,7 +38,7 @@ Judgement judge(const std::string& kind, const std::vector<std::string>& numbers
     }
     if (kind == "history") return {conclude_history(outcomes.at(0), outcomes.at(1)), summarize_history(outcomes.at(0), outcomes.at(1))};
     if (kind == "cursor") {
-        const CursorOutcomes cursor{outcomes.at(0), outcomes.at(1), outcomes.at(2), outcomes.at(3)};
+        const CursorOutcomes cursor{outcomes.at(0), outcomes.at(1), outcomes.at(2), outcomes.at(3), outcomes.at(4)};
         return {conclude_cursor(cursor), summarize_cursor(cursor)};
     }
     std::vector<CounterRates> rows;

@@ -30,7 +30,8 @@ def key_paths(value: object) -> list[str]:
 
 
 # The JSON keys are a released interface, including those that read like labels. Never reword them.
-BACKLOG_KEYS = keys("what an ack has freed", "whole pages below 70 %", "queuecore", "a group",
+KEEPING, LIMITED, RELEASING = GROUPS = "a group", "a group with queue limits", "a group that releases bodies"
+BACKLOG_KEYS = keys("what an ack has freed", "whole pages below 70 %", "queuecore", *GROUPS,
                     each=keys("delivered", "reads", "messages_per_second", "most_percent"))
 COMMON_KEYS = keys("simulated", "rivals", "settings", "report", "conclusion")
 RELEASED_KEYS = {
@@ -52,10 +53,11 @@ RELEASED_KEYS = {
         "settings": keys("queues", "limit", "page", "message_size"),
         "tables": {"backlog": BACKLOG_KEYS,
                    "beside_an_idle_queue": BACKLOG_KEYS,
-                   "many_queues": keys("whole pages below 70 %", "bare cursors", "a group",
+                   "many_queues": keys("whole pages below 70 %", "bare cursors", *GROUPS,
                                        each=keys("delivered", "reads", "single_reads", "round_trips", "most_percent"))},
     },
 }
+GROUP_LABELS = ["group, keeps bodies", "group, per-queue limit", "group, releases bodies"]
 
 
 def is_writing_database(process: int) -> bool:
@@ -112,17 +114,23 @@ class DemoTest(unittest.TestCase):
         self.assertIn(f"uses {ours:.1f} MB, less than both the original design and the proposed fix", results["history"]["conclusion"])
 
         tables = {**results["history"]["tables"], **results["cursor"]["tables"]}
-        del tables["maps"]["batches of 1,000,000"], tables["backlog"]["queuecore"], tables["beside_an_idle_queue"]["queuecore"]
+        compared = ["batches of 1,000", "cleanup on insert", "queuecore"], ["what an ack has freed", "whole pages below 70 %", RELEASING]
         for measurement, table, column, form in [
             ("Memory", "maps", "megabytes", "{:.0f} MB"),
             ("Store reads to drain a backlog", "backlog", "reads", "{:,}"),
-            ("Messages delivered while an idle queue fills memory", "beside_an_idle_queue", "delivered", "{:,}"),
+            ("Peak memory, relative to the limit", "backlog", "most_percent", "{:.0f} %"),
+            ("Store reads while an idle queue fills memory", "beside_an_idle_queue", "reads", "{:,}"),
         ]:
-            cells = [form.format(row[column]) for row in tables[table].values()]
+            rows = [tables[table][key] for key in compared[table != "maps"]]
+            cells = ["stalls" if row.get("delivered") == 0 else form.format(row[column]) for row in rows]
             self.assertIn(f"| {measurement} | {' | '.join(cells)} |", readme_table)
-        pages, bare, group = results["cursor"]["tables"]["many_queues"].values()
-        self.assertEqual([row["delivered"] for row in (pages, bare, group)], [96_000] * 3)
-        self.assertEqual((group["single_reads"], group["round_trips"]), (0, 5))  # 96 messages in windows of 20
+        fix, keeping, limited = (tables["backlog"][key] for key in ["whole pages below 70 %", KEEPING, LIMITED])
+        self.assertEqual((limited["reads"], round(limited["most_percent"])), (fix["reads"], round(fix["most_percent"])))
+        self.assertIn(f"{keeping['reads']} reads and {keeping['most_percent']:.0f} %", " ".join(README.read_text().split()))
+
+        pages, bare, *groups = tables["many_queues"].values()
+        self.assertEqual([row["delivered"] for row in (pages, bare, *groups)], [96_000] * 5)
+        self.assertEqual([(group["single_reads"], group["round_trips"]) for group in groups], [(0, 5)] * 3)  # 96 messages in windows of 20
         self.assertIn("fewer round trips and more store reads", results["cursor"]["conclusion"])
         self.assertTrue(bare["single_reads"] > 0 and min(pages["round_trips"], bare["round_trips"]) > 5)
 
@@ -147,11 +155,11 @@ class DemoTest(unittest.TestCase):
     def test_only_the_second_rival_starves_and_only_the_first_reads_singly(self) -> None:
         tables = self.results("out cursor --queues 3 --limit 2MiB --page 16 --message-size 512")["cursor"]["tables"]
         messages = 6 * 4096
-        self.assertEqual([row["delivered"] for row in tables["backlog"].values()], [messages] * 4)
-        self.assertEqual([row["delivered"] for row in tables["beside_an_idle_queue"].values()], [messages, 0, messages, messages])
+        self.assertEqual([row["delivered"] for row in tables["backlog"].values()], [messages] * 6)
+        self.assertEqual([row["delivered"] for row in tables["beside_an_idle_queue"].values()], [messages, 0] + [messages] * 4)
         singly, *others = (row["reads"] for row in tables["backlog"].values())
         self.assertGreater(singly, messages / 4)
-        self.assertEqual(others, [messages / 16] * 3)
+        self.assertEqual(others, [messages / 16] * 5)
 
     def test_a_bad_value_is_named_before_anything_runs(self) -> None:
         bad_values = {
@@ -227,15 +235,17 @@ class DemoTest(unittest.TestCase):
         self.assertEqual(self.names(), ["history"])
 
     def test_the_page_begins_and_the_terminal_ends_with_the_same_summary(self) -> None:
-        results = self.results(f"out {SHORT_RUN} usage --threads 1 cursor --limit 1MiB --queues 20")
+        results = self.results(f"out {SHORT_RUN} usage --threads 1 cursor --limit 1MiB --message-size 10KiB")
         page = self.folder / "out/index.html"
         self.assertEqual(page.read_text().split("</h1>")[1].split()[0], "<table")
         summary = tables_of(page)[0]
         text = " ".join(cell for row in summary for cell in row)
-        self.assertEqual(self.printed[-len(text):], text)
+        note = re.findall(r"</table>\s*(?:<p class.*\n)*<p>(.*?)</p>", page.read_text())[0]
+        self.assertIn("which the original broker did not have", note)
+        self.assertEqual(self.printed[-len(f"{text} {note}"):], f"{text} {note}")
         self.assertEqual([row[0].split(":")[0] for row in summary if len(row) == 1],
                          ["Deduplication (history)", "Memory tracker (usage)", "Paging (cursor)"])
-        incident, fix, _, group = (f"{row['reads']:,}" for row in results["cursor"]["tables"]["backlog"].values())
+        incident, fix, *_, group = (f"{row['reads']:,}" for row in results["cursor"]["tables"]["backlog"].values())
         self.assertIn(["Store reads to drain a backlog", incident, fix, group, "worse"], summary)
 
     def test_a_mistyped_incident_is_an_error_that_lists_the_incidents(self) -> None:
@@ -291,20 +301,21 @@ class DemoTest(unittest.TestCase):
 
     def test_the_cursors_conclusion_admits_ties_and_losses(self) -> None:
         for options, comparison in [("--page 16 --message-size 256", "fewer than the original design and as many as the proposed fix"),
-                                    ("--page 1", "as many as both"), ("--queues 300", "more than both")]:
+                                    ("--page 1", "as many as both"),
+                                    ("--message-size 10KiB", "fewer than the original design and more than the proposed fix")]:
             with self.subTest(options):
                 cursor = self.results(f"cursor --limit 1MiB {options}")["cursor"]
-                ours = cursor["tables"]["backlog"]["a group"]["reads"]
+                ours = cursor["tables"]["backlog"][RELEASING]["reads"]
                 self.assertIn(f"{ours:,} store reads, {comparison}", cursor["conclusion"])
                 self.assertIn("messages and the proposed fix delivers 0.", cursor["conclusion"])
 
     def test_the_summary_admits_the_cursors_memory(self) -> None:
-        self.results("cursor --limit 10k --message-size 1k --queues 50")
-        self.assertRegex(self.printed, r"limit 100 % \d+ % 500 % worse")
+        self.results("cursor --limit 10k --message-size 1k --queues 500")
+        self.assertRegex(self.printed, r"limit 100 % \d+ % 208 % worse")
 
     def test_the_summary_has_the_groups_throughput_of_the_first_table(self) -> None:
         cursor = self.results("cursor --limit 1MiB")["cursor"]
-        incident, fix, _, group = (f"{row['messages_per_second']:,.0f}" for row in cursor["tables"]["backlog"].values())
+        incident, fix, *_, group = (f"{row['messages_per_second']:,.0f}" for row in cursor["tables"]["backlog"].values())
         self.assertIn(f"Messages per second {incident} {fix} {group}", self.printed)
 
     def test_the_group_has_charts_of_its_round_trips_and_reads(self) -> None:
@@ -312,17 +323,17 @@ class DemoTest(unittest.TestCase):
         charts = charts_of(self.folder / "out/index.html")
         for column, caption in [("round_trips", "round trips to drain the backlog (fewer is faster)"), ("reads", "store reads")]:
             labels = charts[f"With 10 queues: {caption}"]
-            self.assertEqual(labels[::2], ["proposed fix", "bare cursors", "queuecore (group)"])
+            self.assertEqual(labels[::2], ["proposed fix", "bare cursors", *GROUP_LABELS])
             self.assertEqual(labels[1::2], [str(row[column]) for row in rows])
 
     def test_tables_and_charts_use_the_same_labels(self) -> None:
         self.results(f"out {SHORT_RUN} usage --threads 1 cursor --limit 160KiB")
         charts = charts_of(self.folder / "out/index.html")
-        names = [[label for label in labels if re.search("before|fix|batches|bare|queuecore", label)] for labels in charts.values()]
+        names = [[label for label in labels if re.search("before|fix|batches|bare|group|queuecore", label)] for labels in charts.values()]
         three = ["before", "proposed fix", "queuecore"]
         four = ["before", "batches of 1,000,000", "proposed fix", "queuecore"]
-        cursors = ["before", "proposed fix", "bare cursors", "queuecore (group)"]
-        self.assertEqual(names[:7], [four, four, [f"1 thread, {name}" for name in three], three, cursors, cursors, cursors])
+        cursors = ["before", "proposed fix", "bare cursors", *GROUP_LABELS]
+        self.assertEqual(names[:8], [four, four, [f"1 thread, {name}" for name in three], three, *[cursors] * 4])
         summary, maps, threads, *others = tables_of(self.folder / "out/index.html")
         self.assertEqual([table[0][1:4] for table in (summary, threads)], [three, three])
         self.assertEqual([[row[0] for row in table[1:]] for table in (maps, *others)], [four, three, cursors, cursors, cursors[1:]])
@@ -422,7 +433,7 @@ class DecisionsTest(unittest.TestCase):
         for ours, comparison in [(600, "the original design and slower than"), (950, "the original design and about as fast as"),
                                  (1200, "both the original design and")]:
             self.assertIn(f"It is faster than {comparison} the proposed fix.",
-                          self.decide("cursor", 9, 1, 2, 100, 70, 100, 100, 1000, ours, 9, 0, 9))
+                          self.decide("cursor", 9, 1, 2, 100, 70, 100, 100, 1000, ours, 9, 0, 9, 9, 0, 2))
 
     def verdicts(self, *arguments: object) -> list[str]:
         return [line.split(": ")[1] for line in self.decide("summary", *arguments).splitlines()]
@@ -431,7 +442,12 @@ class DecisionsTest(unittest.TestCase):
         more, less = (1, 20, 60), (1, 60, 20)
         self.assertEqual(self.verdicts("history", *more, *less), ["worse", "better"])
         self.assertEqual(self.verdicts("usage", *less, *more), ["better", "worse"])
-        self.assertEqual(self.verdicts("cursor", *more * 4), ["worse", "better", "worse", "better"])
+        self.assertEqual(self.verdicts("cursor", *more * 3, 9, 9, 9, *more), ["worse", "better", "worse", "tie", "worse"])
+
+    def test_a_stalled_contender_does_not_win_by_reading_less(self) -> None:
+        others = (1, 1, 1) * 3
+        self.assertEqual(self.verdicts("cursor", *others, 9, 0, 9, 9, 0, 2)[3:], ["better", "better"])
+        self.assertEqual(self.verdicts("cursor", *others, 9, 9, 0, 9, 2, 0)[3:], ["worse", "worse"])
 
     def test_the_summary_claims_no_win_by_noise(self) -> None:
         self.assertEqual(self.verdicts("history", 9, 0.1, 0.04, 9, 0.9, 0.1), ["tie", "tie"])

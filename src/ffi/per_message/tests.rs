@@ -162,7 +162,10 @@ fn a_callback_may_free_every_level_during_the_call() {
         }
         // From here on, only `leaf` keeps the trackers alive.
         drop(levels);
+        let mut bytes = 0;
         while !handle.load(SeqCst).is_null() {
+            assert!(bytes < 1 << 20, "the listener was not called after {bytes} bytes");
+            bytes += 2000;
             // SAFETY: the listener has not destroyed the handle yet.
             assert_eq!(unsafe { qc_usage_increase(leaf, 2000) }, qc_status::QC_OK);
         }
