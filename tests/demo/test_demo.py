@@ -119,10 +119,11 @@ class DemoTest(unittest.TestCase):
             ("Memory", "maps", "megabytes", "{:.0f} MB"),
             ("Store reads to drain a backlog", "backlog", "reads", "{:,}"),
             ("Peak memory, relative to the limit", "backlog", "most_percent", "{:.0f} %"),
+            ("Messages delivered while an idle queue fills memory", "beside_an_idle_queue", "delivered", "{:,}"),
             ("Store reads while an idle queue fills memory", "beside_an_idle_queue", "reads", "{:,}"),
         ]:
             rows = [tables[table][key] for key in compared[table != "maps"]]
-            cells = ["stalls" if row.get("delivered") == 0 else form.format(row[column]) for row in rows]
+            cells = ["stalls" if column == "reads" and row["delivered"] == 0 else form.format(row[column]) for row in rows]
             self.assertIn(f"| {measurement} | {' | '.join(cells)} |", readme_table)
         fix, keeping, limited = (tables["backlog"][key] for key in ["whole pages below 70 %", KEEPING, LIMITED])
         self.assertEqual((limited["reads"], round(limited["most_percent"])), (fix["reads"], round(fix["most_percent"])))

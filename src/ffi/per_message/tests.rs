@@ -118,29 +118,27 @@ fn concurrent_changes_are_not_lost() {
     }
 }
 
-/// ThreadSanitizer and Miri report a race on the data unless the tracker orders the two threads.
+/// ThreadSanitizer and Miri report a race on the data unless the tracker orders the two threads. The change crosses no bound,
+/// because the service for that would order them anyway.
 #[test]
-fn a_thread_that_sees_room_also_sees_the_writes_before_the_decrease() {
+fn a_thread_that_sees_a_change_also_sees_the_writes_before_it() {
     struct Data(UnsafeCell<usize>);
-    // SAFETY: the reader waits for the writer's decrease, which is what this test checks.
+    // SAFETY: the reader waits for the writer's change, which is what this test checks.
     unsafe impl Sync for Data {}
 
     for depth in 1..=5 {
-        let mut limits = vec![0; depth];
-        limits[0] = 100;
-        let (levels, data) = (chain(&limits), Data(UnsafeCell::new(0)));
+        let (levels, data) = (chain(&vec![0; depth]), Data(UnsafeCell::new(0)));
         let (leaf, data) = (&levels[depth - 1], &data);
-        leaf.change(100);
         thread::scope(|scope| {
             scope.spawn(move || {
-                // SAFETY: the other thread does not read while the tracker is full.
+                // SAFETY: the other thread does not read until it sees the change.
                 unsafe { *data.0.get() = depth };
-                leaf.change(-1);
+                leaf.change(1);
             });
-            while leaf.is_full() {
+            while levels[0].usage.bytes() == 0 {
                 thread::yield_now();
             }
-            // SAFETY: the other thread wrote before its decrease, and does not write again.
+            // SAFETY: the other thread wrote before its change, and does not write again.
             assert_eq!(unsafe { *data.0.get() }, depth);
         });
     }
