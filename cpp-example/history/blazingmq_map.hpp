@@ -121,7 +121,7 @@ class BlazingmqMap {
 
     std::size_t size() const { return size_; }
     std::size_t history_size() const { return history_size_; }
-    std::size_t bytes() const { return buckets_.size() * sizeof(Entry*) + blocks_.size() * block_size * sizeof(Entry); }
+    std::size_t bytes() const { return buckets_.size() * sizeof(void*) + blocks_.size() * block_size * sizeof(Entry); }
 
   private:
     static constexpr std::int64_t insert_batch = 1000;

@@ -126,7 +126,8 @@ fn a_thread_that_sees_a_change_also_sees_the_writes_before_it() {
     // SAFETY: the reader waits for the writer's change, which is what this test checks.
     unsafe impl Sync for Data {}
 
-    for depth in 1..=5 {
+    // ThreadSanitizer can miss a single race while other tests keep it busy.
+    for depth in (1..=5).cycle().take(unless_miri(200, 5) as usize) {
         let (levels, data) = (chain(&vec![0; depth]), Data(UnsafeCell::new(0)));
         let (leaf, data) = (&levels[depth - 1], &data);
         thread::scope(|scope| {
