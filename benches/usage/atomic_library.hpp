@@ -1,7 +1,7 @@
 // The pull request's counter behind the calls of a shared library. It shows what those calls alone cost.
 #pragma once
 
-#include "../activemq_counters.hpp"
+#include "../../cpp-example/usage/activemq_counters.hpp"
 
 class AtomicInLibrary {
   public:

@@ -1,5 +1,5 @@
 // The operation of ActiveMQ's pull request, through libqueuecore.so and with other counters in turn.
-#include "../message_pattern.hpp"
+#include "../../cpp-example/usage/message_pattern.hpp"
 #include "atomic_library.hpp"
 #include "spread.hpp"
 #include "thread_counts.hpp"
