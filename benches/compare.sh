@@ -107,7 +107,7 @@ compare_tracker_times() {
             for ((round = 0; round < rounds; ++round)); do
                 echo "$(LD_LIBRARY_PATH=$target/release "$program" $threads $levels)" \
                     "$(LD_LIBRARY_PATH=${old%/*} "$old_program" $threads $levels)"
-            done | awk '{ print $1 / $2 }' | sort -g | awk -v row="$levels levels, $threads threads" '
+            done | awk '{ print $1 / $2 }' | sort -g | awk -v row="$levels levels, $threads thread(s)" '
                 { ratio[NR] = $1 }
                 END { printf "%s: %.2f (%.2f to %.2f)\n", row, ratio[(NR + 1) / 2], ratio[int(NR / 4) + 1], ratio[NR - int(NR / 4)] }'
         done
