@@ -227,7 +227,7 @@ test-random: ## Compare a billion random operations with simple reference models
 
 test-tsan: nightly ## Test the memory tracker under ThreadSanitizer
 	@RUSTFLAGS=-Zsanitizer=thread cargo +nightly $(cargo_test) -Zbuild-std --target $(host) \
-		--target-dir $(target)/tsan --lib --test usage -- usage:: field_cases::
+		--target-dir $(target)/tsan --lib --test usage -- usage:: per_message:: field_cases::
 
 test-asan: nightly ## Test the history, paging, and the C and C++ APIs under AddressSanitizer with leak checks
 	@scripts/install-deps.sh cpp

@@ -43,6 +43,14 @@ for compiler in gcc clang 'clang --target=aarch64-linux-gnu -ffreestanding'; do
         "${compile[@]}" -std=$standard -x $language include/queuecore.h
     done
 done
+# The noplt attribute must reach executables, but not plugins, which may rely on lazy binding, nor functions that a loader has
+# turned into pointers.
+call_through() { echo 'int call(void) { return qc_usage_is_full(0); }' | gcc -Werror -include include/queuecore.h "$@" -S -o - -x c -; }
+if [[ $(uname -m) == x86_64 ]]; then
+    [[ $(call_through -fPIE) == *qc_usage_is_full@GOTPCREL* ]]
+    [[ $(call_through -fPIC) == *qc_usage_is_full@PLT* ]]
+fi
+for name in increase decrease percent is_below is_full; do call_through "-Dqc_usage_$name=(*pointer)" >/dev/null; done
 if ! diff tests/abi.txt <(interface); then
     echo "tests/abi.txt does not match include/queuecore.h. Run 'scripts/check-header.sh --update' and commit the result." >&2
     exit 1

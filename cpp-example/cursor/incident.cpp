@@ -131,7 +131,7 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
                      {fix_label, "reads whole pages, but only while memory use is below 70 % of the limit"},
                      {our_bare_cursors, "queuecore's cursors, used without a group"},
                      {keeping_group.name, "queuecore's owning group, which holds each body until it is acknowledged"},
-                     {limited_group.name, "the same, but a queue stops at 70 % of the limit, like the proposed fix"},
+                     {limited_group.name, "the same, but each queue stops reading when it alone holds 70 % of the limit"},
                      {releasing_group.name, "frees sent bodies once memory is half full, as the manual teaches"}};
     report.summary_note = "The paging rows show the group that releases sent bodies, as the manual teaches. " + std::string(about_releasing);
     const CursorOutcomes outcomes{outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(alone, 2), outcome_of(beside, 0),

@@ -91,7 +91,8 @@ Table compare_many_queues(Database& database, const CursorSettings& settings) {
     const std::string caption = "A prefetch workload with " + count_of(static_cast<double>(settings.queues), "queue") +
                                 " and a memory limit of " + size_text(static_cast<double>(settings.limit)) +
                                 ". Each queue has one consumer with a prefetch window of " + with_commas(CursorSettings::window) +
-                                " messages, so fewer round trips to the consumers mean higher throughput.";
+                                " messages, so fewer round trips to the consumers mean higher throughput. A per-queue limit has no effect "
+                                "unless one queue holds 70 % of the memory.";
     return {"many_queues",
             caption,
             {{"delivered", "delivered"},

@@ -1,12 +1,12 @@
-//! [`Usage::add`] and [`Usage::is_full`], divided into short steps for the C interface.
+//! [`Usage::add`] and [`Usage::is_full`], split into short steps for the C interface.
 //!
 //! A Rust caller inlines the tracker, but a C caller pays for every saved register and every jump on each call. Each step here
-//! has no loop, calls no function and uses few registers, so it needs no stack frame. It returns the step that must follow, which
-//! `ffi/per_message` turns into a tail call. `benches/compare.sh tracker` checks the resulting instruction count.
+//! has no loop, calls no function and uses few registers, so it needs little or no stack frame. It returns the step that must
+//! follow, which `ffi/per_message` turns into a tail call. `benches/compare.sh tracker` checks the resulting instruction count.
 //!
 //! # Invariant
-//! Together, the steps perform the same atomic operations in the same order as the undivided calls. The counter's invariants
-//! therefore apply unchanged, and threads may mix both forms on one tracker.
+//! Together, the steps make the same writes in the same order as those two methods, and base them on the same reads. The counter's
+//! invariants therefore apply unchanged, and threads may mix both forms on one tracker.
 
 use super::counter::SlowPath;
 use super::tracker::Usage;
@@ -28,7 +28,7 @@ pub(crate) enum Next<'a> {
     /// Call [`finish_adding`](Usage::finish_adding), which completes this level and those above it.
     Finish(&'a Usage, SlowPath),
     /// Counting requires a function call. Call [`add`](Usage::add), which completes this level and those above it.
-    Undivided(&'a Usage),
+    Loop(&'a Usage),
 }
 
 impl Usage {
@@ -37,7 +37,7 @@ impl Usage {
     pub(crate) fn add_to_totals(&self, change: i64) -> Next<'_> {
         // Only `add` describes the change to the ThreadSanitizer of a host.
         if tsan::is_active() {
-            return Next::Undivided(self);
+            return Next::Loop(self);
         }
         let mut level = self;
         for _ in 0..LEVELS {
@@ -56,11 +56,18 @@ impl Usage {
     /// Counts a change in this level's shard for the current processor.
     #[inline(always)]
     pub(crate) fn add_to_shard(&self, change: i64, unit: i64) -> Next<'_> {
-        let Some(processor) = sync::known_processor() else { return Next::Undivided(self) };
+        let Some(processor) = sync::known_processor() else { return Next::Loop(self) };
         match self.counter.add_on_credit(change, unit, processor) {
             Some(slow_path) => Next::Finish(self, slow_path),
             None => self.parent.as_deref().map_or(Next::Done, Next::Totals),
         }
+    }
+
+    /// The percentage, unless it has to be computed.
+    #[cfg(not(loom))]
+    #[inline(always)]
+    pub(crate) fn known_percent(&self) -> Option<i32> {
+        self.counter.known_percent()
     }
 
     /// Skips the next levels if they clearly have room. Returns the level whose [`is_full`](Usage::is_full) gives the answer, or

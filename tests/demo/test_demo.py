@@ -123,7 +123,7 @@ class DemoTest(unittest.TestCase):
             ("Store reads while an idle queue fills memory", "beside_an_idle_queue", "reads", "{:,}"),
         ]:
             rows = [tables[table][key] for key in compared[table != "maps"]]
-            cells = ["stalls" if column == "reads" and row["delivered"] == 0 else form.format(row[column]) for row in rows]
+            cells = ["stalled" if column == "reads" and row["delivered"] == 0 else form.format(row[column]) for row in rows]
             self.assertIn(f"| {measurement} | {' | '.join(cells)} |", readme_table)
         fix, keeping, limited = (tables["backlog"][key] for key in ["whole pages below 70 %", KEEPING, LIMITED])
         self.assertEqual((limited["reads"], round(limited["most_percent"])), (fix["reads"], round(fix["most_percent"])))
@@ -435,6 +435,9 @@ class DecisionsTest(unittest.TestCase):
                                  (1200, "both the original design and")]:
             self.assertIn(f"It is faster than {comparison} the proposed fix.",
                           self.decide("cursor", 9, 1, 2, 100, 70, 100, 100, 1000, ours, 9, 0, 9, 9, 0, 2))
+
+    def test_the_cursors_conclusion_admits_the_most_reads(self) -> None:
+        self.assertIn("in 30 store reads, more than both", self.decide("cursor", 20, 10, 30, *(1, 1, 1) * 4))
 
     def verdicts(self, *arguments: object) -> list[str]:
         return [line.split(": ")[1] for line in self.decide("summary", *arguments).splitlines()]

@@ -12,6 +12,7 @@ mod tests;
 use super::common::{fail, qc_status};
 use super::usage::{arguments, call_usage, qc_usage, tracker};
 use crate::error::Error;
+use crate::memory::Shared;
 use crate::usage::{Next, Service, SlowPath, Usage};
 
 /// Calls the function for a [`Next`]. As a function, this would take the level's reference as an argument.
@@ -22,7 +23,7 @@ macro_rules! take_step {
             Next::Totals(level) => add_to_totals::<SIGN>($usage, $amount, level),
             Next::Shard(level, unit) => add_to_shard::<SIGN>($usage, $amount, level, unit),
             Next::Finish(level, slow_path) => finish($usage, signed::<SIGN>($amount), level, slow_path),
-            Next::Undivided(level) => add_undivided($usage, signed::<SIGN>($amount), level),
+            Next::Loop(level) => add_in_loop($usage, signed::<SIGN>($amount), level),
         }
     };
 }
@@ -88,7 +89,7 @@ unsafe extern "C" fn finish(
 /// # Safety
 /// As for `add_to_totals`.
 #[inline(never)]
-unsafe extern "C" fn add_undivided(usage: *const qc_usage, change: i64, level: *const Usage) -> qc_status {
+unsafe extern "C" fn add_in_loop(usage: *const qc_usage, change: i64, level: *const Usage) -> qc_status {
     // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.
     unsafe { serve_if(usage, (*level).add(change)) }
 }
@@ -140,6 +141,25 @@ pub(super) unsafe fn is_full(usage: *const qc_usage) -> i32 {
 #[inline(never)]
 extern "C" fn is_full_from(level: &Usage) -> i32 {
     level.is_full().into()
+}
+
+/// Returns the bytes in use as a percentage of the limit.
+///
+/// # Safety
+/// As for `count`.
+#[inline(always)]
+pub(super) unsafe fn percent(usage: *const qc_usage) -> i32 {
+    // SAFETY: the caller guarantees the pointer, and no callback runs.
+    match unsafe { tracker(usage) } {
+        Ok(found) => found.known_percent().unwrap_or_else(|| compute_percent(found)),
+        // SAFETY: the same pointer.
+        Err(_) => unsafe { refuse_with_zero(usage) },
+    }
+}
+
+#[inline(never)]
+extern "C" fn compute_percent(usage: &Shared<Usage>) -> i32 {
+    usage.percent()
 }
 
 /// Reports what is wrong with the pointer, for a call that has no status and returns 0 instead.

@@ -1,11 +1,11 @@
-//! Calls the exported functions as a C program would. Unlike such a program, these tests run under Miri, and take the divided
-//! path under ThreadSanitizer.
+//! Calls the exported functions as a C program would. Unlike such a program, these tests run under Miri, and do not fall back
+//! to `Usage::add` under ThreadSanitizer.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use super::*;
 use crate::ffi::object::create;
 use crate::ffi::usage::*;
-use crate::memory::{Heap, Shared};
+use crate::memory::Heap;
 use crate::random::{Random, rounds, unless_miri};
 use crate::sync::{AtomicI64, AtomicPtr, Ordering::*, PLAYED};
 use crate::usage::Options;
@@ -27,6 +27,11 @@ impl Level {
         let call = if bytes < 0 { qc_usage_decrease } else { qc_usage_increase };
         // SAFETY: the handle is valid until `drop`.
         assert_eq!(unsafe { call(self.handle, bytes.unsigned_abs()) }, qc_status::QC_OK);
+    }
+
+    fn percent(&self) -> i64 {
+        // SAFETY: the handle is valid until `drop`.
+        unsafe { qc_usage_percent(self.handle).into() }
     }
 
     fn is_full(&self) -> bool {
@@ -91,6 +96,11 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
             }
             let percent = bytes[watched].max(0) * 100 / limits[watched];
             assert_eq!(reported.load(Relaxed), percent, "seed {seed}, step {step}");
+            // Polling the percentage keeps a tracker from going on credit, so this is rare.
+            if random.one_in(unless_miri(500, 5)) {
+                let percent = bytes[origin].max(0) * 100 / limits[origin];
+                assert_eq!(levels[origin].percent(), percent, "seed {seed}, step {step}");
+            }
             full += u64::from(is_full);
         }
     }
@@ -148,7 +158,17 @@ fn a_thread_that_sees_a_change_also_sees_the_writes_before_it() {
 /// Miri reports a step that still holds a reference to a level at that moment.
 #[test]
 fn a_callback_may_free_every_level_during_the_call() {
-    for (depth, is_on_credit) in (1..=4).flat_map(|depth| [(depth, false), (depth, true)]) {
+    #[derive(Clone, Copy, PartialEq)]
+    enum Path {
+        Totals,
+        Shards,
+        /// Test builds always know the processor, so the exported functions never choose this one.
+        Loop,
+    }
+
+    for (depth, path) in
+        (1..=4).flat_map(|depth| [Path::Totals, Path::Shards, Path::Loop].map(|path| (depth, path)))
+    {
         let mut levels = chain(&vec![1 << 24; depth]);
         let leaf = std::mem::take(&mut levels[depth - 1].handle);
         let handle = Arc::new(AtomicPtr::new(leaf));
@@ -156,9 +176,10 @@ fn a_callback_may_free_every_level_during_the_call() {
         // SAFETY: the swap passes the handle on only once.
         let destroy = move |_, _| unsafe { qc_usage_destroy(owned.swap(std::ptr::null_mut(), SeqCst)) };
         levels[depth - 1].usage.listen(destroy).unwrap();
-        if is_on_credit {
+        if path == Path::Shards {
             levels.iter().for_each(|level| level.usage.put_on_credit());
         }
+        let level: *const Usage = &*levels[depth - 1].usage;
         // From here on, only `leaf` keeps the trackers alive.
         drop(levels);
         let mut bytes = 0;
@@ -166,7 +187,14 @@ fn a_callback_may_free_every_level_during_the_call() {
             assert!(bytes < 1 << 20, "the listener was not called after {bytes} bytes");
             bytes += 2000;
             // SAFETY: the listener has not destroyed the handle yet.
-            assert_eq!(unsafe { qc_usage_increase(leaf, 2000) }, qc_status::QC_OK);
+            let status = unsafe {
+                if path == Path::Loop {
+                    add_in_loop(leaf, 2000, level)
+                } else {
+                    qc_usage_increase(leaf, 2000)
+                }
+            };
+            assert_eq!(status, qc_status::QC_OK);
         }
     }
 }

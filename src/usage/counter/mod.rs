@@ -211,9 +211,14 @@ impl Counter {
 
     #[inline]
     pub(super) fn percent(&self) -> i32 {
+        self.known_percent().unwrap_or_else(|| self.compute_percent())
+    }
+
+    #[inline(always)]
+    pub(super) fn known_percent(&self) -> Option<i32> {
         match self.percent.load(Acquire) {
-            ..0 => self.compute_percent(),
-            percent => percent >> 1,
+            ..0 => None,
+            percent => Some(percent >> 1),
         }
     }
 

@@ -51,6 +51,7 @@ mod played {
 
 impl Shared<Usage> {
     /// Puts the counter on credit for small changes, as contention would.
+    #[cfg(any(feature = "capi", loom))]
     pub(crate) fn put_on_credit(&self) {
         self.counter.shards.allocate();
         self.counter.countdown.store(0, Relaxed);
@@ -58,6 +59,7 @@ impl Shared<Usage> {
         assert!(self.is_on_credit());
     }
 
+    #[cfg(any(feature = "capi", loom))]
     pub(crate) fn is_on_credit(&self) -> bool {
         self.counter.exact().is_none()
     }

@@ -1,4 +1,4 @@
-//! The divided calls of the C interface, on up to three levels, beside each other and beside the undivided calls.
+//! The steps of the C interface on up to three levels, racing with each other and with the calls of the Rust API.
 
 use super::*;
 use crate::usage::counter::Service;
@@ -13,7 +13,7 @@ fn change_in_steps(usage: &Shared<Usage>, change: i64) {
             Next::Totals(level) => level.add_to_totals(change),
             Next::Shard(level, unit) => level.add_to_shard(change, unit),
             Next::Finish(level, slow_path) => break level.finish_adding(change, slow_path),
-            Next::Undivided(level) => break level.add(change),
+            Next::Loop(level) => break level.add(change),
         };
     };
     usage.serve(service);
