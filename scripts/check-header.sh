@@ -43,14 +43,18 @@ for compiler in gcc clang 'clang --target=aarch64-linux-gnu -ffreestanding'; do
         "${compile[@]}" -std=$standard -x $language include/queuecore.h
     done
 done
-# The noplt attribute must reach executables, but not plugins, which may rely on lazy binding, nor functions that a loader has
-# turned into pointers.
-call_through() { echo 'int call(void) { return qc_usage_is_full(0); }' | gcc -Werror -include include/queuecore.h "$@" -S -o - -x c -; }
+# expect_no_plt COUNT FLAG...: checks how many functions have the noplt attribute with these compiler flags.
+expect_no_plt() {
+    local count
+    count=$(gcc -E -P "${@:2}" include/queuecore.h | grep --count __noplt__ || true)
+    ((count == $1)) || { echo "With ${*:2}, $count functions bypass the PLT instead of $1." >&2 && exit 1; }
+}
 if [[ $(uname -m) == x86_64 ]]; then
-    [[ $(call_through -fPIE) == *qc_usage_is_full@GOTPCREL* ]]
-    [[ $(call_through -fPIC) == *qc_usage_is_full@PLT* ]]
+    for flag in -fPIE -fno-pie; do expect_no_plt 5 $flag; done
+    for flag in -fPIC -DQUEUECORE_USE_PLT -Dqc_usage_{increase,decrease,percent,is_below,is_full}='(*pointer)'; do
+        expect_no_plt 0 "$flag"
+    done
 fi
-for name in increase decrease percent is_below is_full; do call_through "-Dqc_usage_$name=(*pointer)" >/dev/null; done
 if ! diff tests/abi.txt <(interface); then
     echo "tests/abi.txt does not match include/queuecore.h. Run 'scripts/check-header.sh --update' and commit the result." >&2
     exit 1
