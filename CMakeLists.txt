@@ -32,6 +32,7 @@ add_custom_target(queuecore_build ALL
 add_library(queuecore::queuecore SHARED IMPORTED GLOBAL)
 set_target_properties(queuecore::queuecore PROPERTIES
   IMPORTED_LOCATION "${built}/libqueuecore.so"
+  INTERFACE_COMPILE_DEFINITIONS QUEUECORE_NO_PLT
   IMPORTED_SONAME "libqueuecore.so.${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}")
 add_library(queuecore::static STATIC IMPORTED GLOBAL)
 set_target_properties(queuecore::static PROPERTIES

@@ -164,12 +164,13 @@ case $what in
         ;;
     tracker)
         unit='instructions per message'
-        build_both benches/instructions/tracker.cpp -O3 -DNDEBUG
+        # These are the flags that a CMake project gets.
+        build_both benches/instructions/tracker.cpp -O3 -DNDEBUG -DQUEUECORE_NO_PLT
         compare count_instructions
         check_tracker_budget
         ;;
     tracker-times)
-        build_both benches/usage/message_rate.cpp -O3 -DNDEBUG -pthread
+        build_both benches/usage/message_rate.cpp -O3 -DNDEBUG -DQUEUECORE_NO_PLT -pthread
         compare_tracker_times
         ;;
     usage-times) compare_trackers ;;

@@ -48,6 +48,7 @@ if(NOT TARGET queuecore::queuecore)
   add_library(queuecore::queuecore SHARED IMPORTED)
   set_target_properties(queuecore::queuecore PROPERTIES
     IMPORTED_LOCATION "${_queuecore_lib}/libqueuecore.so"
+    INTERFACE_COMPILE_DEFINITIONS QUEUECORE_NO_PLT
     INTERFACE_INCLUDE_DIRECTORIES "${_queuecore_root}/include")
   add_library(queuecore::static STATIC IMPORTED)
   set_target_properties(queuecore::static PROPERTIES

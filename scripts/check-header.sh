@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 source scripts/common.sh
 
 # The header without comments, one declaration per line.
-interface() { grep -v '^#' include/queuecore.h | sed 's|//.*||; s|QUEUECORE_NO_PLT||' | gcc -fpreprocessed -E -P - | tr -s ' \n' ' ' | sed 's/; /;\n/g'; }
+interface() { grep -v '^#' include/queuecore.h | sed 's|//.*||; s|QUEUECORE_HOT||' | gcc -fpreprocessed -E -P - | tr -s ' \n' ' ' | sed 's/; /;\n/g'; }
 
 read -r release commit < <(releases | tail -n 1)
 scripts/has-commit.sh "$commit"
@@ -36,25 +36,24 @@ if [[ $before != "$(cat include/queuecore.h)" ]]; then
 fi
 # The header chooses attributes by compiler and by CPU. It includes only freestanding headers, so Clang needs no aarch64 sysroot.
 for compiler in gcc clang 'clang --target=aarch64-linux-gnu -ffreestanding'; do
-    read -ra compile <<<"$compiler -Wall -Wextra -Wpedantic -Wundef -Werror -fsyntax-only"
+    read -ra compile <<<"$compiler -DQUEUECORE_NO_PLT -Wall -Wextra -Wpedantic -Wundef -Werror -fsyntax-only"
     for standard in c99 c11 c17 c2x c++11 c++14 c++17 c++20; do
         language=c
         [[ $standard != c++* ]] || language=c++
         "${compile[@]}" -std=$standard -x $language include/queuecore.h
     done
 done
-# expect_no_plt COUNT FLAG...: checks how many functions have the noplt attribute with these compiler flags.
+# expect_no_plt COUNT FLAG...: checks that the header compiles with these flags, and how many functions then bypass the PLT.
 expect_no_plt() {
     local count
-    count=$(gcc -E -P "${@:2}" include/queuecore.h | grep --count __noplt__ || true)
-    ((count == $1)) || { echo "With ${*:2}, $count functions bypass the PLT instead of $1." >&2 && exit 1; }
+    gcc -Wall -Wextra -Wpedantic -Werror -fsyntax-only "${@:2}" -x c include/queuecore.h
+    count=$(gcc -E -P "${@:2}" include/queuecore.h | awk '/__noplt__/ { ++count } END { print count + 0 }')
+    ((count == $1)) || { echo "With the flags '${*:2}', $count functions bypass the PLT instead of $1." >&2 && exit 1; }
 }
-if [[ $(uname -m) == x86_64 ]]; then
-    for flag in -fPIE -fno-pie; do expect_no_plt 5 $flag; done
-    for flag in -fPIC -DQUEUECORE_USE_PLT -Dqc_usage_{increase,decrease,percent,is_below,is_full}='(*pointer)'; do
-        expect_no_plt 0 "$flag"
-    done
-fi
+# Programs that load the library late rely on lazy binding, so the default must not change.
+expect_no_plt 0
+[[ $(uname -m) != x86_64 ]] || expect_no_plt 5 -DQUEUECORE_NO_PLT
+for name in increase decrease percent is_below is_full; do expect_no_plt 0 -DQUEUECORE_NO_PLT "-Dqc_usage_$name=(*pointer)"; done
 if ! diff tests/abi.txt <(interface); then
     echo "tests/abi.txt does not match include/queuecore.h. Run 'scripts/check-header.sh --update' and commit the result." >&2
     exit 1

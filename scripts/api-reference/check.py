@@ -41,7 +41,7 @@ def public_comments(header: Path) -> Iterator[tuple[str, str]]:
             continue
         if not code.startswith("}"):
             comment += re.sub(r"^/?<? ?(- |\d\. )?|[\s`]", "", remark)
-        if line and (not code or code.startswith(("template", "using Base::")) or code == "QUEUECORE_NO_PLT"):
+        if line and (not code or code.startswith(("template", "using Base::")) or code == "QUEUECORE_HOT"):
             continue
         name = re.search(r"(?:class|struct|enum|using|#define) (?:class |\[\[\w+\]\] )?(\w+)", code)
         name = name or re.search(r"(operator[^(]+|~?\w+)(?:\)?\(|;| =)", re.sub(r"\[\[.*?\]\]", "", code))

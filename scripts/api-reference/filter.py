@@ -21,8 +21,8 @@ SHARED_COMMENTS = {
 
 INTERNALS = [
     # The definition of an internal macro, and its uses.
-    r"^(//.*\n)+#if .*\n(.+\n)*#define QUEUECORE_NO_PLT\n#endif\n",
-    r"^(#undef )?QUEUECORE_NO_PLT\s",
+    r"^(//.*\n)+#if .*\n(.+\n)*#define QUEUECORE_HOT\n#endif\n",
+    r"^(#undef )?QUEUECORE_HOT\s",
     r"^namespace (\w*detail) \{\n(?s:.*?)^\} // namespace \1\n",
     r"^( *)  private:\n(?s:.*?)(?=^\1\};|^\1  public:)",
     # Programs never spell the name of an inline namespace, so its contents move to the enclosing one.
