@@ -50,9 +50,12 @@ expect_no_plt() {
     count=$(gcc -E -P "${@:2}" include/queuecore.h | awk '/__noplt__/ { ++count } END { print count + 0 }')
     ((count == $1)) || { echo "With the flags '${*:2}', $count functions bypass the PLT instead of $1." >&2 && exit 1; }
 }
-# Programs that load the library late rely on lazy binding, so the default must not change.
-expect_no_plt 0
-[[ $(uname -m) != x86_64 ]] || expect_no_plt 5 -DQUEUECORE_NO_PLT
+# Programs and plugins that load the library late rely on lazy binding.
+for flag in -fPIE -fno-pie; do
+    expect_no_plt 0 $flag
+    [[ $(uname -m) != x86_64 ]] || expect_no_plt 5 $flag -DQUEUECORE_NO_PLT
+done
+expect_no_plt 0 -fPIC -DQUEUECORE_NO_PLT
 for name in increase decrease percent is_below is_full; do expect_no_plt 0 -DQUEUECORE_NO_PLT "-Dqc_usage_$name=(*pointer)"; done
 if ! diff tests/abi.txt <(interface); then
     echo "tests/abi.txt does not match include/queuecore.h. Run 'scripts/check-header.sh --update' and commit the result." >&2
