@@ -4,7 +4,7 @@
 
 #include "../../cpp-example/cursor/bare_queue.hpp"
 #include "../../cpp-example/cursor/owning_queue.hpp"
-#include "../../cpp-example/cursor/rivals.hpp"
+#include "../../cpp-example/cursor/baselines.hpp"
 #include "repeating_store.hpp"
 #include "samples.hpp"
 #include "setups.hpp"
@@ -14,7 +14,7 @@
 
 namespace {
 
-using Fix = RivalQueue<Reads::whole_pages>;
+using Fix = BaselineQueue<Reads::whole_pages>;
 
 // A group with one queue, and the calls of a cursor.
 class GroupOfOne {

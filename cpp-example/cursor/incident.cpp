@@ -9,7 +9,7 @@
 #include "database.hpp"
 #include "many_queues.hpp"
 #include "owning_queue.hpp"
-#include "rivals.hpp"
+#include "baselines.hpp"
 
 #include <deque>
 #include <filesystem>
@@ -77,7 +77,7 @@ std::vector<Row> drain_in_turns(Database& database, const CursorSettings& settin
     std::vector<std::vector<double>> throughputs;
     int round = 0;
     do {
-        rows = {drain<RivalQueue<Reads::whole_pages>>({"whole pages below 70 %", fix_label}, database, settings, has_idle_queue),
+        rows = {drain<BaselineQueue<Reads::whole_pages>>({"whole pages below 70 %", fix_label}, database, settings, has_idle_queue),
                 drain<BareQueue>({"queuecore", our_bare_cursors}, database, settings, has_idle_queue),
                 drain<OwningQueue<Database>>(keeping_group, database, settings, has_idle_queue),
                 drain<LimitedQueue<Database>>(limited_group, database, settings, has_idle_queue),
@@ -90,7 +90,7 @@ std::vector<Row> drain_in_turns(Database& database, const CursorSettings& settin
 }
 
 Table compare(const std::string& key, const std::string& caption, Database& database, const CursorSettings& settings, bool has_idle_queue) {
-    std::vector<Row> rows{drain<RivalQueue<Reads::what_is_free>>({"what an ack has freed", before_label}, database, settings, has_idle_queue)};
+    std::vector<Row> rows{drain<BaselineQueue<Reads::what_is_free>>({"what an ack has freed", before_label}, database, settings, has_idle_queue)};
     for (const Row& row : drain_in_turns(database, settings, has_idle_queue)) rows.push_back(row);
     return {key,
             caption,

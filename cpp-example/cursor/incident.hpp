@@ -25,7 +25,7 @@ struct CursorSettings {
     // The backlog of all queues together is six times the limit.
     std::uint64_t messages_per_queue() const { return std::max<std::uint64_t>(6 * limit / message_size / queues, 1); }
 
-    // Returns qc_cursor_options or qc_queue_options with the same page as the rivals have.
+    // Returns qc_cursor_options or qc_queue_options with the same page as the baselines have.
     template <typename QueueOptions>
     QueueOptions page_options() const {
         QueueOptions options{};

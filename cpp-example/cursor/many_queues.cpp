@@ -4,7 +4,7 @@
 #include "../progress.hpp"
 #include "bare_queue.hpp"
 #include "owning_queue.hpp"
-#include "rivals.hpp"
+#include "baselines.hpp"
 
 #include <array>
 #include <deque>
@@ -12,11 +12,11 @@
 namespace {
 
 // The proposed fix reads a whole page whatever the credit is, and keeps the rest.
-class PagedRival {
+class PagedBaseline {
   public:
-    using Memory = RivalMemory;
+    using Memory = BaselineMemory;
 
-    PagedRival(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
+    PagedBaseline(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
         : queue_(broker, store, settings), page_messages_(settings.page) {}
 
     void open(std::uint64_t first, std::uint64_t last) { queue_.open(first, last); }
@@ -35,7 +35,7 @@ class PagedRival {
     void ack(std::uint64_t sequence) { queue_.ack(sequence); }
 
   private:
-    RivalQueue<Reads::whole_pages> queue_;
+    BaselineQueue<Reads::whole_pages> queue_;
     std::size_t page_messages_, next_ = 0;
     std::vector<qc_message> page_;
 };
@@ -100,7 +100,7 @@ Table compare_many_queues(Database& database, const CursorSettings& settings) {
              {"single_reads", "1-message reads"},
              {"round_trips", "round trips"},
              {"most_percent", "peak memory (%)"}},
-            {drain<PagedRival>({"whole pages below 70 %", fix_label}, database, settings),
+            {drain<PagedBaseline>({"whole pages below 70 %", fix_label}, database, settings),
              drain<BareQueue>({"bare cursors", our_bare_cursors}, database, settings),
              drain<OwningQueue<Database>>(keeping_group, database, settings),
              drain<LimitedQueue<Database>>(limited_group, database, settings),

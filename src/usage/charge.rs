@@ -106,9 +106,10 @@ impl Usage {
         }
     }
 
+    /// Counts a change on all levels. Unlike `add`, it may ask the C library for the CPU number, and informs ThreadSanitizer.
     #[cold]
     #[inline(never)]
-    fn add_with_calls(&self, change: i64) -> Service {
+    pub(crate) fn add_with_calls(&self, change: i64) -> Service {
         let (processor, mut service) = (sync::processor(), Service::NotNeeded);
         for counter in self.counters() {
             tsan::release(counter);

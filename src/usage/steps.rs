@@ -16,28 +16,29 @@ use crate::sync::{self, tsan};
 /// measurably slower with three levels per step, or with a loop over all levels.
 const LEVELS: usize = 2;
 
-/// How a change continues. All levels below the given one have counted it, and need no service.
+/// The next step of a change. All levels below the given one have counted it, and have no waiter or listener to notify.
 #[must_use = "the remaining levels have not counted the change"]
 pub(crate) enum Next<'a> {
     /// All levels have counted the change.
     Done,
     /// Call [`add_to_totals`](Usage::add_to_totals).
     Totals(&'a Usage),
-    /// The level is on credit. Call [`add_to_shard`](Usage::add_to_shard) with this unit.
+    /// The level counts per CPU. Call [`add_to_shard`](Usage::add_to_shard) with this unit.
     Shard(&'a Usage, i64),
     /// Call [`finish_adding`](Usage::finish_adding), which completes this level and those above it.
     Finish(&'a Usage, SlowPath),
-    /// Counting requires a function call. Call [`add`](Usage::add), which completes this level and those above it.
-    Loop(&'a Usage),
+    /// ThreadSanitizer is active, or the CPU number is not available without a call. Call
+    /// [`add_with_calls`](Usage::add_with_calls), which completes this level and those above it.
+    WithCalls(&'a Usage),
 }
 
 impl Usage {
     /// The first step of a change. Adds it to the totals of the next levels, for as long as nothing else is required.
     #[inline(always)]
     pub(crate) fn add_to_totals(&self, change: i64) -> Next<'_> {
-        // Only `add` describes the change to the ThreadSanitizer of a host.
+        // Only `add_with_calls` annotates the change for a program that runs under ThreadSanitizer.
         if tsan::is_active() {
-            return Next::Loop(self);
+            return Next::WithCalls(self);
         }
         let mut level = self;
         for _ in 0..LEVELS {
@@ -53,10 +54,10 @@ impl Usage {
         Next::Totals(level)
     }
 
-    /// Counts a change in this level's shard for the current processor.
+    /// Counts a change in this level's shard for the current CPU.
     #[inline(always)]
     pub(crate) fn add_to_shard(&self, change: i64, unit: i64) -> Next<'_> {
-        let Some(processor) = sync::known_processor() else { return Next::Loop(self) };
+        let Some(processor) = sync::known_processor() else { return Next::WithCalls(self) };
         match self.counter.add_on_credit(change, unit, processor) {
             Some(slow_path) => Next::Finish(self, slow_path),
             None => self.parent.as_deref().map_or(Next::Done, Next::Totals),

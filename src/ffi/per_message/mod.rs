@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::memory::Shared;
 use crate::usage::{Next, Service, SlowPath, Usage};
 
-/// Calls the function for a [`Next`]. As a function, this would take the level's reference as an argument.
+/// Calls the step that a [`Next`] names. It is a macro because a function would have to take the level by reference.
 macro_rules! take_step {
     ($usage:ident, $amount:ident, $next:expr) => {
         match $next {
@@ -23,7 +23,7 @@ macro_rules! take_step {
             Next::Totals(level) => add_to_totals::<SIGN>($usage, $amount, level),
             Next::Shard(level, unit) => add_to_shard::<SIGN>($usage, $amount, level, unit),
             Next::Finish(level, slow_path) => finish($usage, signed::<SIGN>($amount), level, slow_path),
-            Next::Loop(level) => add_in_loop($usage, signed::<SIGN>($amount), level),
+            Next::WithCalls(level) => add_with_calls($usage, signed::<SIGN>($amount), level),
         }
     };
 }
@@ -89,9 +89,9 @@ unsafe extern "C" fn finish(
 /// # Safety
 /// As for `add_to_totals`.
 #[inline(never)]
-unsafe extern "C" fn add_in_loop(usage: *const qc_usage, change: i64, level: *const Usage) -> qc_status {
+unsafe extern "C" fn add_with_calls(usage: *const qc_usage, change: i64, level: *const Usage) -> qc_status {
     // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.
-    unsafe { serve_if(usage, (*level).add(change)) }
+    unsafe { serve_if(usage, (*level).add_with_calls(change)) }
 }
 
 /// # Safety

@@ -1,5 +1,5 @@
 //! Calls the exported functions as a C program would. Unlike such a program, these tests run under Miri, and do not fall back
-//! to `Usage::add` under ThreadSanitizer.
+//! to `add_with_calls` under ThreadSanitizer.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use super::*;
@@ -163,11 +163,11 @@ fn a_callback_may_free_every_level_during_the_call() {
         Totals,
         Shards,
         /// Test builds always know the processor, so the exported functions never choose this one.
-        Loop,
+        WithCalls,
     }
 
     for (depth, path) in
-        (1..=4).flat_map(|depth| [Path::Totals, Path::Shards, Path::Loop].map(|path| (depth, path)))
+        (1..=4).flat_map(|depth| [Path::Totals, Path::Shards, Path::WithCalls].map(|path| (depth, path)))
     {
         let mut levels = chain(&vec![1 << 24; depth]);
         let leaf = std::mem::take(&mut levels[depth - 1].handle);
@@ -188,8 +188,8 @@ fn a_callback_may_free_every_level_during_the_call() {
             bytes += 2000;
             // SAFETY: the listener has not destroyed the handle yet.
             let status = unsafe {
-                if path == Path::Loop {
-                    add_in_loop(leaf, 2000, level)
+                if path == Path::WithCalls {
+                    add_with_calls(leaf, 2000, level)
                 } else {
                     qc_usage_increase(leaf, 2000)
                 }

@@ -13,7 +13,7 @@ fn change_in_steps(usage: &Shared<Usage>, change: i64) {
             Next::Totals(level) => level.add_to_totals(change),
             Next::Shard(level, unit) => level.add_to_shard(change, unit),
             Next::Finish(level, slow_path) => break level.finish_adding(change, slow_path),
-            Next::Loop(level) => break level.add(change),
+            Next::WithCalls(level) => break level.add_with_calls(change),
         };
     };
     usage.serve(service);

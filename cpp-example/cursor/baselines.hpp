@@ -5,9 +5,9 @@
 #include <queuecore.hpp>
 
 // The memory of all queues.
-class RivalMemory {
+class BaselineMemory {
   public:
-    explicit RivalMemory(std::uint64_t limit) : limit_(limit) {}
+    explicit BaselineMemory(std::uint64_t limit) : limit_(limit) {}
 
     void increase(std::uint64_t bytes) { bytes_ += bytes; }
     void decrease(std::uint64_t bytes) { bytes_ -= bytes; }
@@ -22,11 +22,11 @@ class RivalMemory {
 enum class Reads { what_is_free, whole_pages };
 
 template <Reads reads>
-class RivalQueue {
+class BaselineQueue {
   public:
-    using Memory = RivalMemory;
+    using Memory = BaselineMemory;
 
-    RivalQueue(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
+    BaselineQueue(Memory& broker, queuecore::Store& store, const CursorSettings& settings)
         : broker_(broker), store_(store), message_size_(settings.message_size) {}
 
     void open(std::uint64_t first, std::uint64_t last) {
