@@ -1,5 +1,18 @@
-//! The owning group, recommended for paging: a [group](crate::group) that also owns the message bodies, so that no
-//! sequence of calls can leak a body or drop it twice.
+//! Caches durable queues within a shared memory limit, and reads their backlogs from your store in pages.
+//!
+//! This is the recommended API for paging. Its [`Group`] is a [raw group](crate::group) that also owns the message
+//! bodies, so no sequence of calls can leak a body or drop it twice.
+//!
+//! 1. Implement [`Store`] for your per-queue state, and register each queue with [`Group::add_queue`]. After a restart,
+//!    call [`Group::open`] for the messages that are already stored.
+//! 2. Write each new message to your store, and [`push`](Group::push) it. The group caches it if there is room.
+//!    Otherwise, it joins the queue's *backlog*, the messages that are only in the store.
+//! 3. Call [`pull`](Group::pull) with the queue's *credit*, the number of messages that its consumers can accept now. A
+//!    delivered message is *in flight* until you [`settle`](Group::settle) or [`requeue`](Group::requeue) it.
+//! 4. In your event loop, call [`tick`](Group::tick) every 10 to 100 ms, and pull from each queue that
+//!    [`next_ready`](Group::next_ready) returns.
+//!
+//! This example reads its store synchronously. If your store blocks, run its reads in a [`read_pool`].
 //!
 //! ```
 //! use queuecore::owning::{Group, MESSAGE_OVERHEAD_BYTES, Page, QueueOptions, Store, Write};
@@ -91,24 +104,74 @@ use page::PageMailbox;
 use queue::Queue;
 use std::marker::PhantomData;
 
-/// Where the host keeps the messages of one queue. Keep the queue's other state there too, such as the credit of its consumers:
-/// [`Group::store_mut`] finds it.
+/// Reads the messages of one queue from your broker's durable storage.
+///
+/// The group owns one store per queue, and only ever reads through it; your broker does the writes and deletes. The
+/// store is also the place for the queue's other state, such as the credit of its consumers, because
+/// [`Group::store_mut`] finds it by queue ID.
+///
+/// # Threads
+/// The group calls and drops a store on the thread that is using the group, so the store need not be `Send` or `Sync`
+/// unless the [`Group`] has to be. Neither [`read`](Store::read) nor the destructor of a store or a body may call the
+/// group. If the group is behind a mutex, they run while that mutex is held.
 pub trait Store {
-    /// The content of a message. If its `drop` panics during an eviction or a purge, the panic hook reports that, and the call goes on.
+    /// The content of a message, which the group owns while the message is cached or in flight.
+    ///
+    /// The group drops bodies on the thread that is using it. Bodies that are still in a deferred [`Page`] may instead
+    /// be dropped on the thread that fills, finishes or drops that page.
+    ///
+    /// If the destructor panics during an eviction, a purge, [`Group::aborted`], [`Group::release_body`] or the removal
+    /// of a queue, the panic hook reports it and the call continues. The calls that propagate such a panic say so.
     type Body;
-    /// Why a read has failed. [`Group::pull`] returns it. If you would use `Box<dyn Error>`, see [`PullError`].
+    /// The error of a failed read, which [`Group::pull`] returns as [`PullError::Store`].
+    ///
+    /// For errors of any type, use `Arc<dyn Error + Send + Sync>` instead of a `Box`; [`PullError`] explains why.
     type Error;
 
-    /// Fills a page. To read in the background, submit the page to a [`read_pool`] or call [`Page::defer`], and return
-    /// `Ok(())` at once.
+    /// Reads the queue's messages in [`Page::range`], and adds them to `page` in ascending sequence order.
+    ///
+    /// Stop when [`Page::add`] returns false or the range has no more messages. You may stop earlier, but never skip a
+    /// message: the group assumes that a missing message was deleted, and that an empty page means an empty range. The
+    /// read must therefore see every committed write, which rules out a lagging replica.
+    ///
+    /// This method runs on the group's thread, inside [`Group::pull`] or, with a [read limit](Group::set_max_reads),
+    /// inside [`Group::next_ready`]. It must not call the group, and every queue of the group stalls while it blocks.
+    /// To read in the background, submit the page to a [`read_pool`] or call [`Page::defer`], and return `Ok(())` at
+    /// once.
+    ///
+    /// # Errors
+    /// Return an error if the query fails, and never an empty page. The group discards the page, even a deferred one,
+    /// and the pull that needs it returns the error as [`PullError::Store`]. No message is lost: a later pull retries
+    /// with a smaller page. A panic also counts as a failed read, and resumes in that pull.
     fn read(&mut self, page: &mut Page<Self::Body, Self::Error>) -> std::result::Result<(), Self::Error>;
 }
 
 type RawGroup<S> = crate::group::Group<Queue<S>>;
 
-/// Owns the queues of one dispatcher, with their stores and their bodies. One thread at a time may use it.
+/// A set of queues that share a memory limit and one event loop, together with their stores and message bodies.
 ///
-/// The host calls [`next_ready`](Group::next_ready) until there is none before it sleeps, and [`tick`](Group::tick) from a timer.
+/// The group caches new messages while there is room, evicts the caches that nobody is about to consume, and reads
+/// backlogs from each queue's [`Store`] in pages. It is unrelated to a Kafka consumer group. The
+/// [module documentation](self) has an example.
+///
+/// The group has no thread or clock of its own. Your event loop must call [`tick`](Group::tick) every 10 to 100 ms, and
+/// call [`next_ready`](Group::next_ready) until it returns `None` before sleeping.
+///
+/// # Threads
+/// One thread at a time may change a group; these comments call it *the group's thread*. The group is `Send` if `S`,
+/// `S::Body` and `S::Error` are all `Send`, so it can move between threads or be shared behind a mutex. It is `Sync` if
+/// all three are `Sync`, and the body and the error are also `Send`. Without access to the group, other threads can
+/// finish a deferred [`Page`], use a queue's [memory tracker](Group::usage), and read a [`Monitor`].
+///
+/// The group is not reentrant. [`Store::read`] and the destructors of stores and bodies run inside its calls, on the
+/// calling thread, and must not call it. A call that changes memory usage can also run tracker callbacks, such as that
+/// of a producer waiting for memory, and the [wake-up callbacks](Group::on_signal) of other groups. Those must not call
+/// the group or take its mutex either.
+///
+/// # Dropping
+/// Dropping the group drops all stores and bodies on the current thread, including the bodies in flight. Requests that
+/// are waiting at its queues' trackers fail with [`Error::Stopped`]. The drop blocks until the wake-up callback and the
+/// callbacks of those trackers have returned on other threads, but does not wait for deferred reads.
 pub struct Group<S: Store> {
     raw: RawGroup<S>,
     /// The messages of the last pull. It always has room for one.
@@ -119,10 +182,13 @@ pub struct Group<S: Store> {
     bodies: PhantomData<Box<S::Body>>,
 }
 
-/// The group and its queues.
+/// Creating a group, managing its queues, and reading statistics.
 impl<S: Store> Group<S> {
-    /// Creates a group without queues. `parent` counts their memory: the tracker of the broker, or of a tenant. Several groups may
-    /// have the same one. Each body in memory gets a block from `heap`.
+    /// Creates an empty group whose queues count their memory in the tracker `parent`.
+    ///
+    /// Pass the memory tracker of your broker or of a tenant; its limit and those of its ancestors bound the group's
+    /// memory. Several groups may share a tracker, for example one group per thread. `heap` allocates the group's
+    /// bookkeeping, and one block for each body in memory.
     ///
     /// # Errors
     /// [`Error::NoMemory`] if an allocation fails.
@@ -134,11 +200,30 @@ impl<S: Store> Group<S> {
         Ok(Group { raw, pulled, mailbox, heap: heap.clone(), bodies: PhantomData })
     }
 
-    /// Adds an empty queue without consumers, and creates its tracker.
+    /// Adds an empty queue that reads from `store`, and returns its ID.
+    ///
+    /// The queue gets its own [memory tracker](Group::usage), a child of the group's, and has no consumers until its
+    /// first [`pull`](Group::pull). If the store already contains messages, call [`open`](Group::open) next.
+    ///
+    /// `QueueOptions::default()` suits most queues. Set the first two options below on [`QueueOptions`], and pass the
+    /// others as a [`cursor::Options`] to [`QueueOptions::with_cursor_options`]. Unlike in C, 0 does not select the
+    /// default of a cursor option. Only the limit can be changed later, through the queue's tracker.
+    ///
+    /// | Option | Default | Meaning |
+    /// |---|---|---|
+    /// | `with_limit` | 0 (none) | The queue's own limit for cached and in-flight messages, in bytes. |
+    /// | `with_hard_limit` | Off | Wait for memory instead of loading one message beyond 110 % of a parent's limit. |
+    /// | `high_percent` | 70 | The percentage of the queue's own limit at which it stops caching and reading. |
+    /// | `page_messages` | 200 | The maximum number of messages per store read, capped at 65,536. |
+    /// | `page_bytes` | 1 MiB | The maximum bytes per store read. A single message may be larger. |
+    /// | `lazy_dispatch` | Off | Read only as many messages as a pull asks for. |
+    /// | `bypass_cache` | Off | Never cache new messages, so that each one is read from the store. |
     ///
     /// # Errors
-    /// - [`Error::Invalid`] if an option is out of range.
-    /// - [`Error::Full`] if the group has 2^24 queues.
+    /// On any error, `store` is dropped.
+    /// - [`Error::Invalid`] if `high_percent` is not between 1 and 100, `page_messages` is 0, the limit exceeds 2^56
+    ///   bytes, or the tracker hierarchy would have more than 1,000 levels.
+    /// - [`Error::Full`] if the group already has 2^24 queues.
     /// - [`Error::NoMemory`] if an allocation fails.
     pub fn add_queue(&mut self, store: S, options: QueueOptions) -> Result<QueueId> {
         let id = self.raw.add_queue(Queue::new(store, self.mailbox.clone(), self.heap.clone()), options)?;
@@ -146,50 +231,68 @@ impl<S: Store> Group<S> {
         Ok(id)
     }
 
-    /// Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that reads in the
-    /// background. A pull that leaves less than a page in the cache then starts the next read, if there is memory
-    /// to spare. If that read fails, the next pull that has to read says so.
+    /// Enables or disables read-ahead, with which a queue reads its next page before its cache is empty.
+    ///
+    /// It is off by default, and can be switched at any time. When it is on, a pull that leaves less than a page in the
+    /// cache starts the next read, provided that there is memory to spare. That hides the latency of a slow store whose
+    /// reads run in the background. If such a read fails, the cached messages are still delivered, and the first pull
+    /// that needs the page reports the error.
     ///
     /// # Errors
-    /// - [`Error::Invalid`] if `is_on` is true, and the queue has `lazy_dispatch`.
-    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// - [`Error::Invalid`] if `is_on` is true and the queue has the option
+    ///   [`lazy_dispatch`](cursor::Options::lazy_dispatch).
+    /// - [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn set_read_ahead(&mut self, queue: QueueId, is_on: bool) -> Result<()> {
         self.raw.set_read_ahead(queue, is_on)
     }
 
-    /// Limits how many store reads the group has in progress; 0, the default, means no limit. Choose about four times the
-    /// workers of your read pool. You can change it at any time.
+    /// Limits the number of store reads that the group has in progress; 0, the default, means no limit.
     ///
-    /// Without a limit, thousands of backlogs reserve memory for reads that only wait for a connection, and pages shrink. With
-    /// one, further queues wait in FIFO order and reserve nothing, and [`next_ready`](Group::next_ready) starts each read
-    /// when its turn comes. So that call may run [`Store::read`] of any queue, even if its consumers have left. Meanwhile,
-    /// pulls wait with [`Wait::Commit`](cursor::Wait::Commit), as they do during a read.
+    /// Choose about four times the number of workers in your read pool. You can change the limit at any time. It has no
+    /// effect on a store that reads synchronously.
     ///
-    /// Every read must end, if only by a timeout, or it keeps its slot. Retries of failed reads neither wait nor count, so
-    /// the limit does not replace a connection pool. Stores that can hang independently belong in separate groups.
+    /// A read reserves the memory for its page when it starts. Without a limit, thousands of queues can therefore fill
+    /// the memory with reads that are only waiting for a connection, which shrinks all later pages. With a limit,
+    /// further queues wait in FIFO order without reserving a page, and their pulls return no messages and report
+    /// [`Wait::Commit`](cursor::Wait::Commit), as during a read. [`next_ready`](Group::next_ready) starts each read
+    /// when its turn comes, so it may call [`Store::read`] for any queue, even one whose consumers have left.
+    ///
+    /// A read holds its slot until it completes or fails, so every read needs a timeout, and stores that can hang
+    /// independently belong in separate groups. Retries of failed reads neither wait nor count towards the limit, so it
+    /// does not replace a connection pool.
     ///
     /// # Errors
-    /// [`Error::NoMemory`] if an allocation fails.
+    /// [`Error::NoMemory`] if an allocation fails. The previous limit then stays in effect.
     pub fn set_max_reads(&mut self, max_reads: u64) -> Result<()> {
         self.raw.set_max_reads(max_reads)
     }
 
-    /// After a restart, tells a queue that its store has messages from `first` to `last`. Call it before the first `push`.
-    /// Nothing is read until a consumer pulls. A `last` of 0 means that the store is empty.
+    /// Registers the messages that a queue's store already contains, typically after a restart.
+    ///
+    /// The sequence numbers from `first` to `last`, inclusive, become the queue's backlog. The range may have gaps, and
+    /// nothing is read until a consumer pulls. Call this before the first [`push`](Group::push), and number new
+    /// messages above `last`. A `last` of 0 means that the store is empty, in which case `first` is ignored.
     ///
     /// # Errors
-    /// - [`Error::Invalid`] if `first` is 0, above `last` or not above all earlier sequences, or `last` is `u64::MAX`.
+    /// - [`Error::Invalid`] if `first` is 0, is above `last`, or is not above every sequence number that the queue has
+    ///   already been given, or if `last` is `u64::MAX`.
     /// - [`Error::NoMemory`] if an allocation fails.
-    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// - [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn open(&mut self, queue: QueueId, first: u64, last: u64) -> Result<()> {
         self.raw.open(queue, first, last)
     }
 
-    /// Removes a queue, drops its bodies, those in flight too, and returns its store. Reservations that wait at its tracker end with
-    /// [`Error::Stopped`].
+    /// Removes a queue from the group, and returns its store.
+    ///
+    /// The queue's bodies, including those in flight, are dropped on the calling thread, and their memory is released.
+    /// Nothing is deleted from your storage, and the result of a deferred read is discarded when it arrives. Requests
+    /// that are waiting at the queue's tracker fail with [`Error::Stopped`], and the ID becomes invalid.
+    ///
+    /// This call blocks until the callbacks that other threads are running for the queue have returned, which can
+    /// include the [wake-up callback](Group::on_signal). Do not hold a lock that they take.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn remove_queue(&mut self, queue: QueueId) -> Result<S> {
         self.raw.requeue_all(queue)?;
         let store = self.raw.store_mut(queue)?.store.take();
@@ -197,81 +300,123 @@ impl<S: Store> Group<S> {
         store.ok_or(Error::Internal)
     }
 
-    /// Whether the queue is of this group, and has not been removed.
+    /// Returns whether the queue belongs to this group and has not been removed.
+    ///
+    /// Check this when handling an event that can outlive its queue, such as a write completion, because other calls
+    /// fail with [`Error::Misuse`] for a removed queue.
     pub fn contains(&self, queue: QueueId) -> bool {
         self.raw.contains(queue)
     }
 
-    /// Returns the ID of each queue, in no particular order.
+    /// Returns the IDs of all queues in the group, in no particular order.
     pub fn queues(&self) -> impl Iterator<Item = QueueId> {
         self.raw.queues()
     }
 
-    /// The tracker of a queue. Producers on any thread may reserve there, and it can change the queue's limit.
+    /// Returns the queue's memory tracker, which counts its cached and in-flight messages.
+    ///
+    /// Use it to change the queue's limit, to check for memory pressure before [`release_body`](Group::release_body),
+    /// or to reserve memory for [`push_reserved`](Group::push_reserved). Any thread may use a clone of the handle. A
+    /// clone stays valid after the queue is removed, but requests that would have to wait then fail with
+    /// [`Error::Stopped`].
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn usage(&self, queue: QueueId) -> Result<&Shared<Usage>> {
         self.raw.usage(queue)
     }
 
-    /// The store that a queue reads from.
+    /// Returns the store that was passed to [`add_queue`](Group::add_queue) for this queue.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn store(&self, queue: QueueId) -> Result<&S> {
         self.raw.store(queue)?.store.as_ref().ok_or(Error::Internal)
     }
 
-    /// The store of a queue, to write and delete messages.
+    /// Returns the queue's store mutably, so that you can write or delete messages, or update your per-queue state.
+    ///
+    /// The group does not notice such changes. Report new messages with [`push`](Group::push), and deletions of
+    /// unacknowledged ones with [`remove_message`](Group::remove_message).
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn store_mut(&mut self, queue: QueueId) -> Result<&mut S> {
         self.raw.store_mut(queue)?.store.as_mut().ok_or(Error::Internal)
     }
 
-    /// Returns the statistics of the group.
+    /// Returns a snapshot of the group's basic statistics.
+    ///
+    /// It has the current number of queues, how many have both a backlog and consumers (`reading`), how many are
+    /// waiting for memory (`waiting`), and the messages and bytes evicted since the group was created. To read it from
+    /// another thread, use a [`monitor`](Group::monitor).
     pub fn stats(&self) -> Stats {
         self.raw.stats()
     }
 
-    /// Returns the statistics of the group, with the totals of its reads and ticks.
+    /// Returns the [basic statistics](Group::stats), together with counters for store reads, deliveries and ticks.
+    ///
+    /// The field names call a store read a *fetch*. The counters are totals since the group was created, including
+    /// queues that have been removed. The exception is `queued_reads`, the number of queues that are currently waiting
+    /// at the [read limit](Group::set_max_reads).
     pub fn detailed_stats(&self) -> DetailedGroupStats {
         self.raw.detailed_stats()
     }
 
-    /// Returns a handle with which other threads read the statistics of the group.
+    /// Returns a handle through which any thread can read the group's statistics, for example to export metrics.
+    ///
+    /// The handle is `Send`, `Sync` and `Clone`, and never waits for the group's thread. It may outlive the group, and
+    /// then reports no queues and the final totals.
     pub fn monitor(&self) -> Monitor {
         self.raw.monitor()
     }
 
-    /// Returns one queue's statistics, including what its last pull waits for.
+    /// Returns a snapshot of one queue's statistics, including the reason why its last pull returned nothing.
+    ///
+    /// In `totals`, `in_memory` is the number of cached messages, `held` the number in flight, and `bytes` the size of
+    /// both. To diagnose a stalled queue, start with `last_wait`. Then see `oldest_open_write`, the sequence number of
+    /// the oldest uncommitted message, and `pending_read`, the first sequence number of a deferred read that is still
+    /// in progress.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn queue_stats(&self, queue: QueueId) -> Result<cursor::DetailedStats> {
         self.raw.queue_stats(queue)
     }
 
-    /// Returns whether the queue's last pull had to wait for memory, and either still waits or was made within the last 1,000
-    /// ticks. The second case keeps a starving consumer visible between its polls. In contrast, the statistic `last_wait`
-    /// keeps its value until the next pull, which a consumer without credit never makes.
+    /// Returns whether the queue's consumers are waiting for memory, at the queue's own limit or at a parent's.
+    ///
+    /// This is true if the last pull returned nothing for lack of memory, and either is still waiting or was made
+    /// within the last 1,000 ticks. The second case keeps a starving consumer visible between its polls. For alerts,
+    /// prefer this to the statistic [`last_wait`](cursor::DetailedStats::last_wait), which keeps its value until the
+    /// next pull, and a consumer without credit never makes one.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn waits_for_memory(&self, queue: QueueId) -> Result<bool> {
         self.raw.waits_for_memory(queue)
     }
 }
 
-/// The loop.
+/// Running the event loop.
 impl<S: Store> Group<S> {
-    /// Returns the next queue that can go on: pull there with its consumers' credit. Queues take turns in FIFO order. Only this call and
-    /// `fail_read` take in the deferred pages that have ended. It also evicts what others need, and starts the reads whose turn
-    /// at the [read limit](Group::set_max_reads) has come.
+    /// Returns the next queue that may have messages to deliver, or `None` if no queue is ready.
     ///
-    /// After `None` the thread may sleep, until the signal or [`ready`](Group::ready).
+    /// Call [`pull`](Group::pull) on that queue with its consumers' credit; the pull may still return nothing. Queues
+    /// are returned in FIFO order, once after each pull that had credit, and not after
+    /// [`consumers_left`](Group::consumers_left). The group cannot see your consumers, so also pull whenever one
+    /// subscribes or gains credit.
+    ///
+    /// Returning `None` arms the [wake-up callback](Group::on_signal). Your loop may then sleep until that callback
+    /// runs, the [`ready`](Group::ready) future completes, or the next tick is due.
+    ///
+    /// This call also does the group's pending work, on the calling thread. It collects the results of deferred reads,
+    /// which otherwise only [`fail_read`](Group::fail_read) does. It evicts cached messages whose memory is needed
+    /// elsewhere, and drops their bodies. With a [read limit](Group::set_max_reads), it calls [`Store::read`] for the
+    /// queues whose turn has come; an error or panic in such a read surfaces in that queue's pull.
+    ///
+    /// # Panics
+    /// If a body's destructor panics while a deferred page is discarded, for example because its queue was removed.
     #[inline]
     pub fn next_ready(&mut self) -> Option<QueueId> {
         loop {
@@ -285,22 +430,41 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Replaces the signal for a thread that sleeps. Any thread calls it once after `next_ready` has returned `None`, when there is
-    /// something to do. It only wakes the thread, as a channel or an eventfd does.
+    /// Sets the wake-up callback, which tells your sleeping event loop to call [`next_ready`](Group::next_ready).
     ///
-    /// Each call that changes the group cancels it, so ask `next_ready` again before you sleep.
+    /// The callback is armed when `next_ready` returns `None`, and then runs once when there is new work: a deferred
+    /// read has completed, memory has become available, or another group or a producer needs memory from this group's
+    /// caches. Calls that change the group disarm it, including this one, so always call `next_ready` until it returns
+    /// `None` before you sleep.
+    ///
+    /// The callback runs on whichever thread causes that work, inside a queuecore call such as [`Page::finish`] or a
+    /// release of memory, but never on two threads at once. It should only wake the loop, for example through a channel
+    /// or an eventfd, and must not call the group or take the group's mutex. If it panics, the panic hook reports it
+    /// and the surrounding call continues.
+    ///
+    /// This call replaces any previous callback. If another thread is running that one, it blocks until the callback
+    /// has returned, as does dropping the group.
     ///
     /// # Errors
-    /// [`Error::NoMemory`] if an allocation fails.
+    /// [`Error::NoMemory`] if an allocation fails. The previous callback then stays in place.
     pub fn on_signal(&mut self, signal: impl Fn() + Send + Sync + 'static) -> Result<()> {
         self.raw.on_signal(signal)
     }
 
-    /// Completes when `next_ready` has something to do, or after the next call that changes the group. The future does not borrow the
-    /// group, and may be dropped at any moment.
+    /// Returns a future that completes when [`next_ready`](Group::next_ready) has work, or the group is changed.
     ///
-    /// Several tasks may each await one, with the group behind a mutex. Idle tasks do not wake each other: a
-    /// `next_ready` that finds nothing to do is no change, nor is a pull that waits as the last one did.
+    /// This is the async alternative to the [wake-up callback](Group::on_signal): call `next_ready` until it returns
+    /// `None`, await the future, and repeat. The future also completes when the group is dropped. It works on any
+    /// runtime, and does not require the `async` feature.
+    ///
+    /// The future is `Send` and does not borrow the group, so release the group's mutex before you await it. It is
+    /// cancel safe: you may drop it at any time. Its waker is invoked on the thread that causes the work or changes the
+    /// group.
+    ///
+    /// Several tasks may each await their own future, with the group behind a mutex. Tasks that find no work do not
+    /// wake each other, because neither a `next_ready` that has nothing to do nor a repeated pull that still returns
+    /// nothing counts as a change. Nor do [`store_mut`](Group::store_mut) and
+    /// [`set_read_ahead`](Group::set_read_ahead).
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         let future = self.raw.ready();
         self.complete_futures_for_pages();
@@ -315,14 +479,23 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Gives up a queue's deferred read, as after a deadline, and frees the bytes that are reserved for it. The next
-    /// pull that needs the page returns `error`, and a later one reads again. Returns false if no read is pending:
-    /// a page that has ended is kept. Either way, call `next_ready` before you sleep.
+    /// Fails a queue's deferred read with `error`, typically after a timeout, and releases the memory reserved for it.
     ///
-    /// The worker may still fill and end its page, which is then dropped. No tracker counts its bodies meanwhile.
+    /// Returns true if a read was in progress. The next pull that needs the page then returns `error` as
+    /// [`PullError::Store`], and a later pull retries the read. Returns false and drops `error` if no read is in
+    /// progress: a page that has already been finished is kept, and a read that is still waiting at the
+    /// [read limit](Group::set_max_reads) keeps its place. In either case, call [`next_ready`](Group::next_ready)
+    /// before you sleep, because this call also collects the finished reads of all queues.
+    ///
+    /// This does not cancel your query, which may still fill and finish its page. The group discards that page, and no
+    /// tracker counts its bodies in the meantime. You do not need this call with a [`read_pool`], which enforces its
+    /// own timeout.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
+    ///
+    /// # Panics
+    /// If a body's destructor panics while a deferred page is discarded, as in `next_ready`.
     pub fn fail_read(&mut self, queue: QueueId, error: S::Error) -> Result<bool> {
         if self.raw.contains(queue) {
             self.finish_reads();
@@ -334,8 +507,23 @@ impl<S: Store> Group<S> {
         self.raw.fetched(queue, Err(code)).map(|()| true)
     }
 
-    /// Advances the group's clock. Call it every 10 to 100 ms, and `next_ready` afterwards. Without it, producers and queues can wait
-    /// for ever.
+    /// Advances the group's clock by one tick, and runs the retries and memory reclamation that are due.
+    ///
+    /// A tick does the following:
+    /// - It makes a queue ready again within two ticks of a failed pull, so that the read is retried.
+    /// - It evicts cached messages when memory is short, or when producers, low-watermark notifications or other queues
+    ///   are waiting for it.
+    /// - It releases memory that was reserved for a pull which has not come.
+    /// - It frees the unused buffers of queues that have had no pull or completed read for 100 ticks. Those that have
+    ///   nothing in flight or borrowed, and no backlog to deliver, also lend their share of the reserve pool to others.
+    /// - It [ticks](crate::Shared::tick) the group's memory tracker and its ancestors.
+    ///
+    /// Call it every 10 to 100 ms, and call [`next_ready`](Group::next_ready) afterwards. The group has no other clock,
+    /// so without ticks, producers and consumers can block indefinitely. Most of these jobs handle up to 1,024 queues
+    /// per tick, and leave the rest to the next one.
+    ///
+    /// A tick never reads from a store. Evicted bodies are dropped on the calling thread, which also runs the callbacks
+    /// of the tracker requests that the tick completes.
     pub fn tick(&mut self) {
         self.raw.tick();
     }
