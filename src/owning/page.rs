@@ -21,10 +21,20 @@ pub(super) struct ReadId {
 pub(super) type Rows<B, E> = std::result::Result<Vec<(Message, B)>, PullError<E>>;
 pub(super) type PageMailbox<B, E> = Shared<Mailbox<(ReadId, Rows<B, E>)>>;
 
-/// One read from a store, with bodies of type `B` and the store's error `E`.
+/// One store read: the range of sequence numbers that the group asks for, and the messages that you add to it.
 ///
-/// [`add`](Page::add) the queue's messages of its [`range`](Page::range), in order, until that returns false or the store has no more.
-/// You may stop early, but do not skip a message. A page that stays empty says that the store has none in the range.
+/// [`Store::read`](super::Store::read) receives a page, whose `B` and `E` are the store's body and error types.
+/// [`add`](Page::add) the queue's messages in the page's [`range`](Page::range), in ascending order, until `add`
+/// returns false or the range has no more. You may stop early, but never skip a message: the group assumes that a
+/// missing message was deleted, and that an empty page means an empty range.
+///
+/// # Threads
+/// A page is `Send` if `B` and `E` are `Send`, and `Sync` if they are also `Sync`. To fill it after `read` has
+/// returned, or on another thread, call [`defer`](Page::defer). A deferred page does not borrow the group, which stays
+/// fully usable, and it may outlive both its queue and its group.
+///
+/// Finishing or dropping a deferred page can run the group's [wake-up callback](super::Group::on_signal) on the current
+/// thread, so do not hold a lock that the callback takes.
 pub struct Page<B, E> {
     id: ReadId,
     fetch: Fetch,
@@ -39,33 +49,52 @@ pub struct Page<B, E> {
 }
 
 impl<B, E> Page<B, E> {
-    /// The queue to read from.
+    /// Returns the ID of the queue whose messages this page asks for.
     pub fn queue(&self) -> QueueId {
         self.id.queue
     }
 
-    /// The sequences to read from.
+    /// Returns the inclusive range of sequence numbers to read.
+    ///
+    /// The range is never empty, and contains no uncommitted message. It may have gaps, and may cover far more messages
+    /// than fit in the page.
     pub fn range(&self) -> RangeInclusive<u64> {
         self.fetch.first..=self.fetch.last
     }
 
-    /// The most messages that the page takes, for a query's `LIMIT`.
+    /// Returns the maximum number of messages that the page accepts, which you can use as your query's `LIMIT`.
+    ///
+    /// It is at least 1, and at most the queue's [`page_messages`](crate::cursor::Options::page_messages) option. It
+    /// can differ between reads, and is lower after a failed one.
     pub fn max_messages(&self) -> usize {
         self.max_messages
     }
 
-    /// The most bytes that the page takes. Its first message may be larger.
+    /// Returns the maximum total size of the page's messages, in bytes as passed to [`add`](Page::add).
+    ///
+    /// `add` enforces this limit, but accepts a first message that exceeds it, so that a large message cannot block its
+    /// queue. If your query applies the limit itself, it must likewise return at least one message.
     pub fn max_bytes(&self) -> u64 {
         self.fetch.max_bytes
     }
 
-    /// Adds the next message, and returns whether the page wants more. A message that does not fit or is beyond the range is dropped,
-    /// and so is each later one: another read will ask for them.
+    /// Adds the next message to the page, and returns whether the page accepts any more.
     ///
-    /// A sequence below the range or out of order makes the read fail with [`Error::BadPage`].
+    /// `size_bytes` is what the memory trackers count for the message; calculate it as for
+    /// [`Group::push`](super::Group::push).
+    ///
+    /// Stop reading when this returns false, which does not tell whether this message was accepted. A message that does
+    /// not fit or lies beyond the range is dropped on the calling thread, as is every later one. None of them is lost,
+    /// because another read will ask for them.
+    ///
+    /// The following also return false, and fail the whole read. The pull then reports [`PullError::Group`] with:
+    /// - [`Error::BadPage`] if `sequence` is below the range, or not above the previous message's.
+    /// - [`Error::Invalid`] if the page would accept the message, but `size_bytes` is 2^32 or more.
+    /// - [`Error::NoMemory`] if an allocation fails.
     ///
     /// # Panics
-    /// If the read has moved to another page with [`defer`](Page::defer).
+    /// If this page has been [deferred](Page::defer) or submitted to a read pool; fill the page that `defer` returned,
+    /// or the one that the query receives. Also if the destructor of a dropped body panics.
     pub fn add(&mut self, sequence: u64, size_bytes: usize, body: B) -> bool {
         assert!(self.is_open, "the page was deferred: fill the one that `defer` has returned");
         if self.wants_more {
@@ -77,16 +106,30 @@ impl<B, E> Page<B, E> {
         self.wants_more
     }
 
-    /// For a store that must not block: moves the read to a page that you can fill later, on any thread, and then
-    /// [`finish`](Page::finish). If that page is dropped instead, the read has failed. It may outlive its queue and its group.
+    /// Moves the read to a new page, which you can fill after [`Store::read`](super::Store::read) has returned.
+    ///
+    /// Use this with an asynchronous database client: pass the returned page to your query, and return `Ok(())` from
+    /// `read`. Any messages already added move to the new page, and the original accepts no more. Defer a read only
+    /// once; a second call on the original returns a page that accepts no messages either.
+    ///
+    /// Fill the new page on any thread, and then call [`finish`](Page::finish). Dropping it instead fails the read with
+    /// [`PullError::PageDropped`]. Until one of these happens, the queue starts no other read and keeps the page's
+    /// memory reserved, so enforce a timeout with [`Group::fail_read`](super::Group::fail_read).
     #[must_use = "a page that is dropped is a failed read"]
     pub fn defer(&mut self) -> Page<B, E> {
         let is_open = replace(&mut self.is_open, false);
         Page { rows: self.take_rows(), is_open, mailbox: self.mailbox.take(), ..*self }
     }
 
-    /// Ends a deferred read, on any thread. This gives the group's signal, and `next_ready` takes the result. After an error, the
-    /// next pull that needs the page returns it.
+    /// Completes a deferred read: `Ok(())` hands the added messages to the group, and an error fails the read.
+    ///
+    /// Any thread may call this. It runs the group's [wake-up callback](super::Group::on_signal) on the calling thread
+    /// if that is armed, and [`next_ready`](super::Group::next_ready) then collects the result. After an error, the
+    /// added bodies are dropped on the calling thread, and the next pull that needs the page returns
+    /// [`PullError::Store`].
+    ///
+    /// A late result is harmless. If the queue was removed or [`fail_read`](super::Group::fail_read) has failed the
+    /// read, the group discards the result on its own thread. If the group is gone, this call drops it.
     pub fn finish(mut self, result: std::result::Result<(), E>) {
         let rows = result.map_err(PullError::Store).and(self.take_rows());
         self.post(rows);

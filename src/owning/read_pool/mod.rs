@@ -85,10 +85,16 @@ use std::time::Duration;
 use std::{fmt, io};
 use workers::Workers;
 
-/// A fixed number of worker threads, each of which owns a connection of type `C`.
+/// A fixed number of worker threads that run blocking store reads, each on its own connection of type `C`.
 ///
-/// Any thread may call it, and it may be dropped before or after its groups and readers. Dropping it calls
-/// [`stop`](ReadPool::stop), which blocks until the running queries have returned.
+/// The [module documentation](self) has an example. The pool may be dropped before or after its groups and readers.
+/// Dropping it calls [`stop`](ReadPool::stop), which blocks until the running queries have returned.
+///
+/// # Threads
+/// The pool is `Send` and `Sync`, and any thread may call it, including from a query or the cancel hook. Each
+/// connection moves to its worker thread, which alone uses and drops it, so `C` must be `Send` but need not be `Sync`.
+/// The workers and the timer thread also run a group's [wake-up callback](super::Group::on_signal) when they complete
+/// or time out one of its reads.
 pub struct ReadPool<C> {
     workers: Arc<Workers<C>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -96,42 +102,52 @@ pub struct ReadPool<C> {
     thread_ids: Vec<ThreadId>,
 }
 
-/// A snapshot of a pool's counters.
+/// A snapshot of a read pool's load and failure counters, as returned by [`ReadPool::stats`].
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Stats {
-    /// Reads that wait for a worker, or for the end of their backoff.
+    /// The number of reads that are waiting for a worker, or for the end of their retry backoff. It excludes those that
+    /// are still waiting at a group's [read limit](super::Group::set_max_reads).
     pub waiting: u64,
-    /// Queries on a worker, including those that have timed out but not returned.
+    /// The number of queries that occupy a worker, including those that have timed out but not yet returned.
     pub running: u64,
-    /// The total of queries that have timed out.
+    /// The number of queries that have exceeded the timeout since the pool was created.
     pub timeouts: u64,
-    /// The total of queries that have failed or panicked before their timeout.
+    /// The number of queries that have returned an error, filled an invalid page or panicked before their timeout,
+    /// since the pool was created.
     pub failures: u64,
 }
 
 impl<C: Send + 'static> ReadPool<C> {
-    /// Starts one worker thread per connection, and one timer thread. For a store without connections, pass `[(); 4]`.
+    /// Creates a pool, starting one worker thread per connection and one timer thread.
+    ///
+    /// For a store without connections, pass `[(); 4]` to get four workers. Use at least two, because retries get only
+    /// half of the workers so that failing queues cannot starve healthy ones.
     ///
     /// A query's `timeout` begins when a worker starts it, so the time that it waits for a worker does not count. An
-    /// overdue query keeps its worker until it returns; use [`with_cancel`](ReadPool::with_cancel) to interrupt it.
+    /// overdue query fails its read on time, but keeps its worker until it returns; use
+    /// [`with_cancel`](ReadPool::with_cancel) to interrupt it.
     ///
     /// # Errors
-    /// [`io::ErrorKind::InvalidInput`] if there is no connection or `timeout` is below a millisecond, and the operating
-    /// system's error if a thread cannot be started.
+    /// - [`io::ErrorKind::InvalidInput`] if `connections` is empty, or `timeout` is below a millisecond.
+    /// - The operating system's error if a thread cannot be started.
     pub fn new(connections: impl IntoIterator<Item = C>, timeout: Duration) -> io::Result<Self> {
         Self::with_cancel(connections, timeout, |_| {})
     }
 
-    /// Like [`new`](ReadPool::new), with a hook that makes a query return early, as `sqlite3_interrupt` does. The hook
-    /// receives the index of the query's connection in `connections`.
+    /// Creates a pool like [`new`](ReadPool::new), with a hook that interrupts overdue queries.
+    ///
+    /// `cancel` receives the index of the query's connection in `connections`, and should make that query return early,
+    /// as `sqlite3_interrupt` does.
     ///
     /// The timer thread calls it when a query times out or the pool stops, and then every 100 ms until the query
     /// returns. The query may just have returned, but its connection is neither reused nor dropped during the call.
-    /// Keep the hook short, because it delays the other timeouts. If it panics, the pool continues.
+    /// Keep the hook short, because it delays the other timeouts. If it panics, the pool continues. The hook is dropped
+    /// on the timer thread when the pool stops.
     ///
     /// # Errors
-    /// The same as for [`new`](ReadPool::new).
+    /// - [`io::ErrorKind::InvalidInput`] if `connections` is empty, or `timeout` is below a millisecond.
+    /// - The operating system's error if a thread cannot be started.
     pub fn with_cancel(
         connections: impl IntoIterator<Item = C>,
         timeout: Duration,
@@ -166,18 +182,27 @@ impl<C: Send + 'static> ReadPool<C> {
 }
 
 impl<C> ReadPool<C> {
-    /// Returns a new reader for the store of one queue.
+    /// Returns a new [`Reader`], through which the store of one queue submits its reads. Any thread may call this.
+    ///
+    /// Give each queue its own reader, because the pool tracks failures and retry backoff per reader.
     pub fn reader(&self) -> Reader<C> {
         Reader { workers: self.workers.clone(), id: ReaderId(next_number()) }
     }
 
-    /// Returns the current counters.
+    /// Returns a consistent snapshot of the pool's counters. Any thread may call this; it briefly locks the pool.
     pub fn stats(&self) -> Stats {
         self.workers.stats()
     }
 
-    /// Fails all current and future reads, cancels the running queries, and blocks until they have returned and the
-    /// connections are dropped. On one of the pool's own threads, it does not wait. It may be called more than once.
+    /// Stops the pool permanently, and blocks until the running queries have returned and the connections are dropped.
+    ///
+    /// All waiting, running and future reads fail with [`Error::Stopped`](crate::Error::Stopped). Running queries are
+    /// interrupted only if the pool has a [cancel hook](ReadPool::with_cancel), so without one, a hung query blocks
+    /// this call indefinitely.
+    ///
+    /// Any thread may call this, more than once. On one of the pool's own threads, it does not wait. The calling thread
+    /// drops the queries that have not started, and runs the wake-up callbacks of the groups whose reads fail, so do
+    /// not hold a lock that those callbacks or a query take.
     pub fn stop(&self) {
         self.workers.stop();
         if !self.thread_ids.contains(&thread::current().id()) {
@@ -201,27 +226,38 @@ impl<C> fmt::Debug for ReadPool<C> {
     }
 }
 
-/// One queue's access to a [`ReadPool`]. Keep it in the queue's store.
+/// One queue's handle for submitting reads to a [`ReadPool`]. Keep it in the queue's store.
 ///
 /// Dropping it discards the queue's waiting read, and does not wait for a running one. If you keep the store that
-/// [`remove_queue`](super::Group::remove_queue) returns, the pool still runs that query, and the group ignores the result.
+/// [`remove_queue`](super::Group::remove_queue) returns, the pool still runs the waiting query, and the group ignores
+/// the result.
+///
+/// # Threads
+/// A reader is `Send` and `Sync`, and may outlive its pool. If it is dropped with a read waiting, the current thread
+/// drops that query, and may run the group's [wake-up callback](super::Group::on_signal).
 pub struct Reader<C> {
     workers: Arc<Workers<C>>,
     id: ReaderId,
 }
 
 impl<C> Reader<C> {
-    /// Defers the page and returns at once. A worker later calls `query` with its connection, to fill the page as a
-    /// store's `read` would. The query must not call the group or defer the page.
+    /// Defers `page`, queues its read for a worker thread, and returns at once.
     ///
-    /// If the read fails, no message is lost. A [`pull`](super::Group::pull) reports the cause, and a later one reads again:
+    /// Call this from [`Store::read`](super::Store::read), and then return `Ok(())`. A worker later calls `query` with
+    /// its connection, to fill the page as `read` would. The query can outlive its queue, and must not call the group
+    /// or defer the page. It is dropped on that worker, as are the bodies that it has added if it fails or times out.
+    /// If the pool has already stopped, the query is dropped on the calling thread without running.
     ///
-    /// | cause | [`PullError`](super::PullError) |
+    /// If the read fails, no message is lost. A [`pull`](super::Group::pull) reports the cause, and a later one
+    /// retries:
+    ///
+    /// | Cause | [`PullError`](super::PullError) |
     /// |---|---|
-    /// | the query returned `error` | `Store(error)` |
-    /// | the query timed out | `Group(Error::Timeout)` |
-    /// | the pool has stopped, or the reader was dropped before the query started | `Group(Error::Stopped)` |
-    /// | the query panicked; its worker continues with the same connection | `PageDropped` |
+    /// | The query returned `error` | `Store(error)` |
+    /// | The query timed out | `Group(Error::Timeout)` |
+    /// | The pool has stopped, or the reader was dropped before the query started | `Group(Error::Stopped)` |
+    /// | The query panicked; its worker continues with the same connection | `PageDropped` |
+    /// | [`Page::add`] rejected the page, for example as out of order | `Group`, with the error that `add` lists |
     ///
     /// # Panics
     /// If the page has already been deferred or submitted.
