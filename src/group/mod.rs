@@ -1,37 +1,44 @@
-//! The raw group: pages the stored queues of one dispatcher thread, which share memory without tuning.
+//! Pages the queues of one event loop between memory and your store, under a shared memory limit.
 //!
-//! A [`Group`] keeps as many messages in memory as the broker's limit allows, and reads the others from your
-//! store in pages. Here the host frees the bodies of its messages by hand. **Most hosts want
-//! [`owning::Group`](crate::owning::Group),** which does that, and has the same loop and guarantees.
+//! A [`Group`] caches as many messages as the broker's memory limit allows, and reads the others back from your store
+//! in pages, with no tuning per queue. This is the *raw* group, in which your code frees the message bodies. **Most
+//! brokers should use [`owning::Group`](crate::owning::Group),** which frees them for you, and has the same event loop
+//! and guarantees.
 //!
-//! # Use
-//! 1. Create a group below the broker's [`Usage`], and [add each queue](Group::add_queue) with its [`Store`].
-//!    If that has messages from before a restart, call [`open`](Group::open).
+//! # Usage
+//! 1. Create a group under the broker's memory tracker ([`Usage`]), and [add each queue](Group::add_queue) with its
+//!    [`Store`]. If the store has messages from before a restart, call [`open`](Group::open).
 //! 2. Write each new message to the store, and [`push`](Group::push) it.
-//! 3. When a consumer arrives or gets credit, [`pull`](Group::pull). Later, [`ack`](Group::ack) or
-//!    [`requeue`](Group::requeue) each message. After the last consumer, call [`Group::consumers_left`].
-//! 4. Call [`tick`](Group::tick) every 10 to 100 ms. Before you sleep, pull at each queue that
-//!    [`next_ready`](Group::next_ready) returns, until there is none.
+//! 3. When a consumer subscribes or gains credit, [`pull`](Group::pull). Later, [`ack`](Group::ack) or
+//!    [`requeue`](Group::requeue) each message. When the last consumer leaves, call [`Group::consumers_left`].
+//! 4. Call [`tick`](Group::tick) every 10 to 100 ms. Before the loop sleeps, pull from each queue that
+//!    [`next_ready`](Group::next_ready) returns, until it returns `None`.
 //!
-//! [`Group`] has an example.
+//! [`Group`] has an example, and the rules for threads, callbacks and message bodies.
 //!
 //! # Guarantees
-//! - **Order.** A queue delivers its messages in the order of their sequences, and each once unless you return
-//!   it. An evicted message is read again. Messages in flight and uncommitted writes are never evicted, but you can
-//!   [release the body](Group::release_body) of a message that you have sent.
-//! - **Memory.** Queues take the broker to at most 110 % of its limit, plus one message for each queue without
-//!   `hard_limit`. What you count beyond the limit yourself, with `increase` or `admit`, comes on top.
-//! - **A queue with nothing in flight gets its next message,** unless it has `hard_limit`.
-//! - **Progress.** No queue waits for the broker's memory for ever, if unfinished batches and what queues have
-//!   borrowed for stalled consumers take less than 5 % of the limit together. A consumer is *stalled* if it does
-//!   not acknowledge, or stops pulling without leaving. With `hard_limit`, one message counts as a batch. A
-//!   message whose body was released counts only its overhead, so batches can then be far larger than the limit.
-//! - **Producers keep the last 5 %** of the limit: reads do not take it, unless a single message is larger.
-//! - **No cost in a calm broker.** Below 70 % of each limit, the group evicts nothing and shortens no page, unless
-//!   a producer or a read lacks memory, or a `notify_below` waits or has waited within 1,000 ticks.
+//! - **Ordering.** A queue delivers its messages in sequence order, each once unless you requeue it or put it back. An
+//!   evicted message keeps its position and is read again. Messages in flight and uncommitted writes are never evicted,
+//!   but you can [release the body](Group::release_body) of a message that you have sent.
+//! - **Bounded memory.** Queues take the broker to at most 110 % of its limit, plus one message for each queue that has
+//!   no [hard limit](QueueOptions::with_hard_limit). Anything that you count beyond the limit with `increase` or
+//!   `admit` is additional.
+//! - **No starvation.** A queue with nothing in flight gets its next message however full the broker is, unless it has
+//!   a hard limit.
+//! - **Progress.** No queue waits indefinitely for the broker's memory, provided that unfinished batches and the memory
+//!   borrowed for stalled consumers add up to less than 5 % of the limit. A *batch* is a set of messages that a
+//!   consumer must receive before it acknowledges any; with a hard limit, even a single message counts as one. A
+//!   consumer is *stalled* if it does not acknowledge, or stops pulling without `consumers_left`. A message whose body
+//!   was released counts only its overhead, so batches can then be far larger than the limit.
+//! - **Headroom for producers.** Reads leave the last 5 % of the limit free, unless a single message is larger than
+//!   that.
+//! - **No cost without memory pressure.** While every tracker is below 70 % of its limit, the group evicts nothing and
+//!   shortens no page, unless a producer or a read lacks memory, or a low-watermark notification (`notify_below`) is
+//!   pending or was within the last 1,000 ticks.
 //!
-//! Caches also yield to a producer that waits or was refused, and to a `notify_below`. In the repository,
-//! `docs/policy.md` says which ones and how far, and `docs/cursor.md` has each step and the exact guarantees.
+//! The group also evicts cached messages for a producer whose reservation is waiting or was refused, and for a pending
+//! low-watermark notification. The manual describes which caches are evicted and how far, and states the guarantees in
+//! full.
 
 // # For those who change it
 // A cursor cannot take memory back from another one. So the first queues would fill a broker with prefetched
@@ -155,11 +162,42 @@ use read_line::ReadLine;
 use slots::Slots;
 use timer::{Deadline, Timer};
 
-/// Owns the queues of one dispatcher. One thread at a time may use it. The host frees the bodies of its messages by hand: prefer
-/// [`owning::Group`](crate::owning::Group), which does that.
+/// Decides which messages of a set of queues are in memory, and reads the others from your store when consumers need
+/// them.
 ///
-/// The host calls [`next_ready`](Group::next_ready) until there is none before it sleeps, and [`tick`](Group::tick) from a timer.
+/// Each queue has messages *in flight* (delivered, but not yet acknowledged or returned), a *cache* of messages that
+/// wait in memory, and a *backlog* that is only in the store. The group has no thread or clock of its own: your event
+/// loop calls [`tick`](Group::tick) from a timer, and [`next_ready`](Group::next_ready) until it returns `None` before
+/// sleeping.
 ///
+/// # Message bodies
+/// The group knows a body only as the number in [`Message::user`]. It owns the bodies of cached messages, and frees
+/// them through [`Store::discard`]. You own the bodies of messages in flight, and any body that you passed to a call
+/// that failed. Prefer [`owning::Group`](crate::owning::Group), which frees all bodies for you.
+///
+/// Dropping the group removes every queue as [`remove_queue`](Group::remove_queue) does, so the bodies in flight remain
+/// yours. It also waits until a wake-up callback that is running on another thread has returned.
+///
+/// # Threads and callbacks
+/// Any thread may use a group, but only one at a time may change it, which `&mut self` enforces. To share it, put it
+/// behind a mutex, and drain `next_ready` before you unlock. Other threads need no access to the group to reserve
+/// memory on [a queue's tracker](Group::usage), or to read the statistics through a [`Monitor`].
+///
+/// Callbacks run synchronously, on the thread that calls the group. Besides the queues' [`Store`] methods, a call that
+/// counts or releases bytes can run *tracker callbacks*: those of waiting reservations, low-watermark notifications and
+/// listeners, and the wake-up callbacks of other groups and cursors, anywhere under the same root tracker. The group is
+/// not reentrant, so a callback must not call it or lock the mutex that guards it. Post a task to your event loop
+/// instead.
+///
+/// A panic in a tracker callback or a wake-up callback is caught. A panic in a `Store` method or in the closure of
+/// `pull` unwinds into your code; after one in `discard`, drop the group.
+///
+/// # Errors
+/// A method that takes a [`QueueId`] fails with [`Error::Misuse`] if the queue is not in this group, because it was
+/// removed or belongs to another one. The exceptions are [`contains`](Group::contains) and
+/// [`release_body`](Group::release_body). A failed call loses no message, and takes over no body or reservation.
+///
+/// # Examples
 /// ```
 /// use queuecore::cursor::{Fetch, Message, Store};
 /// use queuecore::group::{Group, QueueOptions};
@@ -219,10 +257,13 @@ pub struct Group<S: Store> {
     heap: Heap,
 }
 
-/// The group and its queues.
+/// Creating a group, managing its queues, and reading its statistics.
 impl<S: Store> Group<S> {
-    /// Creates a group without queues. `parent` counts their memory: the tracker of the broker, or of a tenant. Several groups may
-    /// have the same one.
+    /// Creates a group without queues.
+    ///
+    /// `parent` is the memory tracker of the broker or of a tenant. Each queue gets a child of it, so its limit and
+    /// those of its ancestors apply to all queues together. Several groups may share a parent, for example one group
+    /// per thread. The group and its queues' trackers allocate their bookkeeping from `heap`. Any thread may call it.
     ///
     /// # Errors
     /// [`Error::NoMemory`] if an allocation fails.
@@ -251,11 +292,18 @@ impl<S: Store> Group<S> {
         })
     }
 
-    /// Adds an empty queue without consumers, and creates its tracker.
+    /// Adds an empty queue without consumers, and returns its ID.
+    ///
+    /// The queue reads its backlog from `store`, and gets [a memory tracker of its own](Group::usage). If the store
+    /// already has messages, call [`open`](Group::open) next. The group drops `store` when the queue is removed, or at
+    /// once if this call fails.
+    ///
+    /// It may run tracker callbacks; see [`Group`] for those and for the threading rules.
     ///
     /// # Errors
-    /// - [`Error::Invalid`] if an option is out of range.
-    /// - [`Error::Full`] if the group has 2^24 queues.
+    /// - [`Error::Invalid`] if the limit exceeds 2^56 bytes, `high_percent` is not between 1 and 100, `page_messages`
+    ///   is 0, or the queue's tracker would be more than 1,000 levels deep.
+    /// - [`Error::Full`] if the group already has 2^24 queues.
     /// - [`Error::NoMemory`] if an allocation fails.
     pub fn add_queue(&mut self, store: S, options: QueueOptions) -> Result<QueueId> {
         self.call(Evictions::Forbidden, |group| {
@@ -281,13 +329,17 @@ impl<S: Store> Group<S> {
         })
     }
 
-    /// Turns read-ahead on or off for a queue. It is off at first, and helps at a slow store that reads in the
-    /// background. A pull that leaves less than a page in the cache then starts the next read, if there is memory
-    /// to spare. If that read fails, the next pull that has to read says so.
+    /// Turns read-ahead on or off for a queue. It is off by default.
+    ///
+    /// With read-ahead, a pull that leaves less than a page in the cache starts the next read if there is memory to
+    /// spare, so that consumers do not pause for it. This helps with a slow store that reads in the background. If such
+    /// a read fails, the cached messages are delivered first, and the next pull that has to read returns the error.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
     ///
     /// # Errors
-    /// - [`Error::Invalid`] if `is_on` is true, and the queue has `lazy_dispatch`.
-    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// - [`Error::Invalid`] if `is_on` is true and the queue has the option `lazy_dispatch`.
+    /// - [`Error::Misuse`] if the queue is not in this group.
     pub fn set_read_ahead(&mut self, queue: QueueId, is_on: bool) -> Result<()> {
         let queue = self.queues.get_mut(queue)?;
         if is_on && queue.cursor.has_lazy_dispatch() {
@@ -298,13 +350,19 @@ impl<S: Store> Group<S> {
         Ok(())
     }
 
-    /// Removes a queue, discards its cache, and drops its store. The messages in flight stay the host's, and so does the
-    /// result of a read in progress. Reservations that wait at its tracker end with [`Error::Stopped`].
+    /// Removes a queue from the group, and drops its [`Store`] value without deleting any stored message.
     ///
-    /// Like dropping the group, this waits for callbacks that other threads run for the queue, the signal included.
+    /// Cached bodies go to [`Store::discard`], even if their writes are uncommitted. The bodies in flight remain yours,
+    /// although the trackers stop counting them. So does the result of a read in progress: free it instead of calling
+    /// `fetched`. The queue's tracker is stopped and loses its listener, so reservations that wait there, now or later,
+    /// fail with [`Error::Stopped`].
+    ///
+    /// The call blocks until callbacks that other threads are running for the queue have returned, which can include
+    /// the wake-up callback. It may run [`Store::discard`] of this queue and tracker callbacks; see [`Group`] for the
+    /// threading rules.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue is not in this group.
     pub fn remove_queue(&mut self, queue: QueueId) -> Result<()> {
         self.call(Evictions::Forbidden, |group| {
             let mut removed = group.queues.remove(queue)?;
@@ -318,70 +376,104 @@ impl<S: Store> Group<S> {
         })
     }
 
-    /// Whether the queue is of this group, and has not been removed.
+    /// Returns whether the queue belongs to this group and has not been removed.
+    ///
+    /// Check it when a write, a read or a timer completes that may have outlived its queue. It runs no callbacks; see
+    /// [`Group`] for the threading rules.
     pub fn contains(&self, queue: QueueId) -> bool {
         self.queues.get(queue).is_ok()
     }
 
-    /// Returns the ID of each queue, in no particular order.
+    /// Returns the IDs of all queues, in no particular order.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
     pub fn queues(&self) -> impl Iterator<Item = QueueId> {
         self.queues.ids_from(0)
     }
 
-    /// The tracker of a queue. Producers on any thread may reserve there, and it can change the queue's limit.
+    /// Returns the queue's memory tracker, which counts its cached and in-flight messages.
+    ///
+    /// Clone the pointer to use it on any thread, for example to reserve bytes for
+    /// [`push_reserved`](Group::push_reserved) or to change the queue's limit. A clone stays valid after the queue is
+    /// removed, but can no longer wait for memory.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue is not in this group.
     pub fn usage(&self, queue: QueueId) -> Result<&Shared<Usage>> {
         Ok(self.queues.get(queue)?.cursor.usage())
     }
 
-    /// The store that a queue reads from.
+    /// Returns the store that was passed to [`add_queue`](Group::add_queue), which can also hold your own state for the
+    /// queue.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue is not in this group.
     pub fn store(&self, queue: QueueId) -> Result<&S> {
         Ok(self.queues.get(queue)?.cursor.store())
     }
 
-    /// The store of a queue, to write and delete messages.
+    /// Returns the queue's store for modification, for example to write or delete messages.
+    ///
+    /// The group does not see such changes, so report them with [`push`](Group::push),
+    /// [`remove_message`](Group::remove_message) or [`clear`](Group::clear). It runs no callbacks; see [`Group`] for
+    /// the threading rules.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue is not in this group.
     pub fn store_mut(&mut self, queue: QueueId) -> Result<&mut S> {
         Ok(self.queues.get_mut(queue)?.cursor.store_mut())
     }
 
-    /// Returns the statistics of the group.
+    /// Returns the group's queue counts and eviction totals.
+    ///
+    /// To read them while another thread uses the group, use a [`Monitor`]. It runs no callbacks; see [`Group`] for the
+    /// threading rules.
     #[inline]
     pub fn stats(&self) -> Stats {
         self.ledger.counters().stats()
     }
 
-    /// Returns the statistics of the group, with the totals of its reads and ticks.
+    /// Returns the same as [`stats`](Group::stats), plus the totals of the group's reads, ticks and deliveries.
+    ///
+    /// To read them while another thread uses the group, use a [`Monitor`]. It runs no callbacks; see [`Group`] for the
+    /// threading rules.
     pub fn detailed_stats(&self) -> DetailedGroupStats {
         self.ledger.counters().detailed_stats()
     }
 
-    /// Returns a handle with which other threads read the statistics of the group.
+    /// Returns a handle through which any thread can read the group's statistics, even during a call of the group.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
     pub fn monitor(&self) -> Monitor {
         Monitor(self.ledger.counters().clone())
     }
 
-    /// Returns one queue's statistics, including what its last pull waits for.
+    /// Returns one queue's statistics: its cached and in-flight messages, its backlog, its reads, and what its last
+    /// pull is waiting for.
+    ///
+    /// A [`Monitor`] cannot read these, so collect them on the event loop. It runs no callbacks; see [`Group`] for the
+    /// threading rules.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue is not in this group.
     pub fn queue_stats(&self, queue: QueueId) -> Result<cursor::DetailedStats> {
         Ok(self.queues.get(queue)?.cursor.detailed_stats())
     }
 
-    /// Returns whether the queue's last pull had to wait for memory, and either still waits or was made within the last 1,000
-    /// ticks. The second case keeps a starving consumer visible between its polls. In contrast, the statistic `last_wait`
-    /// keeps its value until the next pull, which a consumer without credit never makes.
+    /// Returns whether the queue's consumers are being held up by a lack of memory.
+    ///
+    /// The result is true if the last pull had to wait for memory, and either still waits or was made within the last
+    /// 1,000 ticks. The second case keeps a starving consumer visible between its polls. In contrast, the statistic
+    /// `last_wait` keeps its value until the next pull, which a consumer without credit never makes.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue is not in this group.
     pub fn waits_for_memory(&self, queue: QueueId) -> Result<bool> {
         let Queue { cursor, used_at, .. } = self.queues.get(queue)?;
         Ok(matches!(cursor.last_wait(), Some(cursor::Wait::Memory | cursor::Wait::Parent))
@@ -389,14 +481,20 @@ impl<S: Store> Group<S> {
     }
 }
 
-/// The loop.
+/// Running the event loop and delivering messages.
 impl<S: Store> Group<S> {
-    /// Returns the next queue that can go on: pull there with its consumers' credit. A queue is returned once after each such pull, as
-    /// soon as another one may return something. Queues take turns in FIFO order.
+    /// Returns the next queue that may have messages to deliver, or `None` if no queue is ready.
     ///
-    /// This also evicts what others need, so it may call [`Store::discard`] of any queue. With a
-    /// [read limit](Group::set_max_reads), it starts the reads whose turn has come, and so may call [`Store::fetch`] too.
-    /// After `None` the thread may sleep, until the signal or [`ready`](Group::ready).
+    /// [Pull](Group::pull) from that queue with its consumers' credit. After each pull with credit, the queue is
+    /// returned once, as soon as another pull may deliver something, and ready queues take turns in FIFO order. If you
+    /// skip a queue for lack of credit, pull when a consumer gains some, because the group does not keep reporting it.
+    ///
+    /// `None` arms the [wake-up callback](Group::on_signal), so the thread may then sleep until that runs or
+    /// [`ready`](Group::ready) completes.
+    ///
+    /// This call also evicts cached messages whose memory is needed elsewhere, and starts the reads that were waiting
+    /// for the [read limit](Group::set_max_reads). It may therefore run [`Store::discard`] and [`Store::fetch`] of any
+    /// queue, and tracker callbacks; see [`Group`] for the threading rules.
     #[inline]
     pub fn next_ready(&mut self) -> Option<QueueId> {
         if self.has_future {
@@ -405,25 +503,46 @@ impl<S: Store> Group<S> {
         self.call(Evictions::Allowed, Group::take_ready)
     }
 
-    /// Replaces the signal for a thread that sleeps. It is called once after `next_ready` has returned `None`, when there is something
-    /// to do: by any thread, inside a call of a tracker or of another group. It only wakes the thread, as a channel or an eventfd does.
+    /// Sets the wake-up callback, which tells a sleeping event loop to call [`next_ready`](Group::next_ready) again.
     ///
-    /// No call of this group runs it. Any of them that changes the group cancels it, so ask `next_ready` again before you sleep.
+    /// The callback is armed when `next_ready` returns `None` or you call [`ready`](Group::ready), and then runs at
+    /// most once, when the group has work to do. No method of this group invokes it. Instead, the methods that take
+    /// `&mut self` disarm it, except for `ready`, `set_read_ahead`, `store_mut` and a pull of 0 messages, so always
+    /// drain `next_ready` again before you sleep.
     ///
-    /// This method waits until a running call of the old signal has returned, except from inside it. So does dropping the group.
+    /// While armed, it can run on any thread, **including the event loop's own,** inside any of these calls:
+    /// - A tracker call that is refused or has to wait, such as `try_reserve`, `admit_async` or `notify_below`, on a
+    ///   queue's tracker or one above it. The group is woken so that it can evict.
+    /// - A tracker call that ends a queue's wait for memory, such as `decrease`, `set_limit`, `tick` or `stop`. That
+    ///   includes dropping or shrinking a [`Reservation`](crate::usage::Reservation).
+    /// - A call of another group or a bare cursor under the same root tracker, or dropping one, if it releases memory
+    ///   or needs some.
+    ///
+    /// A thread that holds a [`DeferReady`](cursor::DeferReady) postpones the callback until it drops that guard.
+    ///
+    /// The callback should only wake the loop, for example through a channel or an eventfd, and must not call the
+    /// group. If it locks a mutex, never make one of the calls above while you hold that mutex.
+    ///
+    /// This method replaces the previous callback, and blocks until that has returned if it is running on another
+    /// thread. See [`Group`] for the threading rules.
     ///
     /// # Errors
-    /// [`Error::NoMemory`] if an allocation fails.
+    /// [`Error::NoMemory`] if an allocation fails. The previous callback then stays in place.
     pub fn on_signal(&mut self, signal: impl Fn() + Send + Sync + 'static) -> Result<()> {
         self.set_signal(Some(cursor::callback(signal, &self.heap)?));
         Ok(())
     }
 
-    /// Completes when `next_ready` has something to do, or after the next call that changes the group. The future does not borrow the
-    /// group, and may be dropped at any moment.
+    /// Returns a future that completes when [`next_ready`](Group::next_ready) has work to do, as an alternative to the
+    /// [wake-up callback](Group::on_signal).
     ///
-    /// Several tasks may each await one, with the group behind a mutex. Idle tasks do not wake each other: a
-    /// `next_ready` that finds nothing to do is no change, nor is a pull that waits as the last one did.
+    /// The future also completes at the next call that changes the group, and when the group is dropped, so
+    /// `next_ready` may still return `None` afterwards. It does not borrow the group, can be awaited on any thread, and
+    /// may be dropped at any time without losing a wake-up.
+    ///
+    /// Several tasks may each await one, with the group behind a mutex. Tasks that find no work do not wake each other,
+    /// because neither a `next_ready` that has nothing to do nor a repeated pull that still has to wait counts as a
+    /// change. See [`Group`] for the threading rules.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         self.has_future = true;
         let future = self.inbox.future(self.ledger.caches().highest_rank());
@@ -433,28 +552,48 @@ impl<S: Store> Group<S> {
         future
     }
 
-    /// Advances the group's clock. Call it every 10 to 100 ms, and `next_ready` afterwards.
+    /// Advances the group's clock by one tick, and does the periodic work that retries failed reads and reclaims
+    /// memory.
     ///
-    /// It ticks the trackers, lets quiet queues rest and frees their empty buffers, makes a queue ready again whose pull has failed,
-    /// and gives back memory that was reserved for a pull which has not come. It evicts for producers, for `notify_below` and for
-    /// queues that need the reserve pool, so it may call [`Store::discard`] of any queue.
+    /// Call it every 10 to 100 ms, and drain [`next_ready`](Group::next_ready) afterwards. Without ticks, producers and
+    /// consumers can block indefinitely. A tick does the following:
+    /// - It ticks the parent tracker and its ancestors, and the trackers of queues at whose own limit a reservation is
+    ///   waiting.
+    /// - It makes a queue ready again within two ticks of a failed pull.
+    /// - It releases memory that was reserved for a ready queue if no pull has followed for two ticks.
+    /// - It evicts cached messages for producers that lack memory, for low-watermark notifications, for queues that
+    ///   need the reserve pool, and while usage is at 85 % of a parent's limit or above.
+    /// - It frees the unused buffers of queues that have neither been pulled nor completed a read for 100 ticks. If
+    ///   such a queue has no use for its share of the reserve pool, other queues may borrow that.
+    ///
+    /// It may run [`Store::discard`] of any queue and tracker callbacks; see [`Group`] for the threading rules.
     pub fn tick(&mut self) {
         self.call(Evictions::Allowed, Group::run_tick);
     }
 
-    /// Passes the next messages to `deliver`, at most `max`, and returns their number. They are in flight now, and their bodies
-    /// are the caller's until it requeues them. With a `max` of 0, it does nothing.
+    /// Delivers up to `max` of the queue's next messages to `deliver`, in sequence order, and returns how many it
+    /// delivered.
     ///
-    /// The queue has consumers from now on, and `next_ready` returns it when it can go on; after an error, within two ticks. It
-    /// reads only if the cache lacks the next message, or [to read ahead](Group::set_read_ahead), so it may return
-    /// fewer messages than the queue has. Before a read, it may call [`Store::discard`] of any queue.
+    /// Pass the consumers' credit as `max`; a pull of 0 messages does nothing. The delivered messages are in flight,
+    /// and their bodies are yours until you requeue them, put them back or release them. The queue counts as having
+    /// consumers from now until [`consumers_left`](Group::consumers_left).
+    ///
+    /// A pull reads from the store only if the next message is not cached, or [to read ahead](Group::set_read_ahead),
+    /// and never waits for memory or for a background read. It can therefore deliver fewer messages than the queue has,
+    /// or none. [`next_ready`](Group::next_ready) returns the queue when another pull may deliver more.
+    ///
+    /// It may run [`Store::fetch`] of this queue, [`Store::discard`] of any queue to make room for the page, and
+    /// tracker callbacks; see [`Group`] for the threading rules.
     ///
     /// # Errors
-    /// - [`Error::Store`] or [`Error::BadPage`] if the read has failed. No message is lost.
-    /// - [`Error::Full`] if the queue has a hard limit, and its next message exceeds a parent's limit.
-    /// - [`Error::Stopped`] if it would have to wait at a tracker that is stopped.
+    /// A failed pull delivers nothing and loses no message. `next_ready` returns the queue for a retry within two
+    /// ticks, or later if more than 1,024 queues are due at once.
+    /// - [`Error::Store`] with your store's code if a read failed, in this call or earlier in the background.
+    /// - [`Error::BadPage`] if the store returned too many messages or bytes, or messages out of order or out of range.
+    /// - [`Error::Full`] if the queue has a hard limit, and its next message is larger than a parent's limit.
+    /// - [`Error::Stopped`] if the pull would have to wait for memory at a tracker that is stopped.
     /// - [`Error::NoMemory`] if an allocation fails.
-    /// - [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// - [`Error::Misuse`] if the queue is not in this group.
     #[inline]
     pub fn pull(&mut self, queue: QueueId, max: usize, deliver: impl FnMut(Message)) -> Result<usize> {
         if max == 0 {
@@ -466,15 +605,21 @@ impl<S: Store> Group<S> {
         self.call(Evictions::Allowed, |group| group.pull_messages(queue, max, deliver))
     }
 
-    /// The last consumer of a queue has left. Requeues all messages in flight, so their bodies are no longer the host's. The
-    /// queue's cache is now among the first to be evicted, unless its consumers are expected again. This may call
-    /// [`Store::discard`] of any queue.
+    /// Reports that the queue's last consumer has left, and requeues all its messages in flight.
     ///
-    /// Call it after each poll too. Consumers that have come back within 1,000 ticks are expected again.
-    /// Their queue then counts as having consumers, for 1,000 ticks.
+    /// As with [`requeue`](Group::requeue), their redelivery counts rise and their bodies belong to the group again, so
+    /// do not free them. The queue usually returns what it has borrowed from the reserve pool beyond half of its fair
+    /// share, and its cache is among the first to be evicted. `next_ready` does not return the queue until after the
+    /// next pull.
+    ///
+    /// For consumers that poll, call it at the end of each poll, once the messages are acknowledged and if the queue
+    /// has no other consumer. If that poll began within 1,000 ticks of the previous departure, the group expects
+    /// another one, and treats the queue as having consumers for 1,000 more ticks, so that it keeps its cache.
+    ///
+    /// It may run [`Store::discard`] of any queue and tracker callbacks; see [`Group`] for the threading rules.
     ///
     /// # Errors
-    /// [`Error::Misuse`] if the queue was removed, or is of another group.
+    /// [`Error::Misuse`] if the queue is not in this group.
     pub fn consumers_left(&mut self, queue: QueueId) -> Result<()> {
         self.call(Evictions::Allowed, |group| {
             let left = group.queues.get_mut(queue)?;

@@ -179,19 +179,25 @@ impl ReadLine {
 }
 
 impl<S: Store> Group<S> {
-    /// Limits how many store reads the group has in progress; 0, the default, means no limit. Choose about four times the
-    /// connections that the group's store has for reading. You can change it at any time.
+    /// Limits how many store reads the group has in progress at once. The default of 0 means no limit.
     ///
-    /// Without a limit, thousands of backlogs reserve memory for reads that only wait for a connection, and pages shrink. With
-    /// one, further queues wait in FIFO order and reserve nothing, and [`next_ready`](Group::next_ready) starts each read
-    /// when its turn comes. So that call may run [`Store::fetch`] of any queue, even if its consumers have left. Meanwhile,
-    /// pulls wait with [`Wait::Commit`], as they do during a read.
+    /// Choose about four times the number of connections that the store has for reading. You can change the limit at
+    /// any time, and reads in progress are not affected.
     ///
-    /// Every read must end, if only by a timeout, or it keeps its slot. Retries of failed reads neither wait nor count, so
-    /// the limit does not replace a connection pool. Stores that can hang independently belong in separate groups.
+    /// Without a limit, thousands of backlogs reserve memory for reads that only wait for a connection, and pages
+    /// shrink. With one, further queues wait in FIFO order without reserving a page, and
+    /// [`next_ready`](Group::next_ready) starts each read when its turn comes. That call may therefore run
+    /// [`Store::fetch`] of any queue, even if its consumers have left. Meanwhile, the queue's pulls deliver nothing and
+    /// its `last_wait` is [`Wait::Commit`], as during a read.
+    ///
+    /// Every read must complete, if only by a timeout, or it keeps its slot. Retries of failed reads neither wait nor
+    /// count, so the limit does not replace a connection pool. Stores that can hang independently belong in separate
+    /// groups.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
     ///
     /// # Errors
-    /// [`Error::NoMemory`](crate::Error::NoMemory) if an allocation fails.
+    /// [`Error::NoMemory`](crate::Error::NoMemory) if an allocation fails. The limit is then unchanged.
     pub fn set_max_reads(&mut self, max_reads: u64) -> Result<()> {
         self.call(super::Evictions::Forbidden, |group| {
             if max_reads > 0 {

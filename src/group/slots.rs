@@ -9,7 +9,10 @@ use allocator_api2::vec::Vec;
 use std::num::NonZeroU64;
 use std::ops::Range;
 
-/// Names a queue of a [`Group`](super::Group). The ID of a removed queue is not used again.
+/// Identifies a queue within its group, which returns the ID from `add_queue`.
+///
+/// The ID of a removed queue is not reused, so a late call with it fails instead of reaching another queue, as does a
+/// call on the wrong group. IDs are meaningful only within the process, so do not store them across a restart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct QueueId(NonZeroU64);
 
@@ -18,12 +21,14 @@ const SLOT_BITS: u32 = 24;
 const MAX_QUEUES: usize = 1 << SLOT_BITS;
 
 impl QueueId {
-    /// Returns the ID as a number, which is never 0.
+    /// Returns the ID as a nonzero integer, which [`from_bits`](QueueId::from_bits) converts back.
     pub fn to_bits(self) -> u64 {
         self.0.get()
     }
 
-    /// The ID that `to_bits` has returned. `None` for 0.
+    /// Converts the result of [`to_bits`](QueueId::to_bits) back into an ID, or returns `None` for 0.
+    ///
+    /// It does not check that the queue exists; a group's `contains` does.
     pub fn from_bits(bits: u64) -> Option<QueueId> {
         NonZeroU64::new(bits).map(QueueId)
     }

@@ -10,61 +10,83 @@ use crate::cursor::{DeliveryStats, Evicted, ReadTotals};
 use crate::memory::Shared;
 use crate::sync::{AtomicU64, Ordering::*};
 
-/// What a group has now, and what it has done since it was created.
+/// A snapshot of a group's queue counts and eviction totals.
+///
+/// The totals count from the group's creation, include queues that have been removed, and never decrease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Stats {
-    /// The number of its queues.
+    /// The number of queues in the group now.
     pub queues: u64,
-    /// The queues that have a backlog in the store, and consumers that are present or between two polls.
+    /// The number of queues that now have both a backlog in the store and consumers, including polling consumers that
+    /// are expected back.
     pub reading: u64,
-    /// The queues whose last pull waits for memory, of their own or of a parent.
+    /// The number of queues whose last pull had to wait for memory, at the queue's own limit or at a parent's. A queue
+    /// stops counting at its next pull that does not, or when its consumers leave.
     pub waiting: u64,
-    /// Messages that the group has evicted.
+    /// The total number of cached messages that the group has evicted to make memory available. It omits those that a
+    /// queue evicts by itself, for example to make room for its own next read, which only that queue's statistics
+    /// count.
     pub evicted: u64,
-    /// The size of the evicted messages.
+    /// The total size of the messages counted in `evicted`, in bytes.
     pub evicted_bytes: u64,
 }
 
-/// A group's statistics, with the counts of its reads, ticks and deliveries. The counts include queues that have been removed.
+/// A snapshot of a group's [`Stats`], together with the totals of its reads, ticks and deliveries.
+///
+/// The totals count from the group's creation, include queues that have been removed, and never decrease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct DetailedGroupStats {
-    /// What [`Group::stats`](super::Group::stats) returns.
+    /// The queue counts and eviction totals, as returned by the group's `stats`.
     pub totals: Stats,
-    /// Reads of the queues' stores. A read counts when the call that has started it returns.
+    /// The total number of store reads, including failed ones. A read is counted when the group call that started it
+    /// returns.
     pub fetches: u64,
-    /// Reads that have ended with an error of the store, a wrong page or a failed allocation. They are part of `fetches`.
+    /// The total number of reads that ended with a store error, an invalid page or a failed allocation. They are
+    /// included in `fetches`.
     pub failed_fetches: u64,
-    /// Messages that reads have brought into memory. Pages are short if this rises only about as fast as `fetches`.
+    /// The total number of messages that reads have brought into memory. If it rises only about as fast as `fetches`,
+    /// pages are short.
     pub loaded: u64,
-    /// Calls of `tick`. If this stands still, so does the dispatcher.
+    /// The total number of calls of `tick`. If it stops rising, the event loop is stalled.
     pub ticks: u64,
-    /// The progress of the consumers of all queues.
+    /// The total numbers of messages that all queues have delivered, and that were acknowledged, requeued or put back.
     pub deliveries: DeliveryStats,
-    /// Catch-up reads. A queue's first one or two successful reads count if the first has loaded all messages given to `open`,
-    /// and together they leave no backlog. Such pages are short because the backlog was, so subtract these from `fetches` when
-    /// you look for short pages. They do not count if that range was too wide and the second read finds a new message.
+    /// The total number of catch-up reads, which load a short backlog after `open`. They are included in `fetches`.
+    ///
+    /// Such pages are short because the backlog was, so subtract them from `fetches` when you look for short pages. A
+    /// queue's first one or two successful reads count if the first has loaded all messages given to `open`, and
+    /// together they leave no backlog. They do not count if that range was too wide and the second read finds a new
+    /// message.
     pub catch_up_fetches: u64,
-    /// The messages that catch-up reads have loaded. They are included in `loaded`.
+    /// The total number of messages that the reads in `catch_up_fetches` have loaded. They are included in `loaded`.
     pub catch_up_loaded: u64,
-    /// The queues that are waiting for their turn at the [read limit](super::Group::set_max_reads) now.
+    /// The number of queues that are now waiting for their turn at the [read limit](super::Group::set_max_reads).
     pub queued_reads: u64,
 }
 
-/// Reads the statistics of a group on any thread, and never waits for the group's thread.
+/// Reads a group's statistics from any thread, for example for a metrics exporter, without waiting for the event loop.
 ///
-/// It may outlive its group. It then shows no queues, and the last totals.
+/// Get one from the group's `monitor`, and clone it as needed. It may outlive its group, and then reports no queues and
+/// the final totals.
 #[derive(Clone)]
 pub struct Monitor(pub(super) Shared<Counters>);
 
 impl Monitor {
-    /// Returns what the group's `stats` would. During a call of the group, some numbers may be from before or from inside that call.
+    /// Returns the group's queue counts and eviction totals.
+    ///
+    /// Any thread may call it at any time. The fields are read one by one, so while the group is in use, they may
+    /// reflect slightly different moments.
     pub fn stats(&self) -> Stats {
         self.0.stats()
     }
 
-    /// Returns what the group's `detailed_stats` would. During a call of the group, some numbers may be from before or from inside that call.
+    /// Returns the same as [`stats`](Monitor::stats), plus the totals of the group's reads, ticks and deliveries.
+    ///
+    /// Any thread may call it at any time. The fields are read one by one, so while the group is in use, they may
+    /// reflect slightly different moments. However, a read is never reported later than its failure or its messages,
+    /// nor a delivery later than its acknowledgement.
     pub fn detailed_stats(&self) -> DetailedGroupStats {
         self.0.detailed_stats()
     }
