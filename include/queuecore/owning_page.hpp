@@ -20,25 +20,60 @@ class PageRead;
 } // namespace pool_detail
 } // namespace read_pool_v2
 
-// One read from a store. Add the queue's messages from first() on, in order, until add() returns false or the store has no more.
-// You may stop early, but do not skip a message. A page that stays empty says that the store has none from first() to last().
+/// Collects the messages of one store read. The group passes it to your store's `read`.
+///
+/// Add the queue's messages from first() on, in order, until add() returns false or the store has no more. You may stop
+/// early, but never skip a message, and throw if the query fails. The group assumes that a missing sequence was
+/// deleted, and that an empty page means that the store has no message from first() to last().
+///
+/// If `read` throws, the bodies added so far are destroyed, and the pull that needs the page throws that exception. No
+/// message is lost, because the group reads again.
+///
+/// The page is valid only until `read` returns, or until the query returns if it comes from a ReadPool. To fill it
+/// later or on another thread, call defer(). One thread at a time may use it.
 template <typename Body>
 class Page {
   public:
+    /// Pages cannot be copied or moved. Use defer() to continue a read after `read` has returned.
     Page(const Page&) = delete;
+
+    /// Pages cannot be assigned.
     Page& operator=(const Page&) = delete;
 
+    /// Returns the ID of the queue to read from, as Group::add_queue() returned it.
     qc_queue_id queue() const noexcept { return result_.queue; }
-    // The range of sequences to read from.
+
+    /// Returns the lowest sequence to read. If the store has no such message, begin with the next one that it has.
     std::uint64_t first() const noexcept { return bounds_.first; }
+
+    /// Returns the highest sequence to read, inclusive. The range can hold far more messages than fit in the page, and
+    /// never includes one whose write is uncommitted.
     std::uint64_t last() const noexcept { return bounds_.last; }
-    // The bounds of the page, for a query's LIMIT. add() enforces them. The first message may exceed max_bytes().
+
+    /// Returns the most messages that the page accepts, which is at least 1. add() enforces it, but you can use it as
+    /// your query's LIMIT.
     std::size_t max_messages() const noexcept { return bounds_.max_messages; }
+
+    /// Returns the most bytes that the page accepts, as the sum of the sizes passed to add(), which enforces it. The
+    /// first message is accepted even if it is larger, so that a large message cannot block its queue.
     std::uint64_t max_bytes() const noexcept { return bounds_.max_bytes; }
 
-    // Adds the next message, and returns whether the page wants more. A message that does not fit or is beyond last() is left out, and
-    // so is each later one: another read will ask for them. `size_bytes` is what it takes in memory, as for Group::push().
-    // Throws an Error with QC_ERR_STORE if the sequence is below first() or out of order. After any exception, the read has failed.
+    /// Adds the next message to the page, and returns whether the page wants more.
+    ///
+    /// The page moves or copies `body` into a `Body` that it owns until the group takes it over. `size_bytes` is the
+    /// memory that the message uses, as for Group::push(): sizeof(Body), everything that the body owns, and
+    /// QC_MESSAGE_OVERHEAD_BYTES.
+    ///
+    /// A result of false only means that you should stop, and does not tell whether this message was added. A message
+    /// that does not fit or is beyond last() is left out, as is every message after a result of false. Their `body` is
+    /// untouched, and a later read asks for them again.
+    ///
+    /// Throws an Error with QC_ERR_STORE if `sequence` is below first() or not above the previous one, and with
+    /// QC_ERR_INVALID if it would add a message of 2^32 bytes or more. std::bad_alloc and exceptions from the body's
+    /// constructor propagate. Any of these fails the whole read, even if you catch it, because continuing would skip a
+    /// message.
+    ///
+    /// Throws an Error with QC_ERR_MISUSE, and changes nothing, if this page was already deferred, finished or failed.
     template <typename From = Body>
     bool add(std::uint64_t sequence, std::uint64_t size_bytes, From&& body) {
         require_open();
@@ -53,8 +88,18 @@ class Page {
         return wants_more_;
     }
 
-    // For a store that must not block: moves the read to a page that you can fill later, on any one thread at a time.
-    // For blocking queries, use a ReadPool (<queuecore/read_pool.hpp>), which also handles timeouts and backoff.
+    /// Moves the read to a DeferredPage and returns it, so that `read` can return without waiting for the store.
+    ///
+    /// The new page has the same bounds, and takes over the messages added so far. You can fill it on any thread, and
+    /// must complete it with DeferredPage::finish() or DeferredPage::fail(). Until then, the read keeps the memory that
+    /// is reserved for it, and its queue starts no other read. If `read` throws after this call, the read fails, and
+    /// the group ignores the deferred page.
+    ///
+    /// For blocking queries, use a ReadPool from `<queuecore/read_pool.hpp>` instead, which also handles timeouts and
+    /// backoff. Its queries must not defer their pages.
+    ///
+    /// Throws an Error with QC_ERR_MISUSE if this page was already deferred, finished or failed, and std::bad_alloc if
+    /// an allocation fails. This page is then unchanged.
     [[nodiscard]] std::shared_ptr<DeferredPage<Body>> defer() {
         require_open();
         return std::make_shared<DeferredPage<Body>>(Key(), *this);
@@ -110,15 +155,20 @@ class Page {
     bool wants_more_ = true;
 };
 
-// A read that goes on in the background. Fill it, and end it with finish() or fail(); after that, both do nothing. If it is destroyed
-// before, the read has failed. Each of the three gives the group's signal, and next_ready() takes the result. The page may outlive its
-// queue and its group.
-//
-// Any thread may use the page, but only one at a time. To give up a read while its worker has the page, call Group::fail_read().
+/// Continues a store read in the background, after `read` has returned. Page::defer() creates it.
+///
+/// Fill it with add() as you would any Page, and then call finish() or fail(). Destroying it before that fails the
+/// read. Each of the three can run the group's wake-up callback on the calling thread, so do not hold a mutex that the
+/// callback takes. Group::next_ready() then collects the result.
+///
+/// Any thread may use the page, but only one at a time. To time out a read while a worker may be filling its page, call
+/// Group::fail_read() on the group's thread. The page may outlive its queue and its group, in which case its messages
+/// are dropped.
 template <typename Body>
 class DeferredPage : public Page<Body> {
   public:
-    // Only Page::defer() can call it.
+    /// Takes over the read of `from`. Only Page::defer() can call it, because the type of the first argument is
+    /// private.
     DeferredPage(typename Page<Body>::Key /*unused*/, Page<Body>& from)
         : Page<Body>(from.bounds_, {from.result_.queue, from.result_.number}, nullptr) {
         // The only step that can throw comes before the read changes hands.
@@ -129,17 +179,33 @@ class DeferredPage : public Page<Body> {
         this->wants_more_ = from.wants_more_;
         this->mailbox_ = std::move(from.mailbox_);
     }
+
+    /// Fails the read as `fail(nullptr)` does, unless it has already finished or failed. That can run the group's
+    /// wake-up callback on whichever thread drops the last pointer to the page.
     ~DeferredPage() { fail(nullptr); }
 
-    // The read has succeeded.
+    /// Completes the read, and hands its messages and their bodies to the group. It does nothing if the page has
+    /// already finished or failed. If add() has failed the read, the group receives that exception instead.
+    ///
+    /// Any thread may call it, even inside `read`, and the group's wake-up callback can run inside the call. If the
+    /// queue was removed or Group::fail_read() has failed the read, the bodies are destroyed when the group collects
+    /// the page. If the group no longer exists, they are destroyed here.
     void finish() noexcept {
         if (!this->is_open()) return;
         envelope_.front().messages.swap(this->result_.messages);
         envelope_.front().error = std::exchange(this->result_.error, nullptr);
         std::exchange(this->mailbox_, nullptr)->post(std::move(envelope_));
     }
-    // The read has failed. The next pull that needs the page throws `error`, such as std::current_exception(); without one, an Error
-    // with QC_ERR_STORE.
+
+    /// Fails the read with `error`, such as std::current_exception(), which the next pull that needs the page throws.
+    /// It does nothing if the page has already finished or failed.
+    ///
+    /// If `error` is null, the pull throws the exception with which add() has failed the read, or else an Error with
+    /// QC_ERR_STORE. No message is lost, because a later pull reads again. The bodies added so far are destroyed when
+    /// the group collects the page, or here if the group no longer exists.
+    ///
+    /// Any thread may call it, but not while another is filling the page; use Group::fail_read() for a timeout. The
+    /// group's wake-up callback can run inside the call.
     void fail(std::exception_ptr error) noexcept {
         if (!this->is_open()) return;
         if (error) this->result_.error = std::move(error);
