@@ -8,56 +8,110 @@
 
 namespace queuecore::owning {
 
-// An owning group that any thread may call. Each call takes a lock, and serves a few ready queues before it unlocks. If more may be
-// ready, it wakes your loop. docs/threads.md has the steps of a host.
-//
-// Calls do not nest. From inside a call of any SharedGroup, with(), poll() and tick() throw an Error with QC_ERR_MISUSE, and change
-// nothing. The callbacks of trackers can run there, so let them post a task.
-//
-// It cannot be moved. Destroy it when no thread calls it any more. That waits for a running `wake`, and none follows.
+/// Guards an owning Group with a lock, so that producers and consumers on any thread can use its queues.
+///
+/// Use the group through with(). Before it unlocks, each call of with(), poll() or tick() passes a few ready queues to
+/// your Serve function. If more may be ready, or work arrives between calls, your Wake function asks for a poll(). You
+/// must also call tick() every 10 to 100 ms. `Body` and `Store` are as for Group.
+///
+/// Any thread may call any method. with(), poll() and tick() can run `serve`, a store's `read` and the destructors of
+/// bodies for any queue, as well as the callbacks of memory trackers, on the calling thread and under the lock. It can
+/// also run the `wake` of this or another group. So do not hold a mutex that any of these takes, and do nothing slow in
+/// them.
+///
+/// Calls do not nest, even on different groups. From inside a call of any SharedGroup, with(), poll() and tick() throw
+/// an Error with QC_ERR_MISUSE, and change nothing. Use the Group that you were given instead, and let tracker
+/// callbacks post a task. The methods that return statistics take no lock, and are exempt.
+///
+/// A shared group cannot be copied or moved. Destroy it only when no thread calls it any more. That removes all queues
+/// as Group::remove_queue() does, and waits for a `wake` that another thread is running. No `wake` follows, but you
+/// must discard any poll() that an earlier one has scheduled.
 template <typename Body, typename Store>
 class SharedGroup {
   public:
+    /// The group that with() and Serve give access to, which has the methods for queues, producers and consumers.
     using Group = owning::Group<Body, Store>;
 
-    // Pulls at a ready queue with the credit of its consumers, even if that is 0. It runs under the lock, on whichever thread has made
-    // a call, and has the rules of with(). If it throws, no caller sees that: the queue pauses until the next tick(), which reports it.
+    /// Delivers from a ready queue, by calling Group::pull() with its consumers' credit, the number of messages that
+    /// they can accept now, even if that is 0. The queue is not served again until after a pull with credit, so also
+    /// pull, inside with(), whenever a consumer subscribes or gains credit.
+    ///
+    /// It runs under the lock, on whichever thread is calling with(), poll() or tick(), and has the same restrictions
+    /// as the function passed to with().
+    ///
+    /// If it throws, as a pull does after a failed read, the call that happened to run it still succeeds. The queue
+    /// pauses without losing messages, until the next tick() returns the exception and serves it again.
     using Serve = std::function<void(Group& group, qc_queue_id queue, Store& store)>;
 
-    // Makes some thread call poll() soon: it posts a task, or writes to an eventfd. It is not called again until that poll() has begun.
-    // It runs on any thread, also inside calls of trackers, pages and other groups. It must not throw, call a group or wait for one.
+    /// Arranges for some thread to call poll() soon, typically by posting a task or writing to an eventfd. Answer every
+    /// call, because there is no further one until that poll() has started.
+    ///
+    /// It runs on any thread: at the end of this group's own calls, and inside calls of memory trackers, deferred pages
+    /// and other groups. It must not call a group or wait for one, and an exception from it terminates the process.
     using Wake = std::function<void()>;
 
-    // What `serve` has thrown at a queue, which may have been removed since. The queue is 0 for an error of the group itself.
+    /// Describes an exception that occurred while ready queues were being served. tick() returns these.
     struct Failure {
+        /// The queue for which `serve` threw, which may have been removed since, or 0 if the group itself failed.
         qc_queue_id queue;
+        /// The exception, which is never null. Use std::rethrow_exception() to examine it.
         std::exception_ptr error;
     };
 
-    // `parent` counts the memory of all queues, as for a Group. Neither function runs before your first call.
+    /// Creates a shared group without queues, whose messages count towards the memory tracker `parent` and share its
+    /// limit. Neither `serve` nor `wake` runs before your first call of with(), poll() or tick().
+    ///
+    /// Several groups may share `parent`, and it may be destroyed before them. `options.allocator` optionally replaces
+    /// the allocator for the library's bookkeeping, but not for bodies.
+    ///
+    /// Throws an Error with QC_ERR_MISUSE if `serve` or `wake` is empty, if `parent` was moved from, or if the
+    /// allocator has only one of its two functions. If an allocation fails, it throws std::bad_alloc or an Error with
+    /// QC_ERR_NO_MEMORY.
     SharedGroup(const Usage& parent, Serve serve, Wake wake, qc_group_options options = {})
         : serve_(std::move(serve)), wake_(std::move(wake)), group_(parent, options) {
         if (!serve_ || !wake_) detail::throw_error(QC_ERR_MISUSE, "serve or wake is empty");
         group_.on_signal([this] { request_poll(); });
     }
 
-    // Calls `work(Group&)` under the lock, and then serves ready queues, also if it throws. Returns its result by value, or passes its
-    // exception on. The lock also guards whatever you touch only in `work`, `serve` and a store's read().
-    //
-    // `work` may make any call of the group but next_ready(), on_signal() and tick(). Nothing refuses these, but queues would stand
-    // still. It must not keep or move the group. Nor may it wait for memory, as acquire() does: nobody could evict or acknowledge.
+    /// Calls `work(Group&)` under the lock, serves a few ready queues, and returns the result of `work` by value. It
+    /// blocks while another thread holds the lock, which also protects any state of yours that you touch only in
+    /// `work`, `serve` and a store's `read`.
+    ///
+    /// `work` may call any method of the Group except Group::next_ready(), Group::on_signal() and Group::tick(). Those
+    /// calls are not refused, but queues would stall. It must not move the group, or keep it for use without the lock.
+    /// Nor may it wait for memory, as Usage::acquire() does, because no other thread could evict or acknowledge
+    /// anything in the meantime. If it pulls, hand over each message from inside the pull, because later ones can be
+    /// delivered before this call returns.
+    ///
+    /// If `work` throws, its earlier changes remain in effect, ready queues are still served, and the exception
+    /// propagates. Exceptions from serving those queues go to tick() instead. Throws an Error with QC_ERR_MISUSE,
+    /// without calling `work`, from inside a call of any SharedGroup.
     template <typename Work>
     auto with(Work&& work) {
         const Lock lock(*this);
         return std::forward<Work>(work)(group_);
     }
 
-    // Serves ready queues. Call it after each `wake`: no other call answers that. A poll() too many does no harm.
+    /// Serves a few ready queues under the lock, and calls `wake` again if more may be ready. Call it, on any thread,
+    /// after each `wake`: with() and tick() also serve queues, but only this call allows the next `wake`. An extra call
+    /// is harmless.
+    ///
+    /// Exceptions from `serve` go to tick(). Throws an Error with QC_ERR_MISUSE from inside a call of any SharedGroup,
+    /// so `wake` must schedule this call instead of making it.
     void poll() {
         with([this](Group& /*group*/) { is_poll_due_.exchange(false); });
     }
 
-    // Call it every 10 to 100 ms, on any thread. Returns what `serve` has thrown since the last tick, and serves those queues again.
+    /// Advances the group's clock, and returns the exceptions that serving ready queues has raised since the last tick,
+    /// at most one per queue. Call it every 10 to 100 ms, on any thread, or producers and consumers can block
+    /// indefinitely.
+    ///
+    /// It does the work of Group::tick(), such as evicting caches for waiting producers, and serves ready queues. It
+    /// also resumes each queue in the result that still exists, by calling `serve` for it. If that throws again, the
+    /// next tick reports it. So detach a consumer whose delivery throws, or every tick counts another redelivery.
+    ///
+    /// Throws an Error with QC_ERR_MISUSE from inside a call of any SharedGroup. If the result cannot be allocated, it
+    /// throws std::bad_alloc, and keeps the failures for the next tick.
     [[nodiscard]] std::vector<Failure> tick() {
         std::vector<Failure> failures = with([this](Group& group) {
             group.tick();
@@ -68,16 +122,24 @@ class SharedGroup {
         return failures;
     }
 
-    // The statistics of the group. It takes no lock, and may be called from anywhere.
+    /// Returns the group's statistics: how many queues it has, how many of them are reading a backlog or waiting for
+    /// memory, and the totals of its evictions, store reads and ticks, including those of removed queues.
+    ///
+    /// It takes no lock, so you can call it from any thread or callback. While another call is running, the fields may
+    /// be from slightly different moments. For a single queue, call Group::queue_stats() inside with().
     qc_group_stats stats() const { return group_.stats(); }
 
-    /// Returns the deliveries, acknowledgements and requeues of all queues. It takes no lock, and may be called from anywhere.
+    /// Returns how many messages all queues, including removed ones, have delivered, acknowledged, requeued and put
+    /// back, counted as in Group::delivery_stats(). It takes no lock, so you can call it from any thread or callback.
     qc_delivery_stats delivery_stats() const { return group_.delivery_stats(); }
 
-    /// Returns the totals of the reads that loaded short backlogs after open(); see qc_catch_up_stats. Any thread may call it.
+    /// Returns the number of reads that have loaded a short backlog after Group::open(), and of the messages in them.
+    /// Subtract these from `fetches` and `loaded` in stats() when you check whether memory pressure is shortening
+    /// pages. It takes no lock, so you can call it from any thread or callback.
     qc_catch_up_stats catch_up_stats() const { return group_.catch_up_stats(); }
 
-    /// Returns the number of queues that are waiting for their turn at the read limit. Any thread may call it.
+    /// Returns the number of queues whose read is waiting for its turn under Group::set_max_reads(), not counting reads
+    /// in progress. It takes no lock, so you can call it from any thread or callback.
     std::uint64_t queued_reads() const { return group_.queued_reads(); }
 
   private:
