@@ -11,8 +11,7 @@ from pathlib import Path
 
 # The comment above the first of these adjacent declarations also describes the second. Overloads always share theirs.
 SHARED_COMMENTS = {
-    ("ack", "requeue"), ("fetched", "fetch_failed"), ("remove", "clear"), ("remove_message", "clear"),
-    ("try_acquire", "acquire"), ("first", "last"), ("max_messages", "max_bytes"),
+    ("ack", "requeue"), ("fetched", "fetch_failed"), ("try_acquire", "acquire"),
     ("waits", "waited_ns"), ("oldest_bytes", "oldest_age_ns"), ("fetches", "failed_fetches"),
     ("first_stored", "last_stored"), ("evicted", "evicted_bytes"),
     ("high_percent", "page_messages"), ("page_messages", "page_bytes"), ("page_bytes", "lazy_dispatch"),
