@@ -42,7 +42,7 @@ test-slow: ## Run the remaining CI tests
 		test-demo test-monitoring test-sanitizers $(if $(has_nightly),test-asan,skip-asan) test-install-sample test-group-sample test-loads-sample
 
 ##@ Build
-.PHONY: build build-demo build-stomp-broker docs header install clean deps
+.PHONY: build build-demo build-stomp-broker examples docs header install clean deps
 build: ## Build the shared and static libraries: target/release/libqueuecore.{so,a}
 # Each build replaces the static library, so suites that run in parallel must not repeat it.
 ifneq ($(LIBRARY_BUILT_IN),$(target))
@@ -63,6 +63,11 @@ stomp_broker := --release --package stomp-broker --target-dir $(target)/stomp
 build-stomp-broker: ## Build the example STOMP broker: target/stomp/release/stomp-broker
 	@scripts/install-deps.sh
 	@cargo build --locked --quiet $(stomp_broker)
+
+examples: build build-stomp-broker ## Build the STOMP broker, and the programs of docs/examples in target/examples
+	@scripts/install-deps.sh cpp java
+	@scripts/build-java.sh package -DskipTests --projects queuecore
+	@scripts/build-examples.sh docs/examples/*.{c,cpp,rs,java}
 
 docs: ## Build the API reference for C, C++, Rust and Java: target/docs/index.html
 	@scripts/build-docs.sh
@@ -207,7 +212,7 @@ fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 
 test-all: export RELEASES := all
 test-all: export LINT := all
-test-all: nightly lint test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow test-install
+test-all: nightly lint examples test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow test-install
 test-all: test-crashes test-loom-long test-mutants test-random test-tsan test-miri fuzz check-activemq ## Run the linters and all tests except test-wine and test-dist (several hours on 2 cores)
 
 test-crashes: build ## Kill the C++ reference broker 100 times under load (KILLS sets how often)

@@ -133,3 +133,18 @@ check_installed() {
     page_script pkg-config | env --chdir="$project" PKG_CONFIG_PATH="$prefix/lib/pkgconfig" sh
     LD_LIBRARY_PATH=$prefix/lib run_broker "$project/broker"
 }
+
+# compile_example SOURCE PROGRAM [C AND C++ FLAG...]: compiles a C, C++ or Rust program against the output of `make build`.
+compile_example() {
+    local flags=(-Wall -Wextra -Wpedantic -Iinclude -o "$2" -L"$target/release" "-Wl,-rpath,$target/release" -lqueuecore -pthread "${@:3}")
+    if grep -q sqlite3 "$1"; then flags+=(-lsqlite3); fi
+    case $1 in
+    *.c) gcc -std=c99 "$1" "${flags[@]}" ;;
+    *.cpp) g++ -std=c++17 "$1" "${flags[@]}" ;;
+    *.rs)
+        rustc --edition 2024 -D warnings "$1" -o "$2" \
+            --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$(rust_dependencies)"
+        ;;
+    *) echo "$1 is not a C, C++ or Rust program." >&2 && return 1 ;;
+    esac
+}

@@ -2,7 +2,7 @@
 """follow_tutorial.py LANGUAGE: follows that section of docs/getting-started.md in an empty directory.
 
 It runs each `sh` block, and writes every other block to the file that the sentence before it names ("... as `FILE`:").
-The output must end with the program's `// prints:` lines.
+The output must end with the `// prints:` lines of the program that the section shows, or copies from the repository.
 """
 
 import os
@@ -40,7 +40,8 @@ def main() -> None:
     if len(sys.argv) != 2 or sys.argv[1] not in sections:
         sys.exit(__doc__)
     section = sections[sys.argv[1]]
-    expected = "".join(re.findall(r"(?m)^// prints: (.*\n)", section))
+    copied = [(ROOT / path).read_text("utf-8") for path in re.findall(r'(?m)^cp "\$QUEUECORE/(\S+)"', section)]
+    expected = "".join(re.findall(r"(?m)^// prints: (.*\n)", "\n".join([section, *copied])))
     with tempfile.TemporaryDirectory() as directory:
         result = subprocess.run(["bash", "-ec", script_of(section)], cwd=directory, capture_output=True, text=True,
                                 env={**os.environ, "QUEUECORE": str(ROOT)})

@@ -29,27 +29,37 @@ check() {
 }
 
 build_and_run() {
-    local source=$1 program=$programs/${1##*/}.out
-    local flags=(-O1 -g1 -fsanitize=address -Wall -Wextra -Wpedantic -Werror
-        -Iinclude -o "$program" -L"$target/release" -lqueuecore -pthread)
-    if grep -q sqlite3 "$source"; then flags+=(-lsqlite3); fi
+    local source=$1 program=$programs/${1##*/}.out flags=(-O1 -g1 -fsanitize=address -Werror)
     if [[ $source == tests/* ]]; then flags+=(-O0); fi # compiling takes longer than running them
-    case $source in
-    *.c) gcc -std=c99 "$source" "${flags[@]}" ;;
-    *.cpp) g++ -std=c++17 "$source" "${flags[@]}" ;;
-    *.rs)
-        rustc --edition 2024 -D warnings "$source" -o "$program" \
-            --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$(rust_dependencies)"
-        ;;
-    *.java)
+    if [[ $source == *.java ]]; then
         "$with_timeout" java -cp "java/queuecore/target/queuecore-$version.jar" "$source"
-        return
-        ;;
-    esac && LD_LIBRARY_PATH=$target/release "$with_timeout" "${fixed_addresses[@]}" "$program"
+    else
+        compile_example "$source" "$program" "${flags[@]}" &&
+            LD_LIBRARY_PATH=$target/release "$with_timeout" "${fixed_addresses[@]}" "$program"
+    fi
 }
 
-runs() {
-    build_and_run "$1" | diff <(sed -n 's|^// prints: ||p' "$1") -
+# prints_expected SOURCE COMMAND...
+prints_expected() {
+    "${@:2}" | diff <(sed -n 's|^// prints: ||p' "$1") -
+}
+
+# Compiling every example a second time would take too long, so this tries one per language.
+examples_run_as_the_index_says() {
+    local language
+    scripts/build-examples.sh docs/examples/usage.{c,cpp,rs} docs/examples/Usage.java || return
+    for language in c cpp rs; do
+        prints_expected docs/examples/usage.$language "$with_timeout" "$target/examples/usage-$language" || return
+    done
+    prints_expected docs/examples/Usage.java "$with_timeout" java -cp "$target/examples/queuecore.jar:$target/examples" Usage
+}
+
+is_each_example_in_the_index() {
+    local source status=0
+    for source in docs/examples/*.{c,cpp,rs,java}; do
+        grep -qF "](${source##*/})" docs/examples/README.md || { echo "docs/examples/README.md does not list $source" && status=1; }
+    done
+    return $status
 }
 
 if (($# == 0)); then
@@ -57,9 +67,11 @@ if (($# == 0)); then
     for language in C++ C Rust Java; do
         check "getting started in $language" "$with_timeout" python3 -B scripts/follow_tutorial.py "$language"
     done
+    check "the programs of make examples" examples_run_as_the_index_says
+    check "the index of the examples" is_each_example_in_the_index
 fi
 for source in "$@"; do
-    check "$source" runs "$source"
+    check "$source" prints_expected "$source" build_and_run "$source"
 done
 check "the links and code blocks of all pages" scripts/check_docs.py
 echo "$passed passed, $failed failed"

@@ -1,8 +1,22 @@
 // BlazingMQ's bmqc::OrderedHashMapWithHistory on top of queuecore: the same interface, without the long
-// cleanup pauses. docs/blazingmq.md tells how to build BlazingMQ with it, and what is different.
+// cleanup pauses. docs/blazingmq.md tells how to build BlazingMQ with it.
 //
-// All memory comes from the map's bslma::Allocator. A call that throws changes nothing. One thread at a time
-// may use a map, for const functions too.
+// All memory comes from the map's bslma::Allocator, and a call that throws changes nothing. The class differs from the
+// original as follows:
+//
+// - Deleting a message frees its value immediately, rather than when the ID is removed. For in-memory queues, that
+//   value is the message itself.
+// - A drained backlog's memory returns to the allocator, so each large burst allocates again. Messages share blocks of
+//   up to 512, and a block is freed with its last message. Some memory is freed by later gc() calls, even those that
+//   return 0.
+// - Every insert removes up to four expired IDs, without waiting for gc(). An ID can expire late by a millionth of
+//   deduplicationTimeMs.
+// - The first erase() after clear() moves up to 4,096 IDs into the history, and may allocate. If the allocator throws,
+//   the map is unchanged.
+// - A deleted ID that is reinserted comes last in iteration order. Deleting it again crashes the original class.
+// - Concurrent calls are unsafe even for const functions. BlazingMQ makes none.
+// - Keys are limited to 16 bytes and compared bytewise. HASH is ignored, and beginGc() and endGc() are not provided.
+// - The additional insertUnique() does the work of isInHistory() and insert() in one lookup.
 
 #ifndef INCLUDED_BMQC_ORDEREDHASHMAPWITHHISTORY
 #define INCLUDED_BMQC_ORDEREDHASHMAPWITHHISTORY

@@ -1,22 +1,16 @@
 import java.util.concurrent.TimeUnit;
 import org.queuecore.UsageTracker;
 
-public final class Usage {
+class Usage {
     public static void main(String[] arguments) throws InterruptedException {
-        UsageTracker broker = new UsageTracker(100);
-        UsageTracker topic = new UsageTracker(0, broker);
-
-        topic.increase(80);
-        if (!broker.isBelow(70)) {
-            System.out.println(broker.usage() + " of " + broker.limit() + " bytes are in use");
+        UsageTracker broker = new UsageTracker(1 << 30);
+        try (UsageTracker queue = new UsageTracker(64 << 20, broker)) {
+            if (queue.reserve(1024, 5, TimeUnit.SECONDS)) {
+                System.out.println(broker.usage() + " bytes in use");
+            }
         }
-        new Thread(() -> topic.decrease(80)).start();
-        if (topic.reserve(50, 1, TimeUnit.MINUTES)) {
-            System.out.println("50 bytes fit now");
-            topic.decrease(50);
-        }
+        System.out.println(broker.usage() + " after the queue has been closed");
     }
 }
-
-// prints: 80 of 100 bytes are in use
-// prints: 50 bytes fit now
+// prints: 1024 bytes in use
+// prints: 0 after the queue has been closed

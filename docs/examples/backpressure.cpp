@@ -1,4 +1,4 @@
-// The snippets of docs/usage.md, and the disk quota of docs/cursor.md.
+// Applies backpressure in each way that docs/usage.md describes, and enforces a disk quota.
 #include "event_loop.hpp"
 #include <queuecore.hpp>
 
@@ -8,7 +8,6 @@ using namespace std::chrono_literals;
 
 queuecore::Usage tracker(100);
 
-// [blocking]
 struct Message {
     std::string body;
     queuecore::Reservation memory; // releases the bytes when the message is destroyed
@@ -21,7 +20,6 @@ std::optional<Message> admit_message(const std::string& body, std::chrono::milli
     queuecore::Reservation memory = tracker.adopt(size_of(body));
     return Message{body, std::move(memory)};
 }
-// [blocking]
 
 struct Connection {
     void pause() { std::cout << "paused at " << tracker.bytes() << '\n'; }
@@ -98,24 +96,18 @@ void pause_at_watermarks() {
 void reserve_an_upper_bound() {
     constexpr std::size_t max_frame_bytes = 100;
     const auto read_and_decompress = [] { return std::string("a frame"); };
-    // [stall-timeout]
     tracker.set_stall_timeout(30s); // healthy consumers never pause this long
-    // [stall-timeout]
-    // [shrink]
     queuecore::Reservation memory = tracker.acquire(max_frame_bytes);
     if (!memory) return;
     const std::string frame = read_and_decompress();
     memory.shrink_to(frame.size());
-    // [shrink]
     std::cout << "shrunk to " << tracker.bytes() << '\n';
 }
 
 void reconfigure() {
-    // [reconfigure]
     tracker.set_limit(50); // takes effect immediately
     is_stopping = true;    // your own flag
     tracker.stop();        // waiting producers get QC_ERR_STOPPED
-    // [reconfigure]
     const auto fits = tracker.acquire(50);
     run([] { on_publish(std::make_shared<Connection>(), "late"); });
     if (tracker.admit(1, 1min) == QC_ERR_STOPPED) std::cout << "stopped at " << tracker.percent() << " %\n";

@@ -1,9 +1,13 @@
-// A queue with a store. Only a part of its messages is in memory.
+// A bare cursor pages one queue for a dispatcher thread, which sleeps while there is nothing to deliver.
+// Most brokers should use a group instead, as group.cpp does.
 #include <queuecore.hpp>
 
+#include <condition_variable>
 #include <iostream>
 #include <map>
+#include <mutex>
 #include <string>
+#include <thread>
 
 std::size_t size_of(const std::string& body) { return sizeof(std::string) + body.size() + QC_MESSAGE_OVERHEAD_BYTES; }
 
@@ -30,33 +34,71 @@ struct Journal : queuecore::Store {
     }
 };
 
+// Any thread can wake the dispatcher, even before it sleeps.
+class Alarm {
+  public:
+    void ring() {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        is_ringing_ = true;
+        changed_.notify_one();
+    }
+    void wait() {
+        std::unique_lock<std::mutex> lock(mutex_);
+        changed_.wait(lock, [&] { return is_ringing_; });
+        is_ringing_ = false;
+    }
+
+  private:
+    std::mutex mutex_;
+    std::condition_variable changed_;
+    bool is_ringing_ = false;
+};
+
 int main() {
+    Alarm alarm;
+    std::mutex mutex; // only one thread at a time may use the cursor and the journal
     // [create]
     queuecore::Usage broker(1'000'000);        // the limit for all queues
     queuecore::Usage memory(100'000, &broker); // the limit for this queue
     Journal journal;                           // your queuecore::Store
     queuecore::Cursor queue(memory, journal);
     // [create]
+    queue.on_ready([&] { alarm.ring(); });
 
-    // Producers: write each message to the store, then tell the cursor.
-    for (std::uint64_t sequence = 1; sequence <= 1000; ++sequence) {
-        const std::string text(1000, 'x');
-        journal.messages[sequence] = text;
+    const auto publish = [&](std::uint64_t sequence) {
+        // DeferReady is required only if on_ready takes `mutex` too.
+        const queuecore::DeferReady later;             // in C: qc_cursor_defer_ready(), qc_cursor_resume_ready()
+        const std::lock_guard<std::mutex> lock(mutex); // released before on_ready runs
+        const std::string& text = journal.messages[sequence] = std::string(1000, 'x');
         const qc_message message = Journal::load(sequence, text);
         if (!queue.push(message)) journal.discard(message);
-    }
-    std::cout << queue.stats().in_memory << " messages are in memory\n";
-
-    // Consumers: take what there is, and acknowledge it.
-    qc_message messages[50];
-    while (const std::size_t count = queue.pull(messages, 50)) {
+    };
+    const auto deliver = [&] {
+        const std::lock_guard<std::mutex> lock(mutex);
+        qc_message messages[50];
+        const std::size_t count = queue.pull(messages, 50);
         for (std::size_t i = 0; i < count; ++i) {
             queue.ack(messages[i].sequence);
             journal.messages.erase(messages[i].sequence);
             journal.discard(messages[i]);
         }
-    }
-    std::cout << queue.stats().loaded << " more were loaded in " << queue.stats().fetches << " pages\n";
+        return count;
+    };
+
+    for (std::uint64_t sequence = 1; sequence <= 1000; ++sequence) publish(sequence);
+    std::cout << queue.stats().in_memory << " of 1000 messages are in memory\n";
+
+    std::size_t delivered = 0;
+    std::thread dispatcher([&] {
+        while (delivered < 2000) {
+            const std::size_t count = deliver();
+            if (count == 0) alarm.wait(); // on_ready runs only after a pull that returned nothing
+            delivered += count;
+        }
+    });
+    for (std::uint64_t sequence = 1001; sequence <= 2000; ++sequence) publish(sequence);
+    dispatcher.join();
+    std::cout << delivered << " delivered, " << journal.messages.size() << " left in the store\n";
 }
-// prints: 66 messages are in memory
-// prints: 934 more were loaded in 11 pages
+// prints: 66 of 1000 messages are in memory
+// prints: 2000 delivered, 0 left in the store

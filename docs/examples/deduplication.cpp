@@ -46,11 +46,9 @@ void abort_write(const qc_key& key, std::uint64_t sequence) {
     history.forget_key(key);
 }
 
-// [erase]
 void on_message_gone(const qc_key& key) { // acknowledged, expired, dropped or dead-lettered
     if (const qc_entry entry = history.find(key, Clock::now()).entry) history.erase(entry);
 }
-// [erase]
 
 void on_timer() { history.gc(Clock::now(), 1000); } // for example every 100 ms
 

@@ -62,13 +62,11 @@ void drop_the_oldest_and_browse() {
     queue.is_slow = true;
     constexpr std::size_t keep = 10'000, slack = 3000;
     const auto drop = [&] {
-        // [drop]
         while (queue.depth() > keep) {
             const std::uint64_t oldest = queue.rows.begin()->first;
             queue.rows.erase(oldest);
             broker.group.remove_message(queue.id, oldest);
         }
-        // [drop]
     };
     const auto publish = [&](int count) {
         for (; count > 0; --count) {
@@ -122,11 +120,9 @@ void delayed_redelivery() {
 
     std::multimap<int, Body> delayed; // a table of your database, by due time
     broker.group.pull(queue.id, 1, [&](const Delivery& delivery) {
-        // [delay]
         delayed.emplace(30, delivery.body); // the due time
         queue.rows.erase(delivery.sequence);
         broker.group.remove_message(queue.id, delivery.sequence);
-        // [delay]
     });
     std::cout << "with a delay:";
     for (const int now : {0, 30}) {
@@ -163,20 +159,16 @@ void queue_options() {
     Broker broker;
     auto& group = broker.group;
     const auto queue = std::make_shared<Queue>();
-    // [limit]
     qc_queue_options options{};
     options.limit_bytes = 100'000;
     const qc_queue_id id = group.add_queue(queue, options);
 
     group.usage(id)->set_limit(200'000); // change it at any time
-    // [limit]
     queue->id = id;
     while (queue->depth() < 5000) broker.publish(*queue, "order");
     std::cout << "cached up to " << group.usage(id)->percent() << " % of the queue's limit";
 
-    // [read-ahead]
     group.set_read_ahead(id, true);
-    // [read-ahead]
     queue->is_slow = true;
     while (!queue->deferred) group.pull(id, 1, [&](const Delivery& delivery) { broker.ack(*queue, delivery.sequence); });
     std::cout << ", read ahead of " << group.queue_stats(id).in_memory << " messages";
@@ -255,11 +247,9 @@ void polling() {
     Queue& queue = broker.connect(stored);
     const auto send = [&](const Delivery& delivery) { broker.ack(queue, delivery.sequence); };
     const auto poll = [&] {
-        // [poll]
         if (broker.group.pull(queue.id, 1, send) > 0) return "delivered";
         if (broker.group.queue_stats(queue.id).last_wait == QC_WAIT_MESSAGES) return "empty";
         return "still open"; // poll again when next_ready returns the queue, and at every tick
-        // [poll]
     };
     std::cout << "polls:";
     for (int tick = 0; tick < 4; ++tick) {

@@ -28,7 +28,7 @@ pub enum qc_status {
     QC_ERR_STOPPED = 7,
     /// The store failed, or returned something impossible.
     QC_ERR_STORE = 8,
-    /// A bug in queuecore. The object accepts no more calls except destroy.
+    /// A bug in queuecore. Destroy the object; "Panics" at the top of this file says what still works.
     QC_ERR_INTERNAL = 9,
 }
 use qc_status::*;

@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use std::ffi::{c_int, c_void};
 
 /// Decides which messages of a stored queue are in memory. Prefer a qc_group, which owns the cursors of many queues.
-/// docs/cursor.md explains these words, and docs/policy.md has each threshold.
+/// docs/cursor.md explains these words, and docs/policy.md the thresholds.
 ///
 /// - in flight: a pull has returned the message, and it is neither acknowledged nor requeued.
 /// - cache: the messages in memory that wait for a consumer.

@@ -1,4 +1,4 @@
-//! The worked cases of `policy.md`, `reference.md` and `bare-cursors.md` in `docs`, with their numbers.
+//! Worked cases for the rules in `policy.md`, `at-the-limit.md` and `bare-cursors.md` in `docs`.
 //! The case for whole pages is in `page_sizes.rs`.
 
 use crate::broker::{KIB, MIB, Queue, borrowed, empty_queues, holding};

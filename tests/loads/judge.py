@@ -15,7 +15,8 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
 from runs import Run, parse_run, read_runs
 
-# Some loads of these suites miss the standard, for the reasons in docs/benchmarks.md. None may be worse than with the release.
+# Some loads of these suites miss the standard when producers keep the broker at its limit: a reserved message cannot borrow from
+# the reserve pool, and queues that wake reclaim their fair shares for 100 ticks. None may be worse than with the release.
 MAY_MISS = ("reserved", "all_wake")
 
 

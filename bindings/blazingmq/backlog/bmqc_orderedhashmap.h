@@ -4,6 +4,15 @@
 //
 // This is plain C++ and needs no libqueuecore. queuecore's history was no faster here, and it compares keys by their
 // bytes, which is wrong for the key of a record: that key has padding.
+//
+// - Only maps hashed with bslh::Hash<bmqt::MessageGUIDHashAlgo> or mqbs::DataStoreRecordKeyHashAlgo are replaced.
+// - An insert adds at most one bucket and rehashes only one other (linear hashing).
+// - Ordering and iterators match the original: an iterator stays valid until its element is erased, and a saved end()
+//   refers to the next element inserted.
+// - Like the original, the map keeps a drained backlog's memory for reuse.
+// - If the allocator or a value's copy constructor throws, the map is unchanged.
+// - Unsupported features fail to compile: assignment, range erase, bucket iterators, bucket(), bucket_count(),
+//   load_factor() and key-only maps. The broker uses none of them.
 
 #ifndef INCLUDED_QUEUECORE_BMQC_ORDEREDHASHMAP
 #define INCLUDED_QUEUECORE_BMQC_ORDEREDHASHMAP

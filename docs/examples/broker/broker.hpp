@@ -15,7 +15,6 @@ class Broker {
 
     /// Destroy it on another thread, once the connections no longer post events. It runs all outstanding confirms.
     /// If those keep making calls that need further confirms, it gives up after a million.
-    // [shutdown]
     ~Broker() {
         loop_.call([this] { stop_accepting(); });
         core_.writer.stop();                         // waits for the submitted changes
@@ -23,7 +22,6 @@ class Broker {
         loop_.stop();
         core_.pool.stop(); // cancels the running queries, and waits until they return
     }
-    // [shutdown]
 
     // [loop]
     /// Runs an event on the loop. Any thread may call it. The event must not block or throw.
@@ -117,13 +115,11 @@ class Broker {
         return {commit, finish, fail};
     }
 
-    // [shutdown]
     void stop_accepting() {
         core_.is_stopping = true;
         producers_.stop(); // waiting messages get Outcome::unknown
         queues_.stop();    // and so do unfinished purges
     }
-    // [shutdown]
 
     EventLoop loop_; // first, because the other members post to it until they are destroyed
     Core core_;

@@ -31,7 +31,6 @@ class Consumers {
         return consumer->id;
     }
 
-    // [unsubscribe]
     void unsubscribe(ConsumerId id) {
         const auto removed = consumers_.extract(id);
         const auto queue = removed ? core_.find(removed.mapped()->queue) : nullptr;
@@ -44,7 +43,6 @@ class Consumers {
         for (const auto& message : consumer->unacknowledged) core_.group.requeue(queue->id, message.first);
         make_due(*queue);
     }
-    // [unsubscribe]
 
     /// Call it when a message's socket write has completed, so that a consumer that hangs holds little memory.
     // [sent]

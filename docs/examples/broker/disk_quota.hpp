@@ -4,7 +4,6 @@
 
 #include <queuecore.hpp>
 
-// [quota]
 /// Who publishes. A consumer that publishes before it acknowledges must not wait for a quota that its input fills.
 enum class Role { producer, consumer };
 
@@ -35,6 +34,5 @@ struct DiskQuota {
 
     queuecore::Usage for_producers, for_consumers;
 };
-// [quota]
 
 #endif

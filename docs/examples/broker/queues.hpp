@@ -35,7 +35,6 @@ class Queues {
     }
 
     /// Deletes all confirmed messages, except those in flight. These survive as in AMQP, and can still be requeued.
-    // [purge]
     void purge(qc_queue_id id, const Confirm& confirm) {
         const auto queue = core_.find(id);
         if (!queue || core_.is_stopping) return refuse(confirm);
@@ -52,7 +51,6 @@ class Queues {
         core_.group.clear(id);
         remove_ranges(queue, ranges, confirm);
     }
-    // [purge]
 
     /// Deletes the confirmed messages from `first` to `last`, including those in flight.
     void expire(qc_queue_id id, std::uint64_t first, std::uint64_t last, const Confirm& confirm) {
@@ -99,7 +97,6 @@ class Queues {
     void stop() { sweeper_.submit_slices(); }
 
   private:
-    // [page-size]
     // One queue can have a whole write budget uncommitted, and as much again waiting for delivery. A page should hold
     // both, if all reads together stay well below a quarter of the memory limit. It is at least the default of 1 MiB.
     static qc_queue_options choose_page_size(const Options& options, std::uint64_t memory_limit) {
@@ -110,7 +107,6 @@ class Queues {
         page.page_messages = options.page_messages != 0 ? options.page_messages : bytes / 256; // so bytes limit a page
         return page;
     }
-    // [page-size]
 
     const char* obstacle_to_creating(const std::string& name) const {
         if (core_.is_stopping) return "the broker has stopped";

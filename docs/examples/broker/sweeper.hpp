@@ -60,12 +60,10 @@ class Sweeper {
     void finish(const std::shared_ptr<Job>& job, const EraseSlice& slice, Outcome outcome) {
         rows_in_writer_ -= rows_of(slice);
         if (outcome == Outcome::stored) {
-            // [forget]
             core_.disk.release(slice.disk_bytes);
             if (core_.group.contains(job->id)) {
                 for (const std::uint64_t sequence : slice.erased) core_.group.remove_message(job->id, sequence);
             }
-            // [forget]
         }
         if (outcome == Outcome::stored && slice.has_more) {
             waiting_.emplace_back(job, EraseSlice{slice.queue, slice.erased.back() + 1, slice.last});

@@ -118,7 +118,6 @@ class Writer {
         return batch;
     }
 
-    // [retry]
     // Returns nothing if the changes go back to the front of their lanes, to be retried in smaller batches.
     std::optional<Outcome> attempt(Batch& batch) {
         try {
@@ -139,7 +138,6 @@ class Writer {
             return Outcome::unknown;
         }
     }
-    // [retry]
 
     void note_success() {
         for (Lane& lane : lanes_) {

@@ -41,7 +41,6 @@ struct ServerOptions {
 class Server {
   public:
     /// Recovers the queues in the store.
-    // [create]
     Server(MessageStore& store, const queuecore::Usage& memory, const ServerOptions& options = {})
         : store_(store), options_(options), write_budget_(options.write_budget),
           reads_(MessageStore::readers, options.read_timeout, [&store](std::size_t worker) { store.interrupt(worker); }),
@@ -58,7 +57,6 @@ class Server {
             if (!shared_.tick().empty()) log_error("dispatch", "unexpected exception");
         });
     }
-    // [create]
 
     /// To shut down, call this, join the threads that call the server, and destroy it. Every publish gets its outcome.
     void unblock_producers() { write_budget_.stop(); }
@@ -70,7 +68,6 @@ class Server {
     /// Blocks while the write budget is full, so read the client's acknowledgements on another thread. An event loop
     /// uses admit_async instead, as in broker/producers.hpp. `confirm` runs on any thread, possibly under the group's
     /// lock, and must not block or throw.
-    // [publish]
     void publish(const std::string& name, const Body& body, const Confirm& confirm) {
         if (disk_size_of(body) > MessageStore::max_message_bytes) return confirm(Outcome::rejected);
         if (write_budget_.admit(size_of(body)) != QC_OK) return confirm(Outcome::unknown);
@@ -90,10 +87,8 @@ class Server {
             admitted.detach();
         });
     }
-    // [publish]
 
     /// Replaces the queue's consumer. Unacknowledged messages are redelivered.
-    // [takeover]
     void subscribe(const std::string& name, const std::shared_ptr<Consumer>& consumer) {
         shared_.with([&](Group& group) {
             const qc_queue_id id = consumer->queue = open(group, name);
@@ -102,7 +97,6 @@ class Server {
             serve(group, id, *group.store(id));
         });
     }
-    // [takeover]
 
     void unsubscribe(const Consumer& consumer) {
         shared_.with([&](Group& group) {
@@ -216,11 +210,9 @@ class Server {
     }
 
     // A consumer that has lost its queue is ignored, because its successor may have the same message in flight.
-    // [takeover]
     static bool is_subscribed(const Group& group, const Consumer& consumer) {
         return group.contains(consumer.queue) && group.store(consumer.queue)->consumer.get() == &consumer;
     }
-    // [takeover]
 
     // Members are destroyed from the bottom up: the writes finish, and then the reads are cancelled.
     MessageStore& store_;

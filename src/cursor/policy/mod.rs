@@ -8,7 +8,7 @@
 //!    unused: its bytes in flight × the number of queues / 2, plus one small read.
 //! 4. A queue with nothing in flight always gets one message, unless it has a hard limit.
 //!
-//! `docs/policy.md` has the exact conditions, with a worked case for each.
+//! `docs/policy.md` and `docs/at-the-limit.md` explain these rules, and the files of this module have the exact conditions.
 //!
 //! A broker that keeps its own cursors, and in which borrowed bytes count against the limit, can use the public methods of
 //! [`Parent`]. Their thresholds are 70 % for any queue, 90 % for consumers that are less than a page or a fair share behind, and

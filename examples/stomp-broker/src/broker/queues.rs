@@ -31,7 +31,6 @@ pub struct Queue {
     reader: Reader<Connection>,
 }
 
-// [store]
 impl owning::Store for Queue {
     type Body = Bytes;
     type Error = rusqlite::Error;
@@ -42,7 +41,6 @@ impl owning::Store for Queue {
         Ok(())
     }
 }
-// [store]
 
 pub struct Queues {
     pub group: Group<Queue>,

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# build-examples.sh SOURCE...: builds programs of docs/examples for `make examples`, which builds their libraries first.
+# usage.cpp becomes target/examples/usage-cpp. Java classes go to the same directory, along with a copy of the jar.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+trap - ERR # this script runs no tests
+programs=$target/examples
+mkdir -p "$programs"
+
+for source in "$@"; do
+    name=${source##*/}
+    echo "Building $name"
+    if [[ $source == *.java ]]; then
+        cp "java/queuecore/target/queuecore-$version.jar" "$programs/queuecore.jar"
+        javac -cp "$programs/queuecore.jar" -d "$programs" "$source"
+    else
+        compile_example "$source" "$programs/${name/./-}" -O2
+    fi
+done
+echo "The programs are in $programs. docs/examples/README.md says what each one shows."
