@@ -110,7 +110,6 @@ class Producers {
         return deduplication_.original_of(publish.key);
     }
 
-    // [advance]
     // Handles the producer's messages in order. Returns false if one has to wait.
     bool advance(ProducerId id, Producer& producer) {
         for (; !producer.held.empty(); producer.held.pop_front()) {
@@ -154,7 +153,6 @@ class Producers {
         });
         return false;
     }
-    // [advance]
 
     void continue_with(ProducerId id) {
         Producer& producer = producers_.at(id);

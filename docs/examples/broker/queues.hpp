@@ -75,7 +75,6 @@ class Queues {
 
     // ---- The broker calls these.
 
-    // [recover]
     void recover(const Recovered& state) {
         core_.last_sequence = state.last_sequence;
         core_.disk.recover(state.disk_bytes);
@@ -84,7 +83,6 @@ class Queues {
             if (!stored.name.empty()) add(stored).is_stored = true;
         }
     }
-    // [recover]
 
     /// Continues the deletions that a restart has interrupted.
     void resume_deletions(const Recovered& state) {
@@ -115,7 +113,6 @@ class Queues {
         return nullptr;
     }
 
-    // [recover]
     Queue& add(const Recovered::Queue& stored) {
         const std::uint64_t last = std::max(core_.last_sequence, stored.first_sequence - 1);
         const auto queue = std::make_shared<Queue>(Queue{core_.store, owning::ReadPool::Reader(core_.pool), stored.name,
@@ -126,7 +123,6 @@ class Queues {
         by_name_[stored.name] = queue->id;
         return *queue;
     }
-    // [recover]
 
     void remove_ranges(const std::shared_ptr<Queue>& queue, const std::vector<Sweeper::Range>& ranges,
                        const Confirm& confirm) {
