@@ -34,6 +34,11 @@ class Producers(BrokerTest):
 
 
 class FullStore(BrokerTest):
+    def test_producers_are_not_paused_without_explanation(self) -> None:
+        broker = self.start_broker(disk=4 * MIB)
+        self.fill(broker, new_queue(), 1000)
+        broker.wait_for_log("producers are paused")
+
     def test_a_full_store_can_be_drained_and_accepts_messages_again(self) -> None:
         broker, queue = self.start_broker(disk=4 * MIB), new_queue()
         producer, count = self.fill(broker, queue, 1000)

@@ -56,6 +56,10 @@ impl DiskQuota {
         })
     }
 
+    pub fn has_waiting_producers(&self) -> bool {
+        self.stored.stats().waiting > 0
+    }
+
     /// Counts a worker's bytes at once, or fails.
     pub fn take_headroom(&self, bytes: u64, worker: &mut Holdings) -> Result<Reservation<'static>> {
         let total = self.stored.bytes() as u64 + bytes;

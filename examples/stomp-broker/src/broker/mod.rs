@@ -40,6 +40,7 @@ pub struct Broker {
     durable: Position,
     release_percent: u32,
     read_failures: log::Throttled,
+    disk_pauses: log::Throttled,
 }
 
 impl Broker {
@@ -61,6 +62,7 @@ impl Broker {
             durable: totals.position,
             release_percent: delivery::release_percent(options.memory_limit),
             read_failures: log::Throttled::default(),
+            disk_pauses: log::Throttled::default(),
         };
         Ok((broker, commits))
     }
@@ -86,6 +88,10 @@ impl Broker {
     pub fn tick(&mut self) -> Result {
         self.queues.group.tick();
         self.deduplication.tick();
+        if self.disk.has_waiting_producers() {
+            self.disk_pauses
+                .warn(format_args!("producers are paused until messages are consumed; see --disk-limit"));
+        }
         while let Some(id) = self.subscriptions.resume_next() {
             self.queues.offer(self.subscriptions.get(id)?.queue, id)?;
         }
