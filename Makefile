@@ -64,8 +64,10 @@ build-stomp-broker: ## Build the example STOMP broker: target/stomp/release/stom
 	@scripts/install-deps.sh
 	@cargo build --locked --quiet $(stomp_broker)
 
-examples: build build-stomp-broker ## Build the STOMP broker, and the programs of docs/examples in target/examples
+examples: ## Build the STOMP broker, and the programs of docs/examples in target/examples
 	@scripts/install-deps.sh cpp java
+	@echo "Building the library, the STOMP broker and the jar, which takes a few minutes"
+	@$(MAKE) build build-stomp-broker
 	@scripts/build-java.sh package -DskipTests --projects queuecore
 	@scripts/build-examples.sh docs/examples/*.{c,cpp,rs,java}
 
