@@ -15,9 +15,9 @@ namespace queuecore::owning {
 /// must also call tick() every 10 to 100 ms. `Body` and `Store` are as for Group.
 ///
 /// Any thread may call any method. with(), poll() and tick() can run `serve`, a store's `read` and the destructors of
-/// bodies for any queue, as well as the callbacks of memory trackers, on the calling thread and under the lock. It can
-/// also run the `wake` of this or another group. So do not hold a mutex that any of these takes, and do nothing slow in
-/// them.
+/// bodies for any queue, as well as the callbacks of memory trackers, on the calling thread and under the lock. They
+/// can also run the `wake` of this or another group. So do not hold a mutex that any of these takes, and do nothing
+/// slow in them.
 ///
 /// Calls do not nest, even on different groups. From inside a call of any SharedGroup, with(), poll() and tick() throw
 /// an Error with QC_ERR_MISUSE, and change nothing. Use the Group that you were given instead, and let tracker

@@ -51,10 +51,10 @@ pub unsafe extern "C" fn qc_group_get_queued_reads(group: *const qc_group, count
     })
 }
 
-/// Sets `waits` to 1 if the queue's last pull had to wait for memory, and either still waits or was made within the last
-/// 1,000 ticks; otherwise to 0. The second case keeps a starving consumer visible between its polls. In contrast,
-/// qc_cursor_stats.last_wait keeps its value until the next pull, which a consumer without credit never makes.
-/// Only the thread that uses the group may call it.
+/// Sets `waits` to 1 if the queue's last pull had to wait for memory, and either still waits or was made within the
+/// last 1,000 ticks; otherwise to 0. The second case keeps a starving consumer visible between its polls. In contrast,
+/// qc_cursor_stats.last_wait can keep its value until the next pull, which a consumer without credit never makes. Only
+/// the thread that uses the group may call it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_waits_for_memory(
     group: *mut qc_group,

@@ -468,7 +468,7 @@ impl<S: Store> Group<S> {
     ///
     /// The result is true if the last pull had to wait for memory, and either still waits or was made within the last
     /// 1,000 ticks. The second case keeps a starving consumer visible between its polls. In contrast, the statistic
-    /// `last_wait` keeps its value until the next pull, which a consumer without credit never makes.
+    /// `last_wait` can keep its value until the next pull, which a consumer without credit never makes.
     ///
     /// It runs no callbacks; see [`Group`] for the threading rules.
     ///

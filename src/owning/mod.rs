@@ -388,7 +388,7 @@ impl<S: Store> Group<S> {
     ///
     /// This is true if the last pull returned nothing for lack of memory, and either is still waiting or was made
     /// within the last 1,000 ticks. The second case keeps a starving consumer visible between its polls. For alerts,
-    /// prefer this to the statistic [`last_wait`](cursor::DetailedStats::last_wait), which keeps its value until the
+    /// prefer this to the statistic [`last_wait`](cursor::DetailedStats::last_wait), which can keep its value until the
     /// next pull, and a consumer without credit never makes one.
     ///
     /// # Errors
