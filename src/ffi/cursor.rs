@@ -337,6 +337,7 @@ pub unsafe extern "C" fn qc_cursor_committed(cursor: *mut qc_cursor, sequence: u
 
 /// Reports that a message will not be stored. The cursor forgets it. Retry a temporary failure under the same
 /// sequence instead, or the producer's later messages overtake this one.
+/// Make sure that the store does not contain the message, or a read of the backlog may still deliver it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_aborted(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -490,6 +491,8 @@ pub unsafe extern "C" fn qc_cursor_requeue(cursor: *mut qc_cursor, sequence: u64
 
 /// Forgets a message that you have deleted from the store, for example because it has expired. It may be cached, in the backlog
 /// or in flight. If it is in flight, free its body when the consumer is done; ack will not find it.
+/// An uncommitted write still requires qc_cursor_committed() or qc_cursor_aborted().
+/// Make sure that the store does not contain the message by then, or it can still be delivered.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_remove(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -552,6 +555,7 @@ pub struct qc_cursor_stats {
     /// The first sequence whose write is uncommitted; 0: none.
     pub oldest_open_write: u64,
     /// The qc_wait of the last pull.
+    /// Other calls can update it while the queue waits.
     pub last_wait: u64,
 }
 
