@@ -33,11 +33,12 @@ if [[ " $* " == *" waits "* ]]; then
     pass "random waits"
 fi
 
-# play_brokers PROGRAM FOLDER OF A LIBRARY: prints the results of brokers with the calls of 0.2.0, and with all calls.
+# play_brokers PROGRAM FOLDER OF A LIBRARY: prints the results of brokers with the calls of 0.2.0, with later calls, and with
+# the recommended setup.
 play_brokers() {
     local first count=500
     [[ -z ${RELEASES:-} ]] || count=2000
-    for first in 0 1000000; do LD_LIBRARY_PATH=$2 "$with_timeout" "$1" $first $((first + ${BROKERS:-$count})); done
+    for first in 0 1000000 2000000; do LD_LIBRARY_PATH=$2 "$with_timeout" "$1" $first $((first + ${BROKERS:-$count})); done
 }
 
 # Random brokers do no worse with groups than with bare cursors. This needs no release either.

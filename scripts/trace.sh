@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
 # Pins the rules of cursors and groups with the seeded brokers of tests/trace. All commands need `make build`.
 #
-#   trace.sh check                       today's library gives the digests of tests/trace/digests.txt and group_digests.txt
+#   trace.sh check                       today's library gives the digests in tests/trace
 #   trace.sh update                      writes those files, after a change of the rules
 #   trace.sh compare OLD [FIRST [COUNT]] prints the first event that differs between OLD and today's library, in so many seeds.
-#                                        OLD is a commit, or the path of a libqueuecore.so. If it has no groups, only cursors count
+#                                        OLD is a commit, or the path of a libqueuecore.so. Parts whose calls it lacks are skipped.
+#                                        FIRST counts from the first seed of each part
 #
 # LIBRARY names another libqueuecore.so in place of today's: that of `cargo build` also checks invariants.
-# PARTS=cursors or PARTS=groups runs only that part.
+# PARTS selects some of these parts:
+#   cursors      bare cursors
+#   groups       groups with the default settings
+#   recommended  groups with a read limit, released bodies and read-ahead
 set -euo pipefail
 library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 old=${2:-}
@@ -16,22 +20,24 @@ cd "$(dirname "$0")/.."
 source scripts/common.sh
 library=${library:-$target/release/libqueuecore.so}
 work=$target/trace
-read -r -a parts <<<"${PARTS:-cursors groups}"
+read -r -a parts <<<"${PARTS:-cursors groups recommended}"
 
 refuse() { echo "$1" >&2 && exit 2; }
 
-# choose_part cursors|groups: the functions below work on that part.
+# choose_part PART: the functions below work on that part. A library can run it if it has the function $newest_call.
 choose_part() {
     part=$1
     case $part in
-        cursors) digests=tests/trace/digests.txt pinned_seeds=500 ;;
-        groups) digests=tests/trace/group_digests.txt pinned_seeds=1200 ;;
-        *) refuse "PARTS: $part is neither cursors nor groups" ;;
+        cursors) program=cursors digests=digests.txt first_seed=0 pinned_seeds=500 newest_call=qc_cursor_create ;;
+        groups) program=groups digests=group_digests.txt first_seed=0 pinned_seeds=1200 newest_call=qc_group_create ;;
+        recommended) program=groups digests=recommended_digests.txt first_seed=1000000 pinned_seeds=400 newest_call=qc_group_release_body ;;
+        *) refuse "PARTS: $part is none of cursors, groups and recommended" ;;
     esac
+    digests=tests/trace/$digests
 }
 
 # play old|new ARGUMENT...
-play() { LD_LIBRARY_PATH=$work/$1 "$with_timeout" "$work/$part" "${@:2}"; }
+play() { LD_LIBRARY_PATH=$work/$1 "$with_timeout" "$work/$program" "${@:2}"; }
 
 # use_library old|new FILE
 use_library() {
@@ -42,9 +48,12 @@ use_library() {
     ln -sf "$2" "$work/$1/$name"
 }
 
+# With lazy binding, the program also starts with a library that lacks the newer calls.
 build_program() {
+    [[ ${built_program:-} != "$program" ]] || return 0
     use_library new "$library"
-    g++ -std=c++17 -O1 -Wall -Wextra -Wshadow -Werror -rdynamic -Iinclude "tests/trace/$part.cpp" "$library" -o "$work/$part"
+    g++ -std=c++17 -O1 -Wall -Wextra -Wshadow -Werror -rdynamic -Wl,-z,lazy -Iinclude "tests/trace/$program.cpp" "$library" -o "$work/$program"
+    built_program=$program
 }
 
 fingerprint() { sha256sum "$digests" | cut -c 1-8; }
@@ -53,9 +62,9 @@ fingerprint() { sha256sum "$digests" | cut -c 1-8; }
 first_seed_that_differs() { paste -d ' ' "$1" "$2" | awk '$2 "" != $4 "" { print $1; exit }'; }
 
 check() {
-    play new digests 0 "$pinned_seeds" >"$work/new.txt"
+    play new digests "$first_seed" "$pinned_seeds" >"$work/new.txt"
     if ! cmp --quiet "$digests" "$work/new.txt"; then
-        echo "The $part behave differently, first in seed $(first_seed_that_differs "$digests" "$work/new.txt")."
+        echo "The brokers of the part '$part' behave differently, first in seed $(first_seed_that_differs "$digests" "$work/new.txt")."
         echo "To see how:      scripts/trace.sh compare $(git log -1 --format=%h -- "$digests" 2>/dev/null || echo COMMIT)"
         echo "If it is meant:  scripts/trace.sh update"
         exit 1
@@ -64,11 +73,11 @@ check() {
         echo "The digests of $part have changed. Say in CHANGELOG.md what users will notice, with their fingerprint $(fingerprint)."
         exit 1
     fi
-    pass "$pinned_seeds seeded brokers with $part behave as pinned"
+    pass "$pinned_seeds seeded brokers behave as pinned: $part"
 }
 
 update() {
-    play new digests 0 "$pinned_seeds" >"$work/new.txt"
+    play new digests "$first_seed" "$pinned_seeds" >"$work/new.txt"
     cp "$work/new.txt" "$digests"
     echo "Say in CHANGELOG.md what users will notice, with the fingerprint of the digests of $part: $(fingerprint)"
 }
@@ -80,17 +89,17 @@ compare() {
     [[ -f $old ]] || git rev-parse --verify --quiet "$old^{commit}" >/dev/null || refuse "$old is neither a file nor a commit"
     [[ -f $old ]] || old=$(library_of "$old") || exit
     use_library old "$old"
-    if [[ $part == groups && $(readelf --dyn-syms --wide "$old") != *qc_group_create* ]]; then
-        echo "SKIPPED: groups, which the old library does not have"
+    if [[ $(readelf --dyn-syms --wide "$old") != *$newest_call* ]]; then
+        echo "SKIPPED: $part, because the old library lacks $newest_call"
         return
     fi
     # If a library crashes, its output ends early, and so differs.
-    play old digests "$1" "$2" >"$work/old.txt" &
-    play new digests "$1" "$2" >"$work/new.txt" || true
+    play old digests $((first_seed + 10#$1)) "$2" >"$work/old.txt" &
+    play new digests $((first_seed + 10#$1)) "$2" >"$work/new.txt" || true
     wait $!
     seed=$(first_seed_that_differs "$work/old.txt" "$work/new.txt")
     if [[ -z $seed ]]; then
-        pass "$2 seeded brokers with $part behave alike"
+        pass "$2 seeded brokers behave alike: $part"
         return
     fi
     play old events "$seed" >"$work/old-events.txt"

@@ -3,6 +3,7 @@
 #ifndef QUEUECORE_TESTS_COMPAT_GROUP_ENGINE_HPP
 #define QUEUECORE_TESTS_COMPAT_GROUP_ENGINE_HPP
 
+#include "later_calls.hpp"
 #include "world.hpp"
 
 #include <map>
@@ -30,7 +31,11 @@ class GroupEngine {
     }
 
   private:
-    queuecore::Group& group_below(std::size_t parent) { return groups_.try_emplace(parent, world_.parents[parent]).first->second; }
+    queuecore::Group& group_below(std::size_t parent) {
+        queuecore::Group& group = groups_.try_emplace(parent, world_.parents[parent]).first->second;
+        if (world_.plan.max_reads > 0) later::set_max_reads(group, world_.plan.max_reads);
+        return group;
+    }
 
     World& world_;
     std::map<std::size_t, queuecore::Group> groups_;
@@ -40,7 +45,7 @@ class GroupEngine {
 class GroupEngine::Cursor {
   public:
     Cursor(GroupEngine& engine, const QueuePlan& plan, queuecore::Store& store, std::function<void()> on_ready)
-        : group_(engine.group_below(plan.parent)) {
+        : group_(engine.group_below(plan.parent)), release_percent_(engine.world_.plan.release_percent) {
         qc_queue_options options{};
         options.limit_bytes = plan.limit;
         options.page_messages = plan.page_messages;
@@ -48,6 +53,7 @@ class GroupEngine::Cursor {
         options.hard_limit = plan.has_hard_limit;
         id_ = group_.add_queue(store, options);
         group_.open(id_, 1, plan.stored_at_start);
+        if (plan.reads_ahead) later::read_ahead(group_, id_);
         engine.on_ready_[id_] = std::move(on_ready);
     }
     Cursor(const Cursor&) = delete;
@@ -70,6 +76,9 @@ class GroupEngine::Cursor {
     std::size_t pull(qc_message* out, std::size_t max) {
         const std::size_t count = group_.pull(id_, out, max);
         last_wait_ = static_cast<qc_wait>(group_.queue_stats(id_).last_wait);
+        for (std::size_t i = 0; release_percent_ && i < count; ++i) {
+            later::release_under_pressure(group_, id_, out[i].sequence, *release_percent_);
+        }
         return count;
     }
 
@@ -77,6 +86,7 @@ class GroupEngine::Cursor {
 
   private:
     queuecore::Group& group_;
+    const std::optional<int> release_percent_;
     qc_queue_id id_ = 0;
     qc_wait last_wait_ = QC_WAIT_NONE;
 };

@@ -1,4 +1,4 @@
-// The calls that 0.2.0 lacks. With its headers, they end the program: no seed that needs them runs there.
+// The calls that early releases lack. With their headers, they end the program: no seed that needs them runs there.
 #ifndef QUEUECORE_TESTS_COMPAT_LATER_CALLS_HPP
 #define QUEUECORE_TESTS_COMPAT_LATER_CALLS_HPP
 
@@ -35,6 +35,29 @@ inline Bytes evict(queuecore::Cursor&, Bytes) { std::abort(); }
 inline std::size_t fetch_started() { std::abort(); }
 inline void fetched(queuecore::Cursor&, const std::vector<qc_message>&) { std::abort(); }
 inline bool reserve_and_push(queuecore::Usage&, queuecore::Cursor&, const qc_message&) { std::abort(); }
+
+#endif
+
+#if defined(WITH_GROUPS) && QC_VERSION >= (2 << 8 | 8)
+
+constexpr bool has_recommended_setup = true;
+
+inline void set_max_reads(queuecore::Group& group, Count max_reads) { group.set_max_reads(max_reads); }
+inline void read_ahead(queuecore::Group& group, qc_queue_id queue) { group.set_read_ahead(queue, true); }
+
+inline void release_under_pressure(queuecore::Group& group, qc_queue_id queue, Count sequence, int percent) {
+    if (group.usage(queue)->is_under_pressure(percent)) group.release_body(queue, sequence);
+}
+
+#else
+
+constexpr bool has_recommended_setup = false;
+
+#ifdef WITH_GROUPS
+inline void set_max_reads(queuecore::Group&, Count) { std::abort(); }
+inline void read_ahead(queuecore::Group&, qc_queue_id) { std::abort(); }
+inline void release_under_pressure(queuecore::Group&, qc_queue_id, Count, int) { std::abort(); }
+#endif
 
 #endif
 

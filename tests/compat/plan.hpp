@@ -5,10 +5,13 @@
 #include "../harness/dice.hpp"
 #include "../harness/units.hpp"
 
+#include <optional>
 #include <vector>
 
 // Lower seeds use only the calls of 0.2.0.
 constexpr Count first_seed_with_later_calls = 1'000'000;
+// From here on, groups have the setup that the manual recommends since 0.2.8. Bare cursors have no such calls.
+constexpr Count first_recommended_seed = 2'000'000;
 
 struct QueuePlan {
     std::size_t parent = 0; // an index of Plan::limits
@@ -16,6 +19,7 @@ struct QueuePlan {
     std::uint32_t page_messages = 0;
     bool has_lazy_dispatch = false;
     bool has_hard_limit = false;
+    bool reads_ahead = false;
 
     // The store.
     std::vector<std::uint32_t> sizes; // of all messages that the queue ever has
@@ -48,6 +52,7 @@ class Plan {
         has_tenants_ = later_feature(3);
         others_percent = dice_.one_of({0, 0, 0, 50, 85, 92, 96, 99, 100});
         for (Count left = dice_.one_of({1, 2, 4, 10, 25}); left > 0; --left) queues.push_back(choose_queue());
+        if (seed >= first_recommended_seed) choose_recommended_setup();
     }
 
     Bytes limit() const { return limits.front(); }
@@ -66,10 +71,21 @@ class Plan {
     bool evicts = false;      // at queues without consumers, when a pull waits for a parent
     Count others_percent = 0; // of the limit: memory that is not of these queues
     std::vector<QueuePlan> queues;
+    Count max_reads = 0;                // of each group; 0: no limit
+    std::optional<int> release_percent; // if set, bodies are released from this usage on
 
   private:
     // A feature of a later release is on in one of `cases`.
     bool later_feature(Count cases) { return has_later_calls_ && dice_.one_in(cases); }
+
+    void choose_recommended_setup() {
+        max_reads = dice_.one_of({1, 2, 16});
+        release_percent = dice_.pick({0, 20, 50, 50});
+        for (QueuePlan& queue : queues) {
+            queue.is_asynchronous = !dice_.one_in(4);
+            queue.reads_ahead = !queue.has_lazy_dispatch && dice_.one_in(3);
+        }
+    }
 
     std::size_t choose_parent() {
         if (has_tenants_ && (limits.size() == 1 || dice_.one_in(4))) limits.push_back(dice_.one_of({0, limit() / 2, limit()}));

@@ -1,5 +1,6 @@
 // random_brokers FIRST END: seeded random brokers on one thread. Prints a line for each, which compare_brokers.py compares
 // between two libraries. Seeds below 1,000,000 use only the calls of 0.2.0; the others also those of later releases.
+// From 2,000,000 on, groups have a read limit, release bodies and read ahead. Seeds whose calls are unavailable are skipped.
 // It compiles with the headers of each release. With -DWITH_GROUPS, the same brokers use groups.
 #include "../harness/runs.hpp"
 #include "../harness/seeds.hpp"
@@ -43,6 +44,8 @@ int main(int count, char** arguments) {
     }
     const Count end = parse_number(arguments[2]);
     for (Count seed = parse_number(arguments[1]); seed < end; ++seed) {
-        if (later::is_available || seed < first_seed_with_later_calls) play(seed);
+        if (seed >= first_seed_with_later_calls && !later::is_available) continue;
+        if (seed >= first_recommended_seed && !later::has_recommended_setup) continue;
+        play(seed);
     }
 }

@@ -12,6 +12,7 @@ class Dispatcher {
     Dispatcher(World& world, qc_usage* parent) : world_(world) {
         CHECK_EQUAL(qc_group_create(parent, nullptr, &group_), QC_OK);
         set_signal();
+        if (world_.has_recommended_calls()) set_max_reads();
     }
     Dispatcher(const Dispatcher&) = delete;
     Dispatcher& operator=(const Dispatcher&) = delete;
@@ -41,6 +42,12 @@ class Dispatcher {
 
     void disturb_any_queue() {
         if (!queues_.empty()) queues_[world_.dice.below(queues_.size())]->disturb();
+    }
+
+    // Changes the read limit, or makes one of the newer calls at a queue.
+    void change_setup() {
+        if (queues_.empty() || world_.dice.one_in(4)) return set_max_reads();
+        queues_[world_.dice.below(queues_.size())]->disturb_with_recommended_calls();
     }
 
     // Gives each queue its step, and ticks.
@@ -75,6 +82,12 @@ class Dispatcher {
         dispatcher.world_.events.add("signal", {{"group", dispatcher.number_}});
     }
 
+    void set_max_reads() {
+        const std::uint64_t max_reads = world_.dice.one_of({0, 1, 1, 2, 4, 16});
+        const qc_status status = qc_group_set_max_reads(group_, max_reads);
+        world_.events.add("set_max_reads", {{"group", number_}, {"max_reads", max_reads}, {"status", status}});
+    }
+
     void serve_ready() {
         is_signalled_ = false;
         // Credit is finite, so only a faulty library reaches this bound.
@@ -97,6 +110,10 @@ class Dispatcher {
                                     {"waiting", stats.waiting},
                                     {"evicted", stats.evicted},
                                     {"evicted_bytes", stats.evicted_bytes}});
+        if (!world_.has_recommended_calls()) return;
+        std::uint64_t queued_reads = 0;
+        CHECK_EQUAL(qc_group_get_queued_reads(group_, &queued_reads), QC_OK);
+        world_.events.add("read line", {{"queued_reads", queued_reads}});
     }
 
     World& world_;

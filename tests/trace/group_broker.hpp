@@ -9,7 +9,7 @@
 
 class GroupBroker {
   public:
-    GroupBroker(std::uint64_t seed, Events& events) : world_{Dice(seed), events}, seed_(seed), plan_(seed, dice_) {
+    GroupBroker(std::uint64_t seed, Events& events) : world_{seed, events}, plan_(seed, dice_) {
         simulated_ms = 0;
         parents_.push_back({new_tracker(plan_.limit, nullptr), plan_.limit});
         if (dice_.one_in(4)) CHECK_EQUAL(qc_usage_set_stall_timeout(root(), 200'000'000), QC_OK);
@@ -47,6 +47,7 @@ class GroupBroker {
         if (plan_.crowd != Crowd::none && world_.tick == 10) squeeze_crowd();
         if (dice_.one_in(plan_.ticks_between_changes)) any_dispatcher().disturb_any_queue();
         if (dice_.one_in(plan_.ticks_between_changes)) reconfigure();
+        if (world_.has_recommended_calls() && dice_.one_in(plan_.ticks_between_changes)) any_dispatcher().change_setup();
         if (neighbour_) neighbour_->step();
         for (Requester& requester : requesters_) {
             requester.step();
@@ -109,9 +110,9 @@ class GroupBroker {
     // Demands nearly all caches at once: by a full broker, a reservation or a notice. The seeds take these in turn.
     void squeeze_crowd() {
         if (plan_.crowd == Crowd::debtors) return demand_whole_pool();
-        if (seed_ % 3 == 0) return set_other_usage(100);
+        if (world_.seed % 3 == 0) return set_other_usage(100);
         RequestHabits habits(dice_);
-        habits.asks = seed_ % 3 == 1 ? Asks::reserve : Asks::notify_below;
+        habits.asks = world_.seed % 3 == 1 ? Asks::reserve : Asks::notify_below;
         habits.percent_of_limit = 97;
         habits.varies_size = false;
         habits.mark = 2;
@@ -165,7 +166,6 @@ class GroupBroker {
 
     World world_;
     Dice& dice_ = world_.dice;
-    const std::uint64_t seed_;
     const GroupPlan plan_;
     const std::int64_t tick_ms_ = dice_.pick({10, 10, 100});
     std::vector<Parent> parents_; // the root, and its tenants

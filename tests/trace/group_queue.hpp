@@ -7,6 +7,7 @@
 #include "store.hpp"
 
 #include <list>
+#include <utility>
 
 // Call `remove` or destroy the group before you destroy this.
 class GroupQueue {
@@ -16,6 +17,10 @@ class GroupQueue {
         CHECK_EQUAL(qc_group_add_queue(group_, &functions, &habits_.options, &id_, &usage_), QC_OK);
         requesters_.emplace_back(world_, usage_, usual_limit(), habits_.requests);
         if (habits_.requests.asks != Asks::never && dice_.one_in(3)) add_requester();
+        if (world_.has_recommended_calls()) {
+            change_socket();
+            set_read_ahead();
+        }
         if (habits_.is_restart) {
             restart_with_backlog();
         } else {
@@ -38,11 +43,13 @@ class GroupQueue {
         const bool commits = !uncommitted_.empty() && dice_.one_in(habits_.writer.commit_ticks);
         const bool writes = habits_.writer.burst > 0 && is_due(habits_.writer.period_ticks);
         const bool consumes = habits_.consumer.kind != Consumer::absent && is_due(habits_.consumer.period_ticks);
+        const bool sends = !unsent_.empty() && dice_.one_in(socket_->send_ticks);
+        if (sends) finish_sends();
         if (ends_read) finish_read();
         if (commits) finish_writes();
         if (writes) produce(1 + dice_.below(habits_.writer.burst));
         if (consumes) visit();
-        return ends_read || commits || writes || consumes;
+        return sends || ends_read || commits || writes || consumes;
     }
 
     // Does one thing outside the habits, or changes them.
@@ -50,6 +57,14 @@ class GroupQueue {
         const auto action = dice_.pick({&GroupQueue::change_consumer, &GroupQueue::change_consumer, &GroupQueue::change_writer,
                                         &GroupQueue::change_limit, &GroupQueue::add_requester, &GroupQueue::leave, &GroupQueue::pull,
                                         &GroupQueue::acknowledge_all, &GroupQueue::expire, &GroupQueue::purge, &GroupQueue::flood});
+        (this->*action)();
+        show_stats();
+    }
+
+    // The same, with the calls that only brokers with the recommended setup make.
+    void disturb_with_recommended_calls() {
+        const auto action = dice_.pick({&GroupQueue::change_socket, &GroupQueue::set_read_ahead, &GroupQueue::put_back,
+                                        &GroupQueue::requeue_all, &GroupQueue::take});
         (this->*action)();
         show_stats();
     }
@@ -172,7 +187,48 @@ class GroupQueue {
         for (const qc_message& message : messages) {
             in_flight_.push_back(message.sequence);
             events_.add("message", {{"sequence", message.sequence}, {"redeliveries", message.redeliveries}});
+            if (socket_) unsent_.push_back(message.sequence);
         }
+        if (socket_ && socket_->sends_at_once) finish_sends();
+    }
+
+    // A message may have been acknowledged, requeued or redelivered by the time that its socket write completes.
+    void finish_sends() {
+        for (const std::uint64_t sequence : std::exchange(unsent_, {})) {
+            if (qc_usage_is_under_pressure(usage_, socket_->release_percent) == 0) continue;
+            show_call("release_body", sequence, qc_group_release_body(group_, id_, sequence));
+        }
+    }
+
+    void change_socket() { socket_.emplace(dice_); }
+
+    void set_read_ahead() {
+        const bool is_on = dice_.one_in(2);
+        const qc_status status = qc_group_set_read_ahead(group_, id_, is_on);
+        events_.add("set_read_ahead", {{"queue", number_}, {"on", is_on}, {"status", status}});
+    }
+
+    void put_back() {
+        if (in_flight_.empty()) return;
+        const std::uint64_t sequence = take_one(dice_, in_flight_, 1);
+        show_call("put_back", sequence, qc_group_put_back(group_, id_, sequence));
+    }
+
+    void requeue_all() {
+        in_flight_.clear();
+        show_call("requeue_all", qc_group_requeue_all(group_, id_));
+    }
+
+    // This acknowledgement is refused if the body was released.
+    void take() {
+        if (in_flight_.empty()) return;
+        const std::uint64_t sequence = in_flight_.front();
+        std::uint64_t body = 0;
+        const qc_status status = qc_group_take(group_, id_, sequence, &body);
+        show_call("take", sequence, status);
+        if (status != QC_OK) return;
+        in_flight_.pop_front();
+        store_.sizes.erase(sequence);
     }
 
     // The consumer rejects a few of the messages.
@@ -242,6 +298,8 @@ class GroupQueue {
     std::uint64_t last_ = 0;
     Sequences uncommitted_;
     Sequences in_flight_;
+    std::optional<SocketHabits> socket_; // without it, no body is released
+    Sequences unsent_;
 };
 
 #endif

@@ -50,6 +50,15 @@ struct ConsumerHabits {
     std::uint64_t period_ticks;
 };
 
+struct SocketHabits {
+    explicit SocketHabits(Dice& dice)
+        : release_percent(dice.pick({0, 20, 50, 50, 50, 90})), sends_at_once(dice.one_in(2)), send_ticks(dice.one_of({1, 1, 3, 40})) {}
+
+    std::int32_t release_percent;
+    bool sends_at_once;
+    std::uint64_t send_ticks; // otherwise, on average
+};
+
 struct WriterHabits {
     explicit WriterHabits(Dice& dice)
         : burst(dice.one_of({0, 0, 1, 3, 20})),

@@ -5,9 +5,16 @@
 #include "../harness/dice.hpp"
 #include "events.hpp"
 
+// Each range of seeds adds calls to those of the range below it. The lower ranges draw no random numbers for them, so their
+// digests stay the same.
+constexpr std::uint64_t first_recommended_seed = 1'000'000; // a read limit, released bodies and read-ahead
+
 struct World {
-    Dice dice;
+    bool has_recommended_calls() const { return seed >= first_recommended_seed; }
+
+    std::uint64_t seed;
     Events& events;
+    Dice dice{seed};
     std::uint64_t tick = 0;
     // Events name things by these numbers. The library's IDs depend on the brokers that have run before.
     int next_number = 0;
