@@ -12,6 +12,7 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
 
   cursor         instructions of the steps of bare cursors and trackers
   group          instructions of a cached message in a group. Without COMMIT: against a bare cursor
+  weighted       the same with weighted quotas, against the equal quotas of COMMIT
   full-broker    instructions per message in the demo's cursor scenario, at limits of 16 and 160 MiB; with --quick, only 16
   history        instructions for each message of a history
   history-times  nanoseconds of messages and of the slowest inserts, in three alternating rounds,
@@ -28,7 +29,7 @@ for word in "$@"; do
     if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
 done
 what=${words[0]:-}
-[[ $what =~ ^(cursor|group|full-broker|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+[[ $what =~ ^(cursor|group|weighted|full-broker|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
 commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
 if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
     echo "$commit is no commit of this clone." >&2
@@ -51,13 +52,17 @@ build_both() {
     build "$@"
 }
 
-# These four print a name and a figure on each line, with a tab between them.
+# These five print a name and a figure on each line, with a tab between them.
 count_instructions() {
     valgrind --quiet --tool=callgrind --combine-dumps=yes --callgrind-out-file="$program.out" "$program"
     awk -F ': |\t' '/Client Request/ { row = $(NF - 1); steps = $NF }
                     /^summary/ && row { print row "\t" $2 / steps; row = "" }' "$program.out"
 }
 count_without_bare_rows() { count_instructions | sed -n 'n;p'; }
+count_weighted_today() (
+    [[ $LD_LIBRARY_PATH != "$target/release" ]] || export WEIGHTED=1
+    count_without_bare_rows
+)
 count_at_full_broker() {
     local mib kind messages
     for mib in 16 160; do
@@ -145,6 +150,10 @@ case $what in
         else
             LD_LIBRARY_PATH=$target/release count_instructions | paste - - | print_ratios bare group
         fi
+        ;;
+    weighted)
+        build benches/instructions/group_rows.cpp
+        compare count_weighted_today
         ;;
     full-broker)
         unit='instructions per message'

@@ -12,6 +12,7 @@
 #   cursors      bare cursors
 #   groups       groups with the default settings
 #   recommended  groups with a read limit, released bodies and read-ahead
+#   weighted     the same with weighted quotas, also beside groups with equal ones
 set -euo pipefail
 library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 old=${2:-}
@@ -20,7 +21,7 @@ cd "$(dirname "$0")/.."
 source scripts/common.sh
 library=${library:-$target/release/libqueuecore.so}
 work=$target/trace
-read -r -a parts <<<"${PARTS:-cursors groups recommended}"
+read -r -a parts <<<"${PARTS:-cursors groups recommended weighted}"
 
 refuse() { echo "$1" >&2 && exit 2; }
 
@@ -31,7 +32,8 @@ choose_part() {
         cursors) program=cursors digests=digests.txt first_seed=0 pinned_seeds=500 newest_call=qc_cursor_create ;;
         groups) program=groups digests=group_digests.txt first_seed=0 pinned_seeds=1200 newest_call=qc_group_create ;;
         recommended) program=groups digests=recommended_digests.txt first_seed=1000000 pinned_seeds=400 newest_call=qc_group_release_body ;;
-        *) refuse "PARTS: $part is none of cursors, groups and recommended" ;;
+        weighted) program=groups digests=weighted_digests.txt first_seed=2000000 pinned_seeds=400 newest_call=qc_group_set_policy ;;
+        *) refuse "PARTS: $part is none of cursors, groups, recommended and weighted" ;;
     esac
     digests=tests/trace/$digests
 }

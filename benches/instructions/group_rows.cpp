@@ -2,6 +2,8 @@
 #include "../cursor/group_setups.hpp"
 #include "count.hpp"
 
+#include <cstdlib>
+
 namespace {
 
 constexpr std::size_t batch_size = 32;
@@ -40,7 +42,7 @@ struct Bare {
 
 struct Grouped {
     InstantStore store;
-    IdleGroup others{1'000};
+    IdleGroup others{1'000, std::getenv("WEIGHTED") != nullptr};
     queuecore::Group& group = others.group;
     qc_queue_id id = group.add_queue(store);
     queuecore::Usage& usage = *group.usage(id);

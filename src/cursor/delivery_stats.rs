@@ -47,6 +47,11 @@ impl EndedDeliveries {
         }
     }
 
+    /// The messages that have left the queue while in flight.
+    pub fn consumed(&self) -> u64 {
+        self.acknowledged + self.removed
+    }
+
     pub fn stats(&self, in_flight: u64) -> DeliveryStats {
         let EndedDeliveries { acknowledged, removed, requeued, put_back } = *self;
         let delivered = in_flight + acknowledged + removed + requeued + put_back;

@@ -83,7 +83,7 @@ impl<S: Store> Group<S> {
         self.checks.next_slot = end;
         if end == slots {
             self.checks.next_slot = 0;
-            self.ledger.check_invariants(self.queues.iter().map(|queue| (queue.id.slot(), &queue.standing)));
+            self.ledger.check_invariants(self.queues.iter());
             self.read_line.check_invariants(self.queues.iter(), self.ledger.counters());
         }
     }

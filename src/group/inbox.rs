@@ -9,7 +9,8 @@
 
 use super::caches::Rank;
 use super::lists::{Lists, Slot};
-use super::rules::{EVICTION_PERCENT, base_quota, exceeds_quota};
+use super::rules::{EVICTION_PERCENT, exceeds_quota};
+use super::{PagingPolicy, weights};
 use crate::cursor::{Callback, Notifier};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
@@ -37,6 +38,8 @@ struct Posts {
     ready: Lists<1>,
     /// The highest rank of the group's caches when the signal was armed.
     highest_rank: Rank,
+    /// The group's policy, which decides whether that rank exceeds a quota.
+    policy: PagingPolicy,
 }
 
 impl Posts {
@@ -47,6 +50,7 @@ impl Posts {
             requests: Lists::new(heap),
             ready: Lists::new(heap),
             highest_rank: Rank::UNLISTED,
+            policy: PagingPolicy::default(),
         }
     }
 
@@ -97,7 +101,7 @@ impl Inbox {
         posts.has_shortage = true;
         posts.has_refusal |= cause == Cause::Refusal;
         let can_help = self.signal.is_waiting()
-            && exceeds_quota(posts.highest_rank, base_quota(parent.limit(), parent.quota_claims()));
+            && exceeds_quota(posts.highest_rank, weights::base_quota(posts.policy, parent));
         drop(posts);
         if can_help
             && (cause != Cause::Request
@@ -130,11 +134,16 @@ impl Inbox {
         let mut posts = sync::lock(&self.posts);
         larger.has_shortage = posts.has_shortage;
         larger.has_refusal = posts.has_refusal;
+        larger.policy = posts.policy;
         larger.requests.copy_from(&posts.requests);
         larger.ready.copy_from(&posts.ready);
         let _dropped_after_the_lock = replace(&mut *posts, larger);
         drop(posts);
         Ok(())
+    }
+
+    pub fn set_policy(&self, policy: PagingPolicy) {
+        sync::lock(&self.posts).policy = policy;
     }
 
     /// Returns whether a parent has refused a reservation since the last call.

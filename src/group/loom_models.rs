@@ -10,7 +10,7 @@ use super::{Group, QueueId, QueueOptions};
 use crate::cursor::{self, Fetch, Message, ReadTotals, Store};
 use crate::memory::{Heap, Shared};
 use crate::sync::Ordering::SeqCst;
-use crate::usage::{self, Cause, Usage, Watch};
+use crate::usage::{self, Cause, Claims, Usage, Watch};
 use loom::sync::atomic::{AtomicBool, AtomicUsize};
 use loom::sync::{Arc, Mutex};
 use loom::thread;
@@ -296,5 +296,25 @@ fn a_scraper_sees_no_acknowledgement_without_its_delivery() {
         let seen = monitor.detailed_stats().deliveries;
         dispatcher.join().expect("no panic");
         assert!(seen.acknowledged <= seen.delivered, "{seen:?}");
+    });
+}
+
+#[test]
+fn a_group_sees_only_mean_weights_that_were_true_while_others_change_their_claims() {
+    let claim = |weights| Claims { queues: 1, weighted_queues: 1, weights };
+    group_model(3, move || {
+        let broker = tracker(1000, None);
+        let _with_counts = group_with_queue(&broker);
+        broker.replace_quota_claims(Claims::default(), claim(1));
+        let of_other = broker.clone();
+        let other_group = spawn(move || {
+            of_other.replace_quota_claims(Claims::default(), claim(255));
+            of_other.replace_quota_claims(claim(255), Claims::default());
+        });
+        broker.replace_quota_claims(claim(1), claim(10));
+        let seen = broker.quota_claims();
+        other_group.join().expect("no panic");
+        assert!([(1, 10), (2, 265)].contains(&(seen.weighted_queues, seen.weights)), "{seen:?}");
+        assert_eq!(broker.quota_claims(), claim(10));
     });
 }

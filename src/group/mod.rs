@@ -6,8 +6,9 @@
 //! and guarantees.
 //!
 //! # Usage
-//! 1. Create a group under the broker's memory tracker ([`Usage`]), and [add each queue](Group::add_queue) with its
-//!    [`Store`]. If the store has messages from before a restart, call [`open`](Group::open).
+//! 1. Create a group under the broker's memory tracker ([`Usage`]), [choose weighted quotas](Group::set_policy), and
+//!    [add each queue](Group::add_queue) with its [`Store`]. If the store has messages from before a restart, call
+//!    [`open`](Group::open).
 //! 2. Write each new message to the store, and [`push`](Group::push) it.
 //! 3. When a consumer subscribes or gains credit, [`pull`](Group::pull). Later, [`ack`](Group::ack) or
 //!    [`requeue`](Group::requeue) each message. When the last consumer leaves, call [`Group::consumers_left`].
@@ -83,7 +84,8 @@
 // | claim       | what each reader outside the read line has to the quotas, and each large cache in use      |
 // | window      | the bytes that a queue's consumers held and asked for at their last pull; 0 after a release |
 // | base quota  | a quarter of a parent's limit, divided by its claims; the whole quarter if there are none  |
-// | quota       | the larger of these two; 0 for a queue without consumers                                   |
+// | weight      | with weighted quotas, a factor for the base quota, which is divided by the mean weight     |
+// | quota       | the larger of the window and the weighted base quota; 0 for a queue without consumers      |
 // | rank        | a queue's place in the order of evictions                                                  |
 // | overhang    | what an eviction had to leave beyond the quota, since it takes only whole messages         |
 // | pass over   | to take a queue off a list of the ledger until its next update, since it cannot help now   |
@@ -101,6 +103,7 @@
 // | `messages.rs`            | its calls for the messages of one queue                                |
 // | `call.rs`                | the beginning and the end of each call                                 |
 // | `rules.rs`               | each rule as a pure function, and each number, with its reason         |
+// | `policy.rs`, `weights.rs` | the choice of a policy; the rule for weighted quotas, with its reasons |
 // | `read_ahead.rs`          | the rule for reads that no pull waits for, with its reasons            |
 // | `read_line.rs`           | the read limit, and why each queue gets its turn at the store          |
 // | `dispatch.rs`            | the steps of the host's loop, and the order of a tick's jobs           |
@@ -128,6 +131,7 @@ mod loom_models;
 mod messages;
 mod options;
 mod parent;
+mod policy;
 mod queue;
 mod read_ahead;
 mod read_line;
@@ -137,11 +141,13 @@ mod stats;
 #[cfg(all(test, not(loom)))]
 mod tests;
 mod timer;
+mod weights;
 
 pub(crate) use inbox::Inbox;
 #[cfg(all(test, loom))]
 pub(crate) use inbox::Post;
 pub use options::QueueOptions;
+pub use policy::PagingPolicy;
 pub use slots::QueueId;
 #[cfg(all(feature = "capi", not(loom)))]
 pub(crate) use slots::unknown_queue;
@@ -161,6 +167,7 @@ use read_ahead::Pause;
 use read_line::ReadLine;
 use slots::Slots;
 use timer::{Deadline, Timer};
+use weights::Weight;
 
 /// Decides which messages of a set of queues are in memory, and reads the others from your store when consumers need
 /// them.
@@ -252,6 +259,9 @@ pub struct Group<S: Store> {
     /// The pause after a shortage at a parent.
     read_ahead_pause: Pause,
     read_line: ReadLine,
+    policy: PagingPolicy,
+    /// From then on, the policy cannot change.
+    has_added_queue: bool,
     timer: Timer,
     checks: Checks,
     heap: Heap,
@@ -286,6 +296,8 @@ impl<S: Store> Group<S> {
             may_have_shortage: true,
             read_ahead_pause: Pause::default(),
             read_line: ReadLine::new(heap),
+            policy: PagingPolicy::default(),
+            has_added_queue: false,
             timer: Timer::new(heap),
             checks: Checks::default(),
             heap: heap.clone(),
@@ -313,7 +325,7 @@ impl<S: Store> Group<S> {
             group.ledger.grow(slots)?;
             group.timer.grow(slots)?;
             group.read_line.grow(slots)?;
-            let queue = Queue::new(
+            let mut queue = Queue::new(
                 id,
                 store,
                 options,
@@ -322,7 +334,9 @@ impl<S: Store> Group<S> {
                 group.timer.now(),
                 &group.heap,
             )?;
+            queue.weight = Weight::new(group.policy);
             group.queues.insert(id, Box::try_new_in(queue, group.heap.clone()).map_err(|_| Error::NoMemory)?);
+            group.has_added_queue = true;
             group.ledger.add();
             group.timer.start(Deadline::Quiet, id.slot());
             Ok(id)

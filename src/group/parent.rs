@@ -1,6 +1,7 @@
 //! The tracker of a group, or one above it, with what the group remembers of shortages there.
 
-use super::rules::{self, Backoff, EVICTION_PERCENT, Patience, QUOTA_PERCENT};
+use super::rules::{Backoff, EVICTION_PERCENT, Patience, QUOTA_PERCENT};
+use super::{PagingPolicy, weights};
 use crate::memory::Shared;
 use crate::usage::{OwnOffer, Usage, Watch};
 
@@ -51,7 +52,7 @@ impl Parent {
         !self.is_calm() || now < self.quotas_until && self.limit() > 0
     }
 
-    pub fn base_quota(&self) -> u64 {
-        rules::base_quota(self.limit(), self.usage().quota_claims())
+    pub fn base_quota(&self, policy: PagingPolicy) -> u64 {
+        weights::base_quota(policy, self.usage())
     }
 }

@@ -10,10 +10,11 @@
 //! waits nor evicts for it, and each later pull asks again. `tests/loads/read_ahead.cpp` has a load for each
 //! condition in this file.
 
-use super::Group;
 use super::lists::Slot;
 use super::queue::Queue;
-use super::rules::{self, EVICTION_PERCENT, NO_QUOTA, QUIET_TICKS};
+use super::rules::{EVICTION_PERCENT, NO_QUOTA, QUIET_TICKS};
+use super::weights::{self, Weight};
+use super::{Group, PagingPolicy};
 use crate::cursor::{NextPage, Store};
 use crate::usage::{Usage, Watch};
 
@@ -37,8 +38,11 @@ fn is_due(page: &NextPage, cached_messages: u64, cached_bytes: u64) -> bool {
 /// The quota applies in a calm broker too. Otherwise the second pages of slow consumers would fill it, be evicted
 /// unused, and be read again. From the threshold of evictions on, the size is 0: they leave a quota alone, so
 /// second pages would keep the memory that they should free.
-fn max_cache_bytes(level: &Usage) -> u64 {
-    let quota = rules::base_quota(level.limit(), level.quota_claims());
+fn max_cache_bytes(level: &Usage, policy: PagingPolicy, weight: Weight) -> u64 {
+    if level.limit() == 0 {
+        return NO_QUOTA;
+    }
+    let quota = weight.quota(weights::base_quota(policy, level));
     if level.is_below(EVICTION_PERCENT) { quota } else { 0 }
 }
 
@@ -107,7 +111,12 @@ impl<S: Store> Group<S> {
         let bytes_before_pull = cached_bytes + queue.cursor.in_flight_bytes() - in_flight_bytes_before;
         let levels = || self.parents.iter().map(|parent| &parent.watch).chain([queue.watch()]);
         let limits = || levels().filter(|level| level.usage().limit() > 0);
-        let max_bytes = limits().map(|level| max_cache_bytes(level.usage())).min().unwrap_or(NO_QUOTA);
+        let at_parents =
+            self.parents.iter().map(|parent| max_cache_bytes(parent.usage(), self.policy, queue.weight));
+        // A queue shares its own limit with no other, so its weight does not apply there.
+        let at_own_limit =
+            max_cache_bytes(queue.cursor.usage(), PagingPolicy::EqualQuotas, Weight::default());
+        let max_bytes = at_parents.fold(at_own_limit, u64::min);
         let is_paused = self.timer.now() < self.read_ahead_pause.end.max(queue.read_ahead_pause.end);
 
         // `is_awaited` comes last, since it takes the trackers' locks.

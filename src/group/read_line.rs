@@ -222,7 +222,7 @@ impl<S: Store> Group<S> {
 
     fn start_queued_read(&mut self, slot: Slot, credit: usize) {
         let Some(queue) = self.queues.at(slot) else { return };
-        queue.note_use(&mut self.timer);
+        queue.note_use(&mut self.timer, &mut self.ledger);
         queue.cursor.begin_turn();
         self.size_page(slot, credit);
 

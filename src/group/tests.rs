@@ -1,11 +1,13 @@
-//! The lists, the ranks and the inbox. `tests/group` has the behaviour of a whole group.
+//! The lists, the ranks, the inbox and the weights. `tests/group` has the behaviour of a whole group.
 
+use super::PagingPolicy;
 use super::caches::{Caches, Rank};
 use super::inbox::Inbox;
 use super::lists::Lists;
+use super::weights::{self, Weight};
 use crate::memory::Heap;
 use crate::random::Random;
-use crate::usage::{self, Cause, Usage};
+use crate::usage::{self, Cause, Claims, Lender, Usage};
 
 #[test]
 fn lists_agree_with_vectors() {
@@ -75,4 +77,50 @@ fn from_85_percent_on_a_request_wakes_the_group_although_no_shortage_shows() {
         inbox.check_parent(&broker, Cause::Request);
         assert_eq!(inbox.is_armed(), sleeps_on);
     }
+}
+
+fn weight_of(weight: Weight) -> u64 {
+    weight.claim().weights
+}
+
+/// The totals begin just below the point at which the weight's 32-bit copy wraps around.
+#[test]
+fn a_steady_consumer_gets_the_root_of_its_rate_however_often_it_pulls() {
+    let mut random = Random::new(1);
+    for _ in 0..500 {
+        let (ticks, messages) = (1 << random.below(12), random.below(4) << random.below(22));
+        let mut consumed = u64::from(u32::MAX) - random.below(1000);
+        let mut weight = Weight::new(PagingPolicy::WeightedQuotas).after(u64::MAX / 2, consumed);
+        for _ in 0..2000 {
+            consumed += messages;
+            weight = weight.after(ticks, consumed);
+        }
+        let expected = (100.0 * messages as f64 / ticks as f64).sqrt().clamp(1.0, 255.0);
+        let error = expected - weight_of(weight) as f64;
+        assert!(
+            (0.0..=1.0).contains(&error),
+            "{messages} per {ticks} ticks: {}, not {expected}",
+            weight_of(weight)
+        );
+    }
+}
+
+#[test]
+fn the_weights_of_a_full_group_at_full_speed_do_not_overflow() {
+    const QUEUES: u64 = 1 << 24;
+    let heap = Heap::default();
+    let broker = Usage::new(usage::Options { limit: 1 << 56, ..Default::default() }, &heap).expect("memory");
+    Lender::new(&broker).expect("memory");
+    let fastest = Weight::new(PagingPolicy::WeightedQuotas).after(1, u32::MAX.into());
+    assert_eq!(weight_of(fastest), 255);
+    let of_group = Claims { queues: QUEUES, weighted_queues: QUEUES, weights: QUEUES * weight_of(fastest) };
+    for groups in 1..=8 {
+        broker.replace_quota_claims(Claims::default(), of_group);
+        assert_eq!(broker.quota_claims().weights, groups * of_group.weights);
+        let equal_quota = (1 << 30) / groups;
+        assert_eq!(weights::base_quota(PagingPolicy::EqualQuotas, &broker), equal_quota);
+        assert_eq!(weights::base_quota(PagingPolicy::WeightedQuotas, &broker), equal_quota / 255);
+    }
+    (0..8).for_each(|_| broker.replace_quota_claims(of_group, Claims::default()));
+    assert_eq!(broker.quota_claims(), Claims::default());
 }

@@ -89,7 +89,7 @@ mod queue;
 pub mod read_pool;
 
 pub use crate::cursor::MESSAGE_OVERHEAD_BYTES;
-pub use crate::group::{DetailedGroupStats, Monitor, QueueId, QueueOptions, Stats};
+pub use crate::group::{DetailedGroupStats, Monitor, PagingPolicy, QueueId, QueueOptions, Stats};
 pub use deliveries::{Deliveries, Delivery, MessageRef};
 pub use outcomes::{PullError, PushError, Pushed, Settled, Write};
 pub use page::Page;
@@ -244,6 +244,19 @@ impl<S: Store> Group<S> {
     /// - [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn set_read_ahead(&mut self, queue: QueueId, is_on: bool) -> Result<()> {
         self.raw.set_read_ahead(queue, is_on)
+    }
+
+    /// Chooses how the group divides memory among its queues. Call it before you add the first queue.
+    ///
+    /// We recommend [`PagingPolicy::WeightedQuotas`], which usually needs far fewer store reads under memory pressure
+    /// than the default. Groups with different policies may share a tracker, and each queue with equal quotas then
+    /// keeps the quota that it would have if all groups used that policy.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if `policy` differs from the current one and a queue was ever added to the group. The policy
+    /// is then unchanged.
+    pub fn set_policy(&mut self, policy: PagingPolicy) -> Result<()> {
+        self.raw.set_policy(policy)
     }
 
     /// Limits the number of store reads that the group has in progress; 0, the default, means no limit.

@@ -288,9 +288,33 @@ void the_signal_of_a_page_may_wait_for_the_loop() {
     has_loop_gone_on.set_value();
 }
 
+// With 100 backlogs, an equal quota is 25 messages.
+void weighted_quotas_read_pages_of_four_quotas() {
+    using queuecore::PagingPolicy;
+    queuecore::Usage memory(1'000'000);
+    memory.increase(700'000);
+    Group group(memory);
+    CHECK_EQUAL(status_of([&] { group.set_policy(static_cast<PagingPolicy>(257)); }), QC_ERR_INVALID);
+    group.set_policy(PagingPolicy::weighted_quotas);
+    std::uint64_t last_page_bytes = 0;
+    for (int i = 0; i < 100; ++i) {
+        const auto journal = std::make_shared<Journal>();
+        journal->on_read = [&](Page& page) {
+            last_page_bytes = page.max_bytes();
+            page.add(1, message_bytes, Body(1));
+        };
+        const qc_queue_id queue = group.add_queue(journal);
+        group.open(queue, 1, 1'000);
+        CHECK_EQUAL(group.pull(queue, 1, [](const Delivery& /*delivery*/) {}), 1);
+    }
+    CHECK_EQUAL(last_page_bytes, 4 * 25 * message_bytes);
+    CHECK_EQUAL(status_of([&] { group.set_policy(PagingPolicy::equal_quotas); }), QC_ERR_MISUSE);
+}
+
 } // namespace
 
 int main() {
+    weighted_quotas_read_pages_of_four_quotas();
     ack_destroys_a_body_and_take_returns_it();
     only_the_message_of_a_consumer_that_throws_is_redelivered();
     a_consumer_may_stop_or_leave();

@@ -21,3 +21,4 @@ mod readiness;
 mod released_bodies;
 mod resting;
 mod threads;
+mod weighted_quotas;

@@ -5,7 +5,7 @@ use crate::common::{Random, rounds};
 use queuecore::cursor::{
     DeliveryStats, FETCH_STARTED, Fetch, MESSAGE_OVERHEAD_BYTES, Message, Options, Store, Wait,
 };
-use queuecore::group::{DetailedGroupStats, Group, QueueId, QueueOptions};
+use queuecore::group::{DetailedGroupStats, Group, PagingPolicy, QueueId, QueueOptions};
 use queuecore::usage::Usage;
 use queuecore::{Heap, Shared};
 use std::cell::RefCell;
@@ -122,6 +122,8 @@ struct Features {
     reads_ahead: bool,
     limits_reads: bool,
     releases_bodies: bool,
+    /// Those of the two groups.
+    policies: [PagingPolicy; 2],
 }
 
 /// How often a run has reached the paths of its features.
@@ -497,6 +499,9 @@ fn run(seed: u64, features: Features, bodies: &Bodies, broker: &Shared<Usage>) -
         line: VecDeque::new(),
         bodies: bodies.clone(),
     });
+    for (dispatcher, policy) in dispatchers.iter_mut().zip(features.policies) {
+        dispatcher.group.set_policy(policy).unwrap();
+    }
     for _ in 0..2000 {
         let dispatcher = &mut dispatchers[random.below(2) as usize];
         dispatcher.random_call(&mut random);
@@ -553,7 +558,7 @@ fn random_calls_agree_with_the_model_while_queues_read_ahead() {
 #[test]
 fn queues_get_their_turns_in_order_and_within_the_read_limit() {
     for reads_ahead in [false, true] {
-        let coverage = run_seeds(Features { reads_ahead, limits_reads: true, releases_bodies: false });
+        let coverage = run_seeds(Features { reads_ahead, limits_reads: true, ..Features::default() });
         assert!(coverage.turns > 1000, "only {} turns", coverage.turns);
     }
 }
@@ -565,7 +570,18 @@ fn released_messages_come_back_in_order_and_with_their_redelivery_counts() {
             reads_ahead: with_others,
             limits_reads: with_others,
             releases_bodies: true,
+            ..Features::default()
         });
         assert!(coverage.returned_without_body > 1000, "only {}", coverage.returned_without_body);
+    }
+}
+
+#[test]
+fn random_calls_agree_with_the_model_with_weighted_and_mixed_quotas() {
+    for other_policy in [PagingPolicy::WeightedQuotas, PagingPolicy::EqualQuotas] {
+        let policies = [PagingPolicy::WeightedQuotas, other_policy];
+        let coverage =
+            run_seeds(Features { reads_ahead: true, limits_reads: true, releases_bodies: true, policies });
+        assert!(coverage.turns > 1000, "only {} turns", coverage.turns);
     }
 }

@@ -13,6 +13,7 @@ class Dispatcher {
         CHECK_EQUAL(qc_group_create(parent, nullptr, &group_), QC_OK);
         set_signal();
         if (world_.has_recommended_calls()) set_max_reads();
+        if (world_.has_weighted_groups() && !world_.dice.one_in(5)) CHECK_EQUAL(qc_group_set_policy(group_, QC_POLICY_WEIGHTED_QUOTAS), QC_OK);
     }
     Dispatcher(const Dispatcher&) = delete;
     Dispatcher& operator=(const Dispatcher&) = delete;

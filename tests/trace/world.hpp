@@ -8,9 +8,11 @@
 // Each range of seeds adds calls to those of the range below it. The lower ranges draw no random numbers for them, so their
 // digests stay the same.
 constexpr std::uint64_t first_recommended_seed = 1'000'000; // a read limit, released bodies and read-ahead
+constexpr std::uint64_t first_weighted_seed = 2'000'000;    // weighted quotas in most groups
 
 struct World {
     bool has_recommended_calls() const { return seed >= first_recommended_seed; }
+    bool has_weighted_groups() const { return seed >= first_weighted_seed; }
 
     std::uint64_t seed;
     Events& events;

@@ -113,7 +113,10 @@ void run(std::uint64_t seed, bool has_faults) {
             world.loop.post([&shared] { shared->poll(); });
         };
         shared.emplace(memory, [](Shared::Group& group, qc_queue_id /*id*/, Queue& queue) { queue.serve(group); }, wake);
-        shared->with([&](Shared::Group& group) { group.set_max_reads(dice.one_of({0, 1, 4})); });
+        shared->with([&](Shared::Group& group) {
+            group.set_policy(dice.pick({queuecore::PagingPolicy::equal_quotas, queuecore::PagingPolicy::weighted_quotas}));
+            group.set_max_reads(dice.one_of({0, 1, 4}));
+        });
     }
     std::vector<std::shared_ptr<Queue>> queues(dice.one_of({1, 3, 30}));
     for (auto& queue : queues) {

@@ -28,7 +28,7 @@ impl<S: Store> Group<S> {
     /// The smallest base quota among the parents that limit pages now. `NO_QUOTA` if there is none.
     pub(super) fn base_quota(&self) -> u64 {
         let limiting = self.parents.iter().filter(|parent| parent.limits_pages(self.timer.now()));
-        limiting.map(Parent::base_quota).min().unwrap_or(NO_QUOTA)
+        limiting.map(|parent| parent.base_quota(self.policy)).min().unwrap_or(NO_QUOTA)
     }
 
     /// Evicts until each parent is below the threshold, or no cache exceeds its quota.
@@ -65,7 +65,7 @@ impl<S: Store> Group<S> {
             return None;
         }
         let queue = self.queues.at(self.ledger.caches().first()?)?;
-        let evicted = queue.evict_beyond_quota(base_quota, bytes);
+        let evicted = queue.evict_beyond_quota(queue.weight.quota(base_quota), bytes);
         self.ledger.count_eviction(queue, evicted);
         debug_assert!(
             evicted.messages > 0 || !rules::exceeds_quota(queue.standing.rank, base_quota),

@@ -85,7 +85,7 @@ impl<S: Store> Group<S> {
         let rank = self.ledger.caches().highest_rank();
         self.parents
             .iter()
-            .any(|parent| parent.limit() > 0 && rules::exceeds_quota(rank, parent.base_quota()))
+            .any(|parent| parent.limit() > 0 && rules::exceeds_quota(rank, parent.base_quota(self.policy)))
     }
 
     /// Evicts what reservations lack at each parent, as far as that exceeds quotas.
@@ -141,7 +141,7 @@ impl<S: Store> Group<S> {
         if self.parents[level].backoff.applies(shortage.bytes, self.timer.now()) {
             return Step::BackingOff;
         }
-        match self.evict_beyond_quota(self.parents[level].base_quota(), bytes) {
+        match self.evict_beyond_quota(self.parents[level].base_quota(self.policy), bytes) {
             Some(evicted) if evicted.messages > 0 => Step::Costly,
             Some(_) => Step::Free,
             None if reach == Reach::BeyondQuotas => Step::NothingInReach,

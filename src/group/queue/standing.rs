@@ -4,6 +4,8 @@ use super::Queue;
 use crate::cursor::{Store, Wait};
 use crate::group::caches::Rank;
 use crate::group::rules::{self, Claim};
+use crate::group::weights::Weight;
+use crate::usage::Claims;
 
 /// The ledger's entry for a queue.
 #[derive(Default)]
@@ -46,8 +48,13 @@ impl Roles {
         matches!(self.claim, Claim::Backlog | Claim::InLine)
     }
 
-    pub fn has_claim(self) -> bool {
-        matches!(self.claim, Claim::Backlog | Claim::LargeCache)
+    /// What the queue adds to its parents' counts.
+    pub fn claims(self, weight: Weight) -> Claims {
+        if matches!(self.claim, Claim::Backlog | Claim::LargeCache) {
+            weight.claim()
+        } else {
+            Claims::default()
+        }
     }
 }
 
@@ -59,6 +66,7 @@ impl<S: Store> Queue<S> {
             self.overhang_bytes,
             self.window_bytes,
             self.consumers.are_expected(),
+            self.weight,
         )
     }
 

@@ -13,7 +13,7 @@
 use super::refusals::Refusals;
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
+use crate::sync::{self, AtomicBool, AtomicU64, Mutex, OnceLock, Ordering::*};
 use crate::usage::counter::percent::first_of;
 use crate::usage::tracker::Usage;
 use crate::usage::waiting::keys::{ADMIT, DROWSY, Keys, NO_PLACE, NOTICE};
@@ -53,8 +53,6 @@ struct Watchers {
 #[derive(Default)]
 pub(in crate::usage) struct Groups {
     watchers: OnceLock<Watchers>,
-    /// The queues of all groups that divide the quotas.
-    quota_claims: AtomicU32,
     /// The watchers have been told that this level is above the threshold of evictions.
     is_announced: AtomicBool,
 }
@@ -343,21 +341,6 @@ impl Usage {
     /// How many bytes have to be freed until the usage is below a percentage.
     fn bytes_above(&self, percent: u32) -> u64 {
         (self.counter.usage() + 1 - first_of(percent, self.counter.limit())).max(0) as u64
-    }
-
-    pub(crate) fn quota_claims(&self) -> u64 {
-        self.groups.quota_claims.load(Relaxed).into()
-    }
-
-    /// Counts a queue that claims a part of the quotas, or one less, here and at all parents.
-    pub(crate) fn count_quota_claim(&self, has_claim: bool) {
-        for level in self.levels() {
-            if has_claim {
-                level.groups.quota_claims.fetch_add(1, Relaxed);
-            } else {
-                level.groups.quota_claims.fetch_sub(1, Relaxed);
-            }
-        }
     }
 }
 

@@ -1,0 +1,51 @@
+//! The broker's choice of how a group divides memory among its queues.
+//!
+//! Programs depend on a policy's decisions, so a released policy keeps them, except where one is a fault. An
+//! improvement becomes a new value of [`PagingPolicy`]. The digests in `tests/trace` pin each policy.
+
+use super::Group;
+use super::call::Evictions;
+use crate::cursor::Store;
+use crate::error::{Error, Result};
+
+/// How a group divides memory among its queues when memory is short.
+///
+/// From 70 % of a limit, the queues that are reading backlogs divide a quarter of that limit into *quotas*. A quota
+/// bounds the size of the queue's pages, and is what evictions leave in its cache. The guarantees of a group are the
+/// same with every policy.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[non_exhaustive]
+pub enum PagingPolicy {
+    /// Every queue gets the same quota, whether its consumers are fast, slow or hung. This is the default.
+    #[default]
+    EqualQuotas,
+    /// A queue's quota grows with the square root of its recent acknowledgements, and a page may use four quotas.
+    ///
+    /// This is the recommended policy, because busy queues keep large pages beside thousands of slow or hung consumers.
+    /// In exchange, more rows are evicted before their delivery and read again.
+    WeightedQuotas,
+}
+
+impl<S: Store> Group<S> {
+    /// Chooses how the group divides memory among its queues. Call it before you add the first queue.
+    ///
+    /// We recommend [`PagingPolicy::WeightedQuotas`], which usually needs far fewer store reads under memory pressure
+    /// than the default. Groups with different policies may share a tracker, and each queue with equal quotas then
+    /// keeps the quota that it would have if all groups used that policy.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if `policy` differs from the current one and a queue was ever added to the group. The policy
+    /// is then unchanged.
+    pub fn set_policy(&mut self, policy: PagingPolicy) -> Result<()> {
+        self.call(Evictions::Forbidden, |group| {
+            if policy != group.policy && group.has_added_queue {
+                let problem = "cannot change after adding a queue; set it right after creating the group";
+                return Err(Error::Misuse("the paging policy", problem));
+            }
+            group.policy = policy;
+            Ok(group.inbox.set_policy(policy))
+        })
+    }
+}

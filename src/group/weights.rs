@@ -1,0 +1,130 @@
+//! Weighted quotas, which divide memory by how fast each queue is consumed.
+//!
+//! With equal quotas, a queue whose consumer hangs keeps as much memory as one that delivers a thousand messages per
+//! second. Beside 2,000 such queues, the busy ones get pages of a few messages, and make seven times the necessary reads.
+//!
+//! # The rule
+//! A queue's *weight* is the square root of the messages that it has recently consumed per 100 ticks, from 1 to 255.
+//!
+//! ```text
+//! equal quota = limit / 4 / queues with a claim
+//! quota       = equal quota * weight / mean weight of the weighted queues with a claim
+//! page        = at most 4 quotas
+//! ```
+//!
+//! - **Why the square root.** A queue with rate `r` and pages of `p` messages makes `r / p` reads. For a given sum of all
+//!   `p`, the sum of those reads is lowest if `p` is proportional to the square root of `r`. The root also makes the
+//!   feedback stable: a queue that only its small pages hold back gains weight with each read, until it has caught up.
+//! - **Why consumed messages count,** and not deliveries. A hung consumer receives its whole prefetch window, but
+//!   acknowledges nothing. Messages that the broker removes in flight, for example as expired, use up a page too.
+//! - **Why the mean weight.** The weighted queues divide only the sum of their equal quotas, so a group with equal quotas
+//!   under the same tracker loses nothing to them.
+//! - **Why four quotas.** See [`QUOTAS_PER_PAGE`].
+//!
+//! The weight takes the place of a rule of equal quotas, which counts released messages in a queue's window: see
+//! `Queue::note_window`.
+//!
+//! # Why the guarantees still hold
+//! A weight changes only two numbers: the largest page of a queue, and what evictions leave in its cache. Both stay at
+//! least the queue's window and one message (`rules::quota`), however small its weight. Whether a read may start, what
+//! it may borrow and when its turn comes never depend on them. The weight also does not protect a cache from a waiting
+//! producer once its consumers have stopped pulling, because such a queue yields its quota too.
+
+use super::PagingPolicy;
+use super::rules::{self, QUIET_TICKS};
+use crate::usage::{Claims, Usage};
+use std::num::{NonZeroU8, NonZeroU64};
+
+/// Quotas add up to a quarter of the limit, which leaves most of the memory to caches that nobody uses. Pages of four
+/// quotas add up to the whole limit, and fit because a cache that is being consumed holds half a page on average. If
+/// they do not fit, evictions cut them back to one quota.
+///
+/// That is the price of this rule when most of the limit is taken by memory that queues cannot reclaim. Pages are then
+/// evicted before their delivery, or their reservations fill the broker and shorten the first pages after a restart.
+const QUOTAS_PER_PAGE: u64 = 4;
+
+/// The rate is a fixed-point number with this many units per message, so that rounding does not erase a slow one.
+const RATE_SCALE: u64 = 4096;
+
+/// A queue's weight, and the measurement behind it. The default is that of a queue with equal quotas.
+#[derive(Clone, Copy, Default)]
+pub struct Weight {
+    /// `None` with equal quotas.
+    value: Option<NonZeroU8>,
+    /// The queue's total of consumed messages at the last update. It may wrap around.
+    consumed: u32,
+    /// The moving average of the messages consumed per `QUIET_TICKS`, times `RATE_SCALE`.
+    rate: u32,
+}
+
+impl Weight {
+    /// Returns the weight of a new queue, which is the lowest.
+    pub fn new(policy: PagingPolicy) -> Weight {
+        let value = match policy {
+            PagingPolicy::EqualQuotas => None,
+            PagingPolicy::WeightedQuotas => Some(NonZeroU8::MIN),
+        };
+        Weight { value, consumed: 0, rate: 0 }
+    }
+
+    /// Whether the queue has weighted quotas.
+    #[inline(always)]
+    pub fn is_measured(self) -> bool {
+        self.value.is_some()
+    }
+
+    /// Returns the weight `ticks` after the last update, when the queue has `consumed` so many messages in all.
+    ///
+    /// The old rate counts as a measurement over `QUIET_TICKS`, and is averaged with the new one. A steady consumer
+    /// therefore gets the same rate whether it pulls in every tick or once a minute, and no tick has to visit the queue.
+    pub fn after(self, ticks: u64, consumed: u64) -> Weight {
+        if !self.is_measured() {
+            return self;
+        }
+        let consumed = consumed as u32;
+        let new_messages = u64::from(consumed.wrapping_sub(self.consumed));
+        let rate = (u64::from(self.rate) + new_messages * RATE_SCALE) * QUIET_TICKS / (QUIET_TICKS + ticks);
+        let root = (rate / RATE_SCALE).isqrt().try_into().unwrap_or(u8::MAX);
+        Weight { value: NonZeroU8::new(root.max(1)), consumed, rate: rate.try_into().unwrap_or(u32::MAX) }
+    }
+
+    /// Returns the weight of a queue that has not been used for `QUIET_TICKS`. Only a use updates the rate, so a consumer
+    /// that hangs at full speed would otherwise keep its weight indefinitely.
+    pub fn while_idle(self) -> Weight {
+        Weight { value: self.value.and(Some(NonZeroU8::MIN)), ..self }
+    }
+
+    /// Returns what the queue adds to its parents' counts while it has a claim to the quotas.
+    pub fn claim(self) -> Claims {
+        let weights = self.value.map_or(0, NonZeroU8::get).into();
+        Claims { queues: 1, weighted_queues: self.is_measured().into(), weights }
+    }
+
+    /// Returns the queue's quota at a parent, given that parent's [`base_quota`].
+    pub fn quota(self, base_quota: u64) -> u64 {
+        self.value.map_or(base_quota, |weight| base_quota.saturating_mul(weight.get().into()))
+    }
+
+    /// Returns the largest page that the queue's quota allows.
+    pub fn page_quota(self, base_quota: u64) -> u64 {
+        self.value.map_or(base_quota, |_| self.quota(base_quota).saturating_mul(QUOTAS_PER_PAGE))
+    }
+
+    /// The inverse of `quota`. Caches are ranked by this size, so that one comparison with the base quota tells whether
+    /// any of them exceeds its own quota.
+    #[inline(always)]
+    pub fn per_unit(self, bytes: u64) -> u64 {
+        self.value.map_or(bytes, |weight| bytes / NonZeroU64::from(weight))
+    }
+}
+
+/// Returns the quota at a parent for a queue with equal quotas, or for one with a weight of 1.
+pub fn base_quota(policy: PagingPolicy, parent: &Usage) -> u64 {
+    let claims = parent.quota_claims();
+    let equal_quota = rules::base_quota(parent.limit(), claims.queues);
+    if policy == PagingPolicy::EqualQuotas || claims.weights == 0 {
+        return equal_quota;
+    }
+    // Each weight is at least 1, so the result is at most the equal quota.
+    (u128::from(equal_quota) * u128::from(claims.weighted_queues) / u128::from(claims.weights)) as u64
+}

@@ -1,0 +1,94 @@
+//! Counts the queues that divide a tracker's quotas, across all groups below it. `group/weights.rs` turns the counts into
+//! quotas.
+//!
+//! # Invariants
+//! 1. The counts are the sum of what the groups below have added. A group subtracts only what it has added before, so no
+//!    count is ever negative. Adding a queue creates the counts of all its parents, before it can have a claim.
+//! 2. The number of weighted queues and the sum of their weights share one atomic word. A thread that reads them while
+//!    other groups make changes therefore always gets a mean weight that was true at some moment.
+//!
+//! The counts only size pages and evictions, and publish no other data, so relaxed ordering is enough.
+
+use crate::sync::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use crate::usage::tracker::Usage;
+use std::ops::{Add, Sub};
+
+/// The sum of the weights has these low bits of the shared word. A weight has 8 bits, so both parts have room for 2^28
+/// queues, whose bookkeeping alone would take 500 GB.
+const WEIGHTS_BITS: u32 = 36;
+
+/// The claims of some queues to the quotas.
+#[derive(Clone, Copy, Default, PartialEq, Debug)]
+pub(crate) struct Claims {
+    /// The queues of any policy.
+    pub queues: u64,
+    /// Those of them that have weighted quotas.
+    pub weighted_queues: u64,
+    /// The sum of their weights.
+    pub weights: u64,
+}
+
+impl Claims {
+    fn weighted_word(self) -> u64 {
+        (self.weighted_queues << WEIGHTS_BITS) + self.weights
+    }
+}
+
+impl Add for Claims {
+    type Output = Claims;
+
+    fn add(self, other: Claims) -> Claims {
+        Claims {
+            queues: self.queues + other.queues,
+            weighted_queues: self.weighted_queues + other.weighted_queues,
+            weights: self.weights + other.weights,
+        }
+    }
+}
+
+impl Sub for Claims {
+    type Output = Claims;
+
+    fn sub(self, other: Claims) -> Claims {
+        Claims {
+            queues: self.queues - other.queues,
+            weighted_queues: self.weighted_queues - other.weighted_queues,
+            weights: self.weights - other.weights,
+        }
+    }
+}
+
+/// A tracker's total of [`Claims`].
+#[derive(Default)]
+pub(super) struct SharedClaims {
+    queues: AtomicU32,
+    weighted: AtomicU64,
+}
+
+impl Usage {
+    /// Returns the claims of all groups below this tracker.
+    pub(crate) fn quota_claims(&self) -> Claims {
+        let Some(claims) = self.shared_claims() else { return Claims::default() };
+        let weighted = claims.weighted.load(Relaxed);
+        Claims {
+            queues: claims.queues.load(Relaxed).into(),
+            weighted_queues: weighted >> WEIGHTS_BITS,
+            weights: weighted % (1 << WEIGHTS_BITS),
+        }
+    }
+
+    /// Replaces claims that the caller has added earlier, here and at all parents.
+    pub(crate) fn replace_quota_claims(&self, old: Claims, new: Claims) {
+        // Adding a difference that has wrapped around subtracts.
+        let queues = new.queues.wrapping_sub(old.queues) as u32;
+        let weighted = new.weighted_word().wrapping_sub(old.weighted_word());
+        for claims in self.levels().filter_map(Usage::shared_claims) {
+            if queues != 0 {
+                claims.queues.fetch_add(queues, Relaxed);
+            }
+            if weighted != 0 {
+                claims.weighted.fetch_add(weighted, Relaxed);
+            }
+        }
+    }
+}
