@@ -9,7 +9,7 @@
 //! ```text
 //! equal quota = limit / 4 / queues with a claim
 //! quota       = equal quota * weight / mean weight of the weighted queues with a claim
-//! page        = at most 4 quotas
+//! page        = at most 4 quotas, or 1 beside queues with equal quotas
 //! ```
 //!
 //! - **Why the square root.** A queue with rate `r` and pages of `p` messages makes `r / p` reads. For a given sum of all
@@ -18,8 +18,8 @@
 //! - **Why consumed messages count,** and not deliveries. A hung consumer receives its whole prefetch window, but
 //!   acknowledges nothing. Messages that the broker removes in flight, for example as expired, use up a page too.
 //! - **Why the mean weight.** The weighted queues divide only the sum of their equal quotas, so a group with equal quotas
-//!   under the same tracker loses nothing to them.
-//! - **Why four quotas.** See [`QUOTAS_PER_PAGE`].
+//!   under the same tracker keeps its own.
+//! - **Why four quotas, and why not always.** See [`QUOTAS_PER_PAGE`] and [`base_page`].
 //!
 //! The weight takes the place of a rule of equal quotas, which counts released messages in a queue's window: see
 //! `Queue::note_window`.
@@ -96,18 +96,15 @@ impl Weight {
 
     /// Returns what the queue adds to its parents' counts while it has a claim to the quotas.
     pub fn claim(self) -> Claims {
-        let weights = self.value.map_or(0, NonZeroU8::get).into();
-        Claims { queues: 1, weighted_queues: self.is_measured().into(), weights }
+        match self.value {
+            None => Claims { equal_queues: 1, weighted_queues: 0, weights: 0 },
+            Some(weight) => Claims { equal_queues: 0, weighted_queues: 1, weights: weight.get().into() },
+        }
     }
 
-    /// Returns the queue's quota at a parent, given that parent's [`base_quota`].
+    /// Turns a parent's [`base_quota`] or [`base_page`] into the queue's own.
     pub fn quota(self, base_quota: u64) -> u64 {
         self.value.map_or(base_quota, |weight| base_quota.saturating_mul(weight.get().into()))
-    }
-
-    /// Returns the largest page that the queue's quota allows.
-    pub fn page_quota(self, base_quota: u64) -> u64 {
-        self.value.map_or(base_quota, |_| self.quota(base_quota).saturating_mul(QUOTAS_PER_PAGE))
     }
 
     /// The inverse of `quota`. Caches are ranked by this size, so that one comparison with the base quota tells whether
@@ -121,10 +118,20 @@ impl Weight {
 /// Returns the quota at a parent for a queue with equal quotas, or for one with a weight of 1.
 pub fn base_quota(policy: PagingPolicy, parent: &Usage) -> u64 {
     let claims = parent.quota_claims();
-    let equal_quota = rules::base_quota(parent.limit(), claims.queues);
+    let equal_quota = rules::base_quota(parent.limit(), claims.equal_queues + claims.weighted_queues);
     if policy == PagingPolicy::EqualQuotas || claims.weights == 0 {
         return equal_quota;
     }
     // Each weight is at least 1, so the result is at most the equal quota.
     (u128::from(equal_quota) * u128::from(claims.weighted_queues) / u128::from(claims.weights)) as u64
+}
+
+/// Returns the largest page at a parent for a queue with equal quotas, or for one with a weight of 1.
+///
+/// Queues with equal quotas benefit from the memory that those leave unused: they get whole pages whenever the usage falls
+/// below 70 %, and keep them until it reaches 85 %. Pages of four quotas would take that memory, and cost such a neighbour
+/// up to half as many reads again, so they apply only while no such queue has a claim.
+pub fn base_page(policy: PagingPolicy, parent: &Usage) -> u64 {
+    let has_large_pages = policy == PagingPolicy::WeightedQuotas && parent.quota_claims().equal_queues == 0;
+    base_quota(policy, parent) * if has_large_pages { QUOTAS_PER_PAGE } else { 1 }
 }

@@ -249,8 +249,8 @@ impl<S: Store> Group<S> {
     /// Chooses how the group divides memory among its queues. Call it before you add the first queue.
     ///
     /// We recommend [`PagingPolicy::WeightedQuotas`], which usually needs far fewer store reads under memory pressure
-    /// than the default. Groups with different policies may share a tracker, and each queue with equal quotas then
-    /// keeps the quota that it would have if all groups used that policy.
+    /// than the default. Groups with different policies may share a tracker. Those with equal quotas then keep them,
+    /// and the weighted ones gain less, so choose the same policy for all of them if you can.
     ///
     /// # Errors
     /// [`Error::Misuse`] if `policy` differs from the current one and a queue was ever added to the group. The policy

@@ -178,7 +178,13 @@ fn weighted_queues_divide_only_their_own_equal_quotas() {
     let mut host = weighted(&broker);
     let busy = host.add_worker();
     host.work(300, &[(busy, 8)]);
-    assert_eq!(host.last_page(busy), 4 * 16 - 1);
+    assert_eq!(host.last_page(busy), 16 - 1);
+
+    // Pages of four quotas resume when the neighbour has no claim left.
+    drop(equal_host);
+    host.add_hung(1023);
+    host.tick(100);
+    assert_eq!(host.first_page(), 4 * 16 - 1);
 }
 
 #[test]

@@ -20,9 +20,9 @@ const WEIGHTS_BITS: u32 = 36;
 /// The claims of some queues to the quotas.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
 pub(crate) struct Claims {
-    /// The queues of any policy.
-    pub queues: u64,
-    /// Those of them that have weighted quotas.
+    /// The queues with equal quotas.
+    pub equal_queues: u64,
+    /// The queues with weighted quotas.
     pub weighted_queues: u64,
     /// The sum of their weights.
     pub weights: u64,
@@ -39,7 +39,7 @@ impl Add for Claims {
 
     fn add(self, other: Claims) -> Claims {
         Claims {
-            queues: self.queues + other.queues,
+            equal_queues: self.equal_queues + other.equal_queues,
             weighted_queues: self.weighted_queues + other.weighted_queues,
             weights: self.weights + other.weights,
         }
@@ -51,7 +51,7 @@ impl Sub for Claims {
 
     fn sub(self, other: Claims) -> Claims {
         Claims {
-            queues: self.queues - other.queues,
+            equal_queues: self.equal_queues - other.equal_queues,
             weighted_queues: self.weighted_queues - other.weighted_queues,
             weights: self.weights - other.weights,
         }
@@ -61,7 +61,7 @@ impl Sub for Claims {
 /// A tracker's total of [`Claims`].
 #[derive(Default)]
 pub(super) struct SharedClaims {
-    queues: AtomicU32,
+    equal_queues: AtomicU32,
     weighted: AtomicU64,
 }
 
@@ -71,7 +71,7 @@ impl Usage {
         let Some(claims) = self.shared_claims() else { return Claims::default() };
         let weighted = claims.weighted.load(Relaxed);
         Claims {
-            queues: claims.queues.load(Relaxed).into(),
+            equal_queues: claims.equal_queues.load(Relaxed).into(),
             weighted_queues: weighted >> WEIGHTS_BITS,
             weights: weighted % (1 << WEIGHTS_BITS),
         }
@@ -80,11 +80,11 @@ impl Usage {
     /// Replaces claims that the caller has added earlier, here and at all parents.
     pub(crate) fn replace_quota_claims(&self, old: Claims, new: Claims) {
         // Adding a difference that has wrapped around subtracts.
-        let queues = new.queues.wrapping_sub(old.queues) as u32;
+        let equal_queues = new.equal_queues.wrapping_sub(old.equal_queues) as u32;
         let weighted = new.weighted_word().wrapping_sub(old.weighted_word());
         for claims in self.levels().filter_map(Usage::shared_claims) {
-            if queues != 0 {
-                claims.queues.fetch_add(queues, Relaxed);
+            if equal_queues != 0 {
+                claims.equal_queues.fetch_add(equal_queues, Relaxed);
             }
             if weighted != 0 {
                 claims.weighted.fetch_add(weighted, Relaxed);
