@@ -138,7 +138,7 @@ test-loads: build ## Check that producers and consumers make progress in seeded 
 	@scripts/install-deps.sh cpp python
 	@scripts/test-loads.sh
 
-test-loads-sample: build ## Run CI's subset of test-loads: 50 seeds of most random suites, without read-ahead
+test-loads-sample: build ## Run CI's subset of test-loads: 50 seeds of most random suites, and a few with weighted quotas
 	@scripts/install-deps.sh cpp python
 	@LOADS=$${LOADS:-50} scripts/test-loads.sh sample
 
@@ -225,7 +225,7 @@ test-crashes: build ## Kill the C++ reference broker 100 times under load (KILLS
 test-loom-long: ## Run the Loom models with two preemptions, for the first 100,000 interleavings of each
 	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
 
-test-mutants: test-trace ## Check that the tests detect faults injected into the group, producer and read-ahead rules
+test-mutants: test-trace ## Check that the tests detect faults injected into the rules of groups
 	@scripts/install-deps.sh python
 	@tests/mutants/run.py
 
@@ -272,8 +272,8 @@ nightly:
 	@[[ -n "$(has_nightly)" ]] || { echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
 
 ##@ Benchmarks (results are written to target/bench)
-.PHONY: bench bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-broker bench-stomp bench-blazingmq bench-java
-bench: bench-history bench-usage bench-cursor bench-owning bench-read-pool bench-fan-out bench-blazingmq ## Run all benchmarks except bench-broker, bench-stomp and bench-java (17 minutes)
+.PHONY: bench bench-history bench-usage bench-cursor bench-paging bench-owning bench-read-pool bench-fan-out bench-broker bench-stomp bench-blazingmq bench-java
+bench: bench-history bench-usage bench-cursor bench-paging bench-owning bench-read-pool bench-fan-out bench-blazingmq ## Run all benchmarks except bench-broker, bench-stomp and bench-java (20 minutes)
 
 bench-history: build bench-deps ## Compare the deduplication history with BlazingMQ's map, std, Boost and hashbrown
 	@benches/history/run.sh
@@ -293,6 +293,9 @@ bench-cursor: build bench-deps ## Compare paging with single reads and the propo
 	@$(target)/bench-build/cursor/bench-cursor $(target)/bench/cursor.json
 	@$(call cmake,benches/monitoring,bench-build/monitoring)
 	@$(target)/bench-build/monitoring/bench-stall-watch | tee $(target)/bench/stall-watch.txt
+
+bench-paging: build bench-deps ## Count the store reads of both paging policies and of two hand-written pagers (3 minutes)
+	@scripts/test-loads.sh paging | tee $(target)/bench/paging.txt
 
 bench-owning: build bench-deps ## Compare the owning group with freeing bodies manually; measure a shared group on two threads
 	@scripts/install-deps.sh python valgrind

@@ -2,7 +2,8 @@
 # test-loads.sh [SUITE...]: runs the brokers of tests/loads. It needs `make build`. The suites for consumers replay some seeds with the
 # library of 0.2.4, which had no resting queues. `producers` stands for all suites that judge the rules for producers.
 # With +ahead after a suite's name, each of its queues reads ahead; `all_ahead` does that for 100 seeds of most suites.
-# `sample`, which CI runs, stands for all suites except `all_ahead`.
+# With +weighted, its groups have weighted quotas. `both_policies` stands for all of these suites, with each policy.
+# `weighted_quotas` and `paging` choose their own policies. `sample` is what CI runs.
 #
 # LOADS is the number of seeded loads in each suite that has no fixed number below.
 # SHRINKING is the mode of qc_usage_set_window_shrinking for all brokers. The judges' bounds are those of the default mode.
@@ -12,7 +13,7 @@ library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 library=${library:-$target/release/libqueuecore.so}
-(($#)) || set -- sample all_ahead
+(($#)) || set -- both_policies weighted_quotas paging
 folder=$target/loads
 mkdir -p "$folder"
 
@@ -49,7 +50,7 @@ judge_producers() {
 
 run_suite() {
     case $1 in
-        cases | read_ahead | read_limit | release_body | steps)
+        cases | paging | read_ahead | read_limit | release_body | steps | weighted_quotas)
             build "$1"
             run "$1"
             ;;
@@ -66,16 +67,19 @@ run_suite() {
         slow_consumers) judge_consumers "$1" 8 ;;
         *) judge_consumers "$1" "${LOADS:-200}" ;;
     esac
-    pass "loads: $1${READ_AHEAD:+ with read-ahead}"
+    pass "loads: $1${READ_AHEAD:+ with read-ahead}${WEIGHTED:+ with weighted quotas}"
 }
 
 run_suites() {
     local name
     for name in "$@"; do
         case $name in
+            *+weighted) WEIGHTED=1 run_suites "${name%+weighted}" ;;
             *+ahead) READ_AHEAD=1 run_suites "${name%+ahead}" ;;
             all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers}+ahead ;;
-            sample) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead read_limit release_body steps fan_out ;;
+            both_policies) run_suites {without_ahead,all_ahead}{,+weighted} ;;
+            sample) run_suites without_ahead {two_groups,cases,release_body}+weighted weighted_quotas ;;
+            without_ahead) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead read_limit release_body steps fan_out ;;
             producers) run_suites cases beside_caches standing_notices reservations admissions stalls slow_disk idle_queues ;;
             *) run_suite "$name" ;;
         esac

@@ -2,6 +2,7 @@
 #ifndef QUEUECORE_TESTS_LOADS_BROKER_HPP
 #define QUEUECORE_TESTS_LOADS_BROKER_HPP
 
+#include "policy.hpp"
 #include "queue.hpp"
 
 #include <deque>
@@ -19,20 +20,28 @@ struct Setup {
     Nanoseconds tick = 10 * millisecond;
     bool ticks_in_phase = false;
     qc_group_options group_options{};
+    std::vector<PagingPolicy> policies{policy_under_test()}; // the groups take them in turn
 };
 
-class Broker {
+// `Group` is queuecore::Group, or a competitor with the same calls.
+template <typename Group>
+class BasicBroker {
     queuecore::Usage above_tenant_;
 
   public:
-    Broker(std::uint64_t limit, std::size_t groups) : Broker(Setup{limit, groups, Tenants::none, 10 * millisecond, true}) {}
+    using Queue = BasicQueue<Group>;
 
-    explicit Broker(const Setup& setup = {})
+    BasicBroker(std::uint64_t limit, std::size_t groups) : BasicBroker(Setup{limit, groups, Tenants::none, 10 * millisecond, true}) {}
+
+    explicit BasicBroker(const Setup& setup = {})
         : above_tenant_(4 * setup.limit), memory(setup.limit, setup.tenants == Tenants::one_for_all ? &above_tenant_ : nullptr) {
         for (std::size_t i = 0; i < setup.groups; ++i) {
-            const queuecore::Usage& parent =
+            queuecore::Usage& parent =
                 setup.tenants == Tenants::one_for_each ? tenants_.emplace_back(setup.limit * 9 / 10, &memory) : memory;
-            queuecore::Group& group = groups_.emplace_back(parent, setup.group_options);
+            Group& group = groups_.emplace_back(parent, setup.group_options);
+            // Some suites also run with libraries that have only the default policy.
+            const PagingPolicy policy = setup.policies[i % setup.policies.size()];
+            if (policy != PagingPolicy::equal_quotas) group.set_policy(policy);
             const Nanoseconds first_tick = setup.ticks_in_phase ? setup.tick : setup.tick * (i + 1) / setup.groups;
             world.schedule.every(setup.tick, first_tick, [&group] { group.tick(); });
         }
@@ -48,12 +57,12 @@ class Broker {
     }
 
     void set_max_reads(Count max_reads) {
-        for (queuecore::Group& group : groups_) group.set_max_reads(max_reads);
+        for (Group& group : groups_) group.set_max_reads(max_reads);
     }
 
     Count queued_reads() const {
         Count sum = 0;
-        for (const queuecore::Group& group : groups_) sum += group.queued_reads();
+        for (const Group& group : groups_) sum += group.queued_reads();
         return sum;
     }
 
@@ -69,8 +78,8 @@ class Broker {
         return added;
     }
 
-    const queuecore::Group& first_group() const { return groups_.front(); }
-    queuecore::Group& first_group() { return groups_.front(); }
+    const Group& first_group() const { return groups_.front(); }
+    Group& first_group() { return groups_.front(); }
 
     void run(Nanoseconds time) {
         const Nanoseconds end = world.schedule.now() + time;
@@ -84,12 +93,7 @@ class Broker {
         for (Queue* queue : queues) queue->counts = {};
         run(time);
         Counts sum;
-        for (const Queue* queue : queues) {
-            sum.reads += queue->counts.reads;
-            sum.loaded += queue->counts.loaded;
-            sum.acknowledged += queue->counts.acknowledged;
-            sum.discarded += queue->counts.discarded;
-        }
+        for (const Queue* queue : queues) sum += queue->counts;
         return sum;
     }
 
@@ -100,7 +104,7 @@ class Broker {
     // Returns whether any group had a ready queue.
     bool dispatch_ready() {
         bool was_any_ready = false;
-        for (queuecore::Group& group : groups_) {
+        for (Group& group : groups_) {
             if (const auto ready = group.next_ready()) {
                 static_cast<Queue*>(ready.store)->dispatch();
                 was_any_ready = true;
@@ -111,7 +115,9 @@ class Broker {
 
     std::deque<queuecore::Usage> tenants_;
     std::deque<Queue> queues_; // they outlive the groups
-    std::deque<queuecore::Group> groups_;
+    std::deque<Group> groups_;
 };
+
+using Broker = BasicBroker<queuecore::Group>;
 
 #endif

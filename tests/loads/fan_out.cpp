@@ -3,6 +3,7 @@
 #include "../fan_out/clients.hpp"
 #include "../harness/dice.hpp"
 #include "../harness/seeds.hpp"
+#include "policy.hpp"
 
 namespace {
 
@@ -25,7 +26,7 @@ void run(std::uint64_t seed) {
     const auto any_kind = [&] {
         return dice.chance(percent_not_fast) ? dice.pick({Kind::slow, Kind::slow_socket, Kind::silent, Kind::full_socket, Kind::offline}) : Kind::fast;
     };
-    const fan_out::Options options{limit - limit / 8, limit / 8, 8, dice.one_of({1, 2, 2, 4})};
+    const fan_out::Options options{limit - limit / 8, limit / 8, 8, dice.one_of({1, 2, 2, 4}), policy_under_test()};
     Clients<fan_out::Broker> clients(options, dice.one_of({1, 5, 20, 100}));
     for (Count topic = 0; topic < topics; ++topic) {
         for (Count left = dice.one_of({1, 4, 8, 30}); left > 0; --left) clients.add(1, any_kind(), topic);
@@ -58,7 +59,7 @@ void run(std::uint64_t seed) {
 // The windows of these topics exceed the cache, and each socket takes one body at a time.
 void slow_sockets_do_not_load_a_window_for_each_message() {
     constexpr Count topics = 8;
-    Clients<fan_out::Broker> clients({7 * MiB, 128 * KiB}, 20);
+    Clients<fan_out::Broker> clients({7 * MiB, 128 * KiB, 8, 2, policy_under_test()}, 20);
     for (Count i = 0; i < 8 * topics; ++i) clients.add(1, Kind::slow_socket, i % topics);
     for (Count topic = 0; topic < topics; ++topic) clients.publish(100, 3 * KiB, topic);
     for (int step = 0; step < 200; ++step) clients.step();

@@ -15,6 +15,8 @@ constexpr Nanoseconds network_delay = millisecond / 2;
 // The store that all queues of a broker share.
 struct Disk {
     Nanoseconds read_time = 0;  // give or take a quarter; 0: it answers at once
+    Nanoseconds time_per_row = 0; // a read takes this and `time_per_mib` in addition
+    Nanoseconds time_per_mib = 0;
     Nanoseconds write_time = 0; // 0: a message is stored before its push
     bool commits_in_groups = false;
     bool returns_short_pages = false;
@@ -54,21 +56,35 @@ struct Messages {
     std::uint64_t bytes = KiB;
     std::uint64_t sequence_step = 1;
     bool has_mixed_sizes = false; // from 1/64 of `bytes` up to `bytes`
+    Count large_one_in = 0;       // one message in so many has 256 KiB instead; 0: none
 };
 
 struct Counts {
+    Counts& operator+=(const Counts& other) {
+        reads += other.reads;
+        loaded += other.loaded;
+        delivered += other.delivered;
+        acknowledged += other.acknowledged;
+        discarded += other.discarded;
+        kept_bodies += other.kept_bodies;
+        return *this;
+    }
+
     std::uint64_t reads = 0;
     std::uint64_t loaded = 0;
+    std::uint64_t delivered = 0;
     std::uint64_t acknowledged = 0;
     std::uint64_t discarded = 0;
     std::uint64_t kept_bodies = 0; // sent while there was no memory pressure
 };
 
-class Queue : public queuecore::Store {
+// `Group` is queuecore::Group, or a competitor with the same calls.
+template <typename Group>
+class BasicQueue : public queuecore::Store {
   public:
     // The store has `stored` messages from before a restart.
-    Queue(World& world, queuecore::Group& group, const Messages& messages, std::uint64_t stored)
-        : world_(world), group_(group), messages_(messages), id_(group.add_queue(*this, world.queue_options)) {
+    BasicQueue(World& world, Group& group, const Messages& messages, std::uint64_t stored)
+        : world_(world), group_(group), messages_(messages), stored_(stored), id_(group.add_queue(*this, world.queue_options)) {
         for (std::uint64_t i = 0; i < stored; ++i) append(false);
         group_.open(id_, messages_.sequence_step, stored * messages_.sequence_step);
         if (world.reads_ahead) set_read_ahead(true);
@@ -148,17 +164,22 @@ class Queue : public queuecore::Store {
         dispatch();
     }
 
-    // Attaches a consumer that works on one message at a time, and acknowledges each.
-    void consume(std::size_t prefetch, Nanoseconds work) {
-        attach(prefetch, [this, work](std::uint64_t sequence) {
+    // Attaches a consumer that works on one message at a time, and acknowledges each, apart from those that it rejects.
+    void consume(std::size_t prefetch, Nanoseconds work, Count rejections_per_1000 = 0) {
+        attach(prefetch, [this, work, rejections_per_1000](std::uint64_t sequence) {
             busy_until_ = std::max(busy_until_, world_.schedule.now() + network_delay) + work;
-            world_.schedule.at(busy_until_ + network_delay, [this, sequence] {
-                acknowledge(sequence);
+            const bool rejects = rejections_per_1000 > 0 && world_.dice.below(1'000) < rejections_per_1000;
+            world_.schedule.at(busy_until_ + network_delay, [this, sequence, rejects] {
+                if (rejects) reject(sequence);
+                else acknowledge(sequence);
                 credit_ += 1;
                 dispatch();
             });
         });
     }
+
+    // The consumer of `consume` starts on no further message for so long.
+    void pause(Nanoseconds time) { busy_until_ = std::max(busy_until_, world_.schedule.now() + time); }
 
     // Attaches a consumer that waits for a whole batch, works on it for about `work`, and acknowledges it.
     void consume_batches(std::size_t prefetch, std::size_t batch, Nanoseconds work) {
@@ -190,6 +211,17 @@ class Queue : public queuecore::Store {
             credit_ += 1;
         }
         dispatch();
+    }
+
+    // Returns the number of whole pages in the delivered messages from before the restart. No pager can do with fewer reads.
+    Count least_reads(std::size_t page_messages, Bytes page_bytes) const {
+        Count reads = 0;
+        const std::size_t end = std::min<std::size_t>(next_row_, stored_);
+        for (std::size_t at = 0; at < end; ++reads) {
+            Page page(page_messages, page_bytes);
+            while (at < end && page.add({rows_[at].sequence, 0, rows_[at].bytes, 0})) ++at;
+        }
+        return reads;
     }
 
     Bytes in_flight_bytes() const { return in_flight_ * messages_.bytes; }
@@ -239,6 +271,7 @@ class Queue : public queuecore::Store {
         }
         credit_ -= count;
         in_flight_ += count;
+        counts.delivered += count;
         for (std::size_t i = 0; i < count; ++i) {
             CHECK_EQUAL(messages[i].sequence, take_next_sequence());
             if (world_.release_percent && can_send) send(messages[i].sequence);
@@ -293,7 +326,8 @@ class Queue : public queuecore::Store {
         counts.reads += 1;
         counts.loaded += page.messages.size();
         if (world_.disk.read_time == 0 || answers_at_once) return page.copy_to(out);
-        const Nanoseconds time = world_.about(world_.disk.read_time);
+        Nanoseconds time = world_.about(world_.disk.read_time);
+        for (const qc_message& row : page.messages) time += world_.disk.time_per_row + world_.disk.time_per_mib * row.size_bytes / MiB;
         return start_read(time, [this, page] { group_.fetched(id_, page.messages.data(), page.messages.size()); });
     }
 
@@ -317,7 +351,8 @@ class Queue : public queuecore::Store {
 
     qc_message append(bool is_uncommitted) {
         const std::uint64_t halvings = messages_.has_mixed_sizes ? world_.dice.below(7) : 0;
-        const auto bytes = static_cast<std::uint32_t>(messages_.bytes >> halvings);
+        const bool is_large = messages_.large_one_in > 0 && world_.dice.one_in(messages_.large_one_in);
+        const auto bytes = static_cast<std::uint32_t>(is_large ? 256 * KiB : messages_.bytes >> halvings);
         rows_.push_back({(rows_.size() + 1) * messages_.sequence_step, bytes, is_uncommitted, false});
         return {rows_.back().sequence, 0, bytes, 0};
     }
@@ -352,8 +387,9 @@ class Queue : public queuecore::Store {
     }
 
     World& world_;
-    queuecore::Group& group_;
+    Group& group_;
     const Messages messages_;
+    const std::uint64_t stored_;
     const qc_queue_id id_;
     std::vector<Row> rows_;
     std::size_t next_row_ = 0; // the first that was never delivered
@@ -365,5 +401,7 @@ class Queue : public queuecore::Store {
     bool has_failed_read_ = false;
     bool is_removed_ = false;
 };
+
+using Queue = BasicQueue<queuecore::Group>;
 
 #endif

@@ -1,6 +1,7 @@
 // Steps that the manual asks of a host. Each load runs without its step and with it, on the owning group.
 #include "../harness/dice.hpp"
 #include "../owning/host.hpp"
+#include "policy.hpp"
 #include "schedule.hpp"
 
 #include <cstring>
@@ -16,6 +17,7 @@ struct Damaged {
 // Its consumers take 1 ms for a message.
 struct Host {
     Host() {
+        group.set_policy(policy_under_test());
         schedule.every(10 * millisecond, [this] { group.tick(); });
     }
 

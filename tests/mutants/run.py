@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """run.py [NUMBER...]: makes each change of mutants.txt in a copy of the sources, and says which test notices it.
-The changes of rules.txt and read_ahead.txt follow, which loads must notice: a digest would not show that anybody is worse off.
+The changes of the other files follow, which loads must notice: a digest would not show that anybody is worse off.
 
 It needs the program that `make test-trace` builds.
 """
@@ -23,7 +23,13 @@ QUICK_TESTS = {
 }
 LOADS = {"tests/loads": "LIBRARY=target/debug/libqueuecore.so LOADS=50 scripts/test-loads.sh producers"}
 READ_AHEAD_LOADS = {"read-ahead": "LIBRARY=target/debug/libqueuecore.so scripts/test-loads.sh read_ahead"}
-TESTS_OF_FILE = {"mutants.txt": QUICK_TESTS, "rules.txt": LOADS, "read_ahead.txt": READ_AHEAD_LOADS}
+WEIGHTED_LOADS = {"weights": "LIBRARY=target/debug/libqueuecore.so LOADS=5 scripts/test-loads.sh weighted_quotas"}
+TESTS_OF_FILE = {
+    "mutants.txt": QUICK_TESTS,
+    "rules.txt": LOADS,
+    "read_ahead.txt": READ_AHEAD_LOADS,
+    "weights.txt": WEIGHTED_LOADS,
+}
 
 
 def passes(command: str) -> bool:

@@ -1,0 +1,270 @@
+// Workloads for weighted quotas: one that gets worse without each part of the rule, neighbours with equal quotas, and
+// seeded brokers for the guarantees. They choose their policies themselves.
+#include "case.hpp"
+#include "paging_workloads.hpp"
+
+#include <list>
+
+namespace {
+
+using paging::Clients;
+using paging::draining;
+using paging::never;
+using paging::Workload;
+using Run = paging::Run<queuecore::Group>;
+
+constexpr PagingPolicy equal = PagingPolicy::equal_quotas, weighted = PagingPolicy::weighted_quotas;
+constexpr Count page_messages = 200;
+
+Counts play(const Workload& load, const std::vector<PagingPolicy>& policies = {weighted}) {
+    Run run(load, policies);
+    run.run(load.duration);
+    return run.totals();
+}
+
+// Returns the last so many queues of a workload.
+std::vector<Queue*> last(const Run& run, std::ptrdiff_t count) { return {run.queues.end() - count, run.queues.end()}; }
+
+// ---- The parts of the rule
+
+// The minimum is 3,000 reads, and equal quotas need 22,000.
+Result drain_beside_hung() { return {play(paging::drain_beside_hung()).reads, 3'300, "reads"}; }
+
+// All weights are the same, so only the larger pages help. Pages of one quota need 35,000 reads.
+Result slow_consumers() { return {play(paging::slow_consumers()).reads, 20'000, "reads"}; }
+
+// If quotas were proportional to the rates, the ten fast queues would take far more than they can use.
+Result slow_among_fast() {
+    Workload load("", 40);
+    load.add(3'000, draining(KiB, 1'000, 1, second)).add(10, draining(KiB, 50'000, 10, millisecond));
+    return {play(load).reads, 10'000, "reads"};
+}
+
+// If released messages counted in the window, each page would have the size of the prefetch, and be evicted on arrival.
+Result large_prefetch() {
+    const Counts counts = play(paging::large_prefetch());
+    return {100 * counts.loaded / counts.delivered, 150, "rows per 100 deliveries"};
+}
+
+// The broker stays above 85 %, so every tick evicts. That must leave the busy queues their larger quotas.
+Result evictions_beside_hung() {
+    Workload load("", 20);
+    load.other_percent = 70;
+    Run run(load.add(2'000, paging::hung()).add(10, draining(4 * KiB, 20'000, 10, millisecond, 3 * second)), {weighted});
+    run.run(5 * second);
+    const Counts counts = run.measure(last(run, 10), 10 * second);
+    CHECK(run.first_group().stats().evicted > 0);
+    return {counts.reads, counts.delivered / 40, "reads"};
+}
+
+// Many consumers are fast at first, and then hang or become slow. A queue that starts afterwards needs their memory.
+template <Nanoseconds later_work>
+Result beside_formerly_fast() {
+    Workload load("", 0);
+    load.other_percent = 70;
+    Run run(load.add(300, draining(16 * KiB, 1'000, 0, 0)).add(1, draining(16 * KiB, 10'000, 1, 10 * millisecond, 6 * second)), {weighted});
+    Schedule& schedule = run.world.schedule;
+    for (std::size_t i = 0; i < 300; ++i) {
+        Queue* queue = run.queues[i];
+        queue->consume(1, 10 * millisecond);
+        schedule.every(later_work, 2 * second + i * millisecond, [queue] { queue->pause(later_work); });
+    }
+    run.run(10 * second);
+    const Counts counts = run.measure(last(run, 1), 20 * second);
+    return {counts.reads, counts.delivered / 25, "reads"};
+}
+
+// An equal quota has no room for a second page.
+Result read_ahead_beside_hung() {
+    Workload load("", 0);
+    load.read_time = 20 * millisecond;
+    Run run(load.add(200, paging::hung()).add(1, draining(KiB, 100'000, 32, 100 * microsecond)), {weighted});
+    run.queues.back()->set_read_ahead(true);
+    run.run(3 * second);
+    const Count percent = run.measure(last(run, 1), 5 * second).acknowledged / 500;
+    return {100 - std::min<Count>(percent, 100), 15, "% of the throughput lost"};
+}
+
+// ---- A queue that wakes up
+
+// It has the lowest weight, and a consumer that asks for one message at a time. 100 others have long been busy.
+template <Nanoseconds tick>
+Result time_until_whole_pages() {
+    Workload load("", 0);
+    load.other_percent = 50;
+    load.tick = tick;
+    load.add(2'000, paging::hung()).add(100, draining(KiB, 30'000, 10, 2 * millisecond));
+    Run run(load.add(1, draining(KiB, 30'000, 1, 0, 15 * second)), {weighted});
+    run.run(15 * second);
+    CHECK(!run.memory.is_below(70));
+    for (Count ms = 0; ms < 20'000; ms += 10) {
+        const Counts counts = run.measure(last(run, 1), 10 * millisecond);
+        if (counts.reads == 0 || counts.loaded < counts.reads * page_messages) continue;
+        CHECK(ms > 10);
+        return {ms, 3'000, "ms"};
+    }
+    return {20'000, 3'000, "ms"};
+}
+
+// ---- Neighbours with equal quotas
+
+// Returns their reads as a percentage of those beside another group with equal quotas. They are one in so many queues.
+Count percent_of_former_reads(Workload load, Count one_in) {
+    for (std::size_t at = 0; at < load.queues.size(); ++at) load.queues[at].group = at % one_in == 0 ? 0 : 1;
+    const Count former_reads = play(load, {equal, equal}).reads, reads = play(load, {equal, weighted}).reads;
+    // Ten reads more or less are chance: a limit that is 0.1 % higher changes them as much.
+    return 100 * (reads - std::min<Count>(reads, 10)) / std::max<Count>(former_reads, 1);
+}
+
+// The weighted group has the busy queues, whose weights must not lower the neighbour's quotas.
+Result slow_neighbour_of_fast_queues() {
+    Clients fast = draining(KiB, 10'000, 10, 2 * millisecond);
+    fast.group = 1;
+    const Workload load = Workload("", 20).add(1'000, draining(KiB, 1'000, 1, 100 * millisecond)).add(100, fast);
+    return {100 * play(load, {equal, weighted}).reads / play(load, {equal, equal}).reads, 120, "% of the former reads"};
+}
+
+// Pages of four quotas would raise the usage to 85 %, where the neighbour loses the whole pages that it has read first.
+Result small_neighbour_of_slow_queues() { return {percent_of_former_reads(paging::very_slow_consumers(), 10), 120, "% of the former reads"}; }
+
+Result seeded_neighbours() {
+    Count worst = 0;
+    for (std::uint64_t seed = 0; seed < seed_count(500) / 5; ++seed) {
+        worst = std::max(worst, percent_of_former_reads(paging::seeded_workload(seed), seed % 2 == 0 ? 2 : 10));
+    }
+    return {worst, 120, "% of the former reads"};
+}
+
+// ---- The guarantees
+
+// A seeded broker within the manual's conditions for progress. The harness checks the order of every delivery.
+class MixedBroker {
+  public:
+    explicit MixedBroker(std::uint64_t seed) : dice_(seed), broker_(choose_setup()) {
+        World& world = broker_.world;
+        world.disk.read_time = dice_.one_of({0, 1, 5}) * millisecond;
+        world.queue_options.hard_limit = dice_.one_in(3) ? 1 : 0;
+        world.reads_ahead = dice_.one_in(3);
+        world.release_percent = dice_.pick({0, 20});
+        // A full broker guarantees progress neither to batches beside hung consumers, nor to queues with a hard limit.
+        other_percent_ = world.queue_options.hard_limit != 0 ? dice_.one_of({0, 40}) : dice_.one_of({0, 0, 40, 80, 100});
+        broker_.memory.increase(broker_.memory.limit() * other_percent_ / 100);
+        broker_.set_max_reads(dice_.one_of({0, 2, 16}));
+        for (Count left = dice_.one_of({0, 30, 300}); left > 0; --left) add_queue(KiB, 500).stall(1 + dice_.below(10));
+        for (Count left = dice_.one_of({0, 3}); left > 0; --left) add_queue(16 * KiB, 0).push_committed(small_limit / (16 * KiB));
+        for (Count left = dice_.one_of({3, 20, 60}); left > 0; --left) add_worker();
+        world.schedule.every(step, [this] { observe(); });
+    }
+
+    // Returns the longest time that a working consumer has gone without a delivery, apart from its own pauses.
+    Nanoseconds longest_wait() {
+        while (!workers_.empty() && longest_wait_ < hour / 60) broker_.run(second);
+        if (!has_had_pressure_) CHECK_EQUAL(broker_.first_group().stats().evicted, 0);
+        return longest_wait_;
+    }
+
+  private:
+    static constexpr Bytes small_limit = 8 * MiB, largest_message = 16 * KiB;
+    static constexpr Nanoseconds step = 10 * millisecond;
+
+    struct Worker {
+        Queue* queue;
+        Count messages;
+        Nanoseconds own_pause;
+        Nanoseconds busy_until;
+        Count delivered = 0;
+    };
+
+    Setup choose_setup() {
+        Setup setup{dice_.one_in(10) ? 100 * small_limit : small_limit};
+        setup.groups = dice_.one_of({1, 2, 3});
+        setup.tenants = dice_.pick({Tenants::none, Tenants::one_for_all, Tenants::one_for_each});
+        setup.tick = dice_.one_of({10, 100}) * millisecond;
+        setup.policies = {weighted, dice_.pick({weighted, equal})};
+        return setup;
+    }
+
+    Queue& add_queue(Bytes message_bytes, Count stored) {
+        queue_count_ += 1;
+        return broker_.add({message_bytes, 1, dice_.one_in(3) && message_bytes > KiB}, stored, dice_.below(6));
+    }
+
+    // Workers start at different times, so the late ones meet queues with high weights.
+    void add_worker() {
+        const Count kind = dice_.below(other_percent_ < 80 ? 5 : 3), messages = kind == 0 ? 3'000 : 600;
+        Queue& queue = add_queue(dice_.one_of({200, KiB, largest_message}), messages);
+        const Nanoseconds start = dice_.below(3 * second);
+        const Nanoseconds pause = (kind == 4 ? 1'500 : dice_.one_of({20, 200})) * millisecond;
+        workers_.push_back({&queue, messages, kind == 0 ? 0 : pause * 5 / 4, start});
+        broker_.world.schedule.at(start, [this, &queue, kind, pause] {
+            switch (kind) {
+            case 0:
+                return queue.consume(20, 0);
+            case 1:
+                return queue.consume(1, pause / 10, 50);
+            case 2:
+                return broker_.world.schedule.every(pause, 0, [&queue] { queue.poll(20); });
+            case 3:
+                return queue.consume_batches(4, 4, pause);
+            default: // It acknowledges so late that its queue can become idle in between.
+                return queue.consume_batches(200, 200, pause);
+            }
+        });
+    }
+
+    void observe() {
+        const qc_usage_stats memory = broker_.memory.stats();
+        const Bytes limit = broker_.memory.limit();
+        const Bytes extra_messages = broker_.world.queue_options.hard_limit != 0 ? 0 : queue_count_ * largest_message;
+        CHECK_AT_MOST(memory.bytes, limit * 11 / 10 + extra_messages);
+        CHECK_AT_MOST(memory.bytes - memory.borrowed_bytes, limit * std::max<Count>(other_percent_, 95) / 100);
+        // A tenant's limit is a tenth lower.
+        has_had_pressure_ |= limit == small_limit || !broker_.memory.is_below(60);
+
+        const Nanoseconds now = broker_.world.schedule.now();
+        for (Worker& worker : workers_) {
+            if (now > worker.busy_until) longest_wait_ = std::max(longest_wait_, now - worker.busy_until);
+            const Count delivered = worker.queue->counts.delivered;
+            if (std::exchange(worker.delivered, delivered) != delivered) worker.busy_until = now + worker.own_pause;
+        }
+        workers_.remove_if([](const Worker& worker) { return worker.queue->counts.acknowledged == worker.messages; });
+    }
+
+    Dice dice_;
+    Broker broker_;
+    std::list<Worker> workers_; // those that have not finished
+    Count other_percent_ = 0, queue_count_ = 0;
+    Nanoseconds longest_wait_ = 0;
+    bool has_had_pressure_ = false;
+};
+
+Result guarantees() {
+    Nanoseconds longest_wait = 0;
+    for (std::uint64_t seed = 0; seed < seed_count(500); ++seed) {
+        const Nanoseconds wait = MixedBroker(seed).longest_wait();
+        if (wait > 3 * second) std::cout << "seed " << seed << " waits " << wait / millisecond << " ms\n";
+        longest_wait = std::max(longest_wait, wait);
+    }
+    return {longest_wait / millisecond, 3'000, "ms without a delivery"};
+}
+
+} // namespace
+
+int main() {
+    return run_cases({
+        {"drain_beside_hung", drain_beside_hung},
+        {"slow_consumers", slow_consumers},
+        {"slow_among_fast", slow_among_fast},
+        {"large_prefetch", large_prefetch},
+        {"evictions_beside_hung", evictions_beside_hung},
+        {"beside_consumers_that_hang_at_full_speed", beside_formerly_fast<never>},
+        {"beside_consumers_that_slow_down", beside_formerly_fast<500 * millisecond>},
+        {"read_ahead_beside_hung", read_ahead_beside_hung},
+        {"time_until_whole_pages", time_until_whole_pages<10 * millisecond>},
+        {"time_until_whole_pages_with_slow_ticks", time_until_whole_pages<100 * millisecond>},
+        {"slow_neighbour_of_fast_queues", slow_neighbour_of_fast_queues},
+        {"small_neighbour_of_slow_queues", small_neighbour_of_slow_queues},
+        {"seeded_neighbours", seeded_neighbours},
+        {"guarantees", guarantees},
+    });
+}
