@@ -3,8 +3,8 @@
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "bare_queue.hpp"
-#include "owning_queue.hpp"
 #include "baselines.hpp"
+#include "releasing_queue.hpp"
 
 #include <array>
 #include <deque>

@@ -60,14 +60,3 @@ class LimitedQueue : public OwningQueue<Store> {
     LimitedQueue(typename OwningQueue<Store>::Memory& broker, Store& store, const CursorSettings& settings)
         : OwningQueue<Store>(broker, store, settings, settings.limit) {}
 };
-
-// Follows "Release a body once it is sent" in docs/cursor.md.
-template <typename Store>
-class ReleasingQueue : public OwningQueue<Store> {
-  public:
-    using OwningQueue<Store>::OwningQueue;
-
-    void on_sent(std::uint64_t sequence) {
-        if (this->group_.usage(this->id_)->is_under_pressure(50)) this->group_.release_body(this->id_, sequence);
-    }
-};

@@ -1,5 +1,5 @@
 use queuecore::Heap;
-use queuecore::owning::{Group, MESSAGE_OVERHEAD_BYTES, Page, QueueOptions, Store, Write};
+use queuecore::owning::{Group, MESSAGE_OVERHEAD_BYTES, Page, PagingPolicy, QueueOptions, Store, Write};
 use queuecore::usage::{Options, Usage};
 use std::collections::BTreeMap;
 use std::io;
@@ -33,6 +33,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let heap = Heap::default(); // the allocator for the library's own bookkeeping
     let memory = Usage::new(Options { limit: 100_000, ..Options::default() }, &heap)?;
     let mut group = Group::new(memory, &heap)?;
+    group.set_policy(PagingPolicy::WeightedQuotas)?; // busy queues get more memory than slow ones
     let queue = group.add_queue(Journal::default(), QueueOptions::default())?;
     for sequence in 1..=10_000 {
         let body = format!("order {sequence}");

@@ -149,6 +149,7 @@ static void check(qc_status status) {
 static void start(uint64_t limit) {
     check(qc_usage_create(&(qc_usage_options){.struct_size = sizeof(qc_usage_options), .limit_bytes = limit}, &memory));
     check(qc_group_create(memory, NULL, &group));
+    check(qc_group_set_policy(group, QC_POLICY_WEIGHTED_QUOTAS));
 }
 static void add_queue(queue *q) { // after a restart, qc_group_open() follows
     check(qc_group_add_queue(group, &(qc_store){sizeof(qc_store), q, fetch, discard}, NULL, &q->id, NULL));

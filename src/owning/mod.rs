@@ -15,7 +15,7 @@
 //! This example reads its store synchronously. If your store blocks, run its reads in a [`read_pool`].
 //!
 //! ```
-//! use queuecore::owning::{Group, MESSAGE_OVERHEAD_BYTES, Page, QueueOptions, Store, Write};
+//! use queuecore::owning::{Group, MESSAGE_OVERHEAD_BYTES, Page, PagingPolicy, QueueOptions, Store, Write};
 //! use queuecore::{Heap, usage::{self, Usage}};
 //! use std::collections::BTreeMap;
 //!
@@ -42,6 +42,7 @@
 //!
 //! let broker = Usage::new(usage::Options { limit: 100_000, ..Default::default() }, &Heap::default())?;
 //! let mut group = Group::new(broker, &Heap::default())?;
+//! group.set_policy(PagingPolicy::WeightedQuotas)?;
 //! let queue = group.add_queue(Journal(BTreeMap::new()), QueueOptions::default())?;
 //! for sequence in 1..=10_000 {
 //!     let body = format!("order {sequence}");

@@ -53,6 +53,9 @@ class Broker {
         : core_{store, options, [this](EventLoop::Task event) { post(std::move(event)); },
                 owning::Group<Body, Queue>(memory), Writer(writer_callbacks())},
           deduplication_(store, state.secret), queues_(core_, producers_, consumers_, stalls_, memory.limit()) {
+        // [policy]
+        core_.group.set_policy(queuecore::PagingPolicy::weighted_quotas); // before the first queue is added
+        // [policy]
         queues_.recover(state);
         start();
         post([this, state] { queues_.resume_deletions(state); });

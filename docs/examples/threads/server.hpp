@@ -50,6 +50,7 @@ class Server {
             throw std::invalid_argument("write_budget and max_pending_deletes must be positive");
         }
         shared_.with([this, state = store.recover()](Group& group) {
+            group.set_policy(queuecore::PagingPolicy::weighted_quotas);
             group.set_max_reads(4 * MessageStore::readers);
             recover(group, state);
         });

@@ -6,7 +6,7 @@ use crate::options::Options;
 use crate::store::{self, MessageId, Store};
 use bytes::Bytes;
 use queuecore::owning::read_pool::{ReadPool, Reader};
-use queuecore::owning::{self, Group, Page, QueueId, QueueOptions};
+use queuecore::owning::{self, Group, Page, PagingPolicy, QueueId, QueueOptions};
 use queuecore::usage::{self, Usage};
 use queuecore::{Heap, cursor};
 use rusqlite::Connection;
@@ -64,6 +64,7 @@ impl Queues {
 
         let memory = usage::Options { limit: options.memory_limit, ..Default::default() };
         let mut group = Group::new(Usage::new(memory, &Heap::default())?, &Heap::default())?;
+        group.set_policy(PagingPolicy::WeightedQuotas)?; // busy queues get more memory than slow or hung ones
         group.set_max_reads(4 * READERS as u64)?; // further queues wait without reserving memory
 
         let backlogs = store.backlogs()?;
