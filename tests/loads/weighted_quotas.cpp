@@ -85,6 +85,33 @@ Result read_ahead_beside_hung() {
     return {100 - std::min<Count>(percent, 100), 15, "% of the throughput lost"};
 }
 
+// ---- What the rule costs
+
+// Returns how much longer a restarted broker takes to drain than with equal quotas, when other memory has 80 % of its limit.
+Result slower_drain(Workload load) {
+    load.other_percent = 80;
+    const auto drain_time = [&](PagingPolicy policy) {
+        Count messages = 0;
+        for (const Clients& clients : load.queues) messages += clients.work == never ? 0 : clients.backlog;
+        Run run(load, {policy});
+        while (run.totals().acknowledged < messages) run.run(10 * millisecond);
+        return run.world.schedule.now();
+    };
+    return {100 * drain_time(weighted) / drain_time(equal), 150, "% of the time with equal quotas"};
+}
+
+// Pages of four quotas are evicted before their delivery, and the store has to read their rows twice.
+Result drain_with_evicted_pages() { return slower_drain(paging::thousand_queues()); }
+
+// The reads in progress reserve so much that the usage stays above 90 %, where a first page has only what the pull asks for.
+Result drain_with_short_first_pages() {
+    Workload load("", 0);
+    load.limit = 128 * MiB;
+    load.read_time = 5 * millisecond;
+    while (load.queues.size() < 2'800) load.add(19, draining(KiB, 50, 1, 0)).add(1, draining(KiB, 50, 1, never));
+    return slower_drain(load);
+}
+
 // ---- A queue that wakes up
 
 // It has the lowest weight, and a consumer that asks for one message at a time. 100 others have long been busy.
@@ -260,6 +287,8 @@ int main() {
         {"beside_consumers_that_hang_at_full_speed", beside_formerly_fast<never>},
         {"beside_consumers_that_slow_down", beside_formerly_fast<500 * millisecond>},
         {"read_ahead_beside_hung", read_ahead_beside_hung},
+        {"drain_with_evicted_pages", drain_with_evicted_pages},
+        {"drain_with_short_first_pages", drain_with_short_first_pages},
         {"time_until_whole_pages", time_until_whole_pages<10 * millisecond>},
         {"time_until_whole_pages_with_slow_ticks", time_until_whole_pages<100 * millisecond>},
         {"slow_neighbour_of_fast_queues", slow_neighbour_of_fast_queues},
