@@ -38,7 +38,7 @@ inline bool reserve_and_push(queuecore::Usage&, queuecore::Cursor&, const qc_mes
 
 #endif
 
-#if defined(WITH_GROUPS) && QC_VERSION >= (2 << 8 | 8)
+#if QC_VERSION >= (2 << 8 | 8)
 
 constexpr bool has_recommended_setup = true;
 
@@ -53,7 +53,7 @@ inline void release_under_pressure(queuecore::Group& group, qc_queue_id queue, C
 
 constexpr bool has_recommended_setup = false;
 
-#ifdef WITH_GROUPS
+#if QC_VERSION >= (2 << 8 | 4) // the first release with groups
 inline void set_max_reads(queuecore::Group&, Count) { std::abort(); }
 inline void read_ahead(queuecore::Group&, qc_queue_id) { std::abort(); }
 inline void release_under_pressure(queuecore::Group&, qc_queue_id, Count, int) { std::abort(); }

@@ -9,9 +9,11 @@
 #ifdef WITH_GROUPS
 #include "group_engine.hpp"
 using Engine = GroupEngine;
+constexpr bool has_recommended_setup = later::has_recommended_setup;
 #else
 #include "bare_engine.hpp"
 using Engine = BareEngine;
+constexpr bool has_recommended_setup = false;
 #endif
 
 namespace {
@@ -45,7 +47,7 @@ int main(int count, char** arguments) {
     const Count end = parse_number(arguments[2]);
     for (Count seed = parse_number(arguments[1]); seed < end; ++seed) {
         if (seed >= first_seed_with_later_calls && !later::is_available) continue;
-        if (seed >= first_recommended_seed && !later::has_recommended_setup) continue;
+        if (seed >= first_recommended_seed && !has_recommended_setup) continue;
         play(seed);
     }
 }

@@ -135,12 +135,17 @@ Result time_until_whole_pages() {
 
 // ---- Neighbours with equal quotas
 
-// Returns their reads as a percentage of those beside another group with equal quotas. They are one in so many queues.
-Count percent_of_former_reads(Workload load, Count one_in) {
-    for (std::size_t at = 0; at < load.queues.size(); ++at) load.queues[at].group = at % one_in == 0 ? 0 : 1;
+// Returns their reads as a percentage of those beside another group with equal quotas. They are the first group.
+Count percent_of_former_reads(const Workload& load) {
     const Count former_reads = play(load, {equal, equal}).reads, reads = play(load, {equal, weighted}).reads;
     // Ten reads more or less are chance: a limit that is 0.1 % higher changes them as much.
     return 100 * (reads - std::min<Count>(reads, 10)) / std::max<Count>(former_reads, 1);
+}
+
+// Leaves one in so many queues in the first group.
+Workload split(Workload load, Count one_in) {
+    for (std::size_t at = 0; at < load.queues.size(); ++at) load.queues[at].group = at % one_in == 0 ? 0 : 1;
+    return load;
 }
 
 // The weighted group has the busy queues, whose weights must not lower the neighbour's quotas.
@@ -148,16 +153,18 @@ Result slow_neighbour_of_fast_queues() {
     Clients fast = draining(KiB, 10'000, 10, 2 * millisecond);
     fast.group = 1;
     const Workload load = Workload("", 20).add(1'000, draining(KiB, 1'000, 1, 100 * millisecond)).add(100, fast);
-    return {100 * play(load, {equal, weighted}).reads / play(load, {equal, equal}).reads, 120, "% of the former reads"};
+    return {percent_of_former_reads(load), 120, "% of the former reads"};
 }
 
 // Pages of four quotas would raise the usage to 85 %, where the neighbour loses the whole pages that it has read first.
-Result small_neighbour_of_slow_queues() { return {percent_of_former_reads(paging::very_slow_consumers(), 10), 120, "% of the former reads"}; }
+Result small_neighbour_of_slow_queues() {
+    return {percent_of_former_reads(split(paging::very_slow_consumers(), 10)), 120, "% of the former reads"};
+}
 
 Result seeded_neighbours() {
     Count worst = 0;
     for (std::uint64_t seed = 0; seed < seed_count(500) / 5; ++seed) {
-        worst = std::max(worst, percent_of_former_reads(paging::seeded_workload(seed), seed % 2 == 0 ? 2 : 10));
+        worst = std::max(worst, percent_of_former_reads(split(paging::seeded_workload(seed), seed % 2 == 0 ? 2 : 10)));
     }
     return {worst, 120, "% of the former reads"};
 }
