@@ -10,7 +10,7 @@ use super::{Group, QueueId, QueueOptions};
 use crate::cursor::{self, Fetch, Message, ReadTotals, Store};
 use crate::memory::{Heap, Shared};
 use crate::sync::Ordering::SeqCst;
-use crate::usage::{self, Cause, Claims, Usage, Watch};
+use crate::usage::{self, Cause, Claims, Lender, Usage, Watch};
 use loom::sync::atomic::{AtomicBool, AtomicUsize};
 use loom::sync::{Arc, Mutex};
 use loom::thread;
@@ -301,10 +301,10 @@ fn a_scraper_sees_no_acknowledgement_without_its_delivery() {
 
 #[test]
 fn a_group_sees_only_mean_weights_that_were_true_while_others_change_their_claims() {
-    let claim = |weights| Claims { equal_queues: 0, weighted_queues: 1, weights };
+    let claim = |weights| Claims { weighted_queues: 1, weights, ..Claims::default() };
     group_model(3, move || {
         let broker = tracker(1000, None);
-        let _with_counts = group_with_queue(&broker);
+        Lender::new(&broker).expect("memory");
         broker.replace_quota_claims(Claims::default(), claim(1));
         let of_other = broker.clone();
         let other_group = spawn(move || {

@@ -44,7 +44,7 @@
 // # For those who change it
 // A cursor cannot take memory back from another one. So the first queues would fill a broker with prefetched
 // pages, and the others read one message at a time. A group owns the cursors, and divides the memory:
-// - From 70 % of the broker's limit on, a page is at most the queue's quota.
+// - From 70 % of the broker's limit on, the queue's quota bounds its pages. `weights.rs` has the weighted policy.
 // - Queues that rest lend their fair shares of the reserve pool to the others.
 // - Cached messages are evicted for whoever needs their memory: `eviction/mod.rs` has the table.
 //
@@ -334,10 +334,11 @@ impl<S: Store> Group<S> {
                 group.timer.now(),
                 &group.heap,
             )?;
-            queue.weight = Weight::new(group.policy);
+            let weight = Weight::new(group.policy);
+            queue.weight = weight;
             group.queues.insert(id, Box::try_new_in(queue, group.heap.clone()).map_err(|_| Error::NoMemory)?);
             group.has_added_queue = true;
-            group.ledger.add();
+            group.ledger.add(weight);
             group.timer.start(Deadline::Quiet, id.slot());
             Ok(id)
         })

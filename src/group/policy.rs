@@ -19,7 +19,8 @@ pub enum PagingPolicy {
     /// Every queue gets the same quota, whether its consumers are fast, slow or hung. This is the default.
     #[default]
     EqualQuotas,
-    /// A queue's quota grows with the square root of its recent acknowledgements, and a page may use four quotas.
+    /// A queue's quota grows with the square root of its recent acknowledgements, and a page may use four quotas while
+    /// there is memory to spare.
     ///
     /// This is the recommended policy, because busy queues keep large pages beside thousands of slow or hung consumers.
     /// In exchange, more rows are evicted before their delivery and read again.
@@ -30,8 +31,8 @@ impl<S: Store> Group<S> {
     /// Chooses how the group divides memory among its queues. Call it before you add the first queue.
     ///
     /// We recommend [`PagingPolicy::WeightedQuotas`], which usually needs far fewer store reads under memory pressure
-    /// than the default. Groups with different policies may share a tracker. Those with equal quotas then keep them,
-    /// and the weighted ones gain less, so choose the same policy for all of them if you can.
+    /// than the default. Groups with different policies may share a tracker, but choose the same one for all of them if
+    /// you can: to protect the queues with equal quotas, weighted pages are then limited to one quota.
     ///
     /// It runs no callbacks; see [`Group`] for the threading rules.
     ///

@@ -9,7 +9,7 @@
 //! ```text
 //! equal quota = limit / 4 / queues with a claim
 //! quota       = equal quota * weight / mean weight of the weighted queues with a claim
-//! page        = at most 4 quotas, or 1 beside queues with equal quotas
+//! page        = at most 4 quotas if there is memory to spare, and otherwise 1
 //! ```
 //!
 //! - **Why the square root.** A queue with rate `r` and pages of `p` messages makes `r / p` reads. For a given sum of all
@@ -19,29 +19,21 @@
 //!   acknowledges nothing. Messages that the broker removes in flight, for example as expired, use up a page too.
 //! - **Why the mean weight.** The weighted queues divide only the sum of their equal quotas, so a group with equal quotas
 //!   under the same tracker keeps its own.
-//! - **Why four quotas, and why not always.** See [`QUOTAS_PER_PAGE`] and [`base_page`].
-//!
-//! The weight takes the place of a rule of equal quotas, which counts released messages in a queue's window: see
-//! `Queue::note_window`.
+//! - **Why four quotas, and why not always.** See [`PageRule`].
 //!
 //! # Why the guarantees still hold
-//! A weight changes only two numbers: the largest page of a queue, and what evictions leave in its cache. Both stay at
+//! The policy changes only two numbers: the largest page of a queue, and what evictions leave in its cache. Both stay at
 //! least the queue's window and one message (`rules::quota`), however small its weight. Whether a read may start, what
 //! it may borrow and when its turn comes never depend on them. The weight also does not protect a cache from a waiting
 //! producer once its consumers have stopped pulling, because such a queue yields its quota too.
 
 use super::PagingPolicy;
+use super::parent::Parent;
 use super::rules::{self, QUIET_TICKS};
 use crate::usage::{Claims, Usage};
 use std::num::{NonZeroU8, NonZeroU64};
 
-/// Quotas add up to a quarter of the limit, which leaves most of the memory to caches that nobody uses. Pages of four
-/// quotas add up to the whole limit, and fit because a cache that is being consumed holds half a page on average. If
-/// they do not fit, evictions cut them back to one quota.
-///
-/// That is the price of this rule when most of the limit is taken by memory that queues cannot reclaim. Pages are then
-/// evicted before their delivery, or their reservations fill the broker and shorten the first pages after a restart.
-const QUOTAS_PER_PAGE: u64 = 4;
+const QUOTAS_PER_LARGE_PAGE: u64 = 4;
 
 /// The rate is a fixed-point number with this many units per message, so that rounding does not erase a slow one.
 const RATE_SCALE: u64 = 4096;
@@ -68,8 +60,7 @@ impl Weight {
     }
 
     /// Whether the queue has weighted quotas.
-    #[inline(always)]
-    pub fn is_measured(self) -> bool {
+    fn is_measured(self) -> bool {
         self.value.is_some()
     }
 
@@ -94,15 +85,20 @@ impl Weight {
         Weight { value: self.value.and(Some(NonZeroU8::MIN)), ..self }
     }
 
-    /// Returns what the queue adds to its parents' counts while it has a claim to the quotas.
+    /// Returns what the queue adds to its parents' counts for as long as it exists.
+    pub fn presence(self) -> Claims {
+        Claims { all_equal_queues: (!self.is_measured()).into(), ..Claims::default() }
+    }
+
+    /// Returns what the queue adds besides while it has a claim to the quotas.
     pub fn claim(self) -> Claims {
         match self.value {
-            None => Claims { equal_queues: 1, weighted_queues: 0, weights: 0 },
-            Some(weight) => Claims { equal_queues: 0, weighted_queues: 1, weights: weight.get().into() },
+            None => Claims { equal_queues: 1, ..Claims::default() },
+            Some(weight) => Claims { weighted_queues: 1, weights: weight.get().into(), ..Claims::default() },
         }
     }
 
-    /// Turns a parent's [`base_quota`] or [`base_page`] into the queue's own.
+    /// Turns a parent's [`base_quota`] into the queue's own.
     pub fn quota(self, base_quota: u64) -> u64 {
         self.value.map_or(base_quota, |weight| base_quota.saturating_mul(weight.get().into()))
     }
@@ -126,12 +122,43 @@ pub fn base_quota(policy: PagingPolicy, parent: &Usage) -> u64 {
     (u128::from(equal_quota) * u128::from(claims.weighted_queues) / u128::from(claims.weights)) as u64
 }
 
-/// Returns the largest page at a parent for a queue with equal quotas, or for one with a weight of 1.
-///
-/// Queues with equal quotas benefit from the memory that those leave unused: they get whole pages whenever the usage falls
-/// below 70 %, and keep them until it reaches 85 %. Pages of four quotas would take that memory, and cost such a neighbour
-/// up to half as many reads again, so they apply only while no such queue has a claim.
-pub fn base_page(policy: PagingPolicy, parent: &Usage) -> u64 {
-    let has_large_pages = policy == PagingPolicy::WeightedQuotas && parent.quota_claims().equal_queues == 0;
-    base_quota(policy, parent) * if has_large_pages { QUOTAS_PER_PAGE } else { 1 }
+/// How the size of a page follows from the queue's quota.
+#[derive(Clone, Copy, PartialEq)]
+pub enum PageRule {
+    /// One quota, and released messages count in the window.
+    ///
+    /// A weighted queue follows this rule if its tracker also has queues with equal quotas. Those queues benefit from the
+    /// memory that quotas leave unused: they get whole pages whenever the usage is below 70 %, and keep them until it
+    /// reaches 85 %. Larger pages would cost them up to six times their reads. Their mere presence counts, not their
+    /// claims, because a hung consumer keeps the page that it has read before they have a backlog.
+    Equal,
+    /// One quota, because evictions have not brought the usage below their threshold.
+    ///
+    /// They would cut a larger page back before its delivery, and the reservations of the reads would raise the usage to
+    /// where pages have to borrow. A restart without a read limit would take three times as long.
+    Evicting,
+    /// Four quotas. Quotas add up to a quarter of the limit, which leaves most of the memory to caches that nobody uses.
+    /// These pages add up to the whole limit, and fit because a cache that is being consumed holds half a page on average.
+    Large,
+}
+
+impl PageRule {
+    /// Chooses the rule after the evictions that precede a read. `parents` are those that limit pages now.
+    pub fn choose<'a>(
+        policy: PagingPolicy,
+        mut parents: impl Iterator<Item = &'a Parent> + Clone,
+    ) -> PageRule {
+        let has_equal_queues = |parent: &Parent| parent.usage().quota_claims().all_equal_queues > 0;
+        if policy == PagingPolicy::EqualQuotas || parents.clone().any(has_equal_queues) {
+            PageRule::Equal
+        } else if parents.any(Parent::is_above_threshold) {
+            PageRule::Evicting
+        } else {
+            PageRule::Large
+        }
+    }
+
+    pub fn page_bytes(self, quota: u64) -> u64 {
+        if self == PageRule::Large { quota.saturating_mul(QUOTAS_PER_LARGE_PAGE) } else { quota }
+    }
 }

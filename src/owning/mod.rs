@@ -250,8 +250,8 @@ impl<S: Store> Group<S> {
     /// Chooses how the group divides memory among its queues. Call it before you add the first queue.
     ///
     /// We recommend [`PagingPolicy::WeightedQuotas`], which usually needs far fewer store reads under memory pressure
-    /// than the default. Groups with different policies may share a tracker. Those with equal quotas then keep them,
-    /// and the weighted ones gain less, so choose the same policy for all of them if you can.
+    /// than the default. Groups with different policies may share a tracker, but choose the same one for all of them if
+    /// you can: to protect the queues with equal quotas, weighted pages are then limited to one quota.
     ///
     /// # Errors
     /// [`Error::Misuse`] if `policy` differs from the current one and a queue was ever added to the group. The policy

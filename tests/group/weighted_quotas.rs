@@ -180,7 +180,7 @@ fn weighted_queues_divide_only_their_own_equal_quotas() {
     host.work(300, &[(busy, 8)]);
     assert_eq!(host.last_page(busy), 16 - 1);
 
-    // Pages of four quotas resume when the neighbour has no claim left.
+    // Pages of four quotas resume when the neighbour is gone.
     drop(equal_host);
     host.add_hung(1023);
     host.tick(100);

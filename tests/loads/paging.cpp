@@ -75,6 +75,8 @@ int main() {
     for (std::uint64_t seed = 0; seed < seeds; ++seed) {
         const Row row = compare(paging::seeded_workload(seed));
         all += row;
+        CHECK_AT_MOST(row.pagers[1].reads, row.pagers[0].reads * 105 / 100 + 10);
+        CHECK_AT_MOST(10 * row.pagers[1].reads, 17 * std::min(row.pagers[2].reads, row.pagers[3].reads));
         of_equal.push_back(row.ratio_to_better_competitor(0));
         of_weighted.push_back(row.ratio_to_better_competitor(1));
     }
@@ -85,4 +87,6 @@ int main() {
         std::sort(ratios.begin(), ratios.end());
         std::cout << policy << ": " << ratios.front() << ", " << ratios[ratios.size() / 2] << ", " << ratios.back() << '\n';
     }
+    // A few seeds can all be without memory pressure.
+    if (seeds >= 100) CHECK_AT_MOST(10 * all.pagers[1].reads, 7 * all.pagers[0].reads);
 }

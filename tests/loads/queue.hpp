@@ -265,7 +265,7 @@ class BasicQueue : public queuecore::Store {
         qc_message messages[max_credit];
         std::size_t count = 0;
         try {
-            count = group_.pull(id_, messages, std::min(credit_, max_credit));
+            count = group_.pull(id_, messages, std::min({credit_, max_per_pull, max_credit}));
         } catch (const queuecore::Error& error) {
             if (error.status() != QC_ERR_STORE || !has_failed_read_) throw;
         }
@@ -283,6 +283,7 @@ class BasicQueue : public queuecore::Store {
     Nanoseconds reads_fail_after = 0; // 0: they succeed
     std::uint64_t first_unreadable = UINT64_MAX;
     Connections* connections = nullptr; // without them, any number of reads run at once
+    std::size_t max_per_pull = SIZE_MAX;
     bool can_send = true;               // false: socket writes no longer complete
     bool answers_at_once = false;       // whatever the disk's read time
 

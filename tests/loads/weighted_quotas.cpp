@@ -85,31 +85,87 @@ Result read_ahead_beside_hung() {
     return {100 - std::min<Count>(percent, 100), 15, "% of the throughput lost"};
 }
 
-// ---- What the rule costs
+// The busy queues lag by less than 1 MiB, and have no backlog. They would keep 60 % of the limit if they had no claim.
+Result producer_beside_lagging_queues() {
+    Setup setup;
+    setup.policies = {weighted};
+    Broker broker(setup);
+    broker.world.queue_options.lazy_dispatch = 1;
+    for (Queue* queue : broker.add_many(100, {KiB}, 1'000)) queue->stall(1);
+    for (Queue* queue : broker.add_many(45, {KiB})) {
+        queue->consume(2, 10 * millisecond);
+        queue->push_committed(900);
+        broker.world.schedule.every(10 * millisecond, [queue] { queue->push_committed(1); });
+    }
+    broker.run(5 * second);
+    return wait_of(broker, broker.memory, Call::reserve, setup.limit * 4 / 10, 100 * millisecond);
+}
 
-// Returns how much longer a restarted broker takes to drain than with equal quotas, when other memory has 80 % of its limit.
-Result slower_drain(Workload load) {
-    load.other_percent = 80;
-    const auto drain_time = [&](PagingPolicy policy) {
+// Compares the time that a restarted broker takes to drain with that under equal quotas.
+Result drain_time(const Workload& load, Count max_percent) {
+    const auto time_with = [&](PagingPolicy policy) {
         Count messages = 0;
         for (const Clients& clients : load.queues) messages += clients.work == never ? 0 : clients.backlog;
         Run run(load, {policy});
         while (run.totals().acknowledged < messages) run.run(10 * millisecond);
         return run.world.schedule.now();
     };
-    return {100 * drain_time(weighted) / drain_time(equal), 150, "% of the time with equal quotas"};
+    return {100 * time_with(weighted) / time_with(equal), max_percent, "% of the time with equal quotas"};
 }
 
-// Pages of four quotas are evicted before their delivery, and the store has to read their rows twice.
-Result drain_with_evicted_pages() { return slower_drain(paging::thousand_queues()); }
+// If pages had four quotas above 85 % too, the reservations of the waiting reads would fill the broker.
+Result drain_without_read_limit() {
+    Workload load("", 0);
+    load.max_reads = 0;
+    return drain_time(load.add(3'000, draining(KiB, 200, 1, 0)), 100);
+}
 
-// The reads in progress reserve so much that the usage stays above 90 %, where a first page has only what the pull asks for.
-Result drain_with_short_first_pages() {
+// Here they would keep the usage above 90 %, where a first page has only what the pull asks for.
+Result drain_of_short_backlogs_beside_other_memory() {
     Workload load("", 0);
     load.limit = 128 * MiB;
+    load.other_percent = 80;
     load.read_time = 5 * millisecond;
     while (load.queues.size() < 2'800) load.add(19, draining(KiB, 50, 1, 0)).add(1, draining(KiB, 50, 1, never));
-    return slower_drain(load);
+    return drain_time(load, 105);
+}
+
+// ---- Where equal quotas do better. docs/tuning.md has these figures, and the bounds keep them from getting worse.
+
+// Pages of four quotas are evicted before their delivery, and the store has to read their rows twice.
+Result drain_with_evicted_pages() {
+    Workload load("", 0);
+    load.other_percent = 65;
+    load.read_time = millisecond;
+    return drain_time(load.add(200, draining(5 * KiB, 250, 10, 0)), 125);
+}
+
+// Their weight is low until they acknowledge, and their pulls do not tell how many messages they need.
+Result batches_that_are_pulled_one_by_one() {
+    const auto reads_with = [](PagingPolicy policy) {
+        Workload load("", 0);
+        Run run(load.add(2'000, paging::hung()).add(200, draining(16 * KiB, 2'000, 0, 0)), {policy});
+        run.run(2 * second);
+        for (Queue* queue : last(run, 200)) {
+            queue->max_per_pull = 1;
+            queue->consume_batches(100, 100, 5 * second);
+        }
+        const Counts counts = run.measure(last(run, 200), 30 * second);
+        return 10'000 * counts.reads / std::max<Count>(counts.delivered, 1);
+    };
+    return {100 * reads_with(weighted) / std::max<Count>(reads_with(equal), 1), 300, "% of the reads with equal quotas"};
+}
+
+// Such a poll gets only what is cached, and the busy queues have most of the little memory.
+Result polls_that_do_not_wait_for_a_read() {
+    const auto messages_with = [](PagingPolicy policy) {
+        Workload load("", 0);
+        load.other_percent = 70;
+        Run run(load.add(50, draining(KiB, 20'000, 10, 2 * millisecond)).add(200, draining(KiB, 2'000, 0, 0)), {policy});
+        for (Queue* queue : last(run, 200)) run.world.schedule.every(2 * second, run.world.dice.below(2 * second), [queue] { queue->poll(50); });
+        return run.measure(last(run, 200), 30 * second).acknowledged;
+    };
+    return {100 - 100 * messages_with(weighted) / std::max<Count>(messages_with(equal), 1), 75, "% fewer messages than with equal quotas"};
 }
 
 // ---- A queue that wakes up
@@ -135,11 +191,18 @@ Result time_until_whole_pages() {
 
 // ---- Neighbours with equal quotas
 
-// Returns their reads as a percentage of those beside another group with equal quotas. They are the first group.
-Count percent_of_former_reads(const Workload& load) {
-    const Count former_reads = play(load, {equal, equal}).reads, reads = play(load, {equal, weighted}).reads;
-    // Ten reads more or less are chance: a limit that is 0.1 % higher changes them as much.
-    return 100 * (reads - std::min<Count>(reads, 10)) / std::max<Count>(former_reads, 1);
+// Returns the reads of the first group as a percentage of those when both groups have equal quotas.
+//
+// While the usage hovers at 70 %, chance decides which queue gets a whole page, and a limit that is 0.1 % higher can change
+// the reads by a third. A result above 110 % is therefore measured again, as the sum over eight such limits.
+Count percent_of_former_reads(Workload load, const std::vector<PagingPolicy>& policies = {equal, weighted}) {
+    Count former_reads = 0, reads = 0;
+    for (int round = 0; round < 8; ++round, load.limit += load.limit / 1'000) {
+        former_reads += play(load, {equal, equal}).reads;
+        reads += play(load, policies).reads;
+        if (round == 0 && 100 * reads <= 110 * former_reads) break;
+    }
+    return 100 * reads / std::max<Count>(former_reads, 1);
 }
 
 // Leaves one in so many queues in the first group.
@@ -159,6 +222,22 @@ Result slow_neighbour_of_fast_queues() {
 // Pages of four quotas would raise the usage to 85 %, where the neighbour loses the whole pages that it has read first.
 Result small_neighbour_of_slow_queues() {
     return {percent_of_former_reads(split(paging::very_slow_consumers(), 10)), 120, "% of the former reads"};
+}
+
+// Large pages of consumers that then hang would keep the usage above 70 %, long before the neighbour has a claim.
+Result late_neighbour_of_hung_consumers() {
+    Clients hanging = draining(KiB, 2'000, 10, 10 * millisecond);
+    hanging.group = 1;
+    hanging.pauses_at = 6 * second;
+    const Workload load = Workload("", 40).add(500, hanging).add(5, draining(KiB, 5'000, 10, 10 * millisecond, 8 * second));
+    return {percent_of_former_reads(load), 120, "% of the former reads"};
+}
+
+// A weighted group that has lost its large pages to an old plugin must still do as well as with equal quotas.
+Result weighted_group_beside_one_equal_queue() {
+    Clients of_plugin = paging::hung();
+    of_plugin.group = 1;
+    return {percent_of_former_reads(paging::large_prefetch().add(1, of_plugin), {weighted, equal}), 105, "% of the former reads"};
 }
 
 Result seeded_neighbours() {
@@ -294,12 +373,18 @@ int main() {
         {"beside_consumers_that_hang_at_full_speed", beside_formerly_fast<never>},
         {"beside_consumers_that_slow_down", beside_formerly_fast<500 * millisecond>},
         {"read_ahead_beside_hung", read_ahead_beside_hung},
+        {"producer_beside_lagging_queues", producer_beside_lagging_queues},
+        {"drain_without_read_limit", drain_without_read_limit},
+        {"drain_of_short_backlogs_beside_other_memory", drain_of_short_backlogs_beside_other_memory},
         {"drain_with_evicted_pages", drain_with_evicted_pages},
-        {"drain_with_short_first_pages", drain_with_short_first_pages},
+        {"batches_that_are_pulled_one_by_one", batches_that_are_pulled_one_by_one},
+        {"polls_that_do_not_wait_for_a_read", polls_that_do_not_wait_for_a_read},
         {"time_until_whole_pages", time_until_whole_pages<10 * millisecond>},
         {"time_until_whole_pages_with_slow_ticks", time_until_whole_pages<100 * millisecond>},
         {"slow_neighbour_of_fast_queues", slow_neighbour_of_fast_queues},
         {"small_neighbour_of_slow_queues", small_neighbour_of_slow_queues},
+        {"late_neighbour_of_hung_consumers", late_neighbour_of_hung_consumers},
+        {"weighted_group_beside_one_equal_queue", weighted_group_beside_one_equal_queue},
         {"seeded_neighbours", seeded_neighbours},
         {"guarantees", guarantees},
     });

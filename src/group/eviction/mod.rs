@@ -19,17 +19,20 @@ mod own_limit;
 mod pool;
 mod producers;
 
+use super::Group;
 use super::parent::Parent;
 use super::rules::{self, MAX_VISITS, NO_QUOTA};
-use super::{Group, PagingPolicy, weights};
 use crate::cursor::{Evicted, Store};
-use crate::usage::Usage;
 
 impl<S: Store> Group<S> {
-    /// The smallest base quota or base page among the parents that limit pages now. `NO_QUOTA` if there is none.
-    pub(super) fn strictest(&self, bytes_at: fn(PagingPolicy, &Usage) -> u64) -> u64 {
-        let limiting = self.parents.iter().filter(|parent| parent.limits_pages(self.timer.now()));
-        limiting.map(|parent| bytes_at(self.policy, parent.usage())).min().unwrap_or(NO_QUOTA)
+    /// The parents that limit pages now.
+    pub(super) fn limiting_parents(&self) -> impl Iterator<Item = &Parent> + Clone {
+        self.parents.iter().filter(|parent| parent.limits_pages(self.timer.now()))
+    }
+
+    /// The smallest base quota among them. `NO_QUOTA` if there is none.
+    pub(super) fn base_quota(&self) -> u64 {
+        self.limiting_parents().map(|parent| parent.base_quota(self.policy)).min().unwrap_or(NO_QUOTA)
     }
 
     /// Evicts until each parent is below the threshold, or no cache exceeds its quota.
@@ -47,8 +50,7 @@ impl<S: Store> Group<S> {
             let Some(parent) = self.parents.iter().find(|parent| parent.is_above_threshold()) else {
                 return self.parents.iter().for_each(|parent| parent.usage().announce_threshold(false));
             };
-            let base_quota = self.strictest(weights::base_quota);
-            if self.evict_beyond_quota(base_quota, rules::eviction_step(parent.limit())).is_none() {
+            if self.evict_beyond_quota(self.base_quota(), rules::eviction_step(parent.limit())).is_none() {
                 return;
             }
         }
