@@ -22,10 +22,11 @@
 //! - **Why four quotas, and why not always.** See [`PageRule`].
 //!
 //! # Why the guarantees still hold
-//! The policy changes only two numbers: the largest page of a queue, and what evictions leave in its cache. Both stay at
-//! least the queue's window and one message (`rules::quota`), however small its weight. Whether a read may start, what
-//! it may borrow and when its turn comes never depend on them. The weight also does not protect a cache from a waiting
-//! producer once its consumers have stopped pulling, because such a queue yields its quota too.
+//! The policy changes only how large a page may be, how much a queue may read ahead, and what evictions leave in its
+//! cache. Pages and caches keep at least the queue's window and one message (`rules::quota`), however small its weight.
+//! Whether a pull may read, what it may borrow and when its turn comes never depend on the policy. Nor does a weight
+//! protect a cache from a waiting producer once its consumers have stopped pulling, because such a queue yields its quota
+//! too.
 
 use super::PagingPolicy;
 use super::parent::Parent;

@@ -128,6 +128,19 @@ fn a_consumer_that_never_acknowledges_earns_nothing() {
 }
 
 #[test]
+fn a_consumer_that_rejects_every_message_takes_no_memory_from_others() {
+    let mut host = weighted(&filled(LIMIT, 72));
+    host.add_hung(1022);
+    let queue = host.add_worker();
+    for _ in 0..100 {
+        assert_eq!(host.hold(queue, 8).len(), 8);
+        host.group.requeue_all(queue).unwrap();
+        host.tick(1);
+    }
+    assert_eq!(host.first_page(), 4 * 16);
+}
+
+#[test]
 fn an_eviction_leaves_a_busy_queue_its_quota_until_the_consumer_hangs() {
     let broker = filled(LIMIT, 72);
     let (mut host, busy) = busy_beside_hung(&broker);

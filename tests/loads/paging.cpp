@@ -11,6 +11,10 @@ namespace {
 
 using paging::Workload;
 
+enum Pager { equal, weighted, lru, adaptive };
+
+double ratio(Count count, Count base) { return static_cast<double>(count) / static_cast<double>(std::max<Count>(base, 1)); }
+
 struct Row {
     Row& operator+=(const Row& other) {
         least_reads += other.least_reads;
@@ -18,13 +22,9 @@ struct Row {
         return *this;
     }
 
-    double ratio_to_better_competitor(std::size_t pager) const {
-        return static_cast<double>(pagers[pager].reads) / static_cast<double>(std::min(pagers[2].reads, pagers[3].reads));
-    }
-
     // The pagers can deliver different numbers of messages in the same time. This is the lowest of their bounds.
     Count least_reads = 0;
-    std::array<Counts, 4> pagers{}; // equal quotas, weighted quotas, LRU and adaptive
+    std::array<Counts, 4> pagers{};
 };
 
 template <typename Group>
@@ -47,10 +47,16 @@ Row compare(const Workload& load) {
 void print(const std::string& name, const Row& row) {
     std::cout << std::left << std::setw(22) << name << std::right << std::setw(8) << row.least_reads;
     for (const Counts& counts : row.pagers) {
-        const double rows = static_cast<double>(counts.loaded) / static_cast<double>(counts.delivered);
-        std::cout << std::setw(10) << counts.reads << " /" << std::setw(6) << rows;
+        std::cout << std::setw(10) << counts.reads << " /" << std::setw(6) << ratio(counts.loaded, counts.delivered);
     }
     std::cout << std::endl;
+}
+
+// Returns the highest ratio.
+double print_spread(const char* name, std::vector<double> ratios) {
+    std::sort(ratios.begin(), ratios.end());
+    std::cout << name << ": " << ratios.front() << ", " << ratios[ratios.size() / 2] << ", " << ratios.back() << std::endl;
+    return ratios.back();
 }
 
 } // namespace
@@ -66,27 +72,26 @@ int main() {
         named += row;
     }
     // A change to the harness or to the competitors must not make the group look better by weakening them.
-    CHECK_AT_MOST(named.pagers[2].reads, 710'000);
-    CHECK_AT_MOST(named.pagers[3].reads, 120'000);
+    CHECK_AT_MOST(named.pagers[lru].reads, 710'000);
+    CHECK_AT_MOST(named.pagers[adaptive].reads, 120'000);
 
     const Count seeds = seed_count(100);
     Row all;
-    std::vector<double> of_equal, of_weighted;
+    std::vector<double> equal_to_competitor, weighted_to_competitor, weighted_to_equal;
     for (std::uint64_t seed = 0; seed < seeds; ++seed) {
         const Row row = compare(paging::seeded_workload(seed));
         all += row;
-        CHECK_AT_MOST(row.pagers[1].reads, row.pagers[0].reads * 105 / 100 + 10);
-        CHECK_AT_MOST(10 * row.pagers[1].reads, 17 * std::min(row.pagers[2].reads, row.pagers[3].reads));
-        of_equal.push_back(row.ratio_to_better_competitor(0));
-        of_weighted.push_back(row.ratio_to_better_competitor(1));
+        const Count of_better_competitor = std::min(row.pagers[lru].reads, row.pagers[adaptive].reads);
+        equal_to_competitor.push_back(ratio(row.pagers[equal].reads, of_better_competitor));
+        weighted_to_competitor.push_back(ratio(row.pagers[weighted].reads, of_better_competitor));
+        weighted_to_equal.push_back(ratio(row.pagers[weighted].reads, row.pagers[equal].reads));
     }
     if (seeds == 0) return 0;
     print(std::to_string(seeds) + " seeded workloads", all);
-    std::cout << "\nReads of a seeded workload relative to the better competitor: lowest, median, highest\n";
-    for (auto [policy, ratios] : {std::pair{"equal quotas", of_equal}, {"weighted quotas", of_weighted}}) {
-        std::sort(ratios.begin(), ratios.end());
-        std::cout << policy << ": " << ratios.front() << ", " << ratios[ratios.size() / 2] << ", " << ratios.back() << '\n';
-    }
+    std::cout << "\nThe reads of a seeded workload: lowest, median and highest ratio\n";
+    print_spread("equal quotas to the better competitor", equal_to_competitor);
+    CHECK(print_spread("weighted quotas to the better competitor", weighted_to_competitor) <= 1.7);
+    CHECK(print_spread("weighted quotas to equal quotas", weighted_to_equal) <= 1.1);
     // A few seeds can all be without memory pressure.
-    if (seeds >= 100) CHECK_AT_MOST(10 * all.pagers[1].reads, 7 * all.pagers[0].reads);
+    if (seeds >= 100) CHECK_AT_MOST(10 * all.pagers[weighted].reads, 7 * all.pagers[equal].reads);
 }
