@@ -301,7 +301,7 @@ fn a_scraper_sees_no_acknowledgement_without_its_delivery() {
 
 #[test]
 fn a_group_sees_only_mean_weights_that_were_true_while_others_change_their_claims() {
-    let claim = |weights| Claims { weighted_queues: 1, weights, ..Claims::default() };
+    let claim = |weights| Claims { equal_queues: 0, weighted_queues: 1, weights };
     group_model(3, move || {
         let broker = tracker(1000, None);
         Lender::new(&broker).expect("memory");

@@ -286,7 +286,7 @@ impl<S: Store> Group<S> {
             parents
                 .push(Parent::new(Watch::new(level, move |level, cause| inbox.check_parent(level, cause))?));
         }
-        Ok(Group {
+        let group = Group {
             queues: Slots::new(heap),
             short_pages: parent.short_pages(),
             ledger: Ledger::new(parent, heap)?,
@@ -301,7 +301,9 @@ impl<S: Store> Group<S> {
             timer: Timer::new(heap),
             checks: Checks::default(),
             heap: heap.clone(),
-        })
+        };
+        group.count_policy(true);
+        Ok(group)
     }
 
     /// Adds an empty queue without consumers, and returns its ID.
@@ -334,11 +336,10 @@ impl<S: Store> Group<S> {
                 group.timer.now(),
                 &group.heap,
             )?;
-            let weight = Weight::new(group.policy);
-            queue.weight = weight;
+            queue.weight = Weight::new(group.policy);
             group.queues.insert(id, Box::try_new_in(queue, group.heap.clone()).map_err(|_| Error::NoMemory)?);
             group.has_added_queue = true;
-            group.ledger.add(weight);
+            group.ledger.add();
             group.timer.start(Deadline::Quiet, id.slot());
             Ok(id)
         })
@@ -689,6 +690,7 @@ impl<S: Store> std::fmt::Debug for Group<S> {
 
 impl<S: Store> Drop for Group<S> {
     fn drop(&mut self) {
+        self.count_policy(false);
         self.set_signal(None);
         // All first. Otherwise the bytes of one queue would be granted to the producers of the next.
         self.queues.iter().for_each(Queue::stop_producers);

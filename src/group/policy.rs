@@ -45,8 +45,17 @@ impl<S: Store> Group<S> {
                 let problem = "cannot change after adding a queue; set it right after creating the group";
                 return Err(Error::Misuse("the paging policy", problem));
             }
+            group.count_policy(false);
             group.policy = policy;
+            group.count_policy(true);
             Ok(group.inbox.set_policy(policy))
         })
+    }
+
+    /// Adds this group to its parents' counts of groups with equal quotas if it is one, or takes it out again.
+    pub(super) fn count_policy(&self, is_added: bool) {
+        if self.policy == PagingPolicy::EqualQuotas {
+            self.ledger.parent().count_equal_group(is_added);
+        }
     }
 }

@@ -113,8 +113,7 @@ fn the_weights_of_a_full_group_at_full_speed_do_not_overflow() {
     Lender::new(&broker).expect("memory");
     let fastest = Weight::new(PagingPolicy::WeightedQuotas).after(1, u32::MAX.into());
     assert_eq!(weight_of(fastest), 255);
-    let of_group =
-        Claims { weighted_queues: QUEUES, weights: QUEUES * weight_of(fastest), ..Claims::default() };
+    let of_group = Claims { equal_queues: 0, weighted_queues: QUEUES, weights: QUEUES * weight_of(fastest) };
     for groups in 1..=8 {
         broker.replace_quota_claims(Claims::default(), of_group);
         assert_eq!(broker.quota_claims().weights, groups * of_group.weights);

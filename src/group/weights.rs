@@ -22,11 +22,10 @@
 //! - **Why four quotas, and why not always.** See [`PageRule`].
 //!
 //! # Why the guarantees still hold
-//! The policy changes only how large a page may be, how much a queue may read ahead, and what evictions leave in its
-//! cache. Pages and caches keep at least the queue's window and one message (`rules::quota`), however small its weight.
-//! Whether a pull may read, what it may borrow and when its turn comes never depend on the policy. Nor does a weight
-//! protect a cache from a waiting producer once its consumers have stopped pulling, because such a queue yields its quota
-//! too.
+//! The policy decides how large pages and caches may be, and which cache is evicted first. However small a queue's weight,
+//! its page and its cache may have at least its window and one message (`rules::quota`). The rules for whether a pull may
+//! read, what it may borrow and when its turn comes are the same for every policy. Nor does a weight protect a cache from a
+//! waiting producer once its consumers have stopped pulling, because such a queue yields its quota too.
 
 use super::PagingPolicy;
 use super::parent::Parent;
@@ -60,17 +59,12 @@ impl Weight {
         Weight { value, consumed: 0, rate: 0 }
     }
 
-    /// Whether the queue has weighted quotas.
-    fn is_measured(self) -> bool {
-        self.value.is_some()
-    }
-
     /// Returns the weight `ticks` after the last update, when the queue has `consumed` so many messages in all.
     ///
     /// The old rate counts as a measurement over `QUIET_TICKS`, and is averaged with the new one. A steady consumer
     /// therefore gets the same rate whether it pulls in every tick or once a minute, and no tick has to visit the queue.
     pub fn after(self, ticks: u64, consumed: u64) -> Weight {
-        if !self.is_measured() {
+        if self.value.is_none() {
             return self;
         }
         let consumed = consumed as u32;
@@ -86,12 +80,7 @@ impl Weight {
         Weight { value: self.value.and(Some(NonZeroU8::MIN)), ..self }
     }
 
-    /// Returns what the queue adds to its parents' counts for as long as it exists.
-    pub fn presence(self) -> Claims {
-        Claims { all_equal_queues: (!self.is_measured()).into(), ..Claims::default() }
-    }
-
-    /// Returns what the queue adds besides while it has a claim to the quotas.
+    /// Returns what the queue adds to its parents' counts while it has a claim to the quotas.
     pub fn claim(self) -> Claims {
         match self.value {
             None => Claims { equal_queues: 1, ..Claims::default() },
@@ -128,10 +117,10 @@ pub fn base_quota(policy: PagingPolicy, parent: &Usage) -> u64 {
 pub enum PageRule {
     /// One quota, and released messages count in the window.
     ///
-    /// A weighted queue follows this rule if its tracker also has queues with equal quotas. Those queues benefit from the
-    /// memory that quotas leave unused: they get whole pages whenever the usage is below 70 %, and keep them until it
-    /// reaches 85 %. Larger pages would cost them up to six times their reads. Their mere presence counts, not their
-    /// claims, because a hung consumer keeps the page that it has read before they have a backlog.
+    /// A weighted queue follows this rule if it shares a limit with a group that has equal quotas. That group benefits
+    /// from the memory that quotas leave unused: it gets whole pages whenever the usage is below 70 %, and keeps them until
+    /// 85 %. Larger pages would cost it up to six times its reads. It counts even before it has a backlog or a queue,
+    /// because a hung consumer keeps the page that it has read earlier.
     Equal,
     /// One quota, because evictions have not brought the usage below their threshold.
     ///
@@ -139,20 +128,18 @@ pub enum PageRule {
     /// where pages have to borrow. A restart without a read limit would take three times as long.
     Evicting,
     /// Four quotas. Quotas add up to a quarter of the limit, which leaves most of the memory to caches that nobody uses.
-    /// These pages add up to the whole limit, and fit because a cache that is being consumed holds half a page on average.
+    /// These pages add up to the whole limit. They fit if queues have most of that, because a cache that is being consumed
+    /// holds half a page on average.
     Large,
 }
 
 impl PageRule {
-    /// Chooses the rule after the evictions that precede a read. `parents` are those that limit pages now.
-    pub fn choose<'a>(
-        policy: PagingPolicy,
-        mut parents: impl Iterator<Item = &'a Parent> + Clone,
-    ) -> PageRule {
-        let has_equal_queues = |parent: &Parent| parent.usage().quota_claims().all_equal_queues > 0;
-        if policy == PagingPolicy::EqualQuotas || parents.clone().any(has_equal_queues) {
+    /// Chooses the rule, after the evictions that precede a read.
+    pub fn choose(policy: PagingPolicy, parents: &[Parent]) -> PageRule {
+        let is_shared_with_equal = |parent: &Parent| parent.limit() > 0 && parent.usage().has_equal_group();
+        if policy == PagingPolicy::EqualQuotas || parents.iter().any(is_shared_with_equal) {
             PageRule::Equal
-        } else if parents.any(Parent::is_above_threshold) {
+        } else if parents.iter().any(Parent::is_above_threshold) {
             PageRule::Evicting
         } else {
             PageRule::Large

@@ -201,6 +201,19 @@ fn weighted_queues_divide_only_their_own_equal_quotas() {
 }
 
 #[test]
+fn large_pages_leave_the_spare_memory_to_an_equal_group_that_has_no_queues_yet() {
+    for (root_limit, page) in [(10 * LIMIT, 16), (0, 64)] {
+        let root = tracker(root_limit, None);
+        let tenant = tracker(LIMIT, Some(&root));
+        tenant.increase(LIMIT * 72 / 100).unwrap();
+        let mut host = weighted(&tenant);
+        host.add_hung(1023);
+        let _of_other_tenant = Host::new(&tracker(LIMIT, Some(&root)));
+        assert_eq!(host.first_page(), page, "with a shared limit of {root_limit}");
+    }
+}
+
+#[test]
 fn removed_queues_and_dropped_groups_leave_no_weight_behind() {
     let broker = filled(LIMIT, 72);
     let mut host = weighted(&broker);

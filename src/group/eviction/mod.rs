@@ -25,14 +25,10 @@ use super::rules::{self, MAX_VISITS, NO_QUOTA};
 use crate::cursor::{Evicted, Store};
 
 impl<S: Store> Group<S> {
-    /// The parents that limit pages now.
-    pub(super) fn limiting_parents(&self) -> impl Iterator<Item = &Parent> + Clone {
-        self.parents.iter().filter(|parent| parent.limits_pages(self.timer.now()))
-    }
-
-    /// The smallest base quota among them. `NO_QUOTA` if there is none.
+    /// The smallest base quota among the parents that limit pages now. `NO_QUOTA` if there is none.
     pub(super) fn base_quota(&self) -> u64 {
-        self.limiting_parents().map(|parent| parent.base_quota(self.policy)).min().unwrap_or(NO_QUOTA)
+        let limiting = self.parents.iter().filter(|parent| parent.limits_pages(self.timer.now()));
+        limiting.map(|parent| parent.base_quota(self.policy)).min().unwrap_or(NO_QUOTA)
     }
 
     /// Evicts until each parent is below the threshold, or no cache exceeds its quota.

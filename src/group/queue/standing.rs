@@ -99,7 +99,7 @@ impl<S: Store> Queue<S> {
                 self.consumers.are_expected(),
                 self.cursor.has_stored(),
                 self.cursor.has_queued_read(),
-                self.cursor.evictable_bytes() > self.large_cache_bytes.into(),
+                self.cursor.evictable_bytes(),
                 self.is_quiet,
             ),
             is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),

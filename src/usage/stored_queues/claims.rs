@@ -9,13 +9,13 @@
 //!
 //! The counts only size pages and evictions, and publish no other data, so relaxed ordering is enough.
 
-use crate::sync::{AtomicU64, Ordering::Relaxed};
+use crate::sync::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use crate::usage::tracker::Usage;
 use std::ops::{Add, Sub};
 
-/// Each atomic word holds two counts, the second in these low bits. That is enough for the sum of the 8-bit weights of 2^28
-/// queues, which the other bits can count. Their bookkeeping alone would take 500 GB.
-const LOW_BITS: u32 = 36;
+/// The sum of the weights has these low bits of the shared word. A weight has 8 bits, so both parts have room for 2^28
+/// queues, whose bookkeeping alone would take 500 GB.
+const WEIGHTS_BITS: u32 = 36;
 
 /// The claims of some queues to the quotas.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
@@ -26,20 +26,11 @@ pub(crate) struct Claims {
     pub weighted_queues: u64,
     /// The sum of their weights.
     pub weights: u64,
-    /// All queues with equal quotas, even those that have no claim now.
-    pub all_equal_queues: u64,
 }
 
 impl Claims {
-    fn to_words(self) -> [u64; 2] {
-        [(self.equal_queues, self.all_equal_queues), (self.weighted_queues, self.weights)]
-            .map(|(high, low)| (high << LOW_BITS) + low)
-    }
-
-    fn from_words(words: [u64; 2]) -> Claims {
-        let [(equal_queues, all_equal_queues), (weighted_queues, weights)] =
-            words.map(|word| (word >> LOW_BITS, word % (1 << LOW_BITS)));
-        Claims { equal_queues, weighted_queues, weights, all_equal_queues }
+    fn weighted_word(self) -> u64 {
+        (self.weighted_queues << WEIGHTS_BITS) + self.weights
     }
 }
 
@@ -51,7 +42,6 @@ impl Add for Claims {
             equal_queues: self.equal_queues + other.equal_queues,
             weighted_queues: self.weighted_queues + other.weighted_queues,
             weights: self.weights + other.weights,
-            all_equal_queues: self.all_equal_queues + other.all_equal_queues,
         }
     }
 }
@@ -64,31 +54,56 @@ impl Sub for Claims {
             equal_queues: self.equal_queues - other.equal_queues,
             weighted_queues: self.weighted_queues - other.weighted_queues,
             weights: self.weights - other.weights,
-            all_equal_queues: self.all_equal_queues - other.all_equal_queues,
         }
     }
 }
 
 /// A tracker's total of [`Claims`].
 #[derive(Default)]
-pub(super) struct SharedClaims([AtomicU64; 2]);
+pub(super) struct SharedClaims {
+    equal_queues: AtomicU32,
+    weighted: AtomicU64,
+}
 
 impl Usage {
     /// Returns the claims of all groups below this tracker.
     pub(crate) fn quota_claims(&self) -> Claims {
-        let Some(SharedClaims(words)) = self.shared_claims() else { return Claims::default() };
-        Claims::from_words(words.each_ref().map(|word| word.load(Relaxed)))
+        let Some(claims) = self.shared_claims() else { return Claims::default() };
+        let weighted = claims.weighted.load(Relaxed);
+        Claims {
+            equal_queues: claims.equal_queues.load(Relaxed).into(),
+            weighted_queues: weighted >> WEIGHTS_BITS,
+            weights: weighted % (1 << WEIGHTS_BITS),
+        }
+    }
+
+    /// Whether any group below this tracker has equal quotas, even one without queues.
+    pub(crate) fn has_equal_group(&self) -> bool {
+        self.groups.with_equal_quotas.load(Relaxed) > 0
+    }
+
+    /// Counts a group with equal quotas, or one less, here and at all parents.
+    pub(crate) fn count_equal_group(&self, is_added: bool) {
+        for count in self.levels().map(|level| &level.groups.with_equal_quotas) {
+            if is_added {
+                count.fetch_add(1, Relaxed)
+            } else {
+                count.fetch_sub(1, Relaxed)
+            };
+        }
     }
 
     /// Replaces claims that the caller has added earlier, here and at all parents.
     pub(crate) fn replace_quota_claims(&self, old: Claims, new: Claims) {
-        for (index, (old, new)) in old.to_words().into_iter().zip(new.to_words()).enumerate() {
-            if old == new {
-                continue;
+        // Adding a difference that has wrapped around subtracts.
+        let equal_queues = new.equal_queues.wrapping_sub(old.equal_queues) as u32;
+        let weighted = new.weighted_word().wrapping_sub(old.weighted_word());
+        for claims in self.levels().filter_map(Usage::shared_claims) {
+            if equal_queues != 0 {
+                claims.equal_queues.fetch_add(equal_queues, Relaxed);
             }
-            for SharedClaims(words) in self.levels().filter_map(Usage::shared_claims) {
-                // Adding a difference that has wrapped around subtracts.
-                words[index].fetch_add(new.wrapping_sub(old), Relaxed);
+            if weighted != 0 {
+                claims.weighted.fetch_add(weighted, Relaxed);
             }
         }
     }

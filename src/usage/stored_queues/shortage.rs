@@ -13,7 +13,7 @@
 use super::refusals::Refusals;
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
-use crate::sync::{self, AtomicBool, AtomicU64, Mutex, OnceLock, Ordering::*};
+use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
 use crate::usage::counter::percent::first_of;
 use crate::usage::tracker::Usage;
 use crate::usage::waiting::keys::{ADMIT, DROWSY, Keys, NO_PLACE, NOTICE};
@@ -53,6 +53,8 @@ struct Watchers {
 #[derive(Default)]
 pub(in crate::usage) struct Groups {
     watchers: OnceLock<Watchers>,
+    /// How many of the groups have equal quotas: see `claims.rs`.
+    pub(super) with_equal_quotas: AtomicU32,
     /// The watchers have been told that this level is above the threshold of evictions.
     is_announced: AtomicBool,
 }
