@@ -149,7 +149,8 @@ Result polls_that_do_not_wait_for_a_read() {
         for (Queue* queue : last(run, 200)) run.world.schedule.every(2 * second, run.world.dice.below(2 * second), [queue] { queue->poll(50); });
         return run.measure(last(run, 200), 30 * second).acknowledged;
     };
-    return {100 - 100 * messages_with(weighted) / std::max<Count>(messages_with(equal), 1), 55, "% fewer messages than with equal quotas"};
+    const Count percent = 100 * messages_with(weighted) / std::max<Count>(messages_with(equal), 1);
+    return {100 - std::min<Count>(percent, 100), 55, "% fewer messages than with equal quotas"};
 }
 
 // The busy queues lag by less than 1 MiB, and have no backlog. So they have no claim that would lower the quotas, and
@@ -225,12 +226,11 @@ Result small_neighbour_of_slow_queues() {
     return {percent_of_former_reads(split(paging::very_slow_consumers(), 10)), 120, "% of the former reads"};
 }
 
-// Large pages of consumers that then hang would keep the usage above 70 %, long before the neighbour has a claim.
+// Large pages of hung consumers would keep the usage above 70 %, long before the neighbour has a claim.
 Result late_neighbour_of_hung_consumers() {
-    Clients hanging = draining(KiB, 2'000, 10, 10 * millisecond);
+    Clients hanging = paging::hung();
     hanging.group = 1;
-    hanging.pauses_at = 6 * second;
-    const Workload load = Workload("", 40).add(500, hanging).add(5, draining(KiB, 5'000, 10, 10 * millisecond, 8 * second));
+    const Workload load = Workload("", 40).add(250, hanging).add(5, draining(KiB, 5'000, 10, 10 * millisecond, 8 * second));
     return {percent_of_former_reads(load), 120, "% of the former reads"};
 }
 
