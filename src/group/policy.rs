@@ -41,7 +41,10 @@ impl<S: Store> Group<S> {
     /// is then unchanged.
     pub fn set_policy(&mut self, policy: PagingPolicy) -> Result<()> {
         self.call(Evictions::Forbidden, |group| {
-            if policy != group.policy && group.has_added_queue {
+            if policy == group.policy {
+                return Ok(());
+            }
+            if group.has_added_queue {
                 let problem = "cannot change after adding a queue; set it right after creating the group";
                 return Err(Error::Misuse("the paging policy", problem));
             }

@@ -150,7 +150,7 @@ Result polls_that_do_not_wait_for_a_read() {
         return run.measure(last(run, 200), 30 * second).acknowledged;
     };
     const Count percent = 100 * messages_with(weighted) / std::max<Count>(messages_with(equal), 1);
-    return {100 - std::min<Count>(percent, 100), 55, "% fewer messages than with equal quotas"};
+    return {100 - std::min<Count>(percent, 100), 75, "% fewer messages than with equal quotas"};
 }
 
 // The busy queues lag by less than 1 MiB, and have no backlog. So they have no claim that would lower the quotas, and
