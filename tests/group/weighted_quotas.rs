@@ -156,6 +156,27 @@ fn an_eviction_leaves_a_busy_queue_its_quota_until_the_consumer_hangs() {
 }
 
 #[test]
+fn a_queue_that_is_idle_between_polls_does_not_keep_its_cache_from_a_producer() {
+    let broker = tracker(LIMIT, None);
+    let mut host = weighted(&broker);
+    host.add_hung(1024);
+    // This queue has no backlog, so its weight does not lower the quotas of the others.
+    let polled = host.add(KIB);
+    for _ in 0..1000 {
+        assert_eq!(host.push(polled, 8), 8);
+        host.poll(polled, 8);
+        host.tick(1);
+    }
+    assert_eq!(host.push(polled, 400), 400);
+    host.tick(100);
+    assert_eq!(host.cached(polled), 400);
+
+    let producer = Producer::waits(&broker, LIMIT - broker.bytes() as u64 + 300 * KIB);
+    host.ready();
+    assert_eq!(producer.result(), Some(Ok(())));
+}
+
+#[test]
 fn a_sleeping_group_is_woken_for_a_cache_that_exceeds_only_its_weighted_quota() {
     let broker = filled(LIMIT, 72);
     let mut busy_host = weighted(&broker);
