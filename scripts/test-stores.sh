@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# test-stores.sh [UNITTEST ARGUMENT...]: runs tests/examples/stores against the stores of both reference brokers. It needs
+# `make build build-stomp-broker`. The arguments go to unittest, for example `-v test_salvage` or `-k checkpoint`.
+# SEEDS sets the number of simulated power losses per broker, and FIRST_SEED where they start. CPP_BROKER and
+# STOMP_BROKER can name other executables.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+sources=tests/examples/stores programs=$target/stores
+mkdir -p "$programs"
+
+# is_outdated PROGRAM SOURCE...
+is_outdated() { [[ ! -e $1 || -n $(find "${@:2}" -newer "$1" \( -name '*.[ch]' -o -name '*.[ch]pp' \) -print -quit) ]]; }
+
+export DISK_LIBRARY=$programs/disk.so STOMP_BROKER=${STOMP_BROKER:-$target/stomp/release/stomp-broker}
+if is_outdated "$DISK_LIBRARY" $sources/disk.c; then
+    gcc -std=gnu99 -O1 -Wall -Wextra -Werror -shared -fPIC $sources/disk.c -o "$DISK_LIBRARY"
+fi
+if [[ ! -v CPP_BROKER ]]; then
+    export CPP_BROKER=$programs/cpp-broker
+    if is_outdated "$CPP_BROKER" $sources/stomp_adapter.cpp docs/examples include; then
+        compile_example $sources/stomp_adapter.cpp "$CPP_BROKER" -Werror
+    fi
+fi
+
+export PYTHONPATH=$PWD/examples/stomp-broker/tests
+cd $sources
+exec "$with_timeout" python3 -B -m unittest "$@"
