@@ -1,0 +1,443 @@
+#!/usr/bin/env python3
+"""Copies the readable messages of a damaged store into a new, compact one, and recomputes the saved totals.
+
+It serves both reference brokers. Stop the broker, and run this as the broker's user. DAMAGED is only read.
+"""
+
+# This reads the pages itself, following https://www.sqlite.org/fileformat2.html. SQL cannot reach the rows below a
+# corrupt interior page, and the shell's `.recover` requires an extension that Debian 12, for example, does not build.
+# Pages have no checksums, so damage that lies entirely within a body goes unnoticed unless it is a block of zeros.
+
+import argparse
+import bisect
+import contextlib
+import errno
+import fcntl
+import os
+import signal
+import sqlite3
+import struct
+import sys
+import tempfile
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+PAGE, BLOCK = 16384, 4096  # the stores' page size, and the unit in which file systems lose data
+MAGIC, ZEROS = b"SQLite format 3\0", bytes(BLOCK)
+INTERIOR, LEAF = b"\x05", b"\x0d"  # the first byte of a table's pages
+EMPTY_LEAF = LEAF + bytes(4) + PAGE.to_bytes(2, "big")
+SEQUENCE_BITS = 45  # a message's row ID is its queue's number followed by its sequence number
+MAX_SEQUENCE = (1 << SEQUENCE_BITS) - 1
+ALL_KEYS = (-1, (1 << 63) - 1)  # like every range of row IDs here, it excludes its lower bound
+
+
+class Table(NamedTuple):
+    root: int  # its root page in a new store
+    shape: str  # a letter per column for null, integer, blob or text; an INTEGER PRIMARY KEY is stored as null
+    sql: str
+
+
+CPP = {
+    "messages": Table(2, "nbb", "CREATE TABLE messages (key INTEGER PRIMARY KEY, id, body)"),
+    "queues": Table(3, "nbi", "CREATE TABLE queues (number INTEGER PRIMARY KEY, name, first_sequence)"),
+    "totals": Table(4, "iiiib", "CREATE TABLE totals (bytes, last_sequence, last_write, last_delete, secret)"),
+    "keys": Table(5, "nib", "CREATE TABLE keys (total INTEGER PRIMARY KEY, time, keys)"),
+}
+STOMP = {
+    "messages": Table(2, "nb", "CREATE TABLE messages (id INTEGER PRIMARY KEY, content BLOB)"),
+    "queues": Table(3, "nt", "CREATE TABLE queues (number INTEGER PRIMARY KEY, name TEXT UNIQUE)"),
+    "keys": Table(5, "nib", "CREATE TABLE keys (total INTEGER PRIMARY KEY, time INTEGER, keys BLOB)"),
+    "totals": Table(6, "iiiib", "CREATE TABLE totals (disk_bytes, last_sequence, inserts, deletes, secret)"),
+}
+
+
+class Refusal(Exception):
+    """Ends the program with a message for the operator."""
+
+
+# ---- Reading a SQLite file
+
+
+class Cell(NamedTuple):
+    """A row as it appears on its leaf page. The part of its record that does not fit is on overflow pages."""
+
+    key: int
+    shape: str
+    types: list[int]  # SQLite's serial type of each column
+    overflow_bytes: int
+    start: int  # of the first column
+    end: int
+
+
+def read(file: int, offset: int, size: int) -> bytes:
+    """Treats a bad sector like the end of the file."""
+    try:
+        return os.pread(file, size, offset)
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+        return b""
+
+
+def number_at(data: bytes, offset: int, width: int = 4) -> int:
+    return int.from_bytes(data[offset : offset + width], "big")
+
+
+def varint_at(data: bytes, offset: int) -> tuple[int, int]:
+    """Returns the value and the offset that follows it."""
+    value = 0
+    for offset in range(offset, offset + 8):
+        value = value << 7 | data[offset] & 0x7F
+        if data[offset] < 0x80:
+            return value, offset + 1
+    return value << 8 | data[offset + 1], offset + 2
+
+
+def width_of(serial_type: int) -> int:
+    return (serial_type - 12) // 2 if serial_type >= 12 else (0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0)[serial_type]
+
+
+def cell_offsets(page: bytes, header: int) -> list[int]:
+    first = header + (12 if page[header : header + 1] == INTERIOR else 8)
+    return [number_at(page, first + 2 * index, 2) for index in range(number_at(page, header + 3, 2))]
+
+
+def cell_at(page: bytes, offset: int) -> Cell | None:
+    """Returns None unless the widths of the columns add up to the size of the record, which rules out garbage."""
+    with contextlib.suppress(IndexError):
+        size, offset = varint_at(page, offset)
+        key, record = varint_at(page, offset)
+        header_size, offset = varint_at(page, record)
+        types: list[int] = []
+        while offset < record + header_size and len(types) < 5:
+            serial_type, offset = varint_at(page, offset)
+            types.append(serial_type)
+        least, most = (PAGE - 12) * 32 // 255 - 23, PAGE - 35
+        local = size if size <= most else least + (size - least) % (PAGE - 4)
+        local = local if local <= most else least
+        if types and offset - record == header_size == size - sum(map(width_of, types)) and record + local <= PAGE:
+            shape = "".join("bt"[each % 2] if each >= 12 else "niiiiii?ii??"[each] for each in types)
+            return Cell(key, shape, types, size - local, offset, record + local)
+    return None
+
+
+def first_cell(page: bytes) -> Cell | None:
+    offsets = cell_offsets(page, 0) if page.startswith(LEAF) else []
+    return next(filter(None, (cell_at(page, offset) for offset in offsets)), None)
+
+
+def children_of(page: bytes, low: int, high: int) -> list[tuple[int, int, int]]:
+    """Returns the range of row IDs and the page of each child, or nothing unless this is an intact interior page."""
+    with contextlib.suppress(IndexError):
+        if page.startswith(INTERIOR):
+            offsets = cell_offsets(page, 0)
+            keys = [low, *(varint_at(page, offset + 4)[0] for offset in offsets), high]
+            if offsets and keys == sorted(set(keys)):
+                return list(zip(keys, keys[1:], (number_at(page, offset) for offset in [*offsets, 8])))
+    return []
+
+
+def read_log(log: int) -> tuple[dict[int, int], bool]:
+    """Returns the offset of each page's last committed version, and whether a commit follows a corrupt frame."""
+    header = read(log, 0, 32).ljust(32, b"\0")
+    pairs = struct.Struct(">II" if header[3] & 1 else "<II")
+
+    def checksum(data: bytes, previous: bytes) -> bytes:
+        first, second = struct.unpack(">II", previous)
+        for one, other in pairs.iter_unpack(data):
+            first = (first + one + second) & 0xFFFFFFFF
+            second = (second + other + first) & 0xFFFFFFFF
+        return struct.pack(">II", first, second)
+
+    is_valid = has_header = header.startswith(b"\x37\x7f\x06") and checksum(header[:24], bytes(8)) == header[24:]
+    committed: dict[int, int] = {}
+    pending, previous = {}, header[24:]
+    for offset in range(32, os.fstat(log).st_size - PAGE - 23, 24 + PAGE):
+        frame = read(log, offset, 24 + PAGE).ljust(24 + PAGE, b"\xff")
+        is_current = frame[8:16] == header[16:24]  # older frames, which are already in the database, have another salt
+        is_valid = is_valid and is_current and checksum(frame[:8] + frame[24:], previous) == frame[16:24]
+        pending[number_at(frame, 0)], previous = offset + 24, frame[16:24]
+        if number_at(frame, 4) and is_valid:
+            committed.update(pending)
+            pending.clear()
+        elif number_at(frame, 4) and (is_current or not has_header):
+            return committed, True
+    return committed, False
+
+
+class Source:
+    """The damaged database, with the committed pages of its log applied."""
+
+    def __init__(self, file: int, log: int | None, keep_zeros: bool) -> None:
+        self.file, self.log, self.keep_zeros = file, log, keep_zeros
+        self.in_log, self.has_corrupt_log = ({}, False) if log is None else read_log(log)
+        self.page_count = os.fstat(file).st_size // PAGE + len(self.in_log)  # an upper bound
+        self.damaged: set[str] = set()  # the tables with unreadable pages or rows
+        self.zeroed: Counter[str] = Counter()  # the rows that were skipped only because of a block of zeros
+        self.may_have_stale_rows = False
+
+    def page(self, number: int) -> bytes:
+        """Returns nothing if the page is missing or incomplete."""
+        if self.log is not None and number in self.in_log:
+            page = read(self.log, self.in_log[number], PAGE)
+        else:
+            page = read(self.file, (number - 1) * PAGE, PAGE) if number > 0 else b""
+        return page if len(page) == PAGE else b""
+
+    def free_pages(self) -> tuple[set[int], int]:
+        """Returns the pages on the freelist, and the database's last page, which is 0 if that list is corrupt."""
+        header, free = self.page(1), set[int]()
+        last, trunk = number_at(header, 28), number_at(header, 32)
+        while trunk not in free and (page := self.page(trunk)) and (count := number_at(page, 4)) < PAGE // 4:
+            free.update([trunk], (number_at(page, 8 + 4 * index) for index in range(count)))
+            trunk = number_at(page, 0)
+        is_plausible = header.startswith(MAGIC) and all(1 < number <= last for number in free)
+        return free, last if is_plausible and trunk == 0 and len(free) == number_at(header, 36) else 0
+
+    def find_leaves(self, tables: dict[str, Table]) -> dict[str, list[tuple[int, int, int]]]:
+        """Returns each table's leaf pages, each with the range of row IDs that it may hold."""
+        leaves: dict[str, list[tuple[int, int, int]]] = {name: [] for name in tables}
+        gaps: dict[str, list[tuple[int, int]]] = {name: [] for name in tables}
+        reached = set()
+        for name, table in tables.items():
+            stack, unreadable, leaf_depth = [(*ALL_KEYS, table.root, 0)], [], None
+            while stack:
+                low, high, number, depth = stack.pop()
+                page = b"" if number in reached else self.page(number)
+                if (cell := first_cell(page)) and cell.shape == table.shape and low < cell.key <= high:
+                    leaves[name].append((low, high, number))
+                    reached.add(number)
+                    leaf_depth = depth
+                elif children := children_of(page, low, high):
+                    stack += [(*child, depth + 1) for child in children]
+                    reached.add(number)
+                elif depth > 0 or not page.startswith(EMPTY_LEAF):
+                    unreadable.append((low, high, depth))
+                    self.damaged.add(name)
+            gaps[name] = sorted((low, high) for low, high, depth in unreadable if depth != leaf_depth)
+
+        # A leaf that no tree refers to has lost its parent, unless it is free. Free pages still hold acknowledged
+        # messages, so where the freelist cannot tell, accept only the leaves that fit below a lost interior page.
+        free, last = self.free_pages()
+        names = {table.shape: name for name, table in tables.items()}
+        for number in range(2, self.page_count + 1):
+            cell = None if number in reached or number in free else first_cell(self.page(number))
+            if cell and cell.shape in names:
+                ranges = [ALL_KEYS] if number <= last else gaps[names[cell.shape]]
+                index = bisect.bisect_left(ranges, (cell.key,)) - 1
+                if index >= 0 and cell.key <= ranges[index][1]:
+                    leaves[names[cell.shape]].append((cell.key - 1, ranges[index][1], number))
+                    self.may_have_stale_rows |= number > last
+        return {name: sorted(found) for name, found in leaves.items()}  # so that the new file's pages are filled
+
+    def rows(self, name: str, shape: str, leaves: list[tuple[int, int, int]]) -> Iterator[tuple[int, list[Any]]]:
+        """Yields the ID and the values of each complete row."""
+        for low, high, number in leaves:
+            page = self.page(number)
+            offsets = cell_offsets(page, 100 if number == 1 else 0)
+            cells = {offset: cell_at(page, offset) for offset in sorted(offsets)}
+            following = dict(zip(cells, list(cells)[1:]))
+            for offset in offsets:
+                # The damage that destroyed the start of the following cell has probably begun within this one.
+                cell = cells[offset] if offset not in following or cells[following[offset]] else None
+                is_plausible = cell and cell.shape == shape and low < cell.key <= high
+                if cell and is_plausible and (values := self.values(name, page, cell)):
+                    yield cell.key, values
+                else:
+                    self.damaged.add(name)
+
+    def values(self, name: str, page: bytes, cell: Cell) -> list[Any] | None:
+        """Returns the columns that are not null, with text as bytes, or None if the row is incomplete."""
+        parts, remaining = [(page, cell.start, cell.end)], cell.overflow_bytes
+        number, chain = number_at(page, cell.end) if remaining else 0, set()
+        while remaining > 0 and number not in chain and (page := self.page(number)):
+            chain.add(number)
+            parts.append((page, 4, min(4 + remaining, PAGE)))
+            number, remaining = number_at(page, 0), remaining - (PAGE - 4)
+        if remaining > 0 or number != 0:
+            return None
+        # The last byte does not count, because every STOMP frame ends with a zero.
+        blocks = ((page, at) for page, start, end in parts for at in range(start - start % BLOCK, end - 1, BLOCK))
+        if not self.keep_zeros and any(page.startswith(ZEROS, at) for page, at in blocks):
+            self.zeroed[name] += 1
+            return None
+        record, offset = b"".join(page[start:end] for page, start, end in parts), 0
+        values: list[Any] = []
+        for serial_type in filter(None, cell.types):
+            data = record[offset : (offset := offset + width_of(serial_type))]
+            values.append(data if serial_type >= 12 else int.from_bytes(data, "big", signed=True) + (serial_type == 9))
+        return values
+
+
+# ---- Rebuilding a store
+
+
+def identify(source: Source) -> dict[str, Table]:
+    """Recognizes the store by its schema or, if the first page is destroyed, by the position of its totals."""
+    header = source.page(1)
+    if header.startswith(MAGIC) and number_at(header, 60) > 1:
+        raise Refusal(f"the database has format {number_at(header, 60)}, and this tool reads only format 1")
+    if header.startswith(MAGIC) and number_at(header, 16, 2) != PAGE:
+        raise Refusal(f"this is not the store of either reference broker, whose pages have {PAGE} bytes")
+    schema = source.rows("schema", "tttit", [(*ALL_KEYS, 1)] if header[100:101] == LEAF else [])
+    roots = {sql: root for _, (_, name, _, root, sql) in schema if not name.startswith(b"sqlite_")}
+    source.damaged.clear()  # an index has a row of another shape
+    for tables in CPP, STOMP:
+        if roots.keys() == {table.sql.encode() for table in tables.values()}:
+            return {name: table._replace(root=roots[table.sql.encode()]) for name, table in tables.items()}
+        totals = first_cell(source.page(tables["totals"].root))
+        if roots.keys() <= {table.sql.encode() for table in tables.values()} and totals and totals.shape == "iiiib":
+            return tables
+    raise Refusal("this is not the store of either reference broker, or both its schema and its totals are destroyed")
+
+
+def is_whole_frame(content: bytes) -> bool:
+    """The STOMP broker sends these bytes as they are, so a malformed message would break the consumer's connection."""
+    headers, _, rest = content.partition(b"\n\n")
+    return rest.endswith(b"\0") and (b"\n" + headers).endswith(b"\ncontent-length:%d" % (len(rest) - 1))
+
+
+def rebuild(source: Source, tables: dict[str, Table], new: sqlite3.Connection) -> list[str]:
+    """Fills the new database, and returns the lines of the report."""
+    is_stomp = tables["messages"].sql == STOMP["messages"].sql
+    leaves = source.find_leaves(tables)
+    rows = {name: source.rows(name, table.shape, leaves[name]) for name, table in tables.items()}
+    report, notes = [], []
+    new.executescript(f"PRAGMA page_size = {PAGE}; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN")
+    for table in tables.values():
+        new.execute(table.sql)
+
+    # Queue numbers start at 1 in the C++ store, where an empty name marks a deleted queue.
+    numbers = range(0 if is_stomp else 1, 1 << 63 - SEQUENCE_BITS)
+    queues = {number: values for number, values in rows["queues"] if number in numbers}
+    counts, oldest = Counter[int](), dict[int, int]()
+    saved_bytes = deleted_bytes = deleted = highest = 0
+    insert = f"INSERT OR IGNORE INTO messages VALUES (?, {'?' if is_stomp else '?, ?'})"
+    for key, values in rows["messages"]:
+        number, sequence = divmod(key, 1 << SEQUENCE_BITS)
+        size, highest = sum(map(len, values)) + (16 if is_stomp else 32), max(highest, sequence)
+        if number not in numbers or sequence == 0 or is_stomp and not is_whole_frame(values[0]):
+            source.damaged.add("messages")
+        elif not is_stomp and number in queues and not queues[number][0]:
+            deleted, deleted_bytes = deleted + 1, deleted_bytes + size
+        elif new.execute(insert, (key, *values)).rowcount:
+            counts[number], saved_bytes = counts[number] + 1, saved_bytes + size
+            oldest[number] = min(oldest.get(number, sequence), sequence)
+
+    names, has_renamed = set(), False
+    for number in sorted(queues.keys() | counts.keys(), key=lambda number: (number not in queues, number)):
+        name, *first_sequence = queues.get(number, [b""])
+        if is_stomp and not (name.startswith(b"/queue/") and name.decode(errors="ignore").encode() == name):
+            name = b""
+        if is_lost := not name or name in names:
+            if number not in counts:
+                continue
+            name, has_renamed = (b"/queue/" if is_stomp else b"") + b"salvaged-%d" % number, True
+            while name in names:
+                name += b"+"
+        names.add(name)
+        if is_stomp:
+            new.execute("INSERT INTO queues VALUES (?, ?)", (number, name.decode()))
+        else:
+            first = max(1, min(*first_sequence, oldest.get(number, MAX_SEQUENCE), MAX_SEQUENCE))
+            new.execute("INSERT INTO queues VALUES (?, ?, ?)", (number, name, first))
+        if number in counts:
+            report.append(f"  {name.decode(errors='replace')!r}: {counts[number]}" + " (its name was lost)" * is_lost)
+
+    totals = next((values for _, values in rows["totals"] if 0 <= values[1] <= MAX_SEQUENCE), None)
+    total_bytes, last_sequence, _, _, secret = totals or (None, 0, 0, 0, b"")
+    missing = None if total_bytes is None else total_bytes - saved_bytes - deleted_bytes
+    if missing is None or missing < 0:
+        notes.append("The saved total is lost or out of date, so it is unknown how many bytes are missing.")
+    else:
+        notes.append(f"Missing: {missing} of the {total_bytes} bytes in the saved total.")
+    if totals is None or highest > last_sequence or source.has_corrupt_log:
+        last_sequence = max(last_sequence, highest)
+        last_sequence += min(1 << 40, (MAX_SEQUENCE - last_sequence) // 2)  # 127 days at 100,000 messages per second
+        notes.append(f"The last sequence number is unknown, so new messages are numbered from {last_sequence + 1}.")
+    may_have_lost = missing != 0 or source.has_corrupt_log or source.may_have_stale_rows or has_renamed
+    if may_have_lost or len(secret) != 16:
+        secret = os.urandom(16)
+        notes.append("Dropped the deduplication keys, so that resending a lost message stores it again.")
+    else:
+        new.executemany("INSERT OR IGNORE INTO keys VALUES (?, ?, ?)", ((key, *rest) for key, rest in rows["keys"]))
+    new.execute("INSERT INTO totals VALUES (?, ?, 0, 0, ?)", (saved_bytes, last_sequence, secret))
+    new.execute("PRAGMA user_version = 1")
+    new.execute("COMMIT")
+    new.execute("PRAGMA journal_mode = WAL")
+
+    if source.damaged:
+        notes.append(f"Tables with damage: {', '.join(sorted(source.damaged))}.")
+    if source.has_corrupt_log:
+        notes.append("The log is corrupt. Its later transactions are lost, and are not counted as missing.")
+    if source.may_have_stale_rows:
+        notes.append("The list of free pages is corrupt, so some saved messages may already have been acknowledged.")
+    if zeroed := source.zeroed["messages"]:
+        notes.append(f"Skipped {zeroed} messages with a block of zeros. If yours can have those, use --keep-zeros.")
+    if deleted:
+        notes.append(f"Dropped {deleted} messages of queues that had been deleted.")
+    return [f"Saved {counts.total()} messages ({saved_bytes} bytes).", *report, *notes]
+
+
+def flush(path: Path) -> None:
+    file = os.open(path, os.O_RDONLY)
+    try:
+        if sys.platform == "darwin":
+            fcntl.fcntl(file, fcntl.F_FULLFSYNC)
+        os.fsync(file)
+    finally:
+        os.close(file)
+
+
+def salvage(damaged: Path, new: Path, keep_zeros: bool) -> list[str]:
+    """Builds the store in a temporary directory, so that `new` appears either complete or not at all."""
+    is_directory = damaged.is_dir()
+    path = damaged / "queues.db" if is_directory else damaged
+    for taken in new, Path(f"{new}-wal"), Path(f"{new}-journal"):  # SQLite would apply a stale log to the new file
+        if os.path.lexists(taken):
+            raise Refusal(f"{taken} already exists")
+    with contextlib.ExitStack() as stack:
+        file, log = stack.enter_context(path.open("rb")), Path(f"{path.resolve()}-wal")
+        locks = [Path(f"{path}.lock"), *[path.with_name("lock")] * (path.name == "queues.db")]
+        for lock in filter(Path.exists, locks):
+            try:
+                fcntl.flock(stack.enter_context(lock.open("rb")), fcntl.LOCK_SH | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise Refusal(f"a broker is using {damaged}; stop it first") from None
+        log_file = stack.enter_context(log.open("rb")).fileno() if log.exists() else None
+        source = Source(file.fileno(), log_file, keep_zeros)
+        tables = identify(source)
+        work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=f"{new.name}.partial-", dir=new.parent)))
+        with contextlib.closing(sqlite3.connect(work / "partial", isolation_level=None)) as database:
+            report = rebuild(source, tables, database)
+        flush(work / "partial")
+        if is_directory:
+            (work / "partial").rename(work / "queues.db")
+            flush(work)
+            work.rename(new)
+        else:
+            os.link(work / "partial", new)  # unlike a rename, this never replaces a file
+    flush(new.parent)
+    return report
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("damaged", metavar="DAMAGED", type=Path, help="a database, or the STOMP broker's directory")
+    parser.add_argument("new", metavar="NEW", type=Path, help="the database or directory to create")
+    parser.add_argument("--keep-zeros", action="store_true", help="do not treat 4 KiB of zeros in a body as damage")
+    arguments = parser.parse_args()
+    os.umask(0o077)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("salvage.py: terminated"))  # removes the temporary directory
+    try:
+        print(*salvage(arguments.damaged, arguments.new, arguments.keep_zeros), sep="\n")
+    except sqlite3.Error as error:
+        sys.exit(f"salvage.py: cannot write {arguments.new}: {error}; check whether the disk is full")
+    except (Refusal, OSError) as error:
+        sys.exit(f"salvage.py: {error}")
+
+
+if __name__ == "__main__":
+    main()
