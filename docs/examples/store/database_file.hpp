@@ -2,28 +2,24 @@
 #ifndef EXAMPLE_STORE_DATABASE_FILE_HPP
 #define EXAMPLE_STORE_DATABASE_FILE_HPP
 
+#include "checkpoints.hpp"
 #include "lock_file.hpp"
 #include "log_reserve.hpp"
-#include "sqlite.hpp"
 
 #include <algorithm>
 #include <filesystem>
-#include <optional>
-#include <utility>
 
 class DatabaseFile : LockFile, LogReserve, public Sqlite {
   public:
-    /// SQLite's log is a second file. It stays near this size, unless a backup or reads that take seconds pin it.
-    static constexpr std::uint64_t max_log_bytes = 64 << 20;
+    static constexpr std::uint64_t max_log_bytes = Checkpoints::max_log_bytes; ///< SQLite's log is a second file.
 
+    /// Everything that can be read afterwards is durable. It needs no free disk space for an existing database.
     DatabaseFile(const std::string& path, std::uint64_t max_bytes)
-        : LockFile(path), LogReserve(path), Sqlite(path), path_(sqlite3_db_filename(handle(), "main")),
-          page_bytes_(number("PRAGMA page_size")) {
-        if (path_.empty()) throw DatabaseError("the store requires a file, not an in-memory or temporary database");
+        : LockFile(path), LogReserve(path), Sqlite(create_if_missing(path)), checkpoints_(*this),
+          path_(sqlite3_db_filename(handle(), "main")), page_bytes_(number("PRAGMA page_size")) {
         run("PRAGMA synchronous = FULL");  // every commit is flushed before it is confirmed
         run("PRAGMA secure_delete = OFF"); // some distributions overwrite deleted rows by default
         run("PRAGMA cache_size = -32000"); // in KiB, so that a whole batch fits
-        run(("PRAGMA journal_size_limit = " + std::to_string(max_log_bytes)).c_str());
         run(("PRAGMA max_page_count = " + std::to_string(std::max<std::uint64_t>(max_bytes / page_bytes_, 1))).c_str());
         int chunk_bytes = 1 << 20;
         sqlite3_file_control(handle(), "main", SQLITE_FCNTL_CHUNK_SIZE, &chunk_bytes);
@@ -37,15 +33,14 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
     void transact(const std::function<void()>& work) {
         try {
             roll_back(); // in case the last attempt to do so has failed
-            restart_long_log();
+            checkpoints_.run_if_due();
             run("BEGIN IMMEDIATE");
             work();
             allocate_pages();
             run("COMMIT");
         } catch (const TemporaryError&) {
+            checkpoints_.make_due();
             roll_back();
-            // If the log could not grow, this lets the retry reuse it from the start.
-            sqlite3_wal_checkpoint(handle(), nullptr);
             throw;
         } catch (...) {
             roll_back();
@@ -54,6 +49,13 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
     }
 
   private:
+    // SQLite would let all users read a new database. It gives the log and its index the database's permissions.
+    static const std::string& create_if_missing(const std::string& path) {
+        if (path == ":memory:" || access(path.c_str(), F_OK) == 0) return path;
+        if (const int file = open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600); file >= 0) close(file);
+        return path; // SQLite reports any error
+    }
+
     void roll_back() {
         if (sqlite3_get_autocommit(handle()) == 0) run("ROLLBACK");
     }
@@ -69,32 +71,9 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
         }
     }
 
-    // SQLite reuses its log only at a moment when no read is using it, and slow reads always overlap. So wait for the
-    // current ones, but only if checkpoints are advancing. Otherwise a backup has the log, and waiting would not help.
-    void restart_long_log() {
-        const std::uint64_t bytes = size_of_file(path_ + "-wal");
-        if (bytes <= max_log_bytes) restart_log_above_ = max_log_bytes;
-        if (bytes <= restart_log_above_) return checkpointed_pages_.reset();
-        int pages = 0;
-        if (sqlite3_wal_checkpoint_v2(handle(), nullptr, SQLITE_CHECKPOINT_PASSIVE, nullptr, &pages) != SQLITE_OK) return;
-        if (std::exchange(checkpointed_pages_, pages).value_or(pages) == pages) return;
-        if (sqlite3_wal_checkpoint_v2(handle(), nullptr, SQLITE_CHECKPOINT_RESTART, nullptr, nullptr) != SQLITE_OK) {
-            log_error("restarting SQLite's log", sqlite3_errmsg(handle()));
-            restart_log_above_ = 2 * bytes; // each attempt can pause the writer for the whole busy timeout
-        }
-        checkpointed_pages_.reset();
-    }
-
-    static std::uint64_t size_of_file(const std::string& path) {
-        std::error_code error;
-        const std::uint64_t bytes = std::filesystem::file_size(path, error);
-        return error ? 0 : bytes;
-    }
-
+    Checkpoints checkpoints_;
     const std::string path_;
     const std::uint64_t page_bytes_;
-    std::uint64_t restart_log_above_ = max_log_bytes;
-    std::optional<int> checkpointed_pages_; // at the last transaction, if the log was too long then
 };
 
 #endif

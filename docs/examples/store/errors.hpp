@@ -20,6 +20,11 @@ struct Unstorable : DatabaseError {
     using DatabaseError::DatabaseError;
 };
 
+/// Follows each error that means that the file is corrupt.
+inline constexpr const char* salvage_advice =
+    "; stop the broker, and copy its readable messages to a new file with salvage.py (see \"A corrupt store\" in "
+    "docs/troubleshooting.md)";
+
 /// Stands in for your logger. Any thread may call it.
 inline void (*log_error)(const char* operation, const char* reason) = [](const char* operation, const char* reason) {
     std::fprintf(stderr, "%s failed: %s\n", operation, reason);

@@ -84,6 +84,10 @@ class MessageStore {
             state.queues.push_back({row.number(0), row.bytes(1), row.number(2), sequence_of(oldest), sequence_of(newest)});
             return true;
         });
+        if (state.disk_bytes > 0 && file_.number("SELECT EXISTS (SELECT 1 FROM messages)") == 0) {
+            const std::string reason = "it has no messages, but its saved total still counts some against the disk quota";
+            log_error("checking the store", (reason + salvage_advice).c_str());
+        }
         return state;
     }
 

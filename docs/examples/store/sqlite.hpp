@@ -38,6 +38,7 @@ class Sqlite {
         check(status);
         // Without a busy timeout, a statement fails at once whenever another connection holds a lock.
         check(sqlite3_busy_timeout(connection, 5000));
+        run("PRAGMA fullfsync = ON");     // on macOS, a plain fsync leaves the data in the drive's cache
         run("PRAGMA page_size = 16384");  // affects only a new database, and must come before the next line
         run("PRAGMA journal_mode = WAL"); // readers, such as a backup, then do not block the writer
     }
@@ -71,6 +72,15 @@ class Sqlite {
 
     sqlite3* handle() const { return connection_.get(); }
 
+    /// Throws the error that the last call on handle() has returned, if any.
+    void check(int status, const char* context = "") const {
+        if (status == SQLITE_OK) return;
+        if (status == SQLITE_TOOBIG) throw Unstorable(sqlite3_errstr(status));
+        const std::string reason = context + std::string(sqlite3_errmsg(handle()));
+        if (status == SQLITE_BUSY || status == SQLITE_FULL || status == SQLITE_IOERR) throw TemporaryError(reason);
+        throw DatabaseError(status == SQLITE_CORRUPT || status == SQLITE_NOTADB ? reason + salvage_advice : reason);
+    }
+
   private:
     using Statement = std::unique_ptr<sqlite3_stmt, int (*)(sqlite3_stmt*)>;
 
@@ -88,14 +98,6 @@ class Sqlite {
 
     static int bind(sqlite3_stmt* statement, int place, const std::string& bytes) {
         return sqlite3_bind_blob64(statement, place, bytes.data(), bytes.size(), SQLITE_STATIC);
-    }
-
-    void check(int status) const {
-        if (status == SQLITE_OK) return;
-        if (status == SQLITE_TOOBIG) throw Unstorable(sqlite3_errstr(status));
-        const char* reason = sqlite3_errmsg(handle());
-        if (status == SQLITE_BUSY || status == SQLITE_FULL || status == SQLITE_IOERR) throw TemporaryError(reason);
-        throw DatabaseError(reason);
     }
 
     std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, sqlite3_close};

@@ -20,9 +20,12 @@ use options::Options;
 use server::Server;
 use std::io::{self, Write};
 use std::net::Ipv4Addr;
+use std::pin::pin;
+use std::time::Duration;
 use std::{path, process};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::sleep;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -37,12 +40,32 @@ async fn main() {
 
 async fn run(options: Options) -> Result {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut stop_signal = pin!(async {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    });
     let listener = TcpListener::bind(&options.listen)
         .await
         .map_err(|error| format!("cannot listen on {}: {error}", options.listen))?;
     let (address, data) = (listener.local_addr()?, path::absolute(&options.data)?);
-    let (server, mut commits) =
-        Server::open(options).map_err(|error| format!("cannot open {}: {error}", data.display()))?;
+    let mut lock_waits = log::Throttled::default();
+    let (server, mut commits) = loop {
+        match Server::open(options.clone()) {
+            Ok(opened) => break opened,
+            Err(error) if store::is_busy(&*error) => {
+                lock_waits.warn(format_args!("recovery has to wait: {error}"))
+            }
+            Err(error) => {
+                return Err(format!("cannot open {}: {}", data.display(), store::explain(&*error)).into());
+            }
+        }
+        tokio::select! {
+            () = sleep(Duration::from_millis(100)) => {}
+            () = &mut stop_signal => return Ok(()),
+        }
+    };
     if address.ip() != Ipv4Addr::LOCALHOST {
         log::write(format_args!(
             "warning: this broker is an example without authentication, so anyone who can reach {address} can read \
@@ -59,8 +82,7 @@ async fn run(options: Options) -> Result {
     let serve_until_signal = async {
         tokio::select! {
             () = server.listen(accept) => {}
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
+            () = stop_signal => {}
         }
         server.shut_down().await;
     };

@@ -4,10 +4,10 @@ use super::Broker;
 use super::clients::Clients;
 use super::queues::Queue;
 use super::subscriptions::{AckMode, Subscriptions};
-use crate::store::{MessageId, Row, disk_size};
+use crate::store::{MessageId, Row, disk_size, explain};
 use crate::{Result, stomp};
 use bytes::Bytes;
-use queuecore::owning::{MessageRef, QueueId};
+use queuecore::owning::{MessageRef, PullError, QueueId};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -69,7 +69,11 @@ impl Broker {
             }
             // No message is lost, and the queue is ready again within two ticks.
             Err(error) => {
-                self.read_failures.warn(format_args!("a read has failed and will be retried: {error}"))
+                let reason = match &error {
+                    PullError::Store(error) => explain(error),
+                    error => error.to_string(),
+                };
+                self.read_failures.warn(format_args!("a read has failed and will be retried: {reason}"))
             }
         }
         Ok(())

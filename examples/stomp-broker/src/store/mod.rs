@@ -7,15 +7,20 @@
 //!    the changes before that position, however the writer has split the batch.
 
 mod change;
+mod checkpoints;
 mod database;
+mod errors;
 mod key_log;
+mod recovery;
+mod sqlite_file;
 mod writer;
 
 pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
+pub use errors::{explain, is_busy};
 pub use writer::{Commit, Commits, Writer};
 
-use crate::Result;
 use crate::options::Options;
+use crate::{Result, log};
 use bytes::Bytes;
 use database::Database;
 use key_log::KeyLog;
@@ -52,7 +57,15 @@ pub struct Store {
 
 impl Store {
     pub fn open(options: &Options) -> Result<Store> {
-        Ok(Store { database: Database::open(options, SCHEMA)?, keys: KeyLog::new(options) })
+        let database = Database::open(options, SCHEMA)?;
+        let is_total_stale = "SELECT disk_bytes > 0 AND NOT EXISTS (SELECT 1 FROM messages) FROM totals";
+        if database.connection().query_one(is_total_stale, [], |row| row.get(0))? {
+            log::write(format_args!(
+                "warning: the store has no messages, but its saved total still counts some against --disk-limit; {}",
+                errors::SALVAGE_ADVICE
+            ));
+        }
+        Ok(Store { database, keys: KeyLog::new(options) })
     }
 
     /// Opens a connection for `read_page`.
@@ -88,7 +101,7 @@ impl Store {
         self.database.transact(|connection| {
             let mut totals = read_totals(connection)?;
             if !totals.position.has_reached(start) {
-                return Err(database::error(
+                return Err(errors::error(
                     ffi::SQLITE_CORRUPT,
                     "the database has lost a committed transaction",
                 ));

@@ -7,9 +7,9 @@
 //! 3. The thread shares nothing with the broker except two channels. The write budget bounds the inserts in them, and
 //!    the broker bounds the deletes.
 
+use super::errors::{explain, is_temporary};
 use super::{Insert, Position, Row, Store};
 use crate::{Result, log};
-use rusqlite::ErrorCode;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
 use std::time::Duration;
@@ -47,7 +47,9 @@ impl Writer {
         let mut lanes = Lanes { store, inserts: Vec::new(), deletes: Vec::new(), durable, reports, failures };
         thread::Builder::new().name("writer".into()).spawn(move || {
             if let Err(error) = lanes.run(&inbox) {
-                _ = lanes.reports.send(Err(format!("the store has failed permanently: {error}").into()));
+                _ = lanes
+                    .reports
+                    .send(Err(format!("the store has failed permanently: {}", explain(&error)).into()));
             }
         })?;
         Ok((Writer { changes, submitted: durable }, commits))
@@ -135,7 +137,6 @@ impl Lanes {
 
     /// Commits this many changes from the front of each lane. Returns false after an error that may be temporary.
     fn try_commit(&mut self, inserts: usize, deletes: usize) -> rusqlite::Result<bool> {
-        use ErrorCode::{CannotOpen, DatabaseBusy, DiskFull, SystemIoFailure};
         match self.store.commit(self.durable, &self.inserts[..inserts], &self.deletes[..deletes]) {
             Ok(()) => {
                 self.durable.inserts += inserts as u64;
@@ -145,12 +146,7 @@ impl Lanes {
                 _ = self.reports.send(Ok(Commit { inserts, durable: self.durable }));
                 Ok(true)
             }
-            Err(error)
-                if matches!(
-                    error.sqlite_error_code(),
-                    Some(CannotOpen | DatabaseBusy | DiskFull | SystemIoFailure)
-                ) =>
-            {
+            Err(error) if is_temporary(&error) => {
                 self.failures.warn(format_args!("a write has failed and will be retried: {error}"));
                 Ok(false)
             }

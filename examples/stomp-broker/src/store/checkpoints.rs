@@ -1,0 +1,109 @@
+//! Copies SQLite's log to the database file, so that the log can be reused. This replaces the checkpoints that SQLite
+//! makes after a commit and when it closes the database, because those ignore errors.
+//!
+//! Which errors can be retried follows from `walFrames` and `walCheckpoint` in SQLite's source:
+//! - A commit whose write or flush fails is not published, and the next one overwrites all of it. Retrying is safe.
+//! - A checkpoint that fails before its flush records no progress, and the next one copies the same pages. Retrying is
+//!   safe, and commits wait for it, so that the log does not grow meanwhile.
+//! - A checkpoint that a reader cuts short records its progress without a flush. If a later flush fails, the system may
+//!   drop those pages, and no retry copies them again. So the store stops, and keeps the log for the next start.
+
+use super::errors::error;
+use super::sqlite_file::SqliteFile;
+use crate::Result;
+use rusqlite::hooks::Wal;
+use rusqlite::{Connection, Error, ffi};
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+const MIN_LOG_BYTES: u64 = 2 << 20;
+
+pub struct Checkpoints {
+    log_path: PathBuf,
+    /// The log stays near this size, unless reads that take seconds pin it.
+    max_log_bytes: u64,
+    restart_log_above: u64,
+    /// Shared with SQLite's hook, which runs on the writer's thread too.
+    is_due: Arc<AtomicBool>,
+}
+
+impl Checkpoints {
+    /// Takes the connection that writes.
+    pub fn new(
+        connection: &mut Connection,
+        log_path: PathBuf,
+        disk_limit: u64,
+        page_bytes: u64,
+    ) -> Result<Self> {
+        let max_log_bytes = (disk_limit / 8).clamp(MIN_LOG_BYTES, 64 << 20);
+        connection.pragma_update(None, "journal_size_limit", max_log_bytes)?;
+        let is_due = Arc::new(AtomicBool::new(false));
+        let flag = is_due.clone();
+        connection.wal_hook(Some(move |_: &mut Wal, log_pages: i32| {
+            flag.store(log_pages as u64 * page_bytes >= max_log_bytes / 2, Relaxed);
+            Ok(())
+        }))?;
+        Ok(Self { log_path, max_log_bytes, restart_log_above: max_log_bytes, is_due })
+    }
+
+    /// Call it before each transaction, and do not start that if this fails.
+    pub fn run_if_due(&mut self, connection: &Connection) -> rusqlite::Result<()> {
+        if self.is_due.load(Relaxed) {
+            checkpoint(connection, "PASSIVE")?;
+            self.is_due.store(false, Relaxed);
+        }
+        self.restart_long_log(connection)
+    }
+
+    /// Call it when a transaction has failed. If the log could not grow, the retry can then reuse it from the start.
+    pub fn make_due(&self) {
+        self.is_due.store(true, Relaxed);
+    }
+
+    /// Moves all data to the main file, as closing the database would. Instead of deleting the log, it leaves a file of
+    /// zeros, which SQLite treats as an empty log. Even a delete needs that space, and others may fill the disk.
+    pub fn empty_log(&self, connection: &Connection) -> Result {
+        if !checkpoint(connection, "TRUNCATE")? {
+            return Err("a read is still using the log".into());
+        }
+        // Otherwise, a power loss could leave a part of the old log, which SQLite would apply again.
+        SqliteFile::log_of(connection)?.flush()?;
+        let mut log = File::options().append(true).open(&self.log_path)?; // SQLite has no locks on this file
+        _ = io::copy(&mut io::repeat(0).take(MIN_LOG_BYTES), &mut log); // as much as fits
+        Ok(())
+    }
+
+    /// SQLite reuses its log only at a moment when no read is using it, and the reads of a busy broker always overlap.
+    /// So wait for the current ones. If they outlast the busy timeout, let the log double first.
+    fn restart_long_log(&mut self, connection: &Connection) -> rusqlite::Result<()> {
+        let bytes = fs::metadata(&self.log_path).map_or(0, |file| file.len());
+        if bytes <= self.max_log_bytes {
+            self.restart_log_above = self.max_log_bytes;
+        } else if bytes > self.restart_log_above && !checkpoint(connection, "RESTART")? {
+            self.restart_log_above = 2 * bytes;
+        }
+        Ok(())
+    }
+}
+
+/// Returns false if another connection was in the way.
+fn checkpoint(connection: &Connection, mode: &str) -> rusqlite::Result<bool> {
+    // A checkpoint flushes both files, and its error does not say which. Only the log's flush may be retried.
+    SqliteFile::log_of(connection)?.flush()?;
+    let database = SqliteFile::database_of(connection)?;
+    match connection.query_row(&format!("PRAGMA wal_checkpoint({mode})"), [], |row| row.get(0)) {
+        Err(Error::SqliteFailure(failure, _)) if failure.extended_code.get() == ffi::SQLITE_IOERR_FSYNC => {
+            // Otherwise, another process could finish this checkpoint and delete the log. The index is mapped already.
+            _ = database.discard_log_index();
+            let advice = "check the disk and restart, but do not delete queues.db-wal";
+            Err(error(ffi::SQLITE_ABORT, &format!("a checkpoint could not flush the database; {advice}")))
+        }
+        Err(cause @ Error::SqliteFailure(failure, _)) => {
+            Err(error(failure.extended_code.get(), &format!("a checkpoint has failed: {cause}")))
+        }
+        result => result.map(|is_busy: bool| !is_busy),
+    }
+}

@@ -1,0 +1,37 @@
+//! What SQLite's errors mean for the broker.
+
+use rusqlite::{Error, ErrorCode, ffi};
+
+/// Follows each error that means that the file is corrupt.
+pub const SALVAGE_ADVICE: &str = "stop the broker, and copy its readable messages to a new directory with salvage.py \
+    (see \"A corrupt store\" in docs/troubleshooting.md)";
+
+pub fn error(code: i32, message: &str) -> Error {
+    Error::SqliteFailure(ffi::Error::new(code), Some(message.into()))
+}
+
+/// Whether a transaction may be retried after this error. `checkpoints` explains why that is safe.
+pub fn is_temporary(error: &Error) -> bool {
+    use ErrorCode::{CannotOpen, DatabaseBusy, DiskFull, SystemIoFailure};
+    matches!(error.sqlite_error_code(), Some(CannotOpen | DatabaseBusy | DiskFull | SystemIoFailure))
+}
+
+pub fn is_busy(error: &(dyn std::error::Error + 'static)) -> bool {
+    error.downcast_ref().and_then(Error::sqlite_error_code) == Some(ErrorCode::DatabaseBusy)
+}
+
+/// Describes an error. If it comes from a corrupt file, the text also says what to do.
+pub fn explain(error: &(dyn std::error::Error + 'static)) -> String {
+    let is_corrupt = error.downcast_ref().is_some_and(|error| match error {
+        Error::SqliteFailure(failure, _) => {
+            matches!(failure.code, ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)
+        }
+        // A row that the broker did not write that way
+        Error::QueryReturnedNoRows
+        | Error::InvalidColumnType(..)
+        | Error::FromSqlConversionFailure(..)
+        | Error::IntegralValueOutOfRange(..) => true,
+        _ => false,
+    });
+    if is_corrupt { format!("{error}; {SALVAGE_ADVICE}") } else { error.to_string() }
+}
