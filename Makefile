@@ -35,10 +35,10 @@ test: ## Run the quick Rust, C and C++ tests
 
 # The suites before and after the + run in parallel. Those that write to java/*/target or target/debug belong in the first lane.
 test-slow: ## Run the remaining CI tests
-	@scripts/install-deps.sh python cpp demo java docs bench valgrind compat install
+	@scripts/install-deps.sh python cpp demo java docs bench valgrind compat install sqlite
 	@$(MAKE) build
 	@LIBRARY_BUILT_IN=$(target) scripts/run_suites.py \
-		test-java-default test-java-newest test-docs test-compat test-rust-examples test-trace test-loom-sample test-summary + \
+		test-java-default test-java-newest test-docs test-compat test-rust-examples test-crashes-sample test-trace test-loom-sample test-summary + \
 		test-demo test-monitoring test-sanitizers $(if $(has_nightly),test-asan,skip-asan) test-install-sample test-group-sample test-loads-sample
 
 ##@ Build
@@ -84,11 +84,11 @@ clean: ## Remove the build output, except dist/ and a separate Cargo build.build
 	@rm -rf $(target) java/*/target
 
 deps: ## Install the Debian packages for CI up front (otherwise each target installs its own)
-	@scripts/install-deps.sh python cpp demo java docs bench lint valgrind compat install
+	@scripts/install-deps.sh python cpp demo java docs bench lint valgrind compat install sqlite
 
 ##@ Individual test suites
 .PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-loads test-sanitizers test-docs test-monitoring test-demo test-java test-compat test-install
-.PHONY: test-summary test-java-default test-java-newest test-crate test-rust-examples test-group-sample test-loads-sample test-loom-sample test-install-sample
+.PHONY: test-summary test-java-default test-java-newest test-crate test-rust-examples test-group-sample test-loads-sample test-loom-sample test-install-sample test-crashes-sample
 test-crate: ## Run the Rust unit, model-based, incident and documentation tests
 	@cargo $(cargo_test) --features async --no-fail-fast --lib --test '*'
 	@cargo $(cargo_test) --features async --doc
@@ -141,6 +141,10 @@ test-loads: build ## Check that producers and consumers make progress in seeded 
 test-loads-sample: build ## Run CI's subset of test-loads: 50 seeds of most random suites, and a few with weighted quotas
 	@scripts/install-deps.sh cpp python
 	@LOADS=$${LOADS:-50} scripts/test-loads.sh sample
+
+test-crashes-sample: build build-stomp-broker ## Test both brokers' stores: 25 simulated power losses, corrupt and old files
+	@scripts/install-deps.sh cpp python sqlite
+	@scripts/test-stores.sh
 
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
 fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)
@@ -217,8 +221,8 @@ test-all: export LINT := all
 test-all: nightly lint examples test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow test-install
 test-all: test-crashes test-loom-long test-mutants test-random test-tsan test-miri fuzz check-activemq ## Run the linters and all tests except test-wine and test-dist (several hours on 2 cores)
 
-test-crashes: build ## Kill the C++ reference broker 100 times under load (KILLS sets how often)
-	@scripts/install-deps.sh cpp
+test-crashes: build ## Simulate 1,000 power losses per reference broker (SEEDS), and kill the C++ one 100 times (KILLS)
+	@SEEDS=$${SEEDS:-1000} TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} $(MAKE) test-crashes-sample
 	@g++ -std=c++17 -O2 -Iinclude tests/examples/crash_test.cpp -L$(target)/release -lqueuecore -lsqlite3 -pthread -o $(target)/crash-test
 	@KILLS=$${KILLS:-100} LD_LIBRARY_PATH=$(target)/release $(with_timeout) $(target)/crash-test
 

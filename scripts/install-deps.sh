@@ -46,6 +46,7 @@ for part in "$@"; do
         ;;
     python) command -v python3 >/dev/null || missing+=(python3) ;;
     venv) python3 -c "import ensurepip" 2>/dev/null || missing+=(python3-venv) ;;
+    sqlite) command -v sqlite3 >/dev/null || missing+=(sqlite3) ;;
     valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;
     wine) command -v wine >/dev/null || missing+=(wine wine64) ;;
     compat) command -v patch >/dev/null || missing+=(patch) ;;

@@ -26,7 +26,8 @@ fi
 echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,mutants,scripts,seeded_groups}/*.py
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" benches/owning/run.py scripts/{count_java_tests,run_suites}.py tests/monitoring/judge.py
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" scripts/api-reference/*.py scripts/{check_docs,follow_tutorial}.py
-mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" examples/stomp-broker/{.,tests}/*.py
+mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" examples/stomp-broker/{.,tests}/*.py \
+    docs/examples/store/*.py tests/examples/stores/*.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

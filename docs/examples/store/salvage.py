@@ -6,7 +6,7 @@ It serves both reference brokers. Stop the broker, and run this as the broker's 
 
 # This reads the pages itself, following https://www.sqlite.org/fileformat2.html. SQL cannot reach the rows below a
 # corrupt interior page, and the shell's `.recover` requires an extension that Debian 12, for example, does not build.
-# Pages have no checksums, so damage that lies entirely within a body goes unnoticed unless it is a block of zeros.
+# Pages have no checksums, so damage that lies entirely within a body goes unnoticed. Blocks of zeros are reported.
 
 import argparse
 import bisect
@@ -170,12 +170,12 @@ def read_log(log: int) -> tuple[dict[int, int], bool]:
 class Source:
     """The damaged database, with the committed pages of its log applied."""
 
-    def __init__(self, file: int, log: int | None, keep_zeros: bool) -> None:
-        self.file, self.log, self.keep_zeros = file, log, keep_zeros
+    def __init__(self, file: int, log: int | None, skip_zeros: bool) -> None:
+        self.file, self.log, self.skip_zeros = file, log, skip_zeros
         self.in_log, self.has_corrupt_log = ({}, False) if log is None else read_log(log)
         self.page_count = os.fstat(file).st_size // PAGE + len(self.in_log)  # an upper bound
         self.damaged: set[str] = set()  # the tables with unreadable pages or rows
-        self.zeroed: Counter[str] = Counter()  # the rows that were skipped only because of a block of zeros
+        self.zeroed: Counter[str] = Counter()  # the rows with a block of zeros, which may or may not be damage
         self.may_have_stale_rows = False
 
     def page(self, number: int) -> bytes:
@@ -260,9 +260,10 @@ class Source:
             return None
         # The last byte does not count, because every STOMP frame ends with a zero.
         blocks = ((page, at) for page, start, end in parts for at in range(start - start % BLOCK, end - 1, BLOCK))
-        if not self.keep_zeros and any(page.startswith(ZEROS, at) for page, at in blocks):
+        if any(page.startswith(ZEROS, at) for page, at in blocks):
             self.zeroed[name] += 1
-            return None
+            if self.skip_zeros:
+                return None
         record, offset = b"".join(page[start:end] for page, start, end in parts), 0
         values: list[Any] = []
         for serial_type in filter(None, cell.types):
@@ -374,8 +375,10 @@ def rebuild(source: Source, tables: dict[str, Table], new: sqlite3.Connection) -
         notes.append("The log is corrupt. Its later transactions are lost, and are not counted as missing.")
     if source.may_have_stale_rows:
         notes.append("The list of free pages is corrupt, so some saved messages may already have been acknowledged.")
-    if zeroed := source.zeroed["messages"]:
-        notes.append(f"Skipped {zeroed} messages with a block of zeros. If yours can have those, use --keep-zeros.")
+    if (zeroed := source.zeroed["messages"]) and source.skip_zeros:
+        notes.append(f"Skipped {zeroed} messages with a block of zeros.")
+    elif zeroed:
+        notes.append(f"{zeroed} messages have a block of zeros. If yours cannot, they are corrupt: use --skip-zeros.")
     if deleted:
         notes.append(f"Dropped {deleted} messages of queues that had been deleted.")
     return [f"Saved {counts.total()} messages ({saved_bytes} bytes).", *report, *notes]
@@ -391,7 +394,7 @@ def flush(path: Path) -> None:
         os.close(file)
 
 
-def salvage(damaged: Path, new: Path, keep_zeros: bool) -> list[str]:
+def salvage(damaged: Path, new: Path, skip_zeros: bool) -> list[str]:
     """Builds the store in a temporary directory, so that `new` appears either complete or not at all."""
     is_directory = damaged.is_dir()
     path = damaged / "queues.db" if is_directory else damaged
@@ -407,7 +410,7 @@ def salvage(damaged: Path, new: Path, keep_zeros: bool) -> list[str]:
             except BlockingIOError:
                 raise Refusal(f"a broker is using {damaged}; stop it first") from None
         log_file = stack.enter_context(log.open("rb")).fileno() if log.exists() else None
-        source = Source(file.fileno(), log_file, keep_zeros)
+        source = Source(file.fileno(), log_file, skip_zeros)
         tables = identify(source)
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=f"{new.name}.partial-", dir=new.parent)))
         with contextlib.closing(sqlite3.connect(work / "partial", isolation_level=None)) as database:
@@ -427,12 +430,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("damaged", metavar="DAMAGED", type=Path, help="a database, or the STOMP broker's directory")
     parser.add_argument("new", metavar="NEW", type=Path, help="the database or directory to create")
-    parser.add_argument("--keep-zeros", action="store_true", help="do not treat 4 KiB of zeros in a body as damage")
+    parser.add_argument("--skip-zeros", action="store_true", help="treat 4 KiB of zeros in a body as damage")
     arguments = parser.parse_args()
     os.umask(0o077)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("salvage.py: terminated"))  # removes the temporary directory
     try:
-        print(*salvage(arguments.damaged, arguments.new, arguments.keep_zeros), sep="\n")
+        print(*salvage(arguments.damaged, arguments.new, arguments.skip_zeros), sep="\n")
     except sqlite3.Error as error:
         sys.exit(f"salvage.py: cannot write {arguments.new}: {error}; check whether the disk is full")
     except (Refusal, OSError) as error:

@@ -55,6 +55,10 @@ class Control(ctypes.Structure):
         (name, ctypes.c_int64)
         for name in "calls targets skip remaining kills injected free_bytes database_writes".split()
     ]
+    remaining: int
+    injected: int
+    free_bytes: int
+    database_writes: int
 
 
 def _put(image: bytearray, offset: int, data: bytes | bytearray) -> None:
@@ -217,7 +221,7 @@ class Disk:
                 self._files.pop(inode, None)
             elif event == _Event.DIRECTORY_FLUSHED:
                 self._directory(inode).durable = {
-                    name: (self._directory if is_directory == "1" else self._file)(int(child))
+                    name: self._directory(int(child)) if is_directory == "1" else self._file(int(child))
                     for child, is_directory, name in map(str.split, data.decode().splitlines())
                     if not name.endswith("-shm")
                 }

@@ -255,16 +255,18 @@ class SalvageTest(StoreTest):
         self.overwrite(pages[0])  # This breaks the chain, whereas zeros are a valid end for it.
         self.overwrite(pages[5])
         self.overwrite(pages[8], random.Random(1).randbytes(PAGE - 1))
-        self.assert_saves(without(STORED[LARGE][:3]))
+        self.salvage("--skip-zeros")
+        self.assertEqual(self.deliveries(), without(STORED[LARGE][:3]))
         self.assertIn("Skipped 1 messages with a block of zeros", self.report)
 
     @for_both_brokers
-    def test_bodies_that_really_contain_zeros_can_be_kept(self) -> None:
+    def test_bodies_that_really_contain_zeros_are_kept(self) -> None:
         body = b"0 " + bytes(3 * PAGE)
         self.old.start()
         self.old.connect().call("SEND", {"destination": "/queue/zeros", "content-length": len(body)}, body)
         self.old.stop()
-        self.salvage("--keep-zeros")
+        self.salvage()
+        self.assertIn("1 messages have a block of zeros", self.report)
         self.new.start()
         self.assertEqual([message.body for message in self.drain(self.new, "/queue/zeros")], [body])
 
@@ -309,6 +311,9 @@ class SalvageTest(StoreTest):
     @for_both_brokers
     def test_rows_deleted_by_hand_do_not_keep_the_quota_full(self) -> None:
         query(self.old.database, "DELETE FROM messages")
+        self.old.start()
+        self.old.stop()
+        self.assertIn("salvage.py", self.old.stderr)
         self.assert_saves({ORDERS: [], LARGE: []})
 
     def kill_after_publishing(self, *batches: range) -> None:

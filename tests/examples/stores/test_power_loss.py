@@ -1,0 +1,303 @@
+"""No confirmed message is lost when the power fails after other faults. The power loss is simulated; see disk.py."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import functools
+import os
+import random
+import sys
+import unittest
+from collections.abc import Callable, Iterator
+
+from brokers import KINDS
+from client import KIB, MIB, TIMEOUT, in_background
+from disk import Call, Target
+from simulation import Backup, Simulation
+
+LARGE = 200 * KIB
+FOREVER = 1 << 40
+
+
+@contextlib.contextmanager
+def simulate(kind: str, queues: int = 1, seed: int = 0) -> Iterator[Simulation]:
+    with contextlib.closing(Simulation(kind, queues, seed)) as simulation:
+        try:
+            yield simulation
+        except Exception as error:
+            raise AssertionError(f"{error}\nThe broker has logged:\n{simulation.broker.stderr}") from error
+
+
+def on_both_brokers(test: Callable[[Sequences, Simulation], None]) -> Callable[[Sequences], None]:
+    """Gives the test a running broker with a few messages, and cuts the power afterwards."""
+
+    @functools.wraps(test)
+    def run(self: Sequences) -> None:
+        for kind in KINDS:
+            with self.subTest(kind), simulate(kind) as simulation:
+                self.assertTrue(simulation.start())
+                simulation.publish(20, KIB)
+                test(self, simulation)
+                simulation.lose_power_and_verify()
+
+    return run
+
+
+class Sequences(unittest.TestCase):
+    def crash_before_a_flush(self, simulation: Simulation) -> None:
+        simulation.disk.inject(Call.FLUSH, Target.LOG, kills=True)
+        simulation.publish(1, KIB)
+        self.assertEqual(simulation.queues[0].promised, 20)
+        self.assertTrue(simulation.start())
+
+    def fail_the_flush_after_a_partial_checkpoint(self, simulation: Simulation) -> Backup:
+        """SQLite does not flush a checkpoint that a reader cuts short, so the next one's flush covers both."""
+        control, backup = simulation.disk.control, Backup(simulation)
+        simulation.backup = backup
+        simulation.publish(10, LARGE // 4)
+        backup.set_reading(True)
+        simulation.subscribe(acknowledges=False)
+        writes = control.database_writes
+        simulation.publish(FOREVER, KIB, until=lambda: control.database_writes > writes)
+        simulation.publish(1, KIB)
+        simulation.disk.inject(Call.FLUSH, Target.DATABASE)
+        backup.set_reading(False)
+        simulation.publish(5, KIB)
+        self.assertEqual(control.injected, 1)
+        return backup
+
+    @on_both_brokers
+    def test_a_duplicate_of_an_unflushed_commit_is_not_confirmed_and_then_lost(self, simulation: Simulation) -> None:
+        self.crash_before_a_flush(simulation)
+        simulation.publish(0, KIB)
+        self.assertEqual(simulation.queues[0].confirmed, 21)
+
+    @on_both_brokers
+    def test_the_id_of_an_unflushed_commit_is_not_delivered_and_then_reused(self, simulation: Simulation) -> None:
+        self.crash_before_a_flush(simulation)
+        simulation.subscribe(acknowledges=False)
+        simulation.wait_until(lambda: simulation.queues[0].last_delivered == 20)
+
+    @on_both_brokers
+    def test_a_restart_does_not_append_behind_a_failed_flush(self, simulation: Simulation) -> None:
+        simulation.disk.inject(Call.FLUSH, Target.LOG, count=FOREVER)
+        simulation.publish(1, KIB, until=lambda: simulation.disk.control.injected > 0)
+        simulation.kill()
+        simulation.disk.heal()
+        self.assertTrue(simulation.start())
+        simulation.publish(20, KIB)
+
+    @on_both_brokers
+    def test_failed_flushes_of_a_commit_are_logged_and_retried(self, simulation: Simulation) -> None:
+        simulation.disk.inject(Call.FLUSH, Target.LOG, count=5)
+        simulation.publish(20, KIB)
+        self.assertEqual(simulation.queues[0].confirmed, 40)
+        self.assertIn("disk I/O error", simulation.broker.stderr)
+
+    @on_both_brokers
+    def test_a_failed_flush_of_a_checkpoint_stops_the_broker(self, simulation: Simulation) -> None:
+        backup = self.fail_the_flush_after_a_partial_checkpoint(simulation)
+        self.assertFalse(simulation.is_running)
+        self.assertEqual(simulation.wait_for_exit(), 1)
+        self.assertIn("a checkpoint could not flush", simulation.broker.stderr)
+        backup.close()  # as the last connection, it makes a checkpoint of its own
+
+    @on_both_brokers
+    def test_another_connection_does_not_carry_a_failed_checkpoint_over_a_restart(self, simulation: Simulation) -> None:
+        self.fail_the_flush_after_a_partial_checkpoint(simulation)
+        simulation.kill()
+        simulation.disk.evict()
+        self.assertTrue(simulation.start())
+        simulation.publish(20, KIB)
+        self.assertEqual(simulation.stop(), 0)
+
+    @on_both_brokers
+    def test_failing_checkpoints_pause_producers_instead_of_filling_the_disk(self, simulation: Simulation) -> None:
+        control, log = simulation.disk.control, simulation.broker.data / "queues.db-wal"
+        simulation.subscribe()
+        simulation.disk.inject(Call.WRITE, Target.DATABASE, count=FOREVER)
+        simulation.publish(FOREVER, LARGE, until=lambda: control.injected > 0)
+        size = log.stat().st_size
+        simulation.publish(FOREVER, LARGE, until=lambda: control.injected > 8)
+        self.assertLessEqual(log.stat().st_size, size)
+        self.assertIn("checkpoint", simulation.broker.stderr)
+        simulation.disk.heal()
+        simulation.publish(5, LARGE)
+        self.assertTrue(simulation.is_running)
+
+    @on_both_brokers
+    def test_a_failed_checkpoint_at_shutdown_is_reported(self, simulation: Simulation) -> None:
+        simulation.disk.inject(Call.FLUSH, Target.DATABASE)
+        simulation.stop()
+        self.assertIn("a checkpoint could not flush", simulation.broker.stderr)
+
+    @on_both_brokers
+    def test_a_broker_does_not_start_if_it_cannot_make_its_files_durable(self, simulation: Simulation) -> None:
+        simulation.kill()
+        for call, target in (Call.WRITE, Target.LOG), *((Call.FLUSH, target) for target in Target):
+            simulation.disk.inject(call, target, count=FOREVER)
+            self.assertFalse(simulation.start(), f"despite a failed {call.name} of {target.name}")
+        simulation.disk.heal()
+
+    @on_both_brokers
+    def test_a_broker_starts_on_a_full_disk_and_drains_it(self, simulation: Simulation) -> None:
+        simulation.publish(100, 10 * KIB)
+        for stop in simulation.kill, simulation.stop, simulation.kill:
+            stop()
+            simulation.disk.fill()
+            self.assertTrue(simulation.start())
+        simulation.consume_all()
+        simulation.publish(20, KIB)
+        self.assertEqual(simulation.queues[0].confirmed, 140)
+
+    @on_both_brokers
+    def test_a_restart_waits_for_another_writer_but_not_for_a_reader(self, simulation: Simulation) -> None:
+        backup = simulation.backup = Backup(simulation)
+        backup.set_reading(True)
+        self.crash_before_a_flush(simulation)
+        simulation.kill()
+        backup.set_reading(False)
+        backup.run("BEGIN IMMEDIATE")
+        starting = in_background(simulation.start)
+        simulation.broker.wait_for_log("database is locked")
+        backup.run("ROLLBACK")
+        self.assertTrue(starting.result(TIMEOUT))
+        simulation.publish(0, KIB)
+
+    @on_both_brokers
+    def test_other_users_cannot_read_new_files(self, simulation: Simulation) -> None:
+        for step in lambda: None, simulation.stop:
+            step()
+            files = list(simulation.broker.data.iterdir())
+            self.assertIn(simulation.broker.database, files)
+            self.assertEqual([file.name for file in files if file.stat().st_mode & 0o077], [])
+
+
+class Seed:
+    """Chooses a workload, up to three faults, and the moment of the power loss."""
+
+    def __init__(self, simulation: Simulation, seed: int, tally: collections.Counter[str]) -> None:
+        self.simulation, self.tally = simulation, tally
+        # How often the simulation's own generator is used depends on timing, so the plan has another.
+        self.chance, self.disk = random.Random(seed), simulation.disk
+        self.size = self.chance.choice([100, 5 * KIB, 50 * KIB, LARGE, LARGE])
+        self.window = self.chance.choice([1, 1, 4, 30])
+        self.has_backup = self.chance.random() < 0.4
+        self._writes_before_read = 0
+
+    def play(self) -> None:
+        simulation, chance = self.simulation, self.chance
+        if chance.random() < 0.85:  # otherwise, the first fault hits the creation of the database
+            self.start_healthy()
+            self.work(chance.choice([1, 30, 100]))
+        for _ in range(chance.randint(0, 3)):
+            chance.choice([self.kill, self.fail_writes, self.fail_flushes, self.fail_flushes, self.fill, self.restart])()
+            self.disk.heal()
+            if not simulation.is_running and chance.random() < 0.3:
+                self.disk.evict()
+        if chance.random() < 0.5:
+            self.inject("power loss during a call", Call.ANY, kills=True)
+        elif simulation.is_running or chance.random() < 0.9:
+            self.start_healthy()
+            self.work(chance.choice([0, 0, 3, 50]))  # with 0, it only resends
+        simulation.lose_power_and_verify(chance.choice([0, 0, 0.5, 0.95]))
+
+    def kill(self) -> None:
+        self.inject("kill", self.chance.choice([Call.WRITE, Call.FLUSH, Call.FLUSH]), kills=True)
+
+    def fail_writes(self) -> None:
+        self.inject("failed write", Call.WRITE)
+
+    def fail_flushes(self) -> None:
+        self.inject("failed flush", Call.FLUSH)
+
+    def inject(self, fault: str, calls: Call, kills: bool = False) -> None:
+        simulation, chance, control = self.simulation, self.chance, self.disk.control
+        target = chance.choice([Target.DATABASE, Target.LOG, Target.ANY])
+        skip = chance.randrange(2 if (calls, target) == (Call.FLUSH, Target.DATABASE) else chance.choice([4, 60]))
+        count = 1 if kills else chance.choice([1, 1, 2, 5])
+        self.disk.inject(calls, target, skip=skip, count=count, kills=kills)
+        if simulation.is_running or simulation.start():
+            self.work(400, until=lambda: control.remaining == 0, consumes=target == Target.DATABASE)
+        if simulation.is_running and (kills or chance.random() < 0.5):
+            self.end_process()  # the fault may still be pending, and hit the shutdown
+        if control.injected > 0:
+            self.tally[f"{fault} ({target.name})".lower()] += 1
+
+    def fill(self) -> None:
+        self.start_healthy()
+        self.disk.fill(self.chance.choice([0, 100 * KIB, 2 * MIB]))
+        self.work(400, until=lambda: self.disk.control.injected > 2)
+        self.tally["full disk"] += self.disk.control.injected > 0
+        if self.chance.random() < 0.5:
+            self.end_process()
+            self.disk.fill()
+            self.start_healthy()
+
+    def restart(self) -> None:
+        self.start_healthy()
+        self.work(self.chance.choice([0, 3, 50]))
+        self.end_process()
+        self.tally["restart"] += 1
+
+    def start_healthy(self) -> None:
+        if not self.simulation.is_running and not self.simulation.start():
+            raise AssertionError("the broker does not start, although no call has failed")
+
+    def end_process(self) -> None:
+        simulation = self.simulation
+        # A shutdown would wait several seconds for a reader, or for a disk that stays full.
+        is_stuck = self.disk.control.free_bytes < 4 * MIB or (simulation.backup and simulation.backup.is_reading)
+        if is_stuck or self.chance.random() < 0.5:
+            simulation.kill()
+        else:
+            simulation.stop()
+        if simulation.backup and self.chance.random() < 0.3:
+            simulation.backup.close()
+            simulation.backup = None
+
+    def work(self, count: int, until: Callable[[], bool] = lambda: False, consumes: bool = False) -> None:
+        simulation, chance = self.simulation, self.chance
+        if self.has_backup and not simulation.backup:
+            simulation.backup = Backup(simulation)
+        if consumes or chance.random() < 0.5:
+            simulation.subscribe(chance.choice([1, 10, 100]), acknowledges=consumes or chance.random() < 0.7)
+
+        def is_done() -> bool:
+            self.move_backup()
+            return until()
+
+        simulation.publish(count, self.size, self.window, is_done)
+
+    def move_backup(self) -> None:
+        """A read usually lasts until it has cut a checkpoint short."""
+        backup, writes = self.simulation.backup, self.disk.control.database_writes
+        roll = self.simulation.chance.random()
+        if backup and backup.is_reading and (writes > self._writes_before_read or roll < 0.01):
+            backup.set_reading(False)
+        elif backup and not backup.is_reading and roll < 0.1:
+            self._writes_before_read = writes
+            backup.set_reading(True)
+
+
+class Seeds(unittest.TestCase):
+    def play_seeds(self, kind: str) -> None:
+        """The threads of the broker add randomness of their own, so a failing seed may need several runs."""
+        first, count = int(os.environ.get("FIRST_SEED", 0)), int(os.environ.get("SEEDS", 25))
+        tally: collections.Counter[str] = collections.Counter()
+        for seed in range(first, first + count):
+            with self.subTest(seed=seed), simulate(kind, 1 + seed % 3, seed) as simulation:
+                Seed(simulation, seed, tally).play()
+                tally["confirmed messages"] += sum(queue.confirmed for queue in simulation.queues)
+        summary = ", ".join(f"{number} {what}" for what, number in sorted(tally.items()))
+        print(f"\n{kind}, {count} seeds: {summary}", file=sys.stderr)
+        if count >= 25:
+            for fault in "kill", "failed write", "failed flush", "full disk", "restart", "power loss":
+                self.assertTrue(any(what.startswith(fault) for what in +tally), f"no seed had a {fault}")
+
+    def test_the_cpp_broker_keeps_every_confirmed_message(self) -> None:
+        self.play_seeds("CPP_BROKER")
+
+    def test_the_stomp_broker_keeps_every_confirmed_message(self) -> None:
+        self.play_seeds("STOMP_BROKER")
