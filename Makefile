@@ -38,8 +38,8 @@ test-slow: ## Run the remaining CI tests
 	@scripts/install-deps.sh python cpp demo java docs bench valgrind compat install sqlite
 	@$(MAKE) build
 	@LIBRARY_BUILT_IN=$(target) scripts/run_suites.py \
-		test-java-default test-java-newest test-docs test-compat test-rust-examples test-crashes-sample test-trace test-loom-sample test-summary + \
-		test-demo test-monitoring test-sanitizers $(if $(has_nightly),test-asan,skip-asan) test-install-sample test-group-sample test-loads-sample
+		test-java-default test-java-newest test-docs test-compat test-rust-examples test-trace test-loom-sample test-summary + \
+		test-demo test-monitoring test-sanitizers $(if $(has_nightly),test-asan,skip-asan) test-install-sample test-group-sample test-loads-sample test-crashes-sample
 
 ##@ Build
 .PHONY: build build-demo build-stomp-broker examples docs header install clean deps
