@@ -70,13 +70,13 @@ class Queue:
 class Backup:
     """Another process with the database open, as an operator's shell or a backup would have it."""
 
-    def __init__(self, simulation: Simulation) -> None:
+    def __init__(self, simulation: Simulation, with_faults: bool = False) -> None:
         self._process = subprocess.Popen(
             ["sqlite3", "-batch", "-init", "/dev/null", "-cmd", ".timeout 10000", simulation.broker.database],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
-            env=simulation.disk.environment(with_faults=False),
+            env=simulation.disk.environment(with_faults=with_faults),
             text=True,
         )
         self.is_reading = False
@@ -103,7 +103,11 @@ class Backup:
 
 
 class Simulation:
-    """Has one connection at a time, which publishes with deduplication IDs and resends what is unconfirmed."""
+    """Has one connection at a time, which publishes with deduplication IDs and resends what is unconfirmed.
+
+    If there are several queues, the first gets few messages and no consumer until the power has failed. So some rows
+    stay on pages that no later write repairs.
+    """
 
     def __init__(self, kind: str, queues: int = 1, seed: int = 0) -> None:
         self.chance = random.Random(seed)
@@ -112,6 +116,7 @@ class Simulation:
         self.broker.data = self.disk.root / "new" / "data"
         self.broker.environment = self.disk.environment()
         self.queues = [Queue(f"/queue/q{index}") for index in range(queues)]
+        self._busy_queues = self.queues[1:] or self.queues
         self.backup: Backup | None = None
         self.backlog = 0
         self._client: Client | None = None
@@ -142,7 +147,7 @@ class Simulation:
 
     def subscribe(self, prefetch: int = 100, acknowledges: bool = True) -> None:
         if self._client and not self._is_consuming:
-            for queue in self.queues:
+            for queue in self._busy_queues:
                 headers = {"id": queue.name, "destination": queue.name, "ack": "client-individual"}
                 self._client.write(encode("SUBSCRIBE", {**headers, "prefetch-count": prefetch}))
             self._is_consuming, self._acknowledges = True, acknowledges
@@ -159,7 +164,8 @@ class Simulation:
             may_add = count > 0 and self.backlog < MAX_BACKLOG
             if unconfirmed < window and (queue or may_add):
                 if not queue:
-                    queue, count = self.chance.choice(self.queues), count - 1
+                    is_rare = self.chance.random() < 0.1 and sum(self.queues[0].sizes) < MAX_BACKLOG // 2
+                    queue, count = self.queues[0] if is_rare else self.chance.choice(self._busy_queues), count - 1
                     self._add(queue, self.chance.randint(size // 2, size))
                 self._send(queue, queue.sent)
                 queue.sent += 1
@@ -201,6 +207,7 @@ class Simulation:
             queue.optional = range(queue.promised, len(queue.sizes))
         del self.broker.environment["LD_PRELOAD"]
         check(self.start(), "the broker does not start after the power loss")
+        self._busy_queues = self.queues
         self.subscribe()
         # The first new message shows where each queue ends. A resend before it would hide a loss.
         self._reach_ends()

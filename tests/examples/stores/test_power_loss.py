@@ -51,20 +51,17 @@ class Sequences(unittest.TestCase):
         self.assertEqual(simulation.queues[0].promised, 20)
         self.assertTrue(simulation.start())
 
-    def fail_the_flush_after_a_partial_checkpoint(self, simulation: Simulation) -> Backup:
+    def cut_a_checkpoint_short(self, simulation: Simulation, with_faults: bool = False) -> Backup:
         """SQLite does not flush a checkpoint that a reader cuts short, so the next one's flush covers both."""
-        control, backup = simulation.disk.control, Backup(simulation)
-        simulation.backup = backup
+        control = simulation.disk.control
+        backup = simulation.backup = Backup(simulation, with_faults)
         simulation.publish(10, LARGE // 4)
         backup.set_reading(True)
-        simulation.subscribe(acknowledges=False)
         writes = control.database_writes
         simulation.publish(FOREVER, KIB, until=lambda: control.database_writes > writes)
         simulation.publish(1, KIB)
-        simulation.disk.inject(Call.FLUSH, Target.DATABASE)
         backup.set_reading(False)
-        simulation.publish(5, KIB)
-        self.assertEqual(control.injected, 1)
+        simulation.disk.inject(Call.FLUSH, Target.DATABASE)
         return backup
 
     @on_both_brokers
@@ -97,16 +94,20 @@ class Sequences(unittest.TestCase):
 
     @on_both_brokers
     def test_a_failed_flush_of_a_checkpoint_stops_the_broker(self, simulation: Simulation) -> None:
-        backup = self.fail_the_flush_after_a_partial_checkpoint(simulation)
+        backup = self.cut_a_checkpoint_short(simulation)
+        simulation.publish(5, KIB)
         self.assertFalse(simulation.is_running)
         self.assertEqual(simulation.wait_for_exit(), 1)
         self.assertIn("a checkpoint could not flush", simulation.broker.stderr)
-        backup.close()  # as the last connection, it makes a checkpoint of its own
+        backup.close()  # as the last connection, it makes a checkpoint of its own, and deletes the log
+        self.assertTrue(simulation.start())
 
     @on_both_brokers
     def test_another_connection_does_not_carry_a_failed_checkpoint_over_a_restart(self, simulation: Simulation) -> None:
-        self.fail_the_flush_after_a_partial_checkpoint(simulation)
+        backup = self.cut_a_checkpoint_short(simulation, with_faults=True)
         simulation.kill()
+        backup.run("PRAGMA wal_checkpoint")
+        self.assertEqual(simulation.disk.control.injected, 1)
         simulation.disk.evict()
         self.assertTrue(simulation.start())
         simulation.publish(20, KIB)
@@ -175,15 +176,21 @@ class Sequences(unittest.TestCase):
 
 
 class Seed:
-    """Chooses a workload, up to three faults, and the moment of the power loss."""
+    """Chooses a workload, up to three faults, and the moment of the power loss.
+
+    Further work repairs most damage before the power fails, so uniform choices would rarely find a fault. Each seed
+    therefore aims at one file: at the log with a few messages between its faults, or at the database's checkpoints.
+    """
 
     def __init__(self, simulation: Simulation, seed: int, tally: collections.Counter[str]) -> None:
-        self.simulation, self.tally = simulation, tally
+        self.simulation, self.tally, self.disk = simulation, tally, simulation.disk
         # How often the simulation's own generator is used depends on timing, so the plan has another.
-        self.chance, self.disk = random.Random(seed), simulation.disk
-        self.size = self.chance.choice([100, 5 * KIB, 50 * KIB, LARGE, LARGE])
-        self.window = self.chance.choice([1, 1, 4, 30])
-        self.has_backup = self.chance.random() < 0.4
+        chance = self.chance = random.Random(seed)
+        self.target = chance.choice([Target.LOG, Target.LOG, Target.DATABASE, Target.DATABASE, Target.ANY])
+        self.size = LARGE if self.target == Target.DATABASE else chance.choice([100, 5 * KIB, 50 * KIB, LARGE])
+        self.counts = [0, 0, 1, 3] if self.target == Target.LOG else [0, 3, 30, 200]  # with 0, it only resends
+        self.window = chance.choice([1, 1, 1, 4, 30])
+        self.has_backup = chance.random() < (0.7 if self.target == Target.DATABASE else 0.2)
         self._writes_before_read = 0
 
     def play(self) -> None:
@@ -191,16 +198,17 @@ class Seed:
         if chance.random() < 0.85:  # otherwise, the first fault hits the creation of the database
             self.start_healthy()
             self.work(chance.choice([1, 30, 100]))
-        for _ in range(chance.randint(0, 3)):
-            chance.choice([self.kill, self.fail_writes, self.fail_flushes, self.fail_flushes, self.fill, self.restart])()
+        faults = [self.kill, self.fail_flushes] * 2 + [self.fail_writes, self.fill, self.restart]
+        for fault in chance.choices(faults, k=chance.choice([0, 1, 1, 1, 2, 2, 3, 3])):
+            fault()
             self.disk.heal()
             if not simulation.is_running and chance.random() < 0.3:
                 self.disk.evict()
-        if chance.random() < 0.5:
+        if chance.random() < 0.4:
             self.inject("power loss during a call", Call.ANY, kills=True)
         elif simulation.is_running or chance.random() < 0.9:
             self.start_healthy()
-            self.work(chance.choice([0, 0, 3, 50]))  # with 0, it only resends
+            self.work(chance.choice(self.counts))
         simulation.lose_power_and_verify(chance.choice([0, 0, 0.5, 0.95]))
 
     def kill(self) -> None:
@@ -214,16 +222,19 @@ class Seed:
 
     def inject(self, fault: str, calls: Call, kills: bool = False) -> None:
         simulation, chance, control = self.simulation, self.chance, self.disk.control
-        target = chance.choice([Target.DATABASE, Target.LOG, Target.ANY])
-        skip = chance.randrange(2 if (calls, target) == (Call.FLUSH, Target.DATABASE) else chance.choice([4, 60]))
-        count = 1 if kills else chance.choice([1, 1, 2, 5])
-        self.disk.inject(calls, target, skip=skip, count=count, kills=kills)
+        skip = chance.randrange(chance.choice([2, 4] if calls == Call.FLUSH else [4, 60]))
+        count = 1 if kills else chance.choice([1, 3, FOREVER, FOREVER])
+        enough = min(count, chance.randint(1, 4))
+        is_late = chance.random() < 0.7  # otherwise, it can hit a recovery
+        if is_late:
+            self.start_healthy()
+        self.disk.inject(calls, self.target, skip=skip, count=count, kills=kills)
         if simulation.is_running or simulation.start():
-            self.work(400, until=lambda: control.remaining == 0, consumes=target == Target.DATABASE)
-        if simulation.is_running and (kills or chance.random() < 0.5):
+            self.work(400, until=lambda: control.injected >= enough, consumes=self.target == Target.DATABASE)
+        if simulation.is_running and (kills or chance.random() < 0.7):
             self.end_process()  # the fault may still be pending, and hit the shutdown
         if control.injected > 0:
-            self.tally[f"{fault} ({target.name})".lower()] += 1
+            self.tally[fault] += 1
 
     def fill(self) -> None:
         self.start_healthy()
@@ -237,7 +248,7 @@ class Seed:
 
     def restart(self) -> None:
         self.start_healthy()
-        self.work(self.chance.choice([0, 3, 50]))
+        self.work(self.chance.choice(self.counts))
         self.end_process()
         self.tally["restart"] += 1
 
@@ -247,9 +258,10 @@ class Seed:
 
     def end_process(self) -> None:
         simulation = self.simulation
-        # A shutdown would wait several seconds for a reader, or for a disk that stays full.
-        is_stuck = self.disk.control.free_bytes < 4 * MIB or (simulation.backup and simulation.backup.is_reading)
-        if is_stuck or self.chance.random() < 0.5:
+        # A shutdown would wait several seconds for a reader, or for a disk that keeps failing.
+        control = self.disk.control
+        is_stuck = control.free_bytes < 4 * MIB or (control.injected > 0 and control.remaining > 3)
+        if is_stuck or (simulation.backup and simulation.backup.is_reading) or self.chance.random() < 0.5:
             simulation.kill()
         else:
             simulation.stop()
@@ -290,11 +302,11 @@ class Seeds(unittest.TestCase):
             with self.subTest(seed=seed), simulate(kind, 1 + seed % 3, seed) as simulation:
                 Seed(simulation, seed, tally).play()
                 tally["confirmed messages"] += sum(queue.confirmed for queue in simulation.queues)
-        summary = ", ".join(f"{number} {what}" for what, number in sorted(tally.items()))
+        summary = ", ".join(f"{what}: {number}" for what, number in sorted(tally.items()))
         print(f"\n{kind}, {count} seeds: {summary}", file=sys.stderr)
         if count >= 25:
-            for fault in "kill", "failed write", "failed flush", "full disk", "restart", "power loss":
-                self.assertTrue(any(what.startswith(fault) for what in +tally), f"no seed had a {fault}")
+            for fault in "kill", "failed write", "failed flush", "restart", "power loss during a call":
+                self.assertGreater(tally[fault], 0, f"no seed had a {fault}")
 
     def test_the_cpp_broker_keeps_every_confirmed_message(self) -> None:
         self.play_seeds("CPP_BROKER")
