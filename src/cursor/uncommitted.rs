@@ -31,7 +31,18 @@ impl Uncommitted {
 
     /// The position before the oldest write.
     pub fn first_position(&self) -> Option<Position> {
-        self.writes.front().map(|write| Position { previous: write.user, not_cached: write.redeliveries })
+        self.writes.front().map(position_before)
+    }
+
+    /// The position before a write, or `None` if no such write is in progress.
+    pub fn position_of(&self, sequence: u64) -> Option<Position> {
+        let write = self.writes.last_before(sequence.checked_add(1)?, Ready)?;
+        (write.sequence == sequence).then(|| position_before(&write))
+    }
+
+    /// The oldest write after this one, or [`END`].
+    pub fn next_after(&self, sequence: u64) -> u64 {
+        self.writes.first_from(sequence + 1, Ready)
     }
 
     #[inline]
@@ -94,4 +105,8 @@ impl Uncommitted {
             assert_eq!(self.cached_bytes, bytes, "the bytes of the uncommitted writes");
         }
     }
+}
+
+fn position_before(write: &Message) -> Position {
+    Position { previous: write.user, not_cached: write.redeliveries }
 }

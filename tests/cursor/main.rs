@@ -27,6 +27,7 @@ mod trackers;
 #[path = "../common/waiting.rs"]
 mod waiting;
 mod wake_ups;
+mod withdrawn;
 
 use queuecore::usage::Usage;
 use trackers::tracker;

@@ -140,13 +140,40 @@ fn assert_at_most(bytes: isize, max: isize) {
 
 /// The group's lists grow by doubling, and this number of queues fills them.
 #[test]
-fn a_new_queue_takes_1848_bytes() {
+fn a_new_queue_takes_1864_bytes() {
     const QUEUES: isize = 4096;
     let mut host = Host::new();
     for _ in 1..QUEUES {
         host.group.add_queue(Journal::default(), QueueOptions::default()).unwrap();
     }
-    assert_at_most(host.growth() / (QUEUES - 1), 1848);
+    assert_at_most(host.growth() / (QUEUES - 1), 1864);
+}
+
+#[test]
+fn a_rollback_or_purge_without_memory_still_succeeds() {
+    let Host { mut group, queue, .. } = Host::new();
+    (1..=4).for_each(|sequence| assert_eq!(group.push(queue, message(sequence), sequence < 3), Ok(true)));
+    without_memory(|| {
+        assert_eq!(group.aborted(queue, 2), Ok(()));
+        assert_eq!(group.clear(queue), Ok(()));
+    });
+    group.committed(queue, 1).unwrap();
+    let mut delivered = Vec::new();
+    group.pull(queue, 10, |message| delivered.push(message.sequence)).unwrap();
+    assert_eq!(delivered, [1]);
+}
+
+#[test]
+fn rollbacks_leave_nothing_once_the_queue_is_drained() {
+    let mut host = Host::new();
+    for sequence in (1..2000).step_by(2) {
+        host.write(sequence);
+        host.group.push(host.queue, message(sequence + 1), true).unwrap();
+        host.group.aborted(host.queue, sequence + 1).unwrap();
+    }
+    assert_eq!(host.drain(), 1000);
+    host.rest();
+    assert_eq!(host.growth(), 0);
 }
 
 #[test]

@@ -41,6 +41,9 @@ struct Queue {
     bodies: Bodies,
     /// The size of each message that is not acknowledged.
     stored: BTreeMap<u64, u32>,
+    /// The same for the aborted and purged messages whose rows have not been deleted yet.
+    withdrawn: BTreeMap<u64, u32>,
+    withdrawn_rows_read: u64,
     uncommitted: BTreeSet<u64>,
     /// A message whose body was released is here as `ack` returns it.
     held: BTreeMap<u64, Message>,
@@ -79,12 +82,15 @@ impl Store for Queue {
             return Err(1);
         }
         let (mut count, mut bytes) = (0, 0);
-        for (sequence, size) in self.stored.range(fetch.first..=fetch.last).take(page.len()) {
+        let tables = [&self.stored, &self.withdrawn];
+        let rows = tables.map(|table| table.range(fetch.first..=fetch.last).take(page.len()));
+        for (sequence, size) in BTreeMap::from_iter(rows.into_iter().flatten()).into_iter().take(page.len()) {
             bytes += u64::from(*size);
             if count > 0 && bytes > fetch.max_bytes {
                 break;
             }
             page[count] = self.bodies.load(*sequence, *size);
+            self.withdrawn_rows_read += u64::from(self.withdrawn.contains_key(sequence));
             count += 1;
         }
         if self.is_asynchronous {
@@ -133,6 +139,7 @@ struct Coverage {
     reads_ahead: u64,
     turns: u64,
     returned_without_body: u64,
+    withdrawn_rows_read: u64,
 }
 
 struct Dispatcher {
@@ -196,12 +203,20 @@ impl Dispatcher {
 
     fn finish_writes(&mut self, id: QueueId, random: &mut Random) {
         while let Some(sequence) = self.model(id).uncommitted.pop_last() {
-            if random.one_in(10) {
-                self.model(id).stored.remove(&sequence);
+            if random.one_in(5) {
+                let queue = self.model(id);
+                queue.withdrawn.extend(queue.stored.remove_entry(&sequence));
                 self.group.aborted(id, sequence).unwrap();
             } else {
                 self.group.committed(id, sequence).unwrap();
             }
+            // The older writes stay uncommitted for now.
+            if random.one_in(8) {
+                break;
+            }
+        }
+        if random.one_in(20) {
+            self.model(id).withdrawn.clear();
         }
     }
 
@@ -234,6 +249,7 @@ impl Dispatcher {
             assert!(self.features.reads_ahead);
             self.coverage.reads_ahead += 1;
         }
+        self.coverage.withdrawn_rows_read += std::mem::take(&mut self.model(id).withdrawn_rows_read);
         self.count(id, |stats| stats.delivered += messages.len() as u64);
         let queue = self.model(id);
         queue.arrivals += u64::from(credit > 0 && !queue.has_consumers);
@@ -280,8 +296,9 @@ impl Dispatcher {
     }
 
     fn clear(&mut self, id: QueueId) {
-        let Queue { stored, held, uncommitted, .. } = self.model(id);
-        stored.retain(|sequence, _| held.contains_key(sequence) || uncommitted.contains(sequence));
+        let Queue { stored, withdrawn, held, uncommitted, .. } = self.model(id);
+        let survives = |sequence: &u64| held.contains_key(sequence) || uncommitted.contains(sequence);
+        withdrawn.extend(stored.extract_if(.., |sequence, _| !survives(sequence)));
         self.group.clear(id).unwrap();
     }
 
@@ -538,6 +555,7 @@ fn run_seeds(features: Features) -> Coverage {
         for coverage in run(seed, features, &bodies, &broker) {
             sum.reads_ahead += coverage.reads_ahead;
             sum.turns += coverage.turns;
+            sum.withdrawn_rows_read += coverage.withdrawn_rows_read;
             sum.returned_without_body += coverage.returned_without_body;
         }
         assert_eq!((bodies.0.borrow().1.len(), broker.bytes()), (0, 0), "seed {seed}");
@@ -547,7 +565,8 @@ fn run_seeds(features: Features) -> Coverage {
 
 #[test]
 fn random_calls_agree_with_the_model() {
-    run_seeds(Features::default());
+    let coverage = run_seeds(Features::default());
+    assert!(coverage.withdrawn_rows_read > 1000, "only {}", coverage.withdrawn_rows_read);
 }
 
 #[test]

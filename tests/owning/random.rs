@@ -5,16 +5,17 @@ use crate::host::{DiskError, Group, Journal, Lives, MESSAGE_BYTES, Page, Read, t
 use queuecore::owning::{MESSAGE_OVERHEAD_BYTES, PullError, QueueId, QueueOptions, Settled, Write};
 use queuecore::{Error, Heap, HostAllocator, cursor};
 use std::alloc::{self, Layout};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::c_void;
 
 thread_local! {
     static FAILURES: RefCell<Random<'static>> = RefCell::new(Random::new(0));
+    static MAY_FAIL: Cell<bool> = const { Cell::new(true) };
 }
 
 unsafe extern "C" fn allocate(_: *mut c_void, size: usize, align: usize) -> *mut c_void {
-    if FAILURES.with_borrow_mut(|random| random.one_in(50)) {
+    if MAY_FAIL.get() && FAILURES.with_borrow_mut(|random| random.one_in(50)) {
         return std::ptr::null_mut();
     }
     // SAFETY: the library asks for no empty block.
@@ -24,6 +25,13 @@ unsafe extern "C" fn allocate(_: *mut c_void, size: usize, align: usize) -> *mut
 unsafe extern "C" fn free(_: *mut c_void, block: *mut c_void, size: usize, align: usize) {
     // SAFETY: `allocate` has returned the block for this layout.
     unsafe { alloc::dealloc(block.cast(), Layout::from_size_align(size, align).unwrap()) }
+}
+
+/// A withdrawal that runs out of memory succeeds, but no longer hides the rows.
+fn with_enough_memory(call: impl FnOnce() -> queuecore::Result<()>) {
+    MAY_FAIL.set(false);
+    call().unwrap();
+    MAY_FAIL.set(true);
 }
 
 fn retry<T>(mut call: impl FnMut() -> queuecore::Result<T>) -> T {
@@ -57,6 +65,8 @@ impl Message {
 struct Model {
     messages: BTreeMap<u64, Message>,
     uncommitted: BTreeSet<u64>,
+    /// Aborted and purged messages, whose rows are never deleted.
+    withdrawn: Vec<u64>,
     last: u64,
     has_consumers: bool,
 }
@@ -141,10 +151,11 @@ impl Run {
                 self.group.consumers_left(queue).unwrap();
             }
             198 => {
-                model
-                    .messages
-                    .retain(|sequence, message| message.is_in_flight || model.uncommitted.contains(sequence));
-                self.group.clear(queue).unwrap();
+                let purged = model.messages.extract_if(.., |sequence, message| {
+                    !message.is_in_flight && !model.uncommitted.contains(sequence)
+                });
+                model.withdrawn.extend(purged.map(|(sequence, _)| sequence));
+                with_enough_memory(|| self.group.clear(queue));
             }
             _ => {
                 self.queues.remove(&queue);
@@ -176,12 +187,13 @@ impl Run {
     }
 
     fn end_write(&mut self, queue: QueueId) {
-        let Model { messages, uncommitted, .. } = self.queues.get_mut(&queue).unwrap();
+        let Model { messages, uncommitted, withdrawn, .. } = self.queues.get_mut(&queue).unwrap();
         let ended = if self.random.one_in(2) { uncommitted.pop_first() } else { uncommitted.pop_last() };
         let Some(sequence) = ended else { return };
         if self.random.one_in(5) {
             messages.remove(&sequence);
-            self.group.aborted(queue, sequence).unwrap();
+            withdrawn.push(sequence);
+            with_enough_memory(|| self.group.aborted(queue, sequence));
         } else {
             self.group.committed(queue, sequence).unwrap();
         }
@@ -190,7 +202,8 @@ impl Run {
     /// Shows the store what the model has, and chooses how it answers the next read.
     fn prepare_read(&mut self, queue: QueueId) {
         let journal = self.group.store_mut(queue).unwrap();
-        journal.rows = self.queues[&queue].messages.keys().copied().collect();
+        let model = &self.queues[&queue];
+        journal.rows = model.messages.keys().chain(&model.withdrawn).copied().collect();
         let on_read: Read = match self.random.below(20) {
             0 => |journal, page| journal.fill(page).and(Err(DiskError)),
             1 => |journal, page| journal.defer(page).and(Err(DiskError)),

@@ -1,0 +1,159 @@
+//! Rolled-back and purged messages whose rows are still in the store.
+
+use crate::broker::{GIB, Queue, broker};
+use queuecore::cursor::Wait;
+
+/// How the messages come to be read from the store.
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Pressure {
+    None,
+    Backlog,
+    Eviction,
+}
+
+const MILLION: u64 = 1_000_000;
+
+/// Its store has a row for every sequence number, and never deletes one.
+fn queue_under(pressure: Pressure) -> Queue {
+    Queue::new(&broker(if pressure == Pressure::Backlog { GIB * 95 / 100 } else { 0 }), 0, 10)
+}
+
+fn write(queue: &mut Queue, sequence: u64) {
+    queue.cursor.push(queue.disk.message(sequence), true).unwrap();
+}
+
+fn publish(queue: &mut Queue, sequence: u64) {
+    write(queue, sequence);
+    queue.cursor.committed(sequence).unwrap();
+}
+
+fn roll_back(queue: &mut Queue, sequence: u64) {
+    write(queue, sequence);
+    queue.cursor.aborted(sequence).unwrap();
+}
+
+/// Consumes the whole queue. After a read in the background, it pulls only if the cursor has asked for that.
+fn consume(queue: &mut Queue) -> Vec<u64> {
+    let mut delivered = Vec::new();
+    loop {
+        match queue.pull(1000) {
+            Ok(_) => delivered.extend(queue.held.iter().map(|message| message.sequence)),
+            Err(Wait::Commit) if queue.finish_read() && queue.is_ready() => {}
+            Err(_) => return delivered,
+        }
+        queue.ack_all();
+    }
+}
+
+#[track_caller]
+fn assert_delivers(expected: &[u64], withdraw: impl Fn(&mut Queue)) {
+    for pressure in [Pressure::None, Pressure::Backlog, Pressure::Eviction] {
+        for is_async in [false, true] {
+            let mut queue = queue_under(pressure);
+            queue.disk.is_async.set(is_async);
+            withdraw(&mut queue);
+            if pressure == Pressure::Eviction {
+                queue.cursor.evict(u64::MAX);
+            }
+            assert_eq!(consume(&mut queue), expected, "{pressure:?}");
+            let stats = queue.cursor.detailed_stats();
+            let loaded = if pressure == Pressure::None { 0 } else { expected.len() as u64 };
+            assert_eq!((stats.totals.loaded, stats.totals.bytes), (loaded, 0), "{pressure:?}");
+            assert_eq!((stats.only_stored, stats.last_wait), (None, Some(Wait::Messages)), "{pressure:?}");
+        }
+    }
+}
+
+#[test]
+fn a_rolled_back_transaction_is_not_delivered_under_memory_pressure() {
+    assert_delivers(&[1, 102], |queue| {
+        publish(queue, 1);
+        (2..=101).for_each(|sequence| write(queue, sequence));
+        publish(queue, 102);
+        (2..=101).rev().for_each(|sequence| queue.cursor.aborted(sequence).unwrap());
+    });
+}
+
+#[test]
+fn messages_purged_behind_uncommitted_writes_are_not_delivered() {
+    assert_delivers(&[2, 50, 102], |queue| {
+        for sequence in 1..=101 {
+            if matches!(sequence, 2 | 50) { write(queue, sequence) } else { publish(queue, sequence) }
+        }
+        queue.cursor.clear();
+        publish(queue, 102);
+        queue.cursor.committed(50).unwrap();
+        queue.cursor.committed(2).unwrap();
+    });
+}
+
+#[test]
+fn a_message_removed_during_its_write_is_not_delivered_after_its_commit() {
+    assert_delivers(&[1, 3], |queue| {
+        publish(queue, 1);
+        write(queue, 2);
+        publish(queue, 3);
+        queue.cursor.remove(2);
+        queue.cursor.committed(2).unwrap();
+    });
+}
+
+#[test]
+fn removing_an_unknown_message_does_not_hide_its_later_push() {
+    assert_delivers(&[1, 3], |queue| {
+        publish(queue, 1);
+        roll_back(queue, 2);
+        queue.cursor.remove(3);
+        publish(queue, 3);
+    });
+}
+
+#[test]
+fn a_page_of_only_withdrawn_rows_does_not_stall_the_queue() {
+    for is_async in [false, true] {
+        let mut queue = queue_under(Pressure::Backlog);
+        queue.disk.is_async.set(is_async);
+        (1..=1000).for_each(|sequence| roll_back(&mut queue, sequence));
+        publish(&mut queue, 1001);
+        assert_eq!(consume(&mut queue), [1001]);
+        assert_eq!((queue.fetches(), queue.cursor.stats().failed_fetches), (2, 0));
+    }
+}
+
+#[test]
+fn a_million_consecutive_rollbacks_take_one_span_and_one_read() {
+    let mut queue = queue_under(Pressure::Backlog);
+    publish(&mut queue, 1);
+    let before = queue.heap.bytes();
+    // Only every third sequence number is this queue's.
+    (1..=MILLION).for_each(|number| roll_back(&mut queue, 3 * number));
+    assert!(queue.heap.bytes() - before < 300, "{} bytes", queue.heap.bytes() - before);
+    publish(&mut queue, 3 * MILLION + 1);
+    assert_eq!(consume(&mut queue), [1, 3 * MILLION + 1]);
+    assert_eq!(queue.fetches(), 2);
+}
+
+#[test]
+fn a_million_scattered_rollbacks_take_17_bytes_each_until_they_are_read_past() {
+    let mut queue = queue_under(Pressure::Backlog);
+    for number in 1..=MILLION {
+        publish(&mut queue, 2 * number - 1);
+        roll_back(&mut queue, 2 * number);
+    }
+    assert!(queue.heap.bytes() < 17 * MILLION, "{} bytes", queue.heap.bytes());
+    assert!(consume(&mut queue).into_iter().eq((1..2 * MILLION).step_by(2)));
+    assert!(queue.heap.bytes() < MILLION / 5, "{} bytes", queue.heap.bytes());
+}
+
+#[test]
+fn rollbacks_do_not_pile_up_in_a_queue_whose_messages_expire_unread() {
+    for pressure in [Pressure::None, Pressure::Backlog] {
+        let mut queue = queue_under(pressure);
+        for sequence in (1..100_000).step_by(2) {
+            publish(&mut queue, sequence);
+            roll_back(&mut queue, sequence + 1);
+            queue.cursor.remove(sequence.saturating_sub(20));
+        }
+        assert!(queue.heap.bytes() < 10_000, "{pressure:?}: {} bytes", queue.heap.bytes());
+    }
+}
