@@ -11,6 +11,7 @@
 //! 1. The spans are in order, and neither overlap nor touch. No chunk is empty.
 //! 2. A span contains no message that is still to be delivered, and no sequence number that can still be pushed.
 
+use super::store::Message;
 use crate::error::Result;
 use crate::memory::{Empty, Heap, OnDemand, reserve, reserve_one};
 use allocator_api2::vec::Vec;
@@ -52,9 +53,16 @@ impl Withdrawn {
         !self.0.is_allocated()
     }
 
-    /// Returns the span that contains this sequence number, if it was withdrawn.
-    #[inline]
-    pub fn span_of(&self, sequence: u64) -> Option<Span> {
+    /// Removes the withdrawn messages from a page. Returns the end of the last one's span, or 0 if there were none.
+    pub fn filter(&self, page: &mut Vec<Message, Heap>) -> u64 {
+        let mut end = 0;
+        if !self.is_empty() {
+            page.retain(|message| self.span_of(message.sequence).inspect(|span| end = span.last).is_none());
+        }
+        end
+    }
+
+    fn span_of(&self, sequence: u64) -> Option<Span> {
         let spans = self.0.if_allocated()?;
         spans.get(spans.first_reaching(sequence)).filter(|span| span.after < sequence)
     }
