@@ -73,6 +73,7 @@ class Cursor {
         return kept != 0;
     }
     void committed(std::uint64_t sequence) { detail::check(qc_cursor_committed(c_ptr(), sequence)); }
+    /// Withdraws an uncommitted message, which is then not delivered even if its row remains; see qc_cursor_aborted().
     void aborted(std::uint64_t sequence) { detail::check(qc_cursor_aborted(c_ptr(), sequence)); }
 
     // Writes up to `max` messages to `out`, in order, and returns how many; they are in flight now. After 0, `wait` says what
@@ -105,8 +106,8 @@ class Cursor {
     bool requeue(std::uint64_t sequence) {
         return detail::check_unless(QC_ERR_NOT_FOUND, qc_cursor_requeue(c_ptr(), sequence));
     }
-    // You have deleted a message from the store, or all that are neither in flight nor uncommitted. If the message is in flight,
-    // free its body when the consumer is done.
+    /// Removes a message. If it is committed, delete its row first, or a later read would deliver it. If it is in
+    /// flight, free its body when the consumer is done.
     void remove(std::uint64_t sequence) { detail::check(qc_cursor_remove(c_ptr(), sequence)); }
     /// Purges the queue, except for messages that are in flight or uncommitted. Call it before the delete; see qc_cursor_clear().
     void clear() { detail::check(qc_cursor_clear(c_ptr())); }

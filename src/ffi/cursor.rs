@@ -335,9 +335,13 @@ pub unsafe extern "C" fn qc_cursor_committed(cursor: *mut qc_cursor, sequence: u
     unsafe { change(cursor, |cursor| cursor.committed(sequence)) }
 }
 
-/// Reports that a message will not be stored. The cursor forgets it. Retry a temporary failure under the same
-/// sequence instead, or the producer's later messages overtake this one.
-/// Make sure that the store does not contain the message, or a read of the backlog may still deliver it.
+/// Reports that a message will not be stored. The cursor forgets it. Retry a temporary failure under the same sequence
+/// instead, or the producer's later messages overtake this one.
+///
+/// The queue never delivers the message, even if the store still has its row. Delete that row anyway, because a restart
+/// or a recreated queue would recover it. The queue remembers each run of consecutive aborted messages in 16 to 32
+/// bytes, until consumers have passed it. If that allocation fails, the call still succeeds, but a read can deliver the
+/// message until its row is deleted.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_aborted(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -489,10 +493,14 @@ pub unsafe extern "C" fn qc_cursor_requeue(cursor: *mut qc_cursor, sequence: u64
     unsafe { change(cursor, |cursor| cursor.requeue(sequence)) }
 }
 
-/// Forgets a message that you have deleted from the store, for example because it has expired. It may be cached, in the backlog
-/// or in flight. If it is in flight, free its body when the consumer is done; ack will not find it.
-/// An uncommitted write still requires qc_cursor_committed() or qc_cursor_aborted().
-/// Make sure that the store does not contain the message by then, or it can still be delivered.
+/// Forgets a message that you have deleted from the store, for example because it has expired. It may be cached, in the
+/// backlog or in flight. If it is in flight, free its body when the consumer is done; ack will not find it.
+///
+/// The row of a committed message must be deleted first. The queue keeps no record of such removals, so a later read
+/// would deliver the message, even if it is cached now.
+///
+/// An uncommitted write still requires qc_cursor_committed() or qc_cursor_aborted(). Such a message is withdrawn as if
+/// it had been aborted, so its row may be deleted later.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_remove(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -502,8 +510,12 @@ pub unsafe extern "C" fn qc_cursor_remove(cursor: *mut qc_cursor, sequence: u64)
 /// Purges the queue: forgets all messages that are neither in flight nor uncommitted.
 ///
 /// Call it before you delete from the store, or it would also hide the messages committed during that delete. Note the
-/// last committed sequence and the messages that are in flight or uncommitted, call this, delete only the other rows
-/// up to that sequence, and then confirm. The noted messages survive, so reads must still find their rows.
+/// last committed sequence and the messages that are in flight or uncommitted, call this, delete only the other rows up
+/// to that sequence, and then confirm. The noted messages survive, so reads must still find their rows.
+///
+/// The queue never delivers a purged message, however long its row stays in the store, unless the broker restarts or
+/// recreates the queue. That takes up to 32 bytes for each uncommitted write with purged messages behind it. If that
+/// allocation fails, the call still succeeds, but a read can deliver those messages until their rows are deleted.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_clear(cursor: *mut qc_cursor) -> qc_status {
     // SAFETY: as the caller promises.
