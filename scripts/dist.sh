@@ -102,6 +102,8 @@ for machine in x86_64 aarch64; do
     BUILT=$built PREFIX=/usr LIBDIR=$lib DESTDIR=$stage/libqueuecore-dev scripts/install.sh >/dev/null
     mkdir -p "$stage/libqueuecore$series/usr/$lib"
     mv "$stage/libqueuecore-dev/usr/$lib"/libqueuecore.so.* "$stage/libqueuecore$series/usr/$lib/"
+    # dpkg-shlibdeps turns this into a dependency of each package that is built against the library.
+    echo "libqueuecore $series libqueuecore$series (>= $version)" | install -Dm 644 /dev/stdin "$stage/libqueuecore$series/DEBIAN/shlibs"
     deb "libqueuecore$series" $architecture \
         "Deduplication, memory limits with backpressure, and paging for message brokers" \
         "libc6 (>= 2.28), libgcc-s1"

@@ -3,6 +3,7 @@
 # need `make build` and scripts/build-java.sh.
 #
 #   waits groups                    need no release
+#   calls                           compares today's C++ methods with those of all releases at once
 #   abi layout                      run for every release
 #   brokers headers api rust java   run for the latest release
 #   examples demo                   run only if they are named, or with RELEASES
@@ -15,7 +16,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 today=$PWD
-usual_checks=(waits groups abi layout brokers headers api rust java)
+usual_checks=(waits groups calls abi layout brokers headers api rust java)
 checks=("${usual_checks[@]}" examples demo)
 if (($# == 0)); then
     set -- "${usual_checks[@]}"
@@ -52,6 +53,39 @@ if [[ " $* " == *" groups "* ]]; then
     tests/compat/compare_brokers.py groups "$target"/compat/{bare,groups}.txt
     pass "random brokers with groups"
 fi
+
+# compile_wrappers SOURCES FOLDER [FLAG...]: compiles every method of the C++ headers in SOURCES, for compare_calls.py.
+compile_wrappers() {
+    mkdir -p "$2"
+    cp "$1/include/queuecore.h" "$2"
+    g++ -std=c++17 -fkeep-inline-functions -ffunction-sections -fdata-sections -I"$1/include" -I"$1/bindings/blazingmq" \
+        -I"$1/tests/blazingmq/bde" "${@:3}" -c tests/compat/wrappers.cpp -o "$2/wrappers.o"
+}
+
+# A program that is only recompiled either runs on an older library, or is refused when it starts.
+check_calls() {
+    local calls=$target/compat/calls release commit folders=() compilers=()
+    rm -rf "$calls"
+    while read -r release commit; do
+        if ! scripts/has-commit.sh "$commit"; then
+            [[ -z ${CI:-} ]] || exit 1
+            echo "SKIPPED: the calls of existing methods" && return
+        fi
+        folders+=("$calls/$release")
+        mkdir -p "$calls/$release"
+        git archive "$commit" include bindings/blazingmq tests/blazingmq | tar -x -C "$calls/$release"
+        compile_wrappers "$calls/$release" "$calls/$release" -DIS_RELEASE &
+        compilers+=($!)
+        ((${#compilers[@]} < 2)) || wait "${compilers[-2]}"
+    done < <(releases)
+    compile_wrappers . "$calls/today"
+    wait "${compilers[-1]}"
+    g++ "$calls/today/wrappers.o" -Wl,--gc-sections -pthread -L"$target/release" -lqueuecore -o "$calls/wrappers"
+    LD_LIBRARY_PATH=$target/release "$with_timeout" "$calls/wrappers" >"$calls/accepted.txt"
+    tests/compat/compare_calls.py "$calls/accepted.txt" "$calls/today" "${folders[@]}"
+    pass "existing methods call no function that their library may lack"
+}
+[[ " $* " != *" calls "* ]] || check_calls
 
 # Each other check runs in a copy of the release's sources.
 
@@ -276,7 +310,7 @@ is_checked_in_full() { [[ -n ${RELEASES:-} || $release == "${versions[-1]}" ]]; 
 # is_due CHECK: whether $release gets it.
 is_due() {
     case $1 in
-        waits | groups) false ;;
+        waits | groups | calls) false ;;
         abi) true ;;
         layout) [[ $release != 0.2.[0-4] ]] ;; # their Usage and Reservation were smaller
         *) is_checked_in_full ;;

@@ -93,6 +93,8 @@ install_in_root() {
     pass "$1"
 }
 install_in_root 'Debian or Ubuntu'
+[[ $(chroot "$root" dpkg-query --control-show "libqueuecore${version%.*}" shlibs) == *"(>= $version)" ]]
+pass "the Debian package tells dependent packages which version they require"
 quietly chroot "$root" dpkg --purge libqueuecore-dev "libqueuecore${version%.*}"
 install_in_root 'Other Linux distributions'
 
