@@ -7,6 +7,7 @@ use crate::cursor::{Fetch, Message};
 use crate::error::{Error, Result};
 use crate::group::QueueId;
 use crate::memory::Shared;
+use crate::usage::call_host;
 use std::mem::replace;
 use std::ops::RangeInclusive;
 
@@ -17,8 +18,28 @@ pub(super) struct ReadId {
     pub number: u64,
 }
 
+/// A body in a page. If several destructors panic while a page is dropped, the first panic reaches the caller. The others
+/// are contained, because a panic that leaves a destructor during unwinding aborts the process.
+pub(super) struct PageBody<B>(Option<B>);
+
+impl<B> PageBody<B> {
+    #[inline]
+    pub fn into_inner(mut self) -> Option<B> {
+        self.0.take()
+    }
+}
+
+impl<B> Drop for PageBody<B> {
+    #[inline]
+    fn drop(&mut self) {
+        if self.0.is_some() && std::thread::panicking() {
+            call_host(|| drop(self.0.take()));
+        }
+    }
+}
+
 /// The messages that a store has read, or why it could not.
-pub(super) type Rows<B, E> = std::result::Result<Vec<(Message, B)>, PullError<E>>;
+pub(super) type Rows<B, E> = std::result::Result<Vec<(Message, PageBody<B>)>, PullError<E>>;
 pub(super) type PageMailbox<B, E> = Shared<Mailbox<(ReadId, Rows<B, E>)>>;
 
 /// One store read: the range of sequence numbers that the group asks for, and the messages that you add to it.
@@ -96,6 +117,7 @@ impl<B, E> Page<B, E> {
     /// If this page has been [deferred](Page::defer) or submitted to a read pool; fill the page that `defer` returned,
     /// or the one that the query receives. Also if the destructor of a dropped body panics.
     pub fn add(&mut self, sequence: u64, size_bytes: usize, body: B) -> bool {
+        let body = PageBody(Some(body));
         assert!(self.is_open, "the page was deferred: fill the one that `defer` has returned");
         if self.wants_more {
             self.wants_more = self.append(sequence, size_bytes as u64, body).unwrap_or_else(|error| {
@@ -180,7 +202,7 @@ impl<B, E> Page<B, E> {
     }
 
     #[inline]
-    fn append(&mut self, sequence: u64, size_bytes: u64, body: B) -> Result<bool> {
+    fn append(&mut self, sequence: u64, size_bytes: u64, body: PageBody<B>) -> Result<bool> {
         let Ok(rows) = &mut self.rows else { return Ok(false) };
         let Fetch { first, last, max_bytes } = self.fetch;
         if sequence < rows.last().map_or(first, |(previous, _)| previous.sequence + 1) {

@@ -102,7 +102,7 @@ impl<S: Store> Queue<S> {
         let rows = rows.map_err(|error| self.fail(error))?;
         let count = rows.len();
         for (place, (message, body)) in rows.into_iter().enumerate() {
-            let Ok(user) = bodies::allocate(body, &self.heap) else {
+            let Some(Ok(user)) = body.into_inner().map(|body| bodies::allocate(body, &self.heap)) else {
                 out[..place].iter().for_each(|message| cursor::Store::discard(self, message));
                 return Err(self.fail(Error::NoMemory.into()));
             };

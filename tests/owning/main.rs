@@ -5,6 +5,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod host;
+mod panicking_bodies;
 mod promises;
 mod random;
 // Under Miri, every query would exceed its timeout. The pool has no unsafe code.
