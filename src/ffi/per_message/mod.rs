@@ -134,8 +134,19 @@ pub(super) unsafe fn is_full(usage: *const qc_usage) -> i32 {
     match unsafe { tracker(usage) } {
         Ok(found) => found.first_possibly_full().map_or(0, |level| is_full_from(level)),
         // SAFETY: the same pointer.
-        Err(_) => unsafe { refuse_with_zero(usage) },
+        Err(_) => unsafe { refuse_as_full(usage) },
     }
+}
+
+/// Reports what is wrong with the pointer. Returns 1 for a tracker that has panicked, so that producers stop.
+///
+/// # Safety
+/// As for `count`.
+#[cold]
+#[inline(never)]
+pub(super) unsafe extern "C" fn refuse_as_full(usage: *const qc_usage) -> i32 {
+    // SAFETY: the caller guarantees the pointer.
+    (unsafe { refuse(usage, 0) } == qc_status::QC_ERR_INTERNAL).into()
 }
 
 #[inline(never)]

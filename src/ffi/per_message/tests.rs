@@ -198,3 +198,20 @@ fn a_callback_may_free_every_level_during_the_call() {
         }
     }
 }
+
+#[test]
+fn a_tracker_keeps_applying_backpressure_after_a_panic() {
+    let levels = chain(&[1000]);
+    let handle = levels[0].handle;
+    // SAFETY: the handle is valid until `levels` is dropped, and NULL is allowed.
+    unsafe {
+        assert_eq!((qc_usage_is_full(handle), qc_usage_is_under_pressure(handle, 50)), (0, 0));
+        let status = call_usage(handle, |_| std::panic::resume_unwind(Box::new(())));
+        assert_eq!(status, qc_status::QC_ERR_INTERNAL);
+        assert_eq!(qc_usage_is_full(handle), 1);
+        assert_eq!(qc_usage_is_under_pressure(handle, 50), 1);
+        assert_eq!(qc_usage_is_below(handle, 50), 0);
+        assert_eq!(qc_usage_is_full(std::ptr::null()), 0);
+        assert_eq!(qc_usage_is_under_pressure(std::ptr::null(), 50), 0);
+    }
+}
