@@ -106,7 +106,7 @@ impl<T> Shared<T> {
     unsafe fn free(&self) {
         tsan::acquire(self.references());
         let counted = self.0.as_ptr();
-        // SAFETY: as the caller promises. The value is dropped where it lies, since a chain of them recurses through here.
+        // SAFETY: as the caller promises. The value is dropped where it lies, which avoids a copy on the stack.
         let heap = unsafe {
             std::ptr::drop_in_place(&raw mut (*counted).value);
             (&raw const (*counted).heap).read()
