@@ -436,7 +436,25 @@ static void test_a_policy_that_is_unknown_or_late_is_refused(void) {
     finish(broker);
 }
 
+static void test_errors_name_neither_a_cursor_nor_a_missing_message(void) {
+    qc_usage *broker = new_broker();
+    queue only = {0};
+    const qc_message message = load(1);
+    int kept = 0;
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&only, NULL) == QC_OK);
+    CHECK_EQUAL(qc_group_fetched(group, only.id, 0, NULL, 0), QC_ERR_MISUSE);
+    CHECK(strstr(qc_last_error(), "the queue has no read in progress") != NULL);
+    CHECK_EQUAL(qc_group_push_reserved(group, only.id, &message, broker, SIZE, 0, &kept), QC_ERR_MISUSE);
+    CHECK(strstr(qc_last_error(), "is not from the queue's own tracker") != NULL);
+    CHECK_EQUAL(qc_group_push(group, only.id, &message, 1, &kept), QC_OK);
+    CHECK_EQUAL(qc_group_committed(group, only.id, 1), QC_OK);
+    CHECK_EQUAL(qc_group_committed(group, only.id, 1), QC_ERR_NOT_FOUND);
+    CHECK(strstr(qc_last_error(), "sequence 1 is not in the state") != NULL);
+    finish(broker);
+}
+
 int main(void) {
+    test_errors_name_neither_a_cursor_nor_a_missing_message();
     test_a_policy_that_is_unknown_or_late_is_refused();
     test_a_released_body_is_freed_once_and_never_returned();
     test_a_queued_read_starts_in_next_ready();
