@@ -97,8 +97,17 @@ class History {
         return readmit(key, V(value), inserted_at, now);
     }
 
-    // Call it when a message is acknowledged, expires, is dropped or is dead-lettered: a live key never expires.
-    // Destroys the value and remembers the key. Returns false if the message is not live.
+    /// Ends a key's live phase, and destroys its value. The key is then remembered until its window ends, or until the
+    /// next cleanup if it has ended already. A live key never expires, so erase or forget every one.
+    ///
+    /// We recommend erasing a key when its message's write commits. A live key then means that a duplicate has to wait
+    /// for that write, and a remembered one that you can confirm the duplicate.
+    ///
+    /// To detect a retry for as long as its original is queued, erase the key instead when the message is acknowledged,
+    /// expires, is dropped or is dead-lettered. You must then track pending writes separately, or a duplicate would
+    /// wait until its original has been consumed.
+    ///
+    /// Returns false if the key is not live.
     bool erase(qc_entry entry) { return end(qc_history_erase, entry); }
     // Removes a live message without remembering it. Returns false if it is not live.
     bool forget(qc_entry entry) { return end(qc_history_forget, entry); }

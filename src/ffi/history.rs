@@ -236,9 +236,17 @@ pub unsafe extern "C" fn qc_history_readmit(
     }
 }
 
-/// Call it when a message is acknowledged, expires, is dropped or is dead-lettered, because a live key never expires.
-/// The key is then remembered until its window ends, or until the next cleanup if it has ended already.
-/// QC_ERR_NOT_FOUND: it is not live.
+/// Ends a key's live phase. The key is then remembered until its window ends, or until the next cleanup if it has ended
+/// already. A live key never expires, so erase or forget every one.
+///
+/// We recommend erasing a key when its message's write commits. A live key then means that a duplicate has to wait for
+/// that write, and a remembered one that you can confirm the duplicate.
+///
+/// To detect a retry for as long as its original is queued, erase the key instead when the message is acknowledged,
+/// expires, is dropped or is dead-lettered. You must then track pending writes separately, or a duplicate would wait
+/// until its original has been consumed.
+///
+/// Fails with QC_ERR_NOT_FOUND if the key is not live.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_erase(history: *mut qc_history, entry: qc_entry) -> qc_status {
     // SAFETY: as the top of the header says.

@@ -13,7 +13,7 @@
 //! let secret = [42; 16]; // in a broker: random bytes, made once and stored
 //! let (key, now) = (key_from_bytes(b"order-17", &secret), 0);
 //! if let Some(entry) = history.insert(&key, 0, now, now)?.entry {
-//!     history.erase(entry)?; // a consumer has acknowledged the message
+//!     history.erase(entry)?; // the message's write has committed
 //! }
 //! assert!(history.insert(&key, 0, now, now)?.is_duplicate());
 //! # queuecore::Result::Ok(())
@@ -392,8 +392,15 @@ impl History {
         known.map_or(Lookup::ABSENT, |record| self.look_up(record, now))
     }
 
-    /// Call it when a message is acknowledged, expires, is dropped or is dead-lettered, because a live key never
-    /// expires. The key is then remembered until its window ends, or until the next cleanup if it has ended already.
+    /// Ends a key's live phase. The key is then remembered until its window ends, or until the next cleanup if it has
+    /// ended already. A live key never expires, so erase or forget every one.
+    ///
+    /// We recommend erasing a key when its message's write commits. A live key then means that a duplicate has to wait
+    /// for that write, and a remembered one that you can confirm the duplicate.
+    ///
+    /// To detect a retry for as long as its original is queued, erase the key instead when the message is acknowledged,
+    /// expires, is dropped or is dead-lettered. You must then track pending writes separately, or a duplicate would
+    /// wait until its original has been consumed.
     ///
     /// # Errors
     /// [`Error::NotFound`] if it is not live.
