@@ -506,8 +506,8 @@ impl<S: Store> Group<S> {
     /// skip a queue for lack of credit, pull when a consumer gains some, because the group does not keep reporting it.
     ///
     /// `None` arms the [wake-up callback](Group::on_signal), so the thread may then sleep until that runs or
-    /// [`ready`](Group::ready) completes. One kind of work sends no wake-up: when readers in another group lower this
-    /// group's quotas, the resulting eviction waits for the next call, so it is late by at most one tick.
+    /// [`ready`](Group::ready) completes. The next call can have work although no wake-up was sent: if readers in
+    /// another group lower this group's quotas, the resulting eviction is late by at most one tick.
     ///
     /// This call also evicts cached messages whose memory is needed elsewhere, and starts the reads that were waiting
     /// for the [read limit](Group::set_max_reads). It may therefore run [`Store::discard`] and [`Store::fetch`] of any

@@ -424,9 +424,9 @@ impl<S: Store> Group<S> {
     /// subscribes or gains credit.
     ///
     /// Returning `None` arms the [wake-up callback](Group::on_signal). Your loop may then sleep until that callback
-    /// runs, the [`ready`](Group::ready) future completes, or the next tick is due. One kind of work sends no wake-up:
-    /// when readers in another group lower this group's quotas, the resulting eviction waits for the next call, so it
-    /// is late by at most one tick.
+    /// runs, the [`ready`](Group::ready) future completes, or the next tick is due. The next call can have work
+    /// although no wake-up was sent: if readers in another group lower this group's quotas, the resulting eviction is
+    /// late by at most one tick.
     ///
     /// This call also does the group's pending work, on the calling thread. It collects the results of deferred reads,
     /// which otherwise only [`fail_read`](Group::fail_read) does. It evicts cached messages whose memory is needed

@@ -18,7 +18,7 @@ from pathlib import Path
 Version = tuple[int, ...]
 CallGraph = dict[str, set[str]]
 
-WRAPPER = re.compile(r"(?:^| )(queuecore::(?!detail::)[\w:]+|BloombergLP::bmqc::\w+)")
+WRAPPER = re.compile(r"queuecore::(?!detail::)|BloombergLP::bmqc::")
 
 
 def parse(version: str) -> Version:
@@ -51,6 +51,13 @@ def call_graph(directory: Path) -> CallGraph:
     return graph
 
 
+def qualified_name(function: str) -> str:
+    """Strips the return type, the template arguments and the parameters."""
+    while (shorter := re.sub(r"<[^<>]*>", "", function)) != function:
+        function = shorter
+    return function.split("(")[0].replace("operator ", "operator_").split(" ")[-1]
+
+
 def c_functions_called_by(method: str, graph: CallGraph) -> set[str]:
     reached, pending = {method}, [method]
     while pending:
@@ -79,10 +86,10 @@ def main() -> None:
     required = dict.fromkeys(accepted, min(releases))
     faults: dict[str, str] = {}
     for release, directory in releases.items():
-        methods = [(found[1], name) for name in call_graph(directory) if (found := WRAPPER.search(name.split("<")[0]) or WRAPPER.search(name))]
+        methods = [name for name in call_graph(directory) if WRAPPER.match(qualified_name(name))]
         assert methods, f"{directory} has no methods"
-        for scope, method in methods:
-            owner = next((name for name in accepted if f"{scope}::".startswith(f"{name}::")), scope)
+        for method in methods:
+            owner = next((name for name in accepted if qualified_name(method).startswith(f"{name}::")), method)
             for successor in successors_of(method, today):
                 for function in c_functions_called_by(successor, today):
                     if added_in[function] <= release:

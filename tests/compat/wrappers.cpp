@@ -56,8 +56,9 @@ struct EmptyStore : queuecore::Store {
 
 std::string text_of(std::uint32_t version) { return "0.2." + std::to_string(version - first_release); }
 
+// Also checks that each refusal names both versions.
 template <typename Construct>
-void print_oldest_accepted(const char* name, const Construct& construct) {
+std::uint32_t oldest_accepted(const Construct& construct) {
     std::vector<std::string> refusals;
     for (pretended_version = first_release;; ++pretended_version) {
         CHECK_AT_MOST(pretended_version, QC_VERSION);
@@ -72,7 +73,12 @@ void print_oldest_accepted(const char* name, const Construct& construct) {
         CHECK(refusals[index].find(text_of(first_release + index)) != std::string::npos);
         CHECK(refusals[index].find(text_of(pretended_version)) != std::string::npos);
     }
-    std::printf("%s %s\n", name, text_of(pretended_version).c_str());
+    return pretended_version;
+}
+
+template <typename Construct>
+void print_oldest_accepted(const char* name, const Construct& construct) {
+    std::printf("%s %s\n", name, text_of(oldest_accepted(construct)).c_str());
 }
 
 } // namespace
@@ -87,8 +93,10 @@ int main() {
     print_oldest_accepted("queuecore::History", [] { const History<int> history(1); });
     print_oldest_accepted("queuecore::Cursor", [&] { const Cursor cursor(Usage(1000), store); });
     print_oldest_accepted("queuecore::Group", [] { const queuecore::Group group(Usage(1000)); });
-    print_oldest_accepted("queuecore::owning::Group", [] { const ::Group group(Usage(1000)); });
-    print_oldest_accepted("queuecore::owning::SharedGroup", [&] { const owning::SharedGroup<Body, Journal> group(Usage(1000), serve, [] {}); });
+    const auto construct_owning = [] { const ::Group group(Usage(1000)); };
+    const auto construct_shared = [&] { const owning::SharedGroup<Body, Journal> group(Usage(1000), serve, [] {}); };
+    print_oldest_accepted("queuecore::owning::Group", construct_owning);
+    CHECK_EQUAL(oldest_accepted(construct_shared), oldest_accepted(construct_owning));
 }
 
 #endif
