@@ -68,7 +68,8 @@ fn discarding_the_page_of_a_removed_queue_does_not_abort() {
 
 #[test]
 fn failing_a_page_does_not_abort_or_stall_its_queue() {
-    let failures: [fn(Page<Body, ()>, &Arc<()>); 3] = [
+    type Failure = fn(Page<Body, ()>, &Arc<()>);
+    let failures: [Failure; 3] = [
         |page, _| drop(page),
         |page, _| page.finish(Err(())),
         |mut page, bodies| _ = page.add(1, 10, Body(bodies.clone())),

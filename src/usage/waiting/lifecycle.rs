@@ -14,7 +14,7 @@ use super::goal::Goal;
 use super::keys::{ADMIT, FOR_SPACE, Keys, QUEUED};
 use super::request::{Asker, Doom, Outcome, Request, Stage};
 use super::timer;
-use super::treap::Node;
+use super::treap::{Node, Removed};
 use super::visit::{Access, OwnRequest};
 use super::waiters::Waiters;
 use crate::error::{Error, Result};
@@ -295,14 +295,30 @@ impl Usage {
 
     /// Unregisters a request here and at all parents. `waited`: `None` if it has not begun to wait.
     fn unregister(&self, request: &Request, waited: Option<Duration>) -> Service {
+        // The nodes are freed last: the allocator is code of the host, and may call any level.
+        let (mut service, mut removed) = (Service::NotNeeded, Removed::default());
+        for level in self.levels() {
+            // A request is registered from its origin upwards. So if this level lacks it, the parents do too.
+            let Some(more) = level.unregister_here(request, waited, &mut removed) else { break };
+            service |= more;
+        }
+        service
+    }
+
+    /// Returns `None` if this level has no waiters.
+    fn unregister_here(
+        &self,
+        request: &Request,
+        waited: Option<Duration>,
+        removed: &mut Removed<Shared<Request>>,
+    ) -> Option<Service> {
         let mut locked = self.lock();
-        // A request is registered from its origin upwards. So if this level lacks it, the parents do too.
-        let Some(waiters) = locked.waiters.get_mut() else { return Service::NotNeeded };
+        let waiters = locked.waiters.get_mut()?;
         let ticket = request.ticket;
         let node = waiters.requests.remove(ticket);
         let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
         let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
-        let mut service =
+        let service =
             if was_queued || was_waking { self.counter.request_service() } else { Service::NotNeeded };
         let needs_no_timer =
             node.is_some() && request.asker == Asker::Future && waiters.timer.remove_future();
@@ -316,12 +332,10 @@ impl Usage {
             timer::unsubscribe(self);
         }
         self.changed.notify_all();
-        if let Some(parent) = &self.parent {
-            service |= parent.unregister(request, waited);
+        if let Some(node) = node {
+            removed.push(node);
         }
-        // Last: the allocator is code of the host, and may call any level.
-        drop(node);
-        service
+        Some(service)
     }
 }
 

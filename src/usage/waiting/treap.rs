@@ -182,6 +182,31 @@ impl<T> Treap<T> {
     }
 }
 
+/// Keeps removed nodes until it is dropped. It links them to each other, so it never allocates.
+pub(in crate::usage) struct Removed<T>(Treap<T>);
+
+impl<T> Default for Removed<T> {
+    fn default() -> Self {
+        Removed(Treap::EMPTY)
+    }
+}
+
+impl<T> Removed<T> {
+    pub fn push(&mut self, mut node: Box<Node<T>, Heap>) {
+        node.older = self.0.take();
+        self.0 = Treap(Some(node));
+    }
+}
+
+impl<T> Drop for Removed<T> {
+    /// The default would recurse once per node.
+    fn drop(&mut self) {
+        while let Treap(Some(mut node)) = self.0.take() {
+            self.0 = node.older.take();
+        }
+    }
+}
+
 #[cfg(all(test, not(loom)))]
 impl<T> Treap<T> {
     pub fn depth(&self) -> usize {
