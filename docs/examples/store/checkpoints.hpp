@@ -2,11 +2,11 @@
 // makes after a commit and when it closes the database, because those ignore errors.
 //
 // Which errors can be retried follows from walFrames() and walCheckpoint() in SQLite's source:
-// - A commit whose write or flush fails is not published, and the next one overwrites all of it. Retrying is safe.
+// - A commit whose write or flush fails is not published, and the next one starts at the same offset. Retrying is safe.
 // - A checkpoint that fails before its flush records no progress, and the next one copies the same pages. Retrying is
 //   safe, and commits wait for it, so that the log does not grow meanwhile.
-// - A checkpoint that a reader cuts short records its progress without a flush. If a later flush fails, the system may
-//   drop those pages, and no retry copies them again. So the store stops, and keeps the log for the next start.
+// - A checkpoint that a reader cuts short records its progress before any flush. If the flush fails, the system may drop
+//   those pages, and no retry copies them again. So a failed flush stops the store, which keeps the log for its restart.
 #ifndef EXAMPLE_STORE_CHECKPOINTS_HPP
 #define EXAMPLE_STORE_CHECKPOINTS_HPP
 
@@ -40,7 +40,8 @@ class Checkpoints {
     ~Checkpoints() {
         sqlite3_wal_hook(connection_.handle(), nullptr, nullptr);
         try {
-            if (failure_.empty()) allow_checkpoint_on_close(checkpoint(SQLITE_CHECKPOINT_PASSIVE).is_complete);
+            if (!failure_.empty() || connection_.has_met_corruption()) return;
+            allow_checkpoint_on_close(checkpoint(SQLITE_CHECKPOINT_PASSIVE).is_complete);
         } catch (const std::exception& error) {
             log_error("the final checkpoint", error.what());
         }
@@ -49,13 +50,15 @@ class Checkpoints {
     /// Call it before each transaction, and do not start that if this throws.
     void run_if_due() {
         if (!failure_.empty()) throw DatabaseError(failure_);
-        if (is_due_) checkpoint(SQLITE_CHECKPOINT_PASSIVE);
-        is_due_ = false;
+        // A checkpoint flushes the log too. If that is what keeps failing, find out here, where it can be retried.
+        if (is_retry_) SqliteFile::log_of(connection_).flush();
+        if (is_due_ || is_retry_) checkpoint(SQLITE_CHECKPOINT_PASSIVE);
+        is_due_ = is_retry_ = false;
         restart_long_log();
     }
 
     /// Call it when a transaction has failed. If the log could not grow, the retry can then reuse it from the start.
-    void make_due() { is_due_ = true; }
+    void note_failure() { is_retry_ = true; }
 
   private:
     static constexpr int pages_per_checkpoint = 1000;
@@ -71,18 +74,25 @@ class Checkpoints {
     }
 
     Progress checkpoint(int mode) {
-        // A checkpoint flushes both files, and its error does not say which. Only the log's flush may be retried.
-        SqliteFile::log_of(connection_).flush();
         SqliteFile database = SqliteFile::database_of(connection_);
         int pages = 0, copied = 0;
         const int status = sqlite3_wal_checkpoint_v2(connection_.handle(), nullptr, mode, &pages, &copied);
-        if (status != SQLITE_OK && sqlite3_extended_errcode(connection_.handle()) == SQLITE_IOERR_FSYNC) {
-            failure_ = "a checkpoint could not flush the database; check the disk and restart, but do not delete the -wal file";
-            database.discard_log_index(); // or another process could finish this checkpoint, and delete the log
-            throw DatabaseError(failure_);
-        }
+        if (status != SQLITE_OK && sqlite3_extended_errcode(connection_.handle()) == SQLITE_IOERR_FSYNC) stop(database);
         if (status != SQLITE_BUSY) connection_.check(status, "a checkpoint has failed: ");
+        const int previous = std::exchange(partly_copied_, copied < pages ? copied : 0);
+        try {
+            // Otherwise, another process could be the one whose flush fails, and this one might never know.
+            if (partly_copied_ > 0 && partly_copied_ != previous) database.flush();
+        } catch (const TemporaryError&) {
+            stop(database);
+        }
         return {status == SQLITE_OK && copied == pages, copied};
+    }
+
+    [[noreturn]] void stop(SqliteFile& database) {
+        failure_ = "a checkpoint could not flush the database; check the disk and restart, but do not delete the -wal file";
+        database.discard_log_index(); // or another process could finish this checkpoint, and delete the log
+        throw DatabaseError(failure_);
     }
 
     // SQLite reuses its log only at a moment when no read is using it, and slow reads always overlap. So wait for the
@@ -105,7 +115,8 @@ class Checkpoints {
     }
 
     Sqlite& connection_;
-    bool is_due_ = false;
+    bool is_due_ = false, is_retry_ = false;
+    int partly_copied_ = 0; // the pages that the last checkpoint had reached, if it was cut short
     std::string failure_;
     std::uint64_t restart_log_above_ = max_log_bytes;
     std::optional<int> copied_pages_; // at the last transaction, if the log was too long then

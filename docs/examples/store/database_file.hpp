@@ -39,7 +39,7 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
             allocate_pages();
             run("COMMIT");
         } catch (const TemporaryError&) {
-            checkpoints_.make_due();
+            checkpoints_.note_failure();
             roll_back();
             throw;
         } catch (...) {

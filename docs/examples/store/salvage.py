@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Copies the readable messages of a damaged store into a new, compact one, and recomputes the saved totals.
+"""Copies the readable messages of a corrupt store into a new, compact one, and recomputes the saved totals.
 
-It serves both reference brokers. Stop the broker, and run this as the broker's user. DAMAGED is only read.
+It serves both reference brokers. Stop the broker, and run this as the broker's user. CORRUPT is only read.
 """
 
 # This reads the pages itself, following https://www.sqlite.org/fileformat2.html. SQL cannot reach the rows below a
@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 PAGE, BLOCK = 16384, 4096  # the stores' page size, and the unit in which file systems lose data
+CHUNK = 1 << 20  # the unit in which the stores allocate disk space
 MAGIC, ZEROS = b"SQLite format 3\0", bytes(BLOCK)
 INTERIOR, LEAF = b"\x05", b"\x0d"  # the first byte of a table's pages
 EMPTY_LEAF = LEAF + bytes(4) + PAGE.to_bytes(2, "big")
@@ -51,6 +52,7 @@ STOMP = {
     "keys": Table(5, "nib", "CREATE TABLE keys (total INTEGER PRIMARY KEY, time INTEGER, keys BLOB)"),
     "totals": Table(6, "iiiib", "CREATE TABLE totals (disk_bytes, last_sequence, inserts, deletes, secret)"),
 }
+STORES = {"cpp": CPP, "stomp": STOMP}
 
 
 class Refusal(Exception):
@@ -123,9 +125,11 @@ def cell_at(page: bytes, offset: int) -> Cell | None:
     return None
 
 
-def first_cell(page: bytes) -> Cell | None:
+def sample_cells(page: bytes) -> list[Cell]:
+    """Returns a leaf's first, middle and last rows by ID, so that one corrupt row cannot misplace the whole leaf."""
     offsets = cell_offsets(page, 0) if page.startswith(LEAF) else []
-    return next(filter(None, (cell_at(page, offset) for offset in offsets)), None)
+    parts = offsets, offsets[len(offsets) // 2 :], offsets[::-1]
+    return sorted(filter(None, (next(filter(None, (cell_at(page, at) for at in part)), None) for part in parts)))
 
 
 def children_of(page: bytes, low: int, high: int) -> list[tuple[int, int, int]]:
@@ -198,7 +202,7 @@ class Source:
 
     def find_leaves(self, tables: dict[str, Table]) -> dict[str, list[tuple[int, int, int]]]:
         """Returns each table's leaf pages, each with the range of row IDs that it may hold."""
-        leaves: dict[str, list[tuple[int, int, int]]] = {name: [] for name in tables}
+        leaves: dict[str, list[tuple[int, int, int, int]]] = {name: [] for name in tables}  # each starts with a row ID
         gaps: dict[str, list[tuple[int, int]]] = {name: [] for name in tables}
         reached = set()
         for name, table in tables.items():
@@ -206,8 +210,8 @@ class Source:
             while stack:
                 low, high, number, depth = stack.pop()
                 page = b"" if number in reached else self.page(number)
-                if (cell := first_cell(page)) and cell.shape == table.shape and low < cell.key <= high:
-                    leaves[name].append((low, high, number))
+                if any(cell.shape == table.shape and low < cell.key <= high for cell in sample_cells(page)):
+                    leaves[name].append((high, low, high, number))
                     reached.add(number)
                     leaf_depth = depth
                 elif children := children_of(page, low, high):
@@ -223,14 +227,15 @@ class Source:
         free, last = self.free_pages()
         names = {table.shape: name for name, table in tables.items()}
         for number in range(2, self.page_count + 1):
-            cell = None if number in reached or number in free else first_cell(self.page(number))
-            if cell and cell.shape in names:
+            cells = [] if number in reached or number in free else sample_cells(self.page(number))
+            if cells and (cell := cells[len(cells) // 2]).shape in names:
                 ranges = [ALL_KEYS] if number <= last else gaps[names[cell.shape]]
                 index = bisect.bisect_left(ranges, (cell.key,)) - 1
                 if index >= 0 and cell.key <= ranges[index][1]:
-                    leaves[names[cell.shape]].append((cell.key - 1, ranges[index][1], number))
+                    leaves[names[cell.shape]].append((cell.key, *ranges[index], number))
                     self.may_have_stale_rows |= number > last
-        return {name: sorted(found) for name, found in leaves.items()}  # so that the new file's pages are filled
+        # Inserting in order fills the new file's pages.
+        return {name: [leaf[1:] for leaf in sorted(found)] for name, found in leaves.items()}
 
     def rows(self, name: str, shape: str, leaves: list[tuple[int, int, int]]) -> Iterator[tuple[int, list[Any]]]:
         """Yields the ID and the values of each complete row."""
@@ -288,8 +293,8 @@ def identify(source: Source) -> dict[str, Table]:
     for tables in CPP, STOMP:
         if roots.keys() == {table.sql.encode() for table in tables.values()}:
             return {name: table._replace(root=roots[table.sql.encode()]) for name, table in tables.items()}
-        totals = first_cell(source.page(tables["totals"].root))
-        if roots.keys() <= {table.sql.encode() for table in tables.values()} and totals and totals.shape == "iiiib":
+        has_totals = any(cell.shape == "iiiib" for cell in sample_cells(source.page(tables["totals"].root)))
+        if roots.keys() <= {table.sql.encode() for table in tables.values()} and has_totals:
             return tables
     raise Refusal("this is not the store of either reference broker, or both its schema and its totals are destroyed")
 
@@ -370,7 +375,7 @@ def rebuild(source: Source, tables: dict[str, Table], new: sqlite3.Connection) -
     new.execute("PRAGMA journal_mode = WAL")
 
     if source.damaged:
-        notes.append(f"Tables with damage: {', '.join(sorted(source.damaged))}.")
+        notes.append(f"Corrupt tables: {', '.join(sorted(source.damaged))}.")
     if source.has_corrupt_log:
         notes.append("The log is corrupt. Its later transactions are lost, and are not counted as missing.")
     if source.may_have_stale_rows:
@@ -394,7 +399,7 @@ def flush(path: Path) -> None:
         os.close(file)
 
 
-def salvage(damaged: Path, new: Path, skip_zeros: bool) -> list[str]:
+def salvage(damaged: Path, new: Path, skip_zeros: bool, store: str | None) -> list[str]:
     """Builds the store in a temporary directory, so that `new` appears either complete or not at all."""
     is_directory = damaged.is_dir()
     path = damaged / "queues.db" if is_directory else damaged
@@ -411,10 +416,15 @@ def salvage(damaged: Path, new: Path, skip_zeros: bool) -> list[str]:
                 raise Refusal(f"a broker is using {damaged}; stop it first") from None
         log_file = stack.enter_context(log.open("rb")).fileno() if log.exists() else None
         source = Source(file.fileno(), log_file, skip_zeros)
-        tables = identify(source)
+        try:
+            tables = STORES[store] if store else identify(source)
+        except Refusal as refusal:
+            raise Refusal(f"{refusal}. If that is due to corruption, name the broker with --store") from None
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=f"{new.name}.partial-", dir=new.parent)))
         with contextlib.closing(sqlite3.connect(work / "partial", isolation_level=None)) as database:
             report = rebuild(source, tables, database)
+        with (work / "partial").open("ab") as partial:  # The brokers expect whole chunks, even on a full disk.
+            partial.write(bytes(-partial.tell() % CHUNK))
         flush(work / "partial")
         if is_directory:
             (work / "partial").rename(work / "queues.db")
@@ -428,14 +438,15 @@ def salvage(damaged: Path, new: Path, skip_zeros: bool) -> list[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("damaged", metavar="DAMAGED", type=Path, help="a database, or the STOMP broker's directory")
+    parser.add_argument("damaged", metavar="CORRUPT", type=Path, help="a database, or the STOMP broker's directory")
     parser.add_argument("new", metavar="NEW", type=Path, help="the database or directory to create")
     parser.add_argument("--skip-zeros", action="store_true", help="treat 4 KiB of zeros in a body as damage")
+    parser.add_argument("--store", choices=STORES, help="the kind of store, if its first page is corrupt")
     arguments = parser.parse_args()
     os.umask(0o077)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("salvage.py: terminated"))  # removes the temporary directory
     try:
-        print(*salvage(arguments.damaged, arguments.new, arguments.skip_zeros), sep="\n")
+        print(*salvage(arguments.damaged, arguments.new, arguments.skip_zeros, arguments.store), sep="\n")
     except sqlite3.Error as error:
         sys.exit(f"salvage.py: cannot write {arguments.new}: {error}; check whether the disk is full")
     except (Refusal, OSError) as error:

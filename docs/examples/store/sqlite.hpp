@@ -73,13 +73,17 @@ class Sqlite {
     sqlite3* handle() const { return connection_.get(); }
 
     /// Throws the error that the last call on handle() has returned, if any.
-    void check(int status, const char* context = "") const {
+    void check(int status, const char* context = "") {
         if (status == SQLITE_OK) return;
         if (status == SQLITE_TOOBIG) throw Unstorable(sqlite3_errstr(status));
         const std::string reason = context + std::string(sqlite3_errmsg(handle()));
         if (status == SQLITE_BUSY || status == SQLITE_FULL || status == SQLITE_IOERR) throw TemporaryError(reason);
-        throw DatabaseError(status == SQLITE_CORRUPT || status == SQLITE_NOTADB ? reason + salvage_advice : reason);
+        if (status != SQLITE_CORRUPT && status != SQLITE_NOTADB) throw DatabaseError(reason);
+        has_met_corruption_ = true;
+        throw DatabaseError(reason + salvage_advice);
     }
+
+    bool has_met_corruption() const { return has_met_corruption_; }
 
   private:
     using Statement = std::unique_ptr<sqlite3_stmt, int (*)(sqlite3_stmt*)>;
@@ -102,6 +106,7 @@ class Sqlite {
 
     std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, sqlite3_close};
     std::map<std::string, Statement, std::less<>> statements_;
+    bool has_met_corruption_ = false;
 };
 
 #endif

@@ -36,6 +36,7 @@ def on_both_brokers(test: Callable[[Sequences, Simulation], None]) -> Callable[[
     def run(self: Sequences) -> None:
         for kind in KINDS:
             with self.subTest(kind), simulate(kind) as simulation:
+                self.addCleanup(os.umask, os.umask(0o022))
                 self.assertTrue(simulation.start())
                 simulation.publish(20, KIB)
                 test(self, simulation)
@@ -52,7 +53,7 @@ class Sequences(unittest.TestCase):
         self.assertTrue(simulation.start())
 
     def cut_a_checkpoint_short(self, simulation: Simulation, with_faults: bool = False) -> Backup:
-        """SQLite does not flush a checkpoint that a reader cuts short, so the next one's flush covers both."""
+        """Publishes until a checkpoint has copied the part of the log that precedes a backup's read."""
         control = simulation.disk.control
         backup = simulation.backup = Backup(simulation, with_faults)
         simulation.publish(10, LARGE // 4)
@@ -61,8 +62,12 @@ class Sequences(unittest.TestCase):
         simulation.publish(FOREVER, KIB, until=lambda: control.database_writes > writes)
         simulation.publish(1, KIB)
         backup.set_reading(False)
-        simulation.disk.inject(Call.FLUSH, Target.DATABASE)
         return backup
+
+    def fail_a_checkpoint_of(self, backup: Backup, simulation: Simulation) -> None:
+        simulation.disk.inject(Call.FLUSH, Target.DATABASE)
+        backup.run("PRAGMA wal_checkpoint")
+        self.assertEqual(simulation.disk.control.injected, 1)
 
     @on_both_brokers
     def test_a_duplicate_of_an_unflushed_commit_is_not_confirmed_and_then_lost(self, simulation: Simulation) -> None:
@@ -94,8 +99,8 @@ class Sequences(unittest.TestCase):
 
     @on_both_brokers
     def test_a_failed_flush_of_a_checkpoint_stops_the_broker(self, simulation: Simulation) -> None:
+        simulation.disk.inject(Call.FLUSH, Target.DATABASE)
         backup = self.cut_a_checkpoint_short(simulation)
-        simulation.publish(5, KIB)
         self.assertFalse(simulation.is_running)
         self.assertEqual(simulation.wait_for_exit(), 1)
         self.assertIn("a checkpoint could not flush", simulation.broker.stderr)
@@ -104,14 +109,21 @@ class Sequences(unittest.TestCase):
 
     @on_both_brokers
     def test_another_connection_does_not_carry_a_failed_checkpoint_over_a_restart(self, simulation: Simulation) -> None:
+        simulation.disk.inject(Call.FLUSH, Target.DATABASE, kills=True)
         backup = self.cut_a_checkpoint_short(simulation, with_faults=True)
-        simulation.kill()
-        backup.run("PRAGMA wal_checkpoint")
-        self.assertEqual(simulation.disk.control.injected, 1)
+        self.fail_a_checkpoint_of(backup, simulation)
         simulation.disk.evict()
         self.assertTrue(simulation.start())
         simulation.publish(20, KIB)
         self.assertEqual(simulation.stop(), 0)
+
+    @on_both_brokers
+    def test_another_process_cannot_lose_the_pages_of_a_partial_checkpoint(self, simulation: Simulation) -> None:
+        backup = self.cut_a_checkpoint_short(simulation, with_faults=True)
+        simulation.kill()
+        self.fail_a_checkpoint_of(backup, simulation)
+        backup.close()
+        self.assertTrue(simulation.start())
 
     @on_both_brokers
     def test_failing_checkpoints_pause_producers_instead_of_filling_the_disk(self, simulation: Simulation) -> None:
@@ -173,6 +185,8 @@ class Sequences(unittest.TestCase):
             files = list(simulation.broker.data.iterdir())
             self.assertIn(simulation.broker.database, files)
             self.assertEqual([file.name for file in files if file.stat().st_mode & 0o077], [])
+        if simulation.broker.kind == "STOMP_BROKER":  # the C++ store creates no directory
+            self.assertEqual(simulation.broker.data.stat().st_mode & 0o077, 0)
 
 
 class Seed:
@@ -305,7 +319,7 @@ class Seeds(unittest.TestCase):
         summary = ", ".join(f"{what}: {number}" for what, number in sorted(tally.items()))
         print(f"\n{kind}, {count} seeds: {summary}", file=sys.stderr)
         if count >= 25:
-            for fault in "kill", "failed write", "failed flush", "restart", "power loss during a call":
+            for fault in "kill", "failed write", "failed flush", "full disk", "restart", "power loss during a call":
                 self.assertGreater(tally[fault], 0, f"no seed had a {fault}")
 
     def test_the_cpp_broker_keeps_every_confirmed_message(self) -> None:

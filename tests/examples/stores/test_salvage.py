@@ -133,6 +133,7 @@ class SalvageTest(StoreTest):
         self.report = result.stdout
         for path in self.arguments[1], self.new.database:
             self.assertEqual(path.stat().st_mode & 0o077, 0, f"others can access {path}")
+        self.assertEqual(self.new.database.stat().st_size % (1024 * KIB), 0, "a delete would have to extend the file")
         self.assertEqual(query(self.new.database, "SELECT * FROM sqlite_master"), self.schema)
         pragmas = {"integrity_check": "ok", "page_size": PAGE, "user_version": 1, "freelist_count": 0}
         self.assertEqual({name: query(self.new.database, f"PRAGMA {name}")[0][0] for name in pragmas}, pragmas)
@@ -223,6 +224,21 @@ class SalvageTest(StoreTest):
         self.assertLess(lost, set(on_leaf))
 
     @for_both_brokers
+    def test_a_corrupt_row_id_loses_only_its_own_message(self) -> None:
+        lost = self.numbers_on(leaf := self.middle_leaf())[0]
+        image = self.old.database.read_bytes()
+        row_id = leaf + int.from_bytes(image[leaf + 8 : leaf + 10], "big") + 2  # it follows the record's size
+        self.overwrite(row_id + 3, bytes([image[row_id + 3] ^ 1]))
+        self.assert_saves(without([lost]))
+
+    @for_both_brokers
+    def test_a_flipped_bit_in_the_schema_loses_nothing(self) -> None:
+        self.overwrite(self.old.database.read_bytes().index(b"CREATE TABLE messages"), b"B")
+        self.assert_refused("--store")
+        self.salvage("--store", "stomp" if self.is_stomp else "cpp")
+        self.assertEqual(self.deliveries(), STORED)
+
+    @for_both_brokers
     def test_a_corrupt_root_loses_nothing_and_restores_no_acknowledged_message(self) -> None:
         self.overwrite(self.root_of("messages"))
         self.assert_saves(STORED)
@@ -297,6 +313,7 @@ class SalvageTest(StoreTest):
         with contextlib.suppress(Closed):
             self.old.connect().call("DELETE", {"destination": ORDERS})
         self.assertEqual(self.old.process.wait(TIMEOUT), 1)
+        self.assertTrue(Path(f"{self.old.database}-wal").exists(), "a checkpoint has written to the corrupt file")
         query(self.old.database, f"UPDATE queues SET name = x'' WHERE name = CAST('{ORDERS}' AS BLOB)")
         self.assert_saves(without(STORED[ORDERS]))
         self.assertIn("queues that had been deleted", self.report)

@@ -2,11 +2,11 @@
 //! makes after a commit and when it closes the database, because those ignore errors.
 //!
 //! Which errors can be retried follows from `walFrames` and `walCheckpoint` in SQLite's source:
-//! - A commit whose write or flush fails is not published, and the next one overwrites all of it. Retrying is safe.
+//! - A commit whose write or flush fails is not published, and the next one starts at the same offset. Retrying is safe.
 //! - A checkpoint that fails before its flush records no progress, and the next one copies the same pages. Retrying is
 //!   safe, and commits wait for it, so that the log does not grow meanwhile.
-//! - A checkpoint that a reader cuts short records its progress without a flush. If a later flush fails, the system may
-//!   drop those pages, and no retry copies them again. So the store stops, and keeps the log for the next start.
+//! - A checkpoint that a reader cuts short records its progress before any flush. If the flush fails, the system may drop
+//!   those pages, and no retry copies them again. So a failed flush stops the store, which keeps the log for its restart.
 
 use super::errors::error;
 use super::sqlite_file::SqliteFile;
@@ -15,6 +15,7 @@ use rusqlite::hooks::Wal;
 use rusqlite::{Connection, Error, ffi};
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::mem::replace;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -28,6 +29,9 @@ pub struct Checkpoints {
     restart_log_above: u64,
     /// Shared with SQLite's hook, which runs on the writer's thread too.
     is_due: Arc<AtomicBool>,
+    is_retry: bool,
+    /// The pages that the last checkpoint had reached, if it was cut short.
+    partly_copied: i64,
 }
 
 impl Checkpoints {
@@ -46,27 +50,39 @@ impl Checkpoints {
             flag.store(log_pages as u64 * page_bytes >= max_log_bytes / 2, Relaxed);
             Ok(())
         }))?;
-        Ok(Self { log_path, max_log_bytes, restart_log_above: max_log_bytes, is_due })
+        Ok(Self {
+            log_path,
+            max_log_bytes,
+            restart_log_above: max_log_bytes,
+            is_due,
+            is_retry: false,
+            partly_copied: 0,
+        })
     }
 
     /// Call it before each transaction, and do not start that if this fails.
     pub fn run_if_due(&mut self, connection: &Connection) -> rusqlite::Result<()> {
-        if self.is_due.load(Relaxed) {
-            checkpoint(connection, "PASSIVE")?;
+        if self.is_retry {
+            // A checkpoint flushes the log too. If that is what keeps failing, find out here, where it can be retried.
+            SqliteFile::log_of(connection)?.flush()?;
+        }
+        if self.is_due.load(Relaxed) || self.is_retry {
+            self.checkpoint(connection, "PASSIVE")?;
             self.is_due.store(false, Relaxed);
+            self.is_retry = false;
         }
         self.restart_long_log(connection)
     }
 
     /// Call it when a transaction has failed. If the log could not grow, the retry can then reuse it from the start.
-    pub fn make_due(&self) {
-        self.is_due.store(true, Relaxed);
+    pub fn note_failure(&mut self) {
+        self.is_retry = true;
     }
 
     /// Moves all data to the main file, as closing the database would. Instead of deleting the log, it leaves a file of
     /// zeros, which SQLite treats as an empty log. Even a delete needs that space, and others may fill the disk.
-    pub fn empty_log(&self, connection: &Connection) -> Result {
-        if !checkpoint(connection, "TRUNCATE")? {
+    pub fn empty_log(&mut self, connection: &Connection) -> Result {
+        if !self.checkpoint(connection, "TRUNCATE")? {
             return Err("a read is still using the log".into());
         }
         // Otherwise, a power loss could leave a part of the old log, which SQLite would apply again.
@@ -82,28 +98,38 @@ impl Checkpoints {
         let bytes = fs::metadata(&self.log_path).map_or(0, |file| file.len());
         if bytes <= self.max_log_bytes {
             self.restart_log_above = self.max_log_bytes;
-        } else if bytes > self.restart_log_above && !checkpoint(connection, "RESTART")? {
+        } else if bytes > self.restart_log_above && !self.checkpoint(connection, "RESTART")? {
             self.restart_log_above = 2 * bytes;
         }
         Ok(())
     }
+
+    /// Returns false if it has waited for another connection in vain.
+    fn checkpoint(&mut self, connection: &Connection, mode: &str) -> rusqlite::Result<bool> {
+        let database = SqliteFile::database_of(connection)?;
+        let result =
+            connection.query_row(&format!("PRAGMA wal_checkpoint({mode})"), [], |row| row.try_into());
+        let (is_busy, pages, copied): (bool, i64, i64) =
+            result.map_err(|cause| match cause.sqlite_error() {
+                Some(failure) if failure.extended_code.get() == ffi::SQLITE_IOERR_FSYNC => stop(&database),
+                Some(failure) => {
+                    error(failure.extended_code.get(), &format!("a checkpoint has failed: {cause}"))
+                }
+                None => cause,
+            })?;
+        let previous = replace(&mut self.partly_copied, if copied < pages { copied } else { 0 });
+        if self.partly_copied > 0 && self.partly_copied != previous {
+            // Otherwise, another process could be the one whose flush fails, and this one might never know.
+            database.flush().map_err(|_| stop(&database))?;
+        }
+        Ok(!is_busy)
+    }
 }
 
-/// Returns false if another connection was in the way.
-fn checkpoint(connection: &Connection, mode: &str) -> rusqlite::Result<bool> {
-    // A checkpoint flushes both files, and its error does not say which. Only the log's flush may be retried.
-    SqliteFile::log_of(connection)?.flush()?;
-    let database = SqliteFile::database_of(connection)?;
-    match connection.query_row(&format!("PRAGMA wal_checkpoint({mode})"), [], |row| row.get(0)) {
-        Err(Error::SqliteFailure(failure, _)) if failure.extended_code.get() == ffi::SQLITE_IOERR_FSYNC => {
-            // Otherwise, another process could finish this checkpoint and delete the log. The index is mapped already.
-            _ = database.discard_log_index();
-            let advice = "check the disk and restart, but do not delete queues.db-wal";
-            Err(error(ffi::SQLITE_ABORT, &format!("a checkpoint could not flush the database; {advice}")))
-        }
-        Err(cause @ Error::SqliteFailure(failure, _)) => {
-            Err(error(failure.extended_code.get(), &format!("a checkpoint has failed: {cause}")))
-        }
-        result => result.map(|is_busy: bool| !is_busy),
-    }
+/// Returns an error that the writer does not retry.
+fn stop(database: &SqliteFile) -> Error {
+    // Otherwise, another process could finish this checkpoint and delete the log. The index is mapped already.
+    _ = database.discard_log_index();
+    let advice = "check the disk and restart, but do not delete queues.db-wal";
+    error(ffi::SQLITE_ABORT, &format!("a checkpoint could not flush the database; {advice}"))
 }

@@ -1,6 +1,7 @@
 //! The one connection that writes to the database: its settings, its transactions, and its use of disk space.
 
 use super::checkpoints::Checkpoints;
+use super::errors::error;
 use super::recovery::make_durable;
 use super::sqlite_file::control_file;
 use crate::Result;
@@ -54,7 +55,8 @@ impl Database {
         let checkpoints = Checkpoints::new(&mut connection, log_path, options.disk_limit, PAGE_BYTES)?;
         let mut chunk_bytes: i32 = 1 << 20;
         // SAFETY: the connection is open, and this operation takes a pointer to an `int`.
-        unsafe { control_file(&connection, ffi::SQLITE_FCNTL_CHUNK_SIZE, &mut chunk_bytes) }?;
+        unsafe { control_file(&connection, ffi::SQLITE_FCNTL_CHUNK_SIZE, &mut chunk_bytes) }
+            .map_err(|code| error(code, "cannot set the chunk size"))?;
         match connection.pragma_query_value(None, "user_version", |row| row.get(0))? {
             0 => connection
                 .execute_batch(&format!("BEGIN; {schema} PRAGMA user_version = {FORMAT}; COMMIT"))?,
@@ -89,13 +91,13 @@ impl Database {
             .and_then(|()| connection.execute_batch("COMMIT"));
         if result.is_err() {
             _ = connection.execute_batch("ROLLBACK"); // after some errors, SQLite has already done that
-            self.checkpoints.make_due();
+            self.checkpoints.note_failure();
         }
         result
     }
 
     /// Call it at shutdown.
-    pub fn empty_log(&self) -> Result {
+    pub fn empty_log(&mut self) -> Result {
         self.checkpoints.empty_log(&self.connection)
     }
 
@@ -106,6 +108,7 @@ impl Database {
         let mut bytes = pages * PAGE_BYTES as i64;
         // SAFETY: the connection is open, and this operation takes a pointer to a 64-bit integer.
         unsafe { control_file(&self.connection, ffi::SQLITE_FCNTL_SIZE_HINT, &mut bytes) }
+            .map_err(|code| error(code, "cannot allocate space for the database file"))
     }
 }
 

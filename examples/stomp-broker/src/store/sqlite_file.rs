@@ -27,7 +27,8 @@ impl<'a> SqliteFile<'a> {
         let mut file: *mut ffi::sqlite3_file = ptr::null_mut();
         // SAFETY: both operations store a pointer to a file of the connection, whose methods are null unless it is open.
         let methods = unsafe {
-            control_file(connection, operation, &mut file)?;
+            control_file(connection, operation, &mut file)
+                .map_err(|code| error(code, "cannot find the file"))?;
             file.as_ref().and_then(|file| file.pMethods.as_ref())
         };
         let methods =
@@ -91,15 +92,15 @@ impl<'a> SqliteFile<'a> {
     }
 }
 
-/// Calls `sqlite3_file_control`.
+/// Calls `sqlite3_file_control`, and returns SQLite's code if that fails.
 ///
 /// # Safety
 /// `T` must be the type that `operation` expects.
-pub unsafe fn control_file<T>(connection: &Connection, operation: i32, argument: &mut T) -> Result<()> {
+pub unsafe fn control_file<T>(connection: &Connection, operation: i32, argument: &mut T) -> Result<(), i32> {
     let argument = (&raw mut *argument).cast();
     // SAFETY: the handle is valid while `connection` is borrowed, and the caller vouches for the argument.
     match unsafe { ffi::sqlite3_file_control(connection.handle(), c"main".as_ptr(), operation, argument) } {
         ffi::SQLITE_OK => Ok(()),
-        code => Err(error(code, "cannot allocate space for the database file")),
+        code => Err(code),
     }
 }
