@@ -15,12 +15,6 @@
 #include <optional>
 #include <utility>
 
-inline std::uint64_t size_of_file(const std::string& path) {
-    std::error_code error;
-    const std::uint64_t bytes = std::filesystem::file_size(path, error);
-    return error ? 0 : bytes;
-}
-
 class Checkpoints {
   public:
     /// The log stays near this size, unless a backup or reads that take seconds pin it.
@@ -108,6 +102,12 @@ class Checkpoints {
             restart_log_above_ = 2 * bytes; // each attempt can pause the writer for the whole busy timeout
         }
         copied_pages_.reset();
+    }
+
+    static std::uint64_t size_of_file(const std::string& path) {
+        std::error_code error;
+        const std::uint64_t bytes = std::filesystem::file_size(path, error);
+        return error ? 0 : bytes;
     }
 
     void allow_checkpoint_on_close(bool is_allowed) {

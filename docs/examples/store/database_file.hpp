@@ -23,6 +23,7 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
         run(("PRAGMA max_page_count = " + std::to_string(std::max<std::uint64_t>(max_bytes / page_bytes_, 1))).c_str());
         int chunk_bytes = 1 << 20;
         sqlite3_file_control(handle(), "main", SQLITE_FCNTL_CHUNK_SIZE, &chunk_bytes);
+        try_allocate(number("PRAGMA page_count")); // a power loss or a restored backup can leave the file short
         // This is no error, because a broker has to start on a full disk in order to be drained.
         if (std::filesystem::space(path_).available + std::filesystem::file_size(path_) < max_bytes) {
             log_error("checking the disk", "it has less room than the store's max_bytes, and may fill before the quota");
@@ -35,8 +36,11 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
             roll_back(); // in case the last attempt to do so has failed
             checkpoints_.run_if_due();
             run("BEGIN IMMEDIATE");
+            const std::uint64_t old_pages = number("PRAGMA page_count");
             work();
-            allocate_pages();
+            if (const std::uint64_t pages = number("PRAGMA page_count"); pages > old_pages && !try_allocate(pages)) {
+                throw TemporaryError("cannot extend the database file; check whether the disk is full");
+            }
             run("COMMIT");
         } catch (const TemporaryError&) {
             checkpoints_.note_failure();
@@ -62,13 +66,10 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
 
     // SQLite commits to its log, and extends the main file only at a later checkpoint. If the disk is full by then, the
     // log can never be reused, and even deletes fail. Extending the file first makes the insert fail instead.
-    void allocate_pages() {
-        const std::uint64_t pages = number("PRAGMA page_count");
+    // The whole last chunk must fit, because a checkpoint would round the file's size up without allocating the rest.
+    bool try_allocate(std::uint64_t pages) {
         sqlite3_int64 bytes = static_cast<sqlite3_int64>(pages) * static_cast<sqlite3_int64>(page_bytes_);
-        if (size_of_file(path_) >= pages * page_bytes_) return;
-        if (sqlite3_file_control(handle(), "main", SQLITE_FCNTL_SIZE_HINT, &bytes) != SQLITE_OK) {
-            throw TemporaryError("cannot extend the database file; check whether the disk is full");
-        }
+        return sqlite3_file_control(handle(), "main", SQLITE_FCNTL_SIZE_HINT, &bytes) == SQLITE_OK;
     }
 
     Checkpoints checkpoints_;

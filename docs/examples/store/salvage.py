@@ -296,7 +296,7 @@ def identify(source: Source) -> dict[str, Table]:
         has_totals = any(cell.shape == "iiiib" for cell in sample_cells(source.page(tables["totals"].root)))
         if roots.keys() <= {table.sql.encode() for table in tables.values()} and has_totals:
             return tables
-    raise Refusal("this is not the store of either reference broker, or both its schema and its totals are destroyed")
+    raise Refusal("the schema is unreadable, or is not exactly that of either reference broker")
 
 
 def is_whole_frame(content: bytes) -> bool:

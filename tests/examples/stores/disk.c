@@ -108,7 +108,7 @@ ssize_t pwrite64(int descriptor, const void* bytes, size_t size, off_t offset) {
     const size_t written = fails ? size / 2 : size; // a failed write can be a partial one
     if (syscall(SYS_pwrite64, descriptor, bytes, written, offset) != (long)written) abort();
     record(WRITTEN, &file, offset, bytes, written);
-    control->database_writes += file.target == DATABASE;
+    control->database_writes += file.target == DATABASE && size > 1; // SQLite may allocate space with single bytes
     return leave(fails ? EIO : 0) == 0 ? (ssize_t)size : -1;
 }
 

@@ -165,6 +165,20 @@ class Sequences(unittest.TestCase):
         self.assertEqual(simulation.queues[0].confirmed, 140)
 
     @on_both_brokers
+    def test_a_broker_drains_a_disk_that_its_own_database_has_filled(self, simulation: Simulation) -> None:
+        control = simulation.disk.control
+        simulation.subscribe()
+        simulation.publish(150, LARGE)  # the log reaches its full size
+        simulation.kill()
+        self.assertTrue(simulation.start())
+        simulation.disk.fill(MIB // 2)  # less than a chunk
+        simulation.publish(FOREVER, 20 * KIB, until=lambda: control.injected > 4)
+        self.assertGreater(control.injected, 4)
+        simulation.consume_all()
+        simulation.publish(1, KIB)
+        self.assertTrue(simulation.is_running)
+
+    @on_both_brokers
     def test_a_restart_waits_for_another_writer_but_not_for_a_reader(self, simulation: Simulation) -> None:
         backup = simulation.backup = Backup(simulation)
         backup.set_reading(True)

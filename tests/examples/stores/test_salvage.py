@@ -378,9 +378,9 @@ class SalvageTest(StoreTest):
         self.assert_refused("has format 2")
         query(self.old.database, "PRAGMA user_version = 1")
         query(self.old.database, "CREATE TABLE bindings (exchange, queue)")
-        self.assert_refused("not the store of either")
+        self.assert_refused("either reference broker")
         self.old.database.write_text("not a database")
-        self.assert_refused("not the store of either")
+        self.assert_refused("either reference broker")
 
     @for_both_brokers
     def test_a_full_disk_leaves_no_partial_store(self) -> None:

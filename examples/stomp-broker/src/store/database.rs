@@ -43,7 +43,7 @@ impl Database {
         let mut connection = connect(&path)?;
         connection.busy_timeout(Duration::from_secs(1))?;
         connection.pragma_update(None, "page_size", PAGE_BYTES)?;
-        connection.pragma_update(None, "journal_mode", "WAL")?;
+        connection.query_one("PRAGMA journal_mode = WAL", [], |_| Ok(()))?; // `pragma_update` would miss a late error
         connection.pragma_update(None, "synchronous", "FULL")?; // every commit is flushed before it is confirmed
         connection.pragma_update(
             None,
@@ -63,6 +63,8 @@ impl Database {
             FORMAT => {}
             _ => return Err("the database has a format that this broker cannot read".into()),
         }
+        // A power loss or a restored backup can leave the file short. On a full disk, it has to stay so.
+        _ = allocate_pages(&connection, 0);
         Ok(Database { connection, path, checkpoints, _lock: lock })
     }
 
@@ -86,8 +88,8 @@ impl Database {
         self.checkpoints.run_if_due(connection)?;
         let result = connection
             .execute_batch("BEGIN IMMEDIATE")
-            .and_then(|()| work(connection))
-            .and_then(|()| self.allocate_pages())
+            .and_then(|()| page_count(connection))
+            .and_then(|old_pages| work(connection).and_then(|()| allocate_pages(connection, old_pages)))
             .and_then(|()| connection.execute_batch("COMMIT"));
         if result.is_err() {
             _ = connection.execute_batch("ROLLBACK"); // after some errors, SQLite has already done that
@@ -100,16 +102,23 @@ impl Database {
     pub fn empty_log(&mut self) -> Result {
         self.checkpoints.empty_log(&self.connection)
     }
+}
 
-    /// SQLite commits to its log, and extends the main file only at a later checkpoint. If the disk is full by then,
-    /// the log can never be reused, and even deletes fail. Extending the file first makes the insert fail instead.
-    fn allocate_pages(&self) -> rusqlite::Result<()> {
-        let pages: i64 = self.connection.pragma_query_value(None, "page_count", |row| row.get(0))?;
-        let mut bytes = pages * PAGE_BYTES as i64;
-        // SAFETY: the connection is open, and this operation takes a pointer to a 64-bit integer.
-        unsafe { control_file(&self.connection, ffi::SQLITE_FCNTL_SIZE_HINT, &mut bytes) }
-            .map_err(|code| error(code, "cannot allocate space for the database file"))
+/// SQLite commits to its log, and extends the main file only at a later checkpoint. If the disk is full by then, the log
+/// can never be reused, and even deletes fail. Extending the file first makes the insert fail instead.
+fn allocate_pages(connection: &Connection, old_pages: i64) -> rusqlite::Result<()> {
+    let pages = page_count(connection)?;
+    if pages <= old_pages {
+        return Ok(());
     }
+    let mut bytes = pages * PAGE_BYTES as i64;
+    // SAFETY: the connection is open, and this operation takes a pointer to a 64-bit integer.
+    unsafe { control_file(connection, ffi::SQLITE_FCNTL_SIZE_HINT, &mut bytes) }
+        .map_err(|code| error(code, "cannot allocate space for the database file"))
+}
+
+fn page_count(connection: &Connection) -> rusqlite::Result<i64> {
+    connection.prepare_cached("PRAGMA page_count")?.query_one([], |row| row.get(0))
 }
 
 fn connect(path: &Path) -> rusqlite::Result<Connection> {
