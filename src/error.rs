@@ -59,10 +59,7 @@ impl fmt::Display for Error {
             Error::NoMemory => f.write_str("the allocator returned no memory"),
             Error::Full { limit, value } => write!(f, "this would exceed {limit}, which is {value}"),
             Error::NotFound { argument: "sequence", value } => {
-                write!(
-                    f,
-                    "sequence {value} is not in the state that this call requires (in flight or uncommitted)"
-                )
+                write!(f, "sequence {value} is not in the state that this call requires")
             }
             Error::NotFound { argument, value } => {
                 write!(f, "{argument} {value} does not exist, or not any more")

@@ -46,8 +46,8 @@ inline void check(qc_status status) {
 // With lazy binding, a program starts on a library that lacks a function, and exits when it first calls that. So a class
 // whose existing methods have begun to call newer functions refuses older libraries in its constructor. Methods that are
 // new themselves do not count, because a program can check qc_version() before it calls them.
-inline void require_library(std::uint32_t required) {
-    const std::uint32_t found = qc_version();
+inline void require_library(std::uint32_t major, std::uint32_t minor, std::uint32_t patch) {
+    const std::uint32_t required = major << 16 | minor << 8 | patch, found = qc_version();
     if (found >= required) return;
     const auto text_of = [](std::uint32_t version) {
         return std::to_string(version >> 16) + '.' + std::to_string(version >> 8 & 0xff) + '.' + std::to_string(version & 0xff);

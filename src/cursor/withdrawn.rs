@@ -7,6 +7,11 @@
 //! Consecutive withdrawn messages share one span of 16 bytes, whatever the gaps between their sequence numbers. A span
 //! is forgotten once no range can reach it. If it cannot be allocated, only the broker's delete hides its messages.
 //!
+//! Live messages separate the spans, so there are no more spans than messages, unless the broker removes those. A queue
+//! without consumers whose messages expire would collect spans indefinitely: the backlog does not know its individual
+//! messages, so it cannot tell when none is left between two spans. Beyond [`KEPT`] spans, each removal therefore takes
+//! one span away. That is the oldest, whose rows the broker has had the most time to delete.
+//!
 //! # Invariants
 //! 1. The spans are in order, and neither overlap nor touch. No chunk is empty.
 //! 2. A span contains no message that is still to be delivered, and no sequence number that can still be pushed.
@@ -18,6 +23,9 @@ use allocator_api2::vec::Vec;
 
 /// The most spans in a chunk. Spans come and go at any position, and a single list would move all later ones each time.
 const CHUNK: usize = 256;
+
+/// Removals never make a queue forget its latest spans up to this number, which take 64 KiB.
+const KEPT: usize = 4096;
 
 /// The sequence numbers above `after`, up to and including `last`.
 #[derive(Clone, Copy)]
@@ -35,16 +43,20 @@ impl Withdrawn {
         if span.after < span.last
             && let Ok(spans) = self.0.get_or_allocate(heap)
             && !spans.try_merge(span)
+            && spans.insert(span).is_ok()
         {
-            _ = spans.insert(span);
+            spans.count += 1;
         }
     }
 
-    /// Records a span only if it touches another, which never takes more memory.
+    /// The broker has deleted and removed a committed message. It joins the spans next to it, but never gets its own.
     #[inline]
-    pub fn add_if_adjacent(&mut self, span: Span) {
-        if let Some(spans) = self.0.get_mut() {
-            spans.try_merge(span);
+    pub fn note_removed(&mut self, sequence: u64) {
+        let Some(spans) = self.0.get_mut() else { return };
+        let before = spans.count;
+        spans.try_merge(Span { after: sequence - 1, last: sequence });
+        if spans.count == before && before > KEPT {
+            spans.remove((0, 0));
         }
     }
 
@@ -71,7 +83,7 @@ impl Withdrawn {
     pub fn forget_before(&mut self, sequence: u64) {
         let Some(spans) = self.0.get_mut() else { return };
         let (chunk, index) = spans.first_reaching(sequence);
-        spans.chunks.drain(..chunk);
+        spans.count -= spans.chunks.drain(..chunk).map(|chunk| chunk.len()).sum::<usize>() + index;
         if let Some(first) = spans.chunks.first_mut() {
             first.drain(..index);
         }
@@ -81,16 +93,17 @@ impl Withdrawn {
 
 struct Spans {
     chunks: Vec<Vec<Span, Heap>, Heap>,
+    count: usize,
 }
 
 /// The index of a chunk, and that of a span in it.
 type Place = (usize, usize);
 
 impl Empty for Spans {
-    const EMPTY: &Spans = &Spans { chunks: Vec::new_in(Heap::DEFAULT) };
+    const EMPTY: &Spans = &Spans { chunks: Vec::new_in(Heap::DEFAULT), count: 0 };
 
     fn empty_in(heap: &Heap) -> Spans {
-        Spans { chunks: Vec::new_in(heap.clone()) }
+        Spans { chunks: Vec::new_in(heap.clone()), count: 0 }
     }
 
     fn is_empty(&self) -> bool {
@@ -112,8 +125,10 @@ impl Spans {
 
     /// Merges a span with all those that it overlaps or touches. Returns false if there are none.
     fn try_merge(&mut self, new: Span) -> bool {
-        let place = self.first_reaching(new.after);
-        let Some(first) = self.get(place).filter(|first| first.after <= new.last) else { return false };
+        let Some(first) = self.get(self.first_reaching(new.after)).filter(|first| first.after <= new.last)
+        else {
+            return false;
+        };
         let mut last = first.last.max(new.last);
         while let next_place = self.first_reaching(first.last + 1)
             && let Some(next) = self.get(next_place).filter(|next| next.after <= last)
@@ -121,15 +136,30 @@ impl Spans {
             last = last.max(next.last);
             self.remove(next_place);
         }
-        self.chunks[place.0][place.1] = Span { after: first.after.min(new.after), last };
+        let (chunk, index) = self.first_reaching(new.after); // removals can move it
+        self.chunks[chunk][index] = Span { after: first.after.min(new.after), last };
         true
     }
 
     fn remove(&mut self, (chunk, index): Place) {
         self.chunks[chunk].remove(index);
+        self.count -= 1;
         if self.chunks[chunk].is_empty() {
             self.chunks.remove(chunk);
+        } else if !self.try_join(chunk) && chunk > 0 {
+            self.try_join(chunk - 1);
         }
+    }
+
+    /// Moves the next chunk into this one if both are nearly empty, so that a few spans cannot keep many chunks.
+    fn try_join(&mut self, chunk: usize) -> bool {
+        let [first, next, ..] = &mut self.chunks[chunk..] else { return false };
+        let fits = first.len() + next.len() <= first.capacity().min(CHUNK / 2);
+        if fits {
+            first.extend_from_slice(next);
+            self.chunks.remove(chunk + 1);
+        }
+        fits
     }
 
     /// Inserts a span that touches no other. After a failure, the others are still there.
@@ -193,6 +223,7 @@ mod tests {
             }
             let runs = expected.windows(2).filter(|pair| *pair == [false, true]).count();
             assert_eq!(withdrawn.0.chunks.iter().map(Vec::len).sum::<usize>(), runs);
+            assert_eq!(withdrawn.0.count, runs);
         }
         assert!(cfg!(miri) || most_chunks > 4, "only {most_chunks} chunks");
         withdrawn.forget_before(u64::MAX);

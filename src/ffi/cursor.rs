@@ -339,9 +339,10 @@ pub unsafe extern "C" fn qc_cursor_committed(cursor: *mut qc_cursor, sequence: u
 /// instead, or the producer's later messages overtake this one.
 ///
 /// The queue never delivers the message, even if the store still has its row. Delete that row anyway, because a restart
-/// or a recreated queue would recover it. The queue remembers each run of consecutive aborted messages in 16 to 32
-/// bytes, until consumers have passed it. If that allocation fails, the call still succeeds, but a read can deliver the
-/// message until its row is deleted.
+/// or a recreated queue would recover it. The queue remembers each run of consecutive aborted messages in about 16
+/// bytes, until consumers have passed it. In two cases, a read can deliver the message until its row is deleted: if
+/// that allocation fails, which is not an error, or if you remove committed messages while the queue has 4,096 later
+/// runs. Removals forget the oldest runs, so that a queue whose messages expire unread stays bounded.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_aborted(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -499,8 +500,8 @@ pub unsafe extern "C" fn qc_cursor_requeue(cursor: *mut qc_cursor, sequence: u64
 /// The row of a committed message must be deleted first. The queue keeps no record of such removals, so a later read
 /// would deliver the message, even if it is cached now.
 ///
-/// An uncommitted write still requires qc_cursor_committed() or qc_cursor_aborted(). Such a message is withdrawn as if
-/// it had been aborted, so its row may be deleted later.
+/// An uncommitted write still requires qc_cursor_committed() or qc_cursor_aborted(). An uncommitted message is
+/// withdrawn as if it had been aborted, so only its row may be deleted later.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_remove(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -514,8 +515,8 @@ pub unsafe extern "C" fn qc_cursor_remove(cursor: *mut qc_cursor, sequence: u64)
 /// to that sequence, and then confirm. The noted messages survive, so reads must still find their rows.
 ///
 /// The queue never delivers a purged message, however long its row stays in the store, unless the broker restarts or
-/// recreates the queue. That takes up to 32 bytes for each uncommitted write with purged messages behind it. If that
-/// allocation fails, the call still succeeds, but a read can deliver those messages until their rows are deleted.
+/// recreates the queue. It remembers those behind an uncommitted write like a run of aborted messages, with the same
+/// two exceptions. A failed allocation is not an error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_clear(cursor: *mut qc_cursor) -> qc_status {
     // SAFETY: as the caller promises.

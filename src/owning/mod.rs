@@ -122,9 +122,9 @@ pub trait Store {
     /// be dropped on the thread that fills, finishes or drops that page.
     ///
     /// If the destructor panics during an eviction, a purge, [`Group::aborted`], [`Group::release_body`] or the removal
-    /// of a queue, the panic hook reports it and the call continues. The calls that propagate such a panic say so;
-    /// failing or dropping a page also does. If several bodies of a page panic, all are dropped, and only the first
-    /// panic propagates.
+    /// of a queue, the panic hook reports it and the call continues. The calls that propagate such a panic say so.
+    /// Failing or dropping a page also propagates it. If several bodies of a page panic, all are dropped, and only the
+    /// first panic propagates.
     type Body;
     /// The error of a failed read, which [`Group::pull`] returns as [`PullError::Store`].
     ///

@@ -89,7 +89,9 @@ def main() -> None:
         methods = [name for name in call_graph(directory) if WRAPPER.match(qualified_name(name))]
         assert methods, f"{directory} has no methods"
         for method in methods:
-            owner = next((name for name in accepted if qualified_name(method).startswith(f"{name}::")), method)
+            # A SharedGroup constructs an owning group, so it accepts the same versions.
+            checked = qualified_name(method).replace("::SharedGroup::", "::Group::")
+            owner = next((name for name in accepted if checked.startswith(f"{name}::")), method)
             for successor in successors_of(method, today):
                 for function in c_functions_called_by(successor, today):
                     if added_in[function] <= release:

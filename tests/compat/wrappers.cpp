@@ -10,8 +10,18 @@ template class queuecore::History<int>;
 template class queuecore::History<std::string>;
 template class BloombergLP::bmqc::OrderedHashMapWithHistory<std::uint64_t, int, std::hash<std::uint64_t>>;
 
+void instantiate_member_templates(queuecore::History<int>& history, std::uint64_t position) {
+    history.scan(position, 1, [](const auto&... /*entry*/) {});
+}
+
 #if __has_include(<queuecore/chrono_history.hpp>)
 template class queuecore::ChronoHistory<std::string>;
+
+void instantiate_member_templates(queuecore::ChronoHistory<int>& history) {
+    history.original({}, std::chrono::steady_clock::now());
+    history.set_window(std::chrono::seconds(1));
+    history = queuecore::ChronoHistory<int>(std::chrono::seconds(1));
+}
 #endif
 
 #if __has_include(<queuecore/owning.hpp>)

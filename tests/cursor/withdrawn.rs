@@ -157,3 +157,57 @@ fn rollbacks_do_not_pile_up_in_a_queue_whose_messages_expire_unread() {
         assert!(queue.heap.bytes() < 10_000, "{pressure:?}: {} bytes", queue.heap.bytes());
     }
 }
+
+/// Each round rolls one message back, and expires three in an order that leaves the spans apart.
+#[test]
+fn rollbacks_stay_bounded_if_messages_expire_with_gaps_or_out_of_order() {
+    for (step, order) in [(2, [1, 2, 3]), (1, [2, 1, 3])] {
+        let mut queue = queue_under(Pressure::Backlog);
+        for first in (0..400_000).step_by(4) {
+            (1..=3).for_each(|offset| publish(&mut queue, step * (first + offset)));
+            roll_back(&mut queue, step * (first + 4));
+            order.iter().for_each(|offset| queue.cursor.remove(step * (first + offset)));
+        }
+        assert!(queue.heap.bytes() < 100_000, "step {step}: {} bytes", queue.heap.bytes());
+    }
+}
+
+#[test]
+fn expiry_forgets_none_of_the_latest_4096_rollbacks() {
+    let mut queue = queue_under(Pressure::Backlog);
+    for first in (0..40_000).step_by(4) {
+        (1..=3).for_each(|offset| publish(&mut queue, first + offset));
+        roll_back(&mut queue, first + 4);
+        queue.cursor.remove(first + 2);
+    }
+    let rolled_back = Vec::from_iter(consume(&mut queue).into_iter().filter(|sequence| sequence % 4 == 0));
+    assert!(rolled_back.last() <= Some(&(40_000 - 4 * 4096)), "{:?} was delivered", rolled_back.last());
+}
+
+#[test]
+fn merged_rollbacks_return_their_memory() {
+    let mut queue = queue_under(Pressure::Backlog);
+    for number in 1..=100_000 {
+        publish(&mut queue, 2 * number - 1);
+        roll_back(&mut queue, 2 * number);
+    }
+    let survives = |sequence: &u64| sequence % 200 == 1;
+    (1..200_000)
+        .step_by(2)
+        .filter(|sequence| !survives(sequence))
+        .for_each(|sequence| queue.cursor.remove(sequence));
+    assert!(queue.heap.bytes() < 100_000, "{} bytes for 1,000 runs", queue.heap.bytes());
+    assert!(!consume(&mut queue).iter().any(|sequence| sequence % 2 == 0));
+}
+
+#[test]
+fn rollbacks_are_freed_once_consumers_have_emptied_the_cache() {
+    let mut queue = queue_under(Pressure::None);
+    for number in 1..=100_000 {
+        publish(&mut queue, 2 * number - 1);
+        roll_back(&mut queue, 2 * number);
+    }
+    assert_eq!(consume(&mut queue).len(), 100_000);
+    assert_eq!(queue.fetches(), 0);
+    assert!(queue.heap.bytes() < 500_000, "{} bytes", queue.heap.bytes());
+}
