@@ -10,6 +10,7 @@
 #ifndef EXAMPLE_STORE_CHECKPOINTS_HPP
 #define EXAMPLE_STORE_CHECKPOINTS_HPP
 
+#include "allocation.hpp"
 #include "recovery.hpp"
 
 #include <optional>
@@ -69,6 +70,7 @@ class Checkpoints {
 
     Progress checkpoint(int mode) {
         SqliteFile database = SqliteFile::database_of(connection_);
+        keep_only_allocated_space(connection_);
         int pages = 0, copied = 0;
         const int status = sqlite3_wal_checkpoint_v2(connection_.handle(), nullptr, mode, &pages, &copied);
         if (status != SQLITE_OK && sqlite3_extended_errcode(connection_.handle()) == SQLITE_IOERR_FSYNC) stop(database);
@@ -84,7 +86,7 @@ class Checkpoints {
     }
 
     [[noreturn]] void stop(SqliteFile& database) {
-        failure_ = "a checkpoint could not flush the database; check the disk and restart, but do not delete the -wal file";
+        failure_ = "a checkpoint could not flush the database or its log; check the disk and restart, but do not delete the -wal file";
         database.discard_log_index(); // or another process could finish this checkpoint, and delete the log
         throw DatabaseError(failure_);
     }
@@ -92,7 +94,7 @@ class Checkpoints {
     // SQLite reuses its log only at a moment when no read is using it, and slow reads always overlap. So wait for the
     // current ones, but only if checkpoints are advancing. Otherwise a backup has the log, and waiting would not help.
     void restart_long_log() {
-        const std::uint64_t bytes = size_of_file(sqlite3_filename_wal(sqlite3_db_filename(connection_.handle(), "main")));
+        const std::uint64_t bytes = SqliteFile::log_of(connection_).size();
         if (bytes <= max_log_bytes) restart_log_above_ = max_log_bytes;
         if (bytes <= restart_log_above_) return copied_pages_.reset();
         const int pages = checkpoint(SQLITE_CHECKPOINT_PASSIVE).copied_pages;
@@ -102,12 +104,6 @@ class Checkpoints {
             restart_log_above_ = 2 * bytes; // each attempt can pause the writer for the whole busy timeout
         }
         copied_pages_.reset();
-    }
-
-    static std::uint64_t size_of_file(const std::string& path) {
-        std::error_code error;
-        const std::uint64_t bytes = std::filesystem::file_size(path, error);
-        return error ? 0 : bytes;
     }
 
     void allow_checkpoint_on_close(bool is_allowed) {

@@ -25,7 +25,6 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 PAGE, BLOCK = 16384, 4096  # the stores' page size, and the unit in which file systems lose data
-CHUNK = 1 << 20  # the unit in which the stores allocate disk space
 MAGIC, ZEROS = b"SQLite format 3\0", bytes(BLOCK)
 INTERIOR, LEAF = b"\x05", b"\x0d"  # the first byte of a table's pages
 EMPTY_LEAF = LEAF + bytes(4) + PAGE.to_bytes(2, "big")
@@ -417,14 +416,14 @@ def salvage(damaged: Path, new: Path, skip_zeros: bool, store: str | None) -> li
         log_file = stack.enter_context(log.open("rb")).fileno() if log.exists() else None
         source = Source(file.fileno(), log_file, skip_zeros)
         try:
-            tables = STORES[store] if store else identify(source)
+            tables = identify(source)
         except Refusal as refusal:
-            raise Refusal(f"{refusal}. If that is due to corruption, name the broker with --store") from None
+            if not store:
+                raise Refusal(f"{refusal}. If that is due to corruption, name the broker with --store") from None
+            tables = STORES[store]
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=f"{new.name}.partial-", dir=new.parent)))
         with contextlib.closing(sqlite3.connect(work / "partial", isolation_level=None)) as database:
             report = rebuild(source, tables, database)
-        with (work / "partial").open("ab") as partial:  # The brokers expect whole chunks, even on a full disk.
-            partial.write(bytes(-partial.tell() % CHUNK))
         flush(work / "partial")
         if is_directory:
             (work / "partial").rename(work / "queues.db")
@@ -441,7 +440,7 @@ def main() -> None:
     parser.add_argument("damaged", metavar="CORRUPT", type=Path, help="a database, or the STOMP broker's directory")
     parser.add_argument("new", metavar="NEW", type=Path, help="the database or directory to create")
     parser.add_argument("--skip-zeros", action="store_true", help="treat 4 KiB of zeros in a body as damage")
-    parser.add_argument("--store", choices=STORES, help="the kind of store, if its first page is corrupt")
+    parser.add_argument("--store", choices=STORES, help="the kind of store, in case it cannot be recognized")
     arguments = parser.parse_args()
     os.umask(0o077)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("salvage.py: terminated"))  # removes the temporary directory

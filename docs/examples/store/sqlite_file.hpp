@@ -13,6 +13,12 @@ class SqliteFile {
     static SqliteFile database_of(Sqlite& connection) { return {connection, SQLITE_FCNTL_FILE_POINTER, "database"}; }
     static SqliteFile log_of(Sqlite& connection) { return {connection, SQLITE_FCNTL_JOURNAL_POINTER, "log"}; }
 
+    std::uint64_t size() {
+        sqlite3_int64 bytes = 0;
+        check(file_->pMethods->xFileSize(file_, &bytes), "measure");
+        return static_cast<std::uint64_t>(bytes);
+    }
+
     /// Fills `bytes`. Returns false if the file ends first.
     bool read(std::uint64_t offset, std::string& bytes) {
         const int status = file_->pMethods->xRead(file_, bytes.data(), size_of(bytes), static_cast<sqlite3_int64>(offset));

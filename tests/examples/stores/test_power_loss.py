@@ -128,7 +128,8 @@ class Sequences(unittest.TestCase):
     @on_both_brokers
     def test_failing_checkpoints_pause_producers_instead_of_filling_the_disk(self, simulation: Simulation) -> None:
         control, log = simulation.disk.control, simulation.broker.data / "queues.db-wal"
-        simulation.subscribe()
+        simulation.publish(20, LARGE)
+        simulation.consume_all()  # leaves free pages, so that only checkpoints write to the database
         simulation.disk.inject(Call.WRITE, Target.DATABASE, count=FOREVER)
         simulation.publish(FOREVER, LARGE, until=lambda: control.injected > 0)
         size = log.stat().st_size
@@ -171,12 +172,26 @@ class Sequences(unittest.TestCase):
         simulation.publish(150, LARGE)  # the log reaches its full size
         simulation.kill()
         self.assertTrue(simulation.start())
-        simulation.disk.fill(MIB // 2)  # less than a chunk
+        simulation.disk.fill(MIB // 2)
         simulation.publish(FOREVER, 20 * KIB, until=lambda: control.injected > 4)
         self.assertGreater(control.injected, 4)
         simulation.consume_all()
         simulation.publish(1, KIB)
         self.assertTrue(simulation.is_running)
+
+    @on_both_brokers
+    def test_a_checkpoint_needs_no_space_even_in_a_compacted_file(self, simulation: Simulation) -> None:
+        simulation.stop()
+        backup = Backup(simulation)
+        backup.run("VACUUM")
+        backup.close()
+        self.assertTrue(simulation.start())
+        size = simulation.broker.database.stat().st_size
+        self.assertLess(size, MIB // 2)
+        simulation.consume_all()
+        simulation.publish(1, KIB)
+        self.assertEqual(simulation.stop(), 0)
+        self.assertEqual(simulation.broker.database.stat().st_size, size)
 
     @on_both_brokers
     def test_a_restart_waits_for_another_writer_but_not_for_a_reader(self, simulation: Simulation) -> None:

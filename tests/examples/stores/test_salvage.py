@@ -133,7 +133,6 @@ class SalvageTest(StoreTest):
         self.report = result.stdout
         for path in self.arguments[1], self.new.database:
             self.assertEqual(path.stat().st_mode & 0o077, 0, f"others can access {path}")
-        self.assertEqual(self.new.database.stat().st_size % (1024 * KIB), 0, "a delete would have to extend the file")
         self.assertEqual(query(self.new.database, "SELECT * FROM sqlite_master"), self.schema)
         pragmas = {"integrity_check": "ok", "page_size": PAGE, "user_version": 1, "freelist_count": 0}
         self.assertEqual({name: query(self.new.database, f"PRAGMA {name}")[0][0] for name in pragmas}, pragmas)

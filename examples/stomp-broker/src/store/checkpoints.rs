@@ -8,6 +8,7 @@
 //! - A checkpoint that a reader cuts short records its progress before any flush. If the flush fails, the system may drop
 //!   those pages, and no retry copies them again. So a failed flush stops the store, which keeps the log for its restart.
 
+use super::allocation::{PAGE_BYTES, keep_only_allocated_space};
 use super::errors::error;
 use super::sqlite_file::SqliteFile;
 use crate::Result;
@@ -36,18 +37,13 @@ pub struct Checkpoints {
 
 impl Checkpoints {
     /// Takes the connection that writes.
-    pub fn new(
-        connection: &mut Connection,
-        log_path: PathBuf,
-        disk_limit: u64,
-        page_bytes: u64,
-    ) -> Result<Self> {
+    pub fn new(connection: &mut Connection, log_path: PathBuf, disk_limit: u64) -> Result<Self> {
         let max_log_bytes = (disk_limit / 8).clamp(MIN_LOG_BYTES, 64 << 20);
         connection.pragma_update(None, "journal_size_limit", max_log_bytes)?;
         let is_due = Arc::new(AtomicBool::new(false));
         let flag = is_due.clone();
         connection.wal_hook(Some(move |_: &mut Wal, log_pages: i32| {
-            flag.store(log_pages as u64 * page_bytes >= max_log_bytes / 2, Relaxed);
+            flag.store(log_pages as u64 * PAGE_BYTES >= max_log_bytes / 2, Relaxed);
             Ok(())
         }))?;
         Ok(Self {
@@ -106,6 +102,7 @@ impl Checkpoints {
 
     /// Returns false if it has waited for another connection in vain.
     fn checkpoint(&mut self, connection: &Connection, mode: &str) -> rusqlite::Result<bool> {
+        keep_only_allocated_space(connection)?;
         let database = SqliteFile::database_of(connection)?;
         let result =
             connection.query_row(&format!("PRAGMA wal_checkpoint({mode})"), [], |row| row.try_into());
@@ -131,5 +128,5 @@ fn stop(database: &SqliteFile) -> Error {
     // Otherwise, another process could finish this checkpoint and delete the log. The index is mapped already.
     _ = database.discard_log_index();
     let advice = "check the disk and restart, but do not delete queues.db-wal";
-    error(ffi::SQLITE_ABORT, &format!("a checkpoint could not flush the database; {advice}"))
+    error(ffi::SQLITE_ABORT, &format!("a checkpoint could not flush the database or its log; {advice}"))
 }

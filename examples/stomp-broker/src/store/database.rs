@@ -1,13 +1,12 @@
-//! The one connection that writes to the database: its settings, its transactions, and its use of disk space.
+//! The one connection that writes to the database: its settings and its transactions.
 
+use super::allocation::{PAGE_BYTES, allocate_new_pages, used_bytes};
 use super::checkpoints::Checkpoints;
-use super::errors::error;
 use super::recovery::make_durable;
-use super::sqlite_file::control_file;
 use crate::Result;
 use crate::options::Options;
+use rusqlite::Connection;
 use rusqlite::config::DbConfig;
-use rusqlite::{Connection, ffi};
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -15,7 +14,6 @@ use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
 const FORMAT: u32 = 1;
-const PAGE_BYTES: u64 = 16_384;
 
 pub struct Database {
     connection: Connection,
@@ -52,19 +50,13 @@ impl Database {
         )?;
         connection.pragma_update(None, "temp_store", "MEMORY")?; // the clients may have used up the file descriptors
         make_durable(&connection, &directory)?;
-        let checkpoints = Checkpoints::new(&mut connection, log_path, options.disk_limit, PAGE_BYTES)?;
-        let mut chunk_bytes: i32 = 1 << 20;
-        // SAFETY: the connection is open, and this operation takes a pointer to an `int`.
-        unsafe { control_file(&connection, ffi::SQLITE_FCNTL_CHUNK_SIZE, &mut chunk_bytes) }
-            .map_err(|code| error(code, "cannot set the chunk size"))?;
+        let checkpoints = Checkpoints::new(&mut connection, log_path, options.disk_limit)?;
         match connection.pragma_query_value(None, "user_version", |row| row.get(0))? {
             0 => connection
                 .execute_batch(&format!("BEGIN; {schema} PRAGMA user_version = {FORMAT}; COMMIT"))?,
             FORMAT => {}
             _ => return Err("the database has a format that this broker cannot read".into()),
         }
-        // A power loss or a restored backup can leave the file short. On a full disk, it has to stay so.
-        _ = allocate_pages(&connection, 0);
         Ok(Database { connection, path, checkpoints, _lock: lock })
     }
 
@@ -88,8 +80,8 @@ impl Database {
         self.checkpoints.run_if_due(connection)?;
         let result = connection
             .execute_batch("BEGIN IMMEDIATE")
-            .and_then(|()| page_count(connection))
-            .and_then(|old_pages| work(connection).and_then(|()| allocate_pages(connection, old_pages)))
+            .and_then(|()| used_bytes(connection))
+            .and_then(|old_bytes| work(connection).and_then(|()| allocate_new_pages(connection, old_bytes)))
             .and_then(|()| connection.execute_batch("COMMIT"));
         if result.is_err() {
             _ = connection.execute_batch("ROLLBACK"); // after some errors, SQLite has already done that
@@ -102,23 +94,6 @@ impl Database {
     pub fn empty_log(&mut self) -> Result {
         self.checkpoints.empty_log(&self.connection)
     }
-}
-
-/// SQLite commits to its log, and extends the main file only at a later checkpoint. If the disk is full by then, the log
-/// can never be reused, and even deletes fail. Extending the file first makes the insert fail instead.
-fn allocate_pages(connection: &Connection, old_pages: i64) -> rusqlite::Result<()> {
-    let pages = page_count(connection)?;
-    if pages <= old_pages {
-        return Ok(());
-    }
-    let mut bytes = pages * PAGE_BYTES as i64;
-    // SAFETY: the connection is open, and this operation takes a pointer to a 64-bit integer.
-    unsafe { control_file(connection, ffi::SQLITE_FCNTL_SIZE_HINT, &mut bytes) }
-        .map_err(|code| error(code, "cannot allocate space for the database file"))
-}
-
-fn page_count(connection: &Connection) -> rusqlite::Result<i64> {
-    connection.prepare_cached("PRAGMA page_count")?.query_one([], |row| row.get(0))
 }
 
 fn connect(path: &Path) -> rusqlite::Result<Connection> {

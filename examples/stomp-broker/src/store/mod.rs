@@ -6,6 +6,7 @@
 //! 2. It also has the writer's position. A commit that reports an error may have been applied, so a retry skips exactly
 //!    the changes before that position, however the writer has split the batch.
 
+mod allocation;
 mod change;
 mod checkpoints;
 mod database;

@@ -36,6 +36,13 @@ impl<'a> SqliteFile<'a> {
         Ok(SqliteFile { file, methods, name })
     }
 
+    pub fn size(&self) -> Result<i64> {
+        let mut bytes = 0;
+        // SAFETY: the file is open.
+        let status = self.methods.xFileSize.map(|size| unsafe { size(self.file, &raw mut bytes) });
+        self.check(status, "measure").map(|()| bytes)
+    }
+
     /// Fills `bytes`, which hold at most a frame. Returns false if the file ends first.
     pub fn read(&self, offset: i64, bytes: &mut [u8]) -> Result<bool> {
         let (start, length) = (bytes.as_mut_ptr().cast(), bytes.len() as i32);

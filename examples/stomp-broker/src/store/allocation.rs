@@ -1,0 +1,42 @@
+//! Allocates the database file's disk space before each commit.
+//!
+//! SQLite commits to its log, and extends the database file only at a later checkpoint. If the disk is full by then, the
+//! log can never be reused, and even deletes fail. Extending the file first makes the insert fail instead.
+
+use super::errors::error;
+use super::sqlite_file::{SqliteFile, control_file};
+use rusqlite::{Connection, Result, ffi};
+
+pub const PAGE_BYTES: u64 = 16_384;
+const CHUNK_BYTES: i64 = 1 << 20;
+
+pub fn used_bytes(connection: &Connection) -> Result<i64> {
+    let pages: i64 = connection.prepare_cached("PRAGMA page_count")?.query_one([], |row| row.get(0))?;
+    Ok(pages * PAGE_BYTES as i64)
+}
+
+/// Call it before the commit, with `used_bytes` from the start of the transaction.
+pub fn allocate_new_pages(connection: &Connection, old_bytes: i64) -> Result<()> {
+    let mut bytes = used_bytes(connection)?;
+    if bytes <= old_bytes {
+        return Ok(());
+    }
+    set_chunk_size(connection, CHUNK_BYTES as i32)?;
+    // SAFETY: this operation takes a pointer to a 64-bit integer.
+    unsafe { control_file(connection, ffi::SQLITE_FCNTL_SIZE_HINT, &mut bytes) }
+        .map_err(|code| error(code, "cannot allocate space for the database file"))
+}
+
+/// Call it before a checkpoint, which resizes the file to whole chunks without allocating them. That must not extend a
+/// shorter file, such as a restored backup, because later commits would take the hole for allocated space.
+pub fn keep_only_allocated_space(connection: &Connection) -> Result<()> {
+    let whole_chunks = SqliteFile::database_of(connection)?.size()? / CHUNK_BYTES;
+    let fits = used_bytes(connection)? <= whole_chunks * CHUNK_BYTES;
+    set_chunk_size(connection, if fits { CHUNK_BYTES as i32 } else { 0 })
+}
+
+fn set_chunk_size(connection: &Connection, mut bytes: i32) -> Result<()> {
+    // SAFETY: this operation takes a pointer to an `int`.
+    unsafe { control_file(connection, ffi::SQLITE_FCNTL_CHUNK_SIZE, &mut bytes) }
+        .map_err(|code| error(code, "cannot set the chunk size"))
+}
