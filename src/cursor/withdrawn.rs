@@ -10,7 +10,7 @@
 //! Live messages separate the spans, so there are no more spans than messages, unless the broker removes those. A queue
 //! without consumers whose messages expire would collect spans indefinitely: the backlog does not know its individual
 //! messages, so it cannot tell when none is left between two spans. Beyond [`KEPT`] spans, each removal therefore takes
-//! one span away. That is the oldest, whose rows the broker has had the most time to delete.
+//! one span away. That is the first, whose rows the broker has usually had the most time to delete.
 //!
 //! # Invariants
 //! 1. The spans are in order, and neither overlap nor touch. No chunk is empty.
@@ -24,7 +24,7 @@ use allocator_api2::vec::Vec;
 /// The most spans in a chunk. Spans come and go at any position, and a single list would move all later ones each time.
 const CHUNK: usize = 256;
 
-/// Removals never make a queue forget its latest spans up to this number, which take 64 KiB.
+/// Removals never make a queue forget its last spans up to this number, which take 64 KiB.
 const KEPT: usize = 4096;
 
 /// The sequence numbers above `after`, up to and including `last`.
@@ -52,6 +52,9 @@ impl Withdrawn {
     /// The broker has deleted and removed a committed message. It joins the spans next to it, but never gets its own.
     #[inline]
     pub fn note_removed(&mut self, sequence: u64) {
+        if self.span_of(sequence).is_some() {
+            return; // it separated no spans
+        }
         let Some(spans) = self.0.get_mut() else { return };
         let before = spans.count;
         spans.try_merge(Span { after: sequence - 1, last: sequence });

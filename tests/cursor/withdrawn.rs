@@ -185,6 +185,17 @@ fn expiry_forgets_none_of_the_latest_4096_rollbacks() {
 }
 
 #[test]
+fn removing_an_aborted_message_forgets_no_rollback() {
+    let mut queue = queue_under(Pressure::Backlog);
+    for number in 1..=5000 {
+        publish(&mut queue, 2 * number - 1);
+        roll_back(&mut queue, 2 * number);
+        queue.cursor.remove(2 * number);
+    }
+    assert!(consume(&mut queue).into_iter().eq((1..10_000).step_by(2)));
+}
+
+#[test]
 fn merged_rollbacks_return_their_memory() {
     let mut queue = queue_under(Pressure::Backlog);
     for number in 1..=100_000 {
