@@ -342,8 +342,8 @@ pub unsafe extern "C" fn qc_cursor_committed(cursor: *mut qc_cursor, sequence: u
 /// or a recreated queue would recover it. The queue remembers each run of consecutive aborted messages in about 16
 /// bytes, until consumers have passed it. In two cases, a read can deliver the message until its row is deleted: if
 /// that allocation fails, which is not an error, or if you remove committed messages while the queue has 4,096 runs
-/// with higher sequence numbers. Removals forget the others, so that a queue whose messages expire unread stays
-/// bounded.
+/// with higher sequence numbers. Removals forget the lowest-numbered runs, so that a queue whose messages expire unread
+/// stays bounded.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_aborted(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.

@@ -11,7 +11,7 @@ import sys
 import unittest
 from collections.abc import Callable, Iterator
 
-from brokers import KINDS
+from brokers import KINDS, StoreTest
 from client import KIB, MIB, TIMEOUT, in_background
 from disk import Call, Target
 from simulation import Backup, Simulation
@@ -216,6 +216,21 @@ class Sequences(unittest.TestCase):
             self.assertEqual([file.name for file in files if file.stat().st_mode & 0o077], [])
         if simulation.broker.kind == "STOMP_BROKER":  # the C++ store creates no directory
             self.assertEqual(simulation.broker.data.stat().st_mode & 0o077, 0)
+
+
+class Allocation(StoreTest):
+    def test_startup_reclaims_the_space_that_a_power_loss_has_released(self) -> None:
+        """Otherwise, the log or another process could take it, and no checkpoint would ever fit."""
+        for kind in KINDS:
+            with self.subTest(kind):
+                broker = self.new_store_broker(kind)
+                broker.start()
+                broker.connect().publish("/queue/a", range(100), 20 * KIB)
+                broker.kill()
+                os.truncate(broker.database, 16 * KIB)  # all later pages are still only in the log
+                broker.start()
+                self.assertGreater(broker.database.stat().st_size, 100 * 20 * KIB)
+                self.assert_numbers(broker.drain("/queue/a"), range(100))
 
 
 class Seed:

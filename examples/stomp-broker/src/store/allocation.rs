@@ -5,6 +5,7 @@
 
 use super::errors::error;
 use super::sqlite_file::{SqliteFile, control_file};
+use crate::log;
 use rusqlite::{Connection, Result, ffi};
 
 pub const PAGE_BYTES: u64 = 16_384;
@@ -15,13 +16,21 @@ pub fn used_bytes(connection: &Connection) -> Result<i64> {
     Ok(pages * PAGE_BYTES as i64)
 }
 
+/// Call it at startup, because a power loss can undo an allocation. It takes no spare space, which the log may need.
+pub fn allocate_recovered_pages(connection: &Connection) {
+    if let Err(error) = allocate(connection, PAGE_BYTES as i32) {
+        log::write(format_args!("warning: {error}; checkpoints will fail until the disk has room"));
+    }
+}
+
 /// Call it before the commit, with `used_bytes` from the start of the transaction.
 pub fn allocate_new_pages(connection: &Connection, old_bytes: i64) -> Result<()> {
+    if used_bytes(connection)? > old_bytes { allocate(connection, CHUNK_BYTES as i32) } else { Ok(()) }
+}
+
+fn allocate(connection: &Connection, chunk_bytes: i32) -> Result<()> {
     let mut bytes = used_bytes(connection)?;
-    if bytes <= old_bytes {
-        return Ok(());
-    }
-    set_chunk_size(connection, CHUNK_BYTES as i32)?;
+    set_chunk_size(connection, chunk_bytes)?;
     // SAFETY: this operation takes a pointer to a 64-bit integer.
     unsafe { control_file(connection, ffi::SQLITE_FCNTL_SIZE_HINT, &mut bytes) }
         .map_err(|code| error(code, "cannot allocate space for the database file"))

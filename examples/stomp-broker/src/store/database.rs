@@ -1,6 +1,6 @@
 //! The one connection that writes to the database: its settings and its transactions.
 
-use super::allocation::{PAGE_BYTES, allocate_new_pages, used_bytes};
+use super::allocation::{PAGE_BYTES, allocate_new_pages, allocate_recovered_pages, used_bytes};
 use super::checkpoints::Checkpoints;
 use super::recovery::make_durable;
 use crate::Result;
@@ -57,6 +57,7 @@ impl Database {
             FORMAT => {}
             _ => return Err("the database has a format that this broker cannot read".into()),
         }
+        allocate_recovered_pages(&connection);
         Ok(Database { connection, path, checkpoints, _lock: lock })
     }
 
