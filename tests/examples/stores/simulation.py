@@ -196,7 +196,8 @@ class Simulation:
         return self.wait_for_exit()
 
     def lose_power_and_verify(self, surviving_share: float = 0) -> None:
-        self.kill()
+        if self.is_running:
+            self.kill()
         if self.backup:
             with self.disk.between_calls():
                 self.backup.kill()
