@@ -7,6 +7,7 @@ import contextlib
 import functools
 import os
 import random
+import sqlite3
 import sys
 import unittest
 from collections.abc import Callable, Iterator
@@ -180,20 +181,6 @@ class Sequences(unittest.TestCase):
         self.assertTrue(simulation.is_running)
 
     @on_both_brokers
-    def test_a_checkpoint_needs_no_space_even_in_a_compacted_file(self, simulation: Simulation) -> None:
-        simulation.stop()
-        backup = Backup(simulation)
-        backup.run("VACUUM")
-        backup.close()
-        self.assertTrue(simulation.start())
-        size = simulation.broker.database.stat().st_size
-        self.assertLess(size, MIB // 2)
-        simulation.consume_all()
-        simulation.publish(1, KIB)
-        self.assertEqual(simulation.stop(), 0)
-        self.assertEqual(simulation.broker.database.stat().st_size, size)
-
-    @on_both_brokers
     def test_a_restart_waits_for_another_writer_but_not_for_a_reader(self, simulation: Simulation) -> None:
         backup = simulation.backup = Backup(simulation)
         backup.set_reading(True)
@@ -219,6 +206,24 @@ class Sequences(unittest.TestCase):
 
 
 class Allocation(StoreTest):
+    def test_draining_a_compacted_file_does_not_extend_it(self) -> None:
+        for kind in KINDS:
+            with self.subTest(kind):
+                broker = self.new_store_broker(kind)
+                broker.start()
+                broker.connect().publish("/queue/a", range(20), KIB)
+                broker.stop()
+                with contextlib.closing(sqlite3.connect(broker.database)) as database:
+                    database.execute("VACUUM")
+                size = broker.database.stat().st_size
+                self.assertLess(size, MIB // 2)
+                broker.start()
+                consumer = broker.connect().subscribe("/queue/a")
+                self.assert_numbers(consumer.consume(20), range(20))
+                consumer.disconnect()
+                broker.stop()
+                self.assertEqual(broker.database.stat().st_size, size)
+
     def test_startup_reclaims_the_space_that_a_power_loss_has_released(self) -> None:
         """Otherwise, the log or another process could take it, and no checkpoint would ever fit."""
         for kind in KINDS:
