@@ -8,6 +8,8 @@
 #include <random>
 #include <thread>
 
+using namespace example;
+
 using Clock = std::chrono::steady_clock;
 
 inline double seconds_since(Clock::time_point start) { return std::chrono::duration<double>(Clock::now() - start).count(); }

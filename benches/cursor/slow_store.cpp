@@ -10,6 +10,8 @@
 #include <cstdio>
 #include <future>
 
+using example::EventLoop;
+
 namespace {
 
 using std::chrono::microseconds;

@@ -6,6 +6,8 @@
 #include <cstdio>
 #include <thread>
 
+using example::StallWatch;
+
 namespace {
 
 using namespace std::chrono_literals;

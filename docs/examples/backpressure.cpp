@@ -4,6 +4,7 @@
 
 #include <iostream>
 
+using example::EventLoop;
 using namespace std::chrono_literals;
 
 queuecore::Usage tracker(100);

@@ -6,6 +6,8 @@
 
 #include <iostream>
 
+using namespace example;
+
 // Sends orders without waiting for their confirms, for as long as the broker lets it.
 class OrderSource {
   public:

@@ -12,6 +12,8 @@
 #include <mutex>
 #include <thread>
 
+namespace example {
+
 class EventLoop {
   public:
     using Task = std::function<void()>;
@@ -88,5 +90,7 @@ class EventLoop {
         while (const Task task = next()) task();
     }};
 };
+
+} // namespace example
 
 #endif

@@ -8,6 +8,8 @@
 #include <sstream>
 #include <thread>
 
+using namespace example;
+
 constexpr std::uint64_t backlog = 10'000;
 
 struct Journal { // stands in for your database; its first read fails

@@ -6,6 +6,8 @@
 
 #include <iostream>
 
+using namespace example;
+
 constexpr int producers = 4, messages_per_producer = 25;
 
 void produce(Server& server, std::atomic<int>& confirmed) {

@@ -13,6 +13,8 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
+using namespace example;
+
 namespace {
 
 constexpr int queues = 4;

@@ -12,6 +12,8 @@
 #include <ctime>
 #include <sys/syscall.h>
 
+using example::EventLoop;
+
 constexpr std::time_t step_seconds = 3600;
 
 // Replaces the C library's function for the whole program, including libstdc++.

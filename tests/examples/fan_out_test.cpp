@@ -60,7 +60,7 @@ void a_lost_body_does_not_stall_its_subscribers() {
 // All C++ examples share this connection class. Waiting out a real lock would make the test depend on timing.
 void statements_wait_for_the_locks_of_other_connections() {
     std::uint64_t timeout_ms = 0;
-    Rig().database.query("PRAGMA busy_timeout", [&](const Sqlite::Row& row) {
+    Rig().database.query("PRAGMA busy_timeout", [&](const example::Sqlite::Row& row) {
         timeout_ms = row.number(0);
         return false;
     });

@@ -9,6 +9,7 @@
 #include "disk.hpp"
 #include "runner.hpp"
 
+using namespace example;
 using namespace std::chrono_literals;
 
 inline void wait_until(const std::function<bool()>& is_done) {

@@ -5,6 +5,8 @@
 #include <iostream>
 #include <set>
 
+using namespace example;
+
 int main() {
     std::map<std::string, int> names;
     const std::string pieces[] = {"", "?", "\\", "\"", "\n", "n", "FC", "\xFC", "\x80", "\xEF", "\xBF\xBD", "\uFFFD"};

@@ -5,6 +5,8 @@
 #include "../../docs/examples/prometheus/exporter.hpp"
 #include "../loads/case.hpp"
 
+using namespace example;
+
 constexpr Nanoseconds tick = 100 * millisecond;
 constexpr Nanoseconds minute = 60 * second;
 constexpr Count long_backlog = 130'000;

@@ -5,6 +5,8 @@
 #include "../owning/host.hpp"
 #include <queuecore/shared_group.hpp>
 
+using example::EventLoop;
+
 namespace {
 
 constexpr std::uint64_t publishers = 3;

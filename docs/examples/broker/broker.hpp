@@ -7,6 +7,8 @@
 
 #include "queues.hpp"
 
+namespace example {
+
 class Broker {
   public:
     /// Recovers the queues in the store, and throws if that fails or the options are invalid.
@@ -133,5 +135,7 @@ class Broker {
     Queues queues_;
     bool will_dispatch_ = false;
 };
+
+} // namespace example
 
 #endif

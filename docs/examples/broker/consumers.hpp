@@ -10,6 +10,8 @@
 
 #include "core.hpp"
 
+namespace example {
+
 /// Calls for a consumer that has left, or for a message that it does not hold, are ignored.
 class Consumers {
   public:
@@ -147,5 +149,7 @@ class Consumers {
     std::size_t pending_deletes_ = 0;
     ConsumerId last_id_ = 0;
 };
+
+} // namespace example
 
 #endif

@@ -8,6 +8,8 @@
 #include "options.hpp"
 #include "queue.hpp"
 
+namespace example {
+
 struct Core {
     static constexpr std::size_t max_reads = 4 * MessageStore::readers;
 
@@ -41,5 +43,7 @@ struct Core {
     bool is_stopping = false;        ///< Nothing more is submitted to the writer, or delivered.
     std::vector<std::pair<Confirm, Outcome>> answers{};
 };
+
+} // namespace example
 
 #endif

@@ -7,6 +7,8 @@
 
 #include "queue.hpp"
 
+namespace example {
+
 class Deduplication {
   public:
     enum class Original { none, pending, stored };
@@ -89,5 +91,7 @@ class Deduplication {
     std::map<qc_key, std::weak_ptr<bool>, ByBytes> watched_; // exactly the flags that are still false
     std::string buffer_;
 };
+
+} // namespace example
 
 #endif

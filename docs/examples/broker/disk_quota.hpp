@@ -4,6 +4,8 @@
 
 #include <queuecore.hpp>
 
+namespace example {
+
 /// Who publishes. A consumer that publishes before it acknowledges must not wait for a quota that its input fills.
 enum class Role { producer, consumer };
 
@@ -34,5 +36,7 @@ struct DiskQuota {
 
     queuecore::Usage for_producers, for_consumers;
 };
+
+} // namespace example
 
 #endif

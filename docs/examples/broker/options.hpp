@@ -7,6 +7,8 @@
 #include <functional>
 #include <string>
 
+namespace example {
+
 struct Options {
     /// The bytes of unfinished writes, in addition to the memory limit.
     std::uint64_t write_budget = 4 << 20;
@@ -26,5 +28,7 @@ struct Options {
     /// process. Exiting at once loses no confirmed message; for a clean shutdown, destroy the broker on another thread.
     std::function<void(const std::string& reason)> on_failure{};
 };
+
+} // namespace example
 
 #endif

@@ -13,6 +13,8 @@
 
 #include <set>
 
+namespace example {
+
 /// It is never reused, so a late event from a closed connection cannot affect another producer.
 using ProducerId = std::uint64_t;
 
@@ -201,5 +203,7 @@ class Producers {
     std::set<ProducerId> awaiting_original_; // their oldest message is a duplicate of a pending write
     ProducerId last_id_ = 0;
 };
+
+} // namespace example
 
 #endif

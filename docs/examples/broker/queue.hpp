@@ -8,6 +8,8 @@
 #include <deque>
 #include <map>
 
+namespace example {
+
 namespace owning = queuecore::owning;
 
 /// Never 0 and never reused, so a late event from a closed connection cannot affect another consumer.
@@ -53,5 +55,7 @@ struct Queue {
     bool is_due = false;                           ///< It is waiting for its turn to be served.
     std::size_t removals = 0;                      ///< Unfinished purges and expiries.
 };
+
+} // namespace example
 
 #endif

@@ -13,6 +13,8 @@
 #include "producers.hpp"
 #include "sweeper.hpp"
 
+namespace example {
+
 /// Each `confirm` runs exactly once, on the loop. `stored` means that the removal is durable. These calls apply no
 /// backpressure, so let a connection wait for each confirm before it makes another one.
 class Queues {
@@ -169,5 +171,7 @@ class Queues {
     std::vector<QueueNumber> free_numbers_;
     QueueNumber last_number_ = 0;
 };
+
+} // namespace example
 
 #endif

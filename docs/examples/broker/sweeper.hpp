@@ -7,6 +7,8 @@
 
 #include "core.hpp"
 
+namespace example {
+
 class Sweeper {
   public:
     struct Range {
@@ -82,5 +84,7 @@ class Sweeper {
     std::deque<std::pair<std::shared_ptr<Job>, EraseSlice>> waiting_;
     std::uint64_t rows_in_writer_ = 0;
 };
+
+} // namespace example
 
 #endif

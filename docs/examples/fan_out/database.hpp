@@ -10,7 +10,7 @@ using MessageId = std::uint64_t; // it rises, so it is also the message's sequen
 using SubscriberId = std::uint64_t;
 using TopicId = std::uint64_t;
 
-class Database : public Sqlite {
+class Database : public example::Sqlite {
   public:
     explicit Database(const char* path) : Sqlite(path) {
         // Without AUTOINCREMENT, SQLite would use the ID of a deleted body again.

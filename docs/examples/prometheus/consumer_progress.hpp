@@ -9,6 +9,8 @@
 #include <cstdint>
 #include <optional>
 
+namespace example {
+
 // A stall is the time that a queue's consumers have spent on delivery attempts since their last acknowledgement. An attempt
 // lasts while messages are in flight, and fails when one is requeued or removed in flight. A rejection can be too quick for
 // any sample to find it in flight, so the pauses between failed attempts count as well.
@@ -63,5 +65,7 @@ class ConsumerProgress {
     std::optional<Clock::time_point> attempt_since_;
     std::optional<Failures> failures_;
 };
+
+} // namespace example
 
 #endif

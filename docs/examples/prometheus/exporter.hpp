@@ -9,6 +9,8 @@
 #include <map>
 #include <ostream>
 
+namespace example {
+
 // Send it as the Content-Type of the text. Prometheus 3 fails a scrape whose type is missing or unknown.
 inline constexpr const char* content_type = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -156,5 +158,7 @@ inline void write_histories(std::ostream& out, const std::map<std::string, qc_hi
     metrics.write("counter", "duplicates_total", &qc_history_stats::duplicates, "Inserts rejected as duplicates.");
     metrics.write("counter", "forgotten_early_total", &qc_history_stats::forgotten_early, "IDs dropped before they expired.");
 }
+
+} // namespace example
 
 #endif

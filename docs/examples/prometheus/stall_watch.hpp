@@ -13,6 +13,8 @@
 #include <string>
 #include <utility>
 
+namespace example {
+
 struct Stall {
     std::string queue;
     std::chrono::seconds duration{};
@@ -162,5 +164,7 @@ class StallWatch {
     Stalls published_{};
     Stall published_consumer_;
 };
+
+} // namespace example
 
 #endif

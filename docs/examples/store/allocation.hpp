@@ -7,6 +7,8 @@
 
 #include "sqlite_file.hpp"
 
+namespace example {
+
 inline constexpr int allocation_chunk_bytes = 1 << 20;
 
 inline std::uint64_t used_bytes(Sqlite& connection) {
@@ -43,5 +45,7 @@ inline void keep_only_allocated_space(Sqlite& connection) {
     const std::uint64_t whole_chunks = SqliteFile::database_of(connection).size() / allocation_chunk_bytes;
     set_chunk_size(connection, used_bytes(connection) <= whole_chunks * allocation_chunk_bytes ? allocation_chunk_bytes : 0);
 }
+
+} // namespace example
 
 #endif

@@ -9,6 +9,8 @@
 #include <variant>
 #include <vector>
 
+namespace example {
+
 enum class Outcome {
     stored,
     rejected, ///< The message can never be stored, or its queue was deleted.
@@ -65,5 +67,7 @@ struct Change {
     std::uint64_t ticket = 0; ///< The store numbers each change at its first attempt, to recognize it in a retry.
 };
 using Batch = std::vector<Change>;
+
+} // namespace example
 
 #endif

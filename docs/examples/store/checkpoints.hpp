@@ -16,6 +16,8 @@
 #include <optional>
 #include <utility>
 
+namespace example {
+
 class Checkpoints {
   public:
     /// The log stays near this size, unless a backup or reads that take seconds pin it.
@@ -117,5 +119,7 @@ class Checkpoints {
     std::uint64_t restart_log_above_ = max_log_bytes;
     std::optional<int> copied_pages_; // at the last transaction, if the log was too long then
 };
+
+} // namespace example
 
 #endif

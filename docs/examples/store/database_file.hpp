@@ -9,6 +9,8 @@
 #include <algorithm>
 #include <filesystem>
 
+namespace example {
+
 class DatabaseFile : LockFile, LogReserve, public Sqlite {
   public:
     static constexpr std::uint64_t max_log_bytes = Checkpoints::max_log_bytes; ///< SQLite's log is a second file.
@@ -63,5 +65,7 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
 
     Checkpoints checkpoints_;
 };
+
+} // namespace example
 
 #endif

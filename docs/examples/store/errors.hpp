@@ -5,6 +5,8 @@
 #include <cstdio>
 #include <stdexcept>
 
+namespace example {
+
 /// Unless it is one of the two kinds below, retrying will not help: the SQL is wrong, or the database is corrupt.
 struct DatabaseError : std::runtime_error {
     using std::runtime_error::runtime_error;
@@ -29,5 +31,7 @@ inline constexpr const char* salvage_advice =
 inline void (*log_error)(const char* operation, const char* reason) = [](const char* operation, const char* reason) {
     std::fprintf(stderr, "%s failed: %s\n", operation, reason);
 };
+
+} // namespace example
 
 #endif

@@ -11,6 +11,8 @@
 #include <cstring>
 #include <vector>
 
+namespace example {
+
 class KeyLog {
   public:
     /// `total` is the number of keys that were ever saved, including this row's.
@@ -60,5 +62,7 @@ class KeyLog {
     const std::chrono::nanoseconds window_;
     const std::uint64_t max_keys_;
 };
+
+} // namespace example
 
 #endif

@@ -11,6 +11,8 @@
 #include <string>
 #include <sys/file.h>
 
+namespace example {
+
 /// The system releases the lock when the process ends, even in a crash.
 class LockFile {
   public:
@@ -28,5 +30,7 @@ class LockFile {
 
     std::unique_ptr<std::FILE, int (*)(std::FILE*)> file_;
 };
+
+} // namespace example
 
 #endif

@@ -12,6 +12,8 @@
 #include <tuple>
 #include <unistd.h>
 
+namespace example {
+
 /// Create it before the first connection, and destroy it after the last. The store also works without a reserve, so
 /// errors are ignored.
 class LogReserve {
@@ -42,5 +44,7 @@ class LogReserve {
 
     const std::string database_, path_;
 };
+
+} // namespace example
 
 #endif

@@ -8,6 +8,8 @@
 #include <memory>
 #include <string>
 
+namespace example {
+
 // [size]
 struct Message {
     std::string id, text; // the ID is optional, and may be empty
@@ -28,5 +30,7 @@ inline constexpr std::uint64_t row_overhead_bytes = 32;
 /// What a message counts against the disk quota. Unlike size_of(), it must be the same in every build, because the
 /// store saves the total.
 inline std::uint64_t disk_size_of(const Body& body) { return body->id.size() + body->text.size() + row_overhead_bytes; }
+
+} // namespace example
 
 #endif

@@ -16,6 +16,8 @@
 
 #include <array>
 
+namespace example {
+
 struct StoreLimits {
     /// The maximum size of the database file. The disk also needs about 100 MB for SQLite's log.
     std::uint64_t max_bytes = 4ULL << 30;
@@ -221,5 +223,7 @@ class MessageStore {
     std::uint64_t last_ticket_ = 0;
     std::vector<Sqlite> readers_;
 };
+
+} // namespace example
 
 #endif

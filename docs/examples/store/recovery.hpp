@@ -14,6 +14,8 @@
 #include <filesystem>
 #include <unistd.h>
 
+namespace example {
+
 /// Overwrites the log with its own contents. Unlike a checkpoint, that needs no free space and waits for no reader.
 ///
 /// The log has a header of 32 bytes, followed by frames: 24 bytes and a page. A frame is current if it repeats the salt
@@ -57,5 +59,7 @@ inline void make_durable(Sqlite& connection) {
     flush_directories(std::filesystem::canonical(sqlite3_db_filename(connection.handle(), "main")).parent_path());
     SqliteFile::database_of(connection).flush(); // it may have just been copied from a backup
 }
+
+} // namespace example
 
 #endif

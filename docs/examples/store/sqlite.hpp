@@ -11,6 +11,8 @@
 #include <memory>
 #include <string>
 
+namespace example {
+
 /// One thread at a time may use a connection, but any thread may interrupt it.
 class Sqlite {
   public:
@@ -108,5 +110,7 @@ class Sqlite {
     std::map<std::string, Statement, std::less<>> statements_;
     bool has_met_corruption_ = false;
 };
+
+} // namespace example
 
 #endif

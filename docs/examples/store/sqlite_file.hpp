@@ -7,6 +7,8 @@
 
 #include <algorithm>
 
+namespace example {
+
 /// It must not outlive the connection, and only the connection's thread may use it.
 class SqliteFile {
   public:
@@ -62,5 +64,7 @@ class SqliteFile {
     sqlite3_file* file_ = nullptr;
     const char* name_;
 };
+
+} // namespace example
 
 #endif

@@ -6,6 +6,8 @@
 #include <filesystem>
 #include <unistd.h>
 
+namespace example {
+
 class TemporaryFile {
   public:
     TemporaryFile() {
@@ -20,5 +22,7 @@ class TemporaryFile {
   private:
     std::string directory_ = std::filesystem::temp_directory_path() / "queuecore-XXXXXX";
 };
+
+} // namespace example
 
 #endif

@@ -20,6 +20,8 @@
 #include <mutex>
 #include <thread>
 
+namespace example {
+
 /// Any thread may submit changes. The writer does not bound them, so use a write budget for inserts.
 class Writer {
   public:
@@ -176,5 +178,7 @@ class Writer {
     bool is_stopping_ = false, has_stopped_ = false;
     std::thread thread_{[this] { run(); }};
 };
+
+} // namespace example
 
 #endif

@@ -17,6 +17,8 @@
 #include <queuecore/read_pool.hpp>
 #include <queuecore/shared_group.hpp>
 
+namespace example {
+
 namespace owning = queuecore::owning;
 
 /// One subscription of a connection. Create a new one for each call of subscribe(), and then leave it to the server.
@@ -232,5 +234,7 @@ class Server {
                     [this](const Batch& batch, Outcome outcome) { finish(batch, outcome); },
                     [this](const std::string& reason) { fail(reason); }}};
 };
+
+} // namespace example
 
 #endif

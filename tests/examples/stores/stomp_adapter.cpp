@@ -8,6 +8,8 @@
 #include <iostream>
 #include <netinet/tcp.h>
 
+using namespace example;
+
 namespace {
 
 struct Frame {
