@@ -3,7 +3,7 @@
 # library of 0.2.4, which had no resting queues. `producers` stands for all suites that judge the rules for producers.
 # With +ahead after a suite's name, each of its queues reads ahead; `all_ahead` does that for 100 seeds of most suites.
 # With +weighted, its groups have weighted quotas. `both_policies` stands for all of these suites, with each policy.
-# `weighted_quotas` and `paging` choose their own policies. `sample` is what CI runs.
+# `weighted_quotas`, `restarts` and `paging` choose their own policies. `sample` is what CI runs.
 #
 # LOADS is the number of seeded loads in each suite that has no fixed number below.
 # SHRINKING is the mode of qc_usage_set_window_shrinking for all brokers. The judges' bounds are those of the default mode.
@@ -13,7 +13,7 @@ library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 library=${library:-$target/release/libqueuecore.so}
-(($#)) || set -- both_policies weighted_quotas paging
+(($#)) || set -- both_policies weighted_quotas restarts paging
 folder=$target/loads
 mkdir -p "$folder"
 
@@ -50,7 +50,7 @@ judge_producers() {
 
 run_suite() {
     case $1 in
-        cases | paging | read_ahead | read_limit | release_body | steps | weighted_quotas)
+        cases | paging | read_ahead | read_limit | release_body | restarts | steps | weighted_quotas)
             build "$1"
             run "$1"
             ;;
@@ -78,7 +78,7 @@ run_suites() {
             *+ahead) READ_AHEAD=1 run_suites "${name%+ahead}" ;;
             all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers}+ahead ;;
             both_policies) run_suites {without_ahead,all_ahead}{,+weighted} ;;
-            sample) run_suites without_ahead {two_groups,cases,release_body}+weighted weighted_quotas ;;
+            sample) run_suites without_ahead {two_groups,cases,release_body}+weighted weighted_quotas restarts ;;
             without_ahead) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead read_limit release_body steps fan_out ;;
             producers) run_suites cases beside_caches standing_notices reservations admissions stalls slow_disk idle_queues ;;
             *) run_suite "$name" ;;

@@ -1,4 +1,4 @@
-// A multi-threaded server with persistent queues. The code to copy is in the directories threads and store.
+// A multi-threaded server with persistent queues. The code to copy is threads/server.hpp, with what it includes.
 // This file plays the clients: four threads publish to one queue, and a consumer receives the messages after a restart.
 // Link with -lsqlite3.
 #include "store/temporary_file.hpp"

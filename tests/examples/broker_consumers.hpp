@@ -115,6 +115,50 @@ inline void a_write_that_completes_during_shutdown_loses_no_message() {
     Client(rig, "q", 1).receive(1);
 }
 
+inline void frozen_workers_do_not_starve_another_on_their_queue() {
+    Rig rig;
+    rig.max_unsent_bytes = 10 * size_of(order(1)) - 1; // their prefetch alone would fill the limit
+    store_backlog(rig, "q", 300);
+    rig.restart();
+    for (int i = 0; i < 2; ++i) Client(rig, "q", 100);
+    wait_until([&] { return rig.memory.percent() >= 20; });
+    rig.subscribe("q");
+    rig.take_deliveries("q", 280);
+}
+
+inline void a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction() {
+    expect_progress_beside_blocked_queues<Rig>([](Rig& rig, const std::string& queue) {
+        std::promise<void> has_left;
+        rig.run([&] {
+            rig.add_consumer(queue, 1, [&rig](ConsumerId hung, const auto& message) { rig.broker->consumers().on_sent(hung, message.sequence); });
+            rig.add_consumer(queue, 1000, [&](ConsumerId worker, const auto& /*message*/) {
+                rig.broker->consumers().unsubscribe(worker);
+                has_left.set_value();
+            });
+        });
+        has_left.get_future().wait();
+    });
+}
+
+// Otherwise, each completed write would take a whole cache from the group, and return all but one message.
+inline void a_slow_socket_with_a_large_prefetch_causes_few_put_backs() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 500, 3);
+    Client(rig, "q", 1000).forward(1, 500);
+    CHECK_AT_MOST(rig.broker->delivery_stats().put_back, 1000);
+}
+
+inline void consumers_that_leave_do_not_disturb_the_turns_of_the_others() {
+    Rig rig;
+    Client first(rig, "q", 9), second(rig, "q", 9), third(rig, "q", 9), fourth(rig, "q", 9);
+    second.connection.close();
+    publish_orders(rig, "q", 1, 4);
+    first.receive(1);
+    third.receive(2);
+    fourth.receive(3);
+    first.receive(4);
+}
+
 inline std::vector<Test> consumer_tests() {
     return {
         TEST(competing_consumers_take_turns_within_their_prefetch),
@@ -124,6 +168,10 @@ inline std::vector<Test> consumer_tests() {
         TEST(large_commits_cause_no_reads_under_memory_pressure),
         TEST(a_released_message_is_redelivered_after_a_nack),
         TEST(a_write_that_completes_during_shutdown_loses_no_message),
+        TEST(frozen_workers_do_not_starve_another_on_their_queue),
+        TEST(a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction),
+        TEST(a_slow_socket_with_a_large_prefetch_causes_few_put_backs),
+        TEST(consumers_that_leave_do_not_disturb_the_turns_of_the_others),
     };
 }
 

@@ -28,15 +28,19 @@ inline void copies_that_both_waited_for_the_budget_are_stored_once() {
 
 inline void a_retry_does_not_outwait_its_deduplication_window() {
     Rig rig;
+    rig.limits.id_window = 2s;
     restart_with_backlog(rig, 1);
     rig.fill_write_budget();
     rig.start_publish("q", order(1));
     CHECK_EQUAL(rig.stored, 2);
-    rig.run([&] { // even behind a message that has to wait
+    rig.run([&] { // behind a message that has to wait, only its confirm is delayed
         const ProducerId producer = rig.broker->producers().add([] {});
         for (const int number : {2, 1}) rig.broker->producers().publish(producer, rig.id("q"), order(number), rig.count_outcome());
     });
-    CHECK_EQUAL(rig.stored, 3);
+    wait_until([&] { return rig.broker->history_stats().remembered == 0; });
+    rig.repair_inserts();
+    rig.wait_for_stored(5);
+    CHECK_EQUAL(rig.count_rows(), 3);
 }
 
 // One copy waits behind another message while its original is pending, and one waits at the quota beside its original.

@@ -14,6 +14,7 @@ class ModelRun {
     void play() {
         rig_.memory.set_limit(5000 << pick(6));
         rig_.release_percent = static_cast<int>(pick(2) * 50);
+        rig_.max_unsent_bytes = pick(3) * 2000;
         rig_.max_pending_deletes = 1 + pick(30);
         rig_.fail_inserts("true", "io_error(31)");
         for (int life = 0; life < 2; ++life) {
@@ -80,9 +81,17 @@ class ModelRun {
         if (producer_ == 0) producer_ = rig_.broker->producers().add([] {});
         const qc_queue_id id = rig_.id(queue);
         const int number = ++last_number_;
-        rig_.broker->producers().publish(producer_, id, order(number), counted([=](Outcome outcome) {
+        send(id, number, [=](Outcome outcome) {
             CHECK_EQUAL(outcome == Outcome::rejected, deleted_.count(id));
             if (outcome == Outcome::stored) messages_[number] = {queue};
+        });
+        if (pick(4) == 0) send(id, number, [=](Outcome outcome) { CHECK_EQUAL(outcome == Outcome::rejected, deleted_.count(id)); });
+    }
+
+    void send(qc_queue_id id, int number, const Confirm& confirm) {
+        rig_.broker->producers().publish(producer_, id, order(number), counted([this, confirm, index = sent_++](Outcome outcome) {
+            CHECK_EQUAL(index, confirmed_++);
+            confirm(outcome);
         }));
     }
 
@@ -193,7 +202,7 @@ class ModelRun {
     std::set<qc_queue_id> deleted_;
     std::map<ConsumerId, Subscription> consumers_;
     ProducerId producer_ = 0;
-    int last_number_ = 0, unanswered_ = 0;
+    int last_number_ = 0, unanswered_ = 0, sent_ = 0, confirmed_ = 0;
     bool may_call_back_ = false;
     Rig rig_;
 };

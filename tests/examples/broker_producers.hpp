@@ -168,7 +168,7 @@ inline void messages_that_wait_for_the_budget_count_against_the_stores_capacity(
     rig.restart();
     rig.fill_write_budget();
     for (int i = 1; i <= 12; ++i) rig.start_publish("q", order(i, 1'000'000), i <= 6 ? Role::producer : Role::consumer);
-    CHECK_AT_MOST(rig.broker->disk_quota().bytes(), rig.store->capacity() + MessageStore::max_message_bytes);
+    CHECK_AT_MOST(rig.broker->disk_quota().bytes(), rig.store->capacity() + rig.limits.max_message_bytes);
     rig.repair_inserts();
     wait_until([&] { return rig.stored >= 6 && rig.broker->write_budget().bytes() == 0; });
     let_time_pass();
@@ -215,6 +215,18 @@ inline void a_quota_that_the_store_cannot_hold_is_refused() {
     expect_error<std::invalid_argument>("raise the store's max_bytes", [&] { rig.restart(); });
 }
 
+inline void unusable_limits_of_messages_and_names_are_refused() {
+    Rig rig;
+    for (const std::uint64_t bytes : {std::uint64_t{0}, UINT64_MAX}) {
+        rig.limits = {};
+        rig.limits.max_message_bytes = bytes;
+        expect_error<std::invalid_argument>("max_message_bytes must be from", [&] { rig.restart(); });
+        rig.limits = {};
+        rig.limits.max_name_bytes = bytes;
+        expect_error<std::invalid_argument>("max_name_bytes must be from", [&] { rig.restart(); });
+    }
+}
+
 inline void a_store_refuses_a_second_broker_and_a_foreign_database() {
     const Rig rig;
     expect_error<DatabaseError>("another broker is using it", [&] { MessageStore{rig.file.path()}; });
@@ -253,6 +265,7 @@ inline std::vector<Test> producer_tests() {
         TEST(a_confirm_that_always_publishes_again_blocks_neither_the_loop_nor_the_shutdown),
         TEST(a_write_outage_is_reported_as_a_stall),
         TEST(a_quota_that_the_store_cannot_hold_is_refused),
+        TEST(unusable_limits_of_messages_and_names_are_refused),
         TEST(a_store_refuses_a_second_broker_and_a_foreign_database),
         TEST(a_producer_needs_no_resume_callback),
         TEST(a_bad_queue_name_is_rejected),

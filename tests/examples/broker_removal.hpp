@@ -109,7 +109,8 @@ inline void deleting_a_large_queue_does_not_block_producers() {
 inline void expiring_many_messages_does_not_block_consumers() {
     constexpr int rows = 30'000;
     Rig rig;
-    rig.max_pending_deletes = 1; // each window waits for the deletes of the one before
+    rig.memory.set_limit(1 << 20); // so that a page fills the window
+    rig.max_pending_deletes = 1;   // each window waits for the deletes of the one before
     store_backlog(rig, "stale", rows);
     store_backlog(rig, "q", 20);
     rig.restart();
@@ -266,6 +267,49 @@ inline void a_write_may_complete_after_its_queue_is_removed() {
     rig.expect_empty_store();
 }
 
+inline void a_consumer_learns_that_its_queue_was_deleted_unless_it_has_left() {
+    Rig rig;
+    restart_with_backlog(rig, 1);
+    std::vector<int> told;
+    rig.run([&] {
+        Consumers& consumers = rig.broker->consumers();
+        const auto subscribe = [&](int number) {
+            return consumers.subscribe(rig.id("q"), 1, [](const auto& /*message*/) {}, [&rig, &told, number] {
+                told.push_back(number);
+                rig.add_consumer("q", 1, [&rig](ConsumerId, const auto& message) { rig.record_delivery("q", message.body); });
+            });
+        };
+        subscribe(1);
+        consumers.unsubscribe(subscribe(2));
+        const ConsumerId leaves_after_the_deletion = subscribe(3);
+        rig.broker->queues().remove("q", nullptr);
+        consumers.unsubscribe(leaves_after_the_deletion);
+    });
+    CHECK(told == std::vector<int>{1});
+    rig.publish("q", order(2));
+    rig.expect_deliveries("q", 2, 2);
+}
+
+// This is the procedure in docs/tuning.md.
+inline void vacuum_returns_the_space_of_a_backlog_and_keeps_the_rest() {
+    Rig rig;
+    restart_with_backlog(rig, 3);
+    store_backlog(rig, "large", 100, 100'000);
+    rig.restart();
+    rig.purge("large", rig.count_outcome());
+    rig.wait_for_stored(4);
+    rig.stop();
+    rig.store.reset();
+    CHECK(std::filesystem::file_size(rig.file.path()) > 10'000'000);
+    Sqlite(rig.file.path()).run("VACUUM");
+    CHECK_AT_MOST(std::filesystem::file_size(rig.file.path()), 2 << 20);
+    rig.restart();
+    publish_orders(rig, "q", 1, 4);
+    rig.subscribe("q");
+    rig.expect_deliveries("q", 1, 4);
+    rig.expect_empty_store();
+}
+
 inline std::vector<Test> removal_tests() {
     return {
         TEST(a_purge_keeps_messages_that_are_confirmed_before_it_completes),
@@ -286,6 +330,8 @@ inline std::vector<Test> removal_tests() {
         TEST(a_hung_read_does_not_block_removal),
         TEST(a_removed_queue_answers_its_waiting_producers),
         TEST(a_write_may_complete_after_its_queue_is_removed),
+        TEST(a_consumer_learns_that_its_queue_was_deleted_unless_it_has_left),
+        TEST(vacuum_returns_the_space_of_a_backlog_and_keeps_the_rest),
     };
 }
 

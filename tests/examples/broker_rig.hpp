@@ -3,7 +3,7 @@
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_RIG_HPP
 
 #include "../../docs/examples/broker/broker.hpp"
-#include "memory_pressure.hpp"
+#include "unsent_bodies.hpp"
 
 struct Rig : Fixture {
     Rig() { restart(); }
@@ -22,6 +22,7 @@ struct Rig : Fixture {
         options.write_budget = write_budget;
         options.max_pending_deletes = max_pending_deletes;
         options.release_percent = release_percent;
+        options.max_unsent_bytes = max_unsent_bytes;
         options.read_timeout = read_timeout;
         options.on_failure = [this](const std::string& /*reason*/) { failures += 1; };
         owner_ = std::make_unique<Broker>(*store, memory, options);

@@ -1,4 +1,5 @@
 // The reference broker of docs/examples/broker under failures. Link with -lsqlite3.
+#include "broker_confirms.hpp"
 #include "broker_consumers.hpp"
 #include "broker_deduplication.hpp"
 #include "broker_model.hpp"
@@ -8,7 +9,9 @@
 int main(int /*count*/, char** arguments) {
     run_tests(arguments, store_fault_tests<Rig>());
     run_tests(arguments, memory_pressure_tests<Rig>());
+    run_tests(arguments, unsent_body_tests<Rig>());
     run_tests(arguments, producer_tests());
+    run_tests(arguments, confirm_tests());
     run_tests(arguments, deduplication_tests());
     run_tests(arguments, consumer_tests());
     run_tests(arguments, removal_tests());

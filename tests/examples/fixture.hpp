@@ -128,6 +128,7 @@ class Fixture {
     std::size_t max_pending_deletes = 20'000;
     std::chrono::milliseconds read_timeout = 1h;
     int release_percent = 50;
+    std::uint64_t max_unsent_bytes = 256 << 10;
     std::atomic<int> stored{0}, rejected{0}, unknown{0}, failures{0};
 
   private:

@@ -47,6 +47,12 @@ class Client {
         }
     }
 
+    void expect_nothing() const {
+        let_time_pass();
+        const std::lock_guard lock(inbox_->mutex);
+        CHECK_EQUAL(inbox_->messages.size(), 0);
+    }
+
     void ack(int first, int last) const {
         for (int number = first; number <= last; ++number) connection.ack(number);
     }
@@ -60,8 +66,6 @@ class Client {
     };
     std::shared_ptr<Inbox> inbox_ = std::make_shared<Inbox>();
 };
-
-constexpr int page_messages = 200;
 
 // Restarts the broker with a backlog in "q", and a threshold at which it releases every body.
 template <typename Rig>
@@ -84,15 +88,16 @@ void restart_with_hung_consumers(Rig& rig, int messages) {
 
 template <typename Rig>
 void hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() {
+    constexpr int pages = 40, page_messages = 15; // a 64th of the limit
     Rig rig;
-    restart_with_hung_consumers(rig, 3 * page_messages);
+    restart_with_hung_consumers(rig, pages * page_messages);
     const std::int64_t reads_before = disk::page_reads;
     Client healthy(rig, "q", 10);
-    for (int number = 1; number <= 3 * page_messages; ++number) {
+    for (int number = 1; number <= pages * page_messages; ++number) {
         healthy.forward(number, number);
         healthy.ack(number, number);
     }
-    CHECK_AT_MOST(disk::page_reads - reads_before, 3);
+    CHECK_AT_MOST(disk::page_reads - reads_before, pages);
 }
 
 template <typename Rig>
@@ -180,6 +185,42 @@ void many_backlogs_are_read_in_whole_pages_after_a_restart() {
     CHECK_EQUAL(disk::page_reads, queues);
 }
 
+// Each read may reserve a whole page.
+template <typename Rig>
+void the_reads_of_a_small_broker_reserve_at_most_a_quarter_of_its_limit() {
+    Rig rig;
+    rig.memory.set_limit(4 << 20);
+    for (int i = 0; i < 30; ++i) store_backlog(rig, std::to_string(i), 2);
+    rig.restart();
+    disk::reads_hang = true;
+    for (int i = 0; i < 30; ++i) Client(rig, std::to_string(i), 10);
+    CHECK(rig.memory.bytes() > 0);
+    CHECK_AT_MOST(rig.memory.percent(), 25);
+    disk::reads_hang = false;
+}
+
+template <typename Rig>
+void changing_the_limits_of_messages_and_names_loses_nothing() {
+    Rig rig;
+    rig.limits.max_message_bytes = disk_size_of(order(1, 3 << 20));
+    rig.limits.max_name_bytes = 1000;
+    rig.restart();
+    const std::string name(1000, 'n');
+    rig.publish(name, order(1, 3 << 20));
+    rig.publish(name, order(2, (3 << 20) + 1));
+    wait_until([&] { return rig.stored + rig.rejected == 2; });
+    CHECK_EQUAL(rig.rejected, 1);
+    rig.limits.max_message_bytes = 100; // what is stored stays readable
+    rig.limits.max_name_bytes = 1;
+    rig.restart();
+    std::atomic<std::size_t> received{0};
+    const Connection connection = rig.connect(name, 1, [&](std::uint64_t, const Body& body) { received = body->text.size(); });
+    wait_until([&] { return received > 0; });
+    CHECK_EQUAL(received, 3 << 20);
+    connection.ack(1);
+    wait_until([&] { return rig.count_rows() == 0; });
+}
+
 template <typename Rig>
 std::vector<Test> memory_pressure_tests() {
     return {
@@ -189,6 +230,8 @@ std::vector<Test> memory_pressure_tests() {
         TEST(a_released_message_survives_a_disconnect_and_is_deleted_after_its_ack<Rig>),
         TEST(late_write_completions_lose_and_repeat_nothing<Rig>),
         TEST(many_backlogs_are_read_in_whole_pages_after_a_restart<Rig>),
+        TEST(the_reads_of_a_small_broker_reserve_at_most_a_quarter_of_its_limit<Rig>),
+        TEST(changing_the_limits_of_messages_and_names_loses_nothing<Rig>),
     };
 }
 

@@ -18,12 +18,12 @@ void restart_with_backlog(Rig& rig, int messages) {
 
 // Stops the broker, and stores orders that have their numbers as their sequence numbers.
 template <typename Rig>
-void store_backlog(Rig& rig, const std::string& name, int messages) {
+void store_backlog(Rig& rig, const std::string& name, int messages, std::size_t bytes = 1000) {
     rig.stop();
     const QueueNumber queue = rig.count_rows("queues") + 1;
     Batch batch{{NameQueue{queue, name, 1}, nullptr}};
     for (int number = 1; number <= messages; ++number) {
-        batch.push_back({Insert{queue, static_cast<std::uint64_t>(number), order(number), std::nullopt}, nullptr});
+        batch.push_back({Insert{queue, static_cast<std::uint64_t>(number), order(number, bytes), std::nullopt}, nullptr});
     }
     rig.store->commit(batch);
 }
@@ -70,7 +70,7 @@ template <typename Rig>
 void an_unstorable_message_blocks_neither_the_queue_nor_its_id() {
     Rig rig;
     rig.subscribe("q");
-    rig.publish("q", order(1, MessageStore::max_message_bytes));
+    rig.publish("q", order(1, rig.limits.max_message_bytes));
     wait_until([&] { return rig.rejected == 1; });
     publish_orders(rig, "q", 1, 3);
     rig.expect_deliveries("q", 1, 3);
@@ -331,6 +331,7 @@ void a_new_consumer_gets_the_unacknowledged_messages() {
 
 template <typename Rig>
 void fill_window_with_pending_deletes(Rig& rig) {
+    rig.memory.set_limit(1 << 20); // so that a page fills the window
     rig.max_pending_deletes = 1;
     restart_with_backlog(rig, 30);
     rig.fail_deletes();

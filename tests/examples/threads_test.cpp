@@ -1,8 +1,7 @@
 // The server of docs/examples/threads.cpp under failures, and the fan-out recipe's publish lock. Link with -lsqlite3.
 #include "../../docs/examples/threads/server.hpp"
-#include "memory_pressure.hpp"
 #include "publish_lock.hpp"
-#include "store_faults.hpp"
+#include "unsent_bodies.hpp"
 
 struct Rig : Fixture {
     Rig() { restart(); }
@@ -17,7 +16,7 @@ struct Rig : Fixture {
         connections = std::make_unique<EventLoop>();
         store.emplace(file.path(), limits);
         const auto on_failure = [this](const std::string& /*reason*/) { failures += 1; };
-        const ServerOptions options{write_budget, max_pending_deletes, release_percent, read_timeout, on_failure};
+        const ServerOptions options{write_budget, max_pending_deletes, release_percent, read_timeout, on_failure, max_unsent_bytes};
         server = std::make_unique<Server>(*store, memory, options);
     }
     void limit_store_to(std::uint64_t bytes) {
@@ -97,6 +96,7 @@ void a_write_that_completes_during_shutdown_loses_no_message() {
 int main(int /*count*/, char** arguments) {
     run_tests(arguments, store_fault_tests<Rig>());
     run_tests(arguments, memory_pressure_tests<Rig>());
+    run_tests(arguments, unsent_body_tests<Rig>());
     run_tests(arguments, {
         TEST(a_former_consumer_cannot_acknowledge),
         TEST(shutdown_releases_producers_that_wait_for_the_budget),

@@ -44,7 +44,7 @@ struct World {
     Dice dice{7};
     Disk disk;
     qc_queue_options queue_options{};
-    std::optional<int> release_percent; // if set, bodies are released as the manual teaches, with this threshold
+    std::optional<int> release_percent; // if set, a body is released if the usage is this high when it is sent
     Nanoseconds send_time = network_delay;
     bool reads_ahead = std::getenv("READ_AHEAD") != nullptr;
 
@@ -66,7 +66,6 @@ struct Counts {
         delivered += other.delivered;
         acknowledged += other.acknowledged;
         discarded += other.discarded;
-        kept_bodies += other.kept_bodies;
         return *this;
     }
 
@@ -75,7 +74,16 @@ struct Counts {
     std::uint64_t delivered = 0;
     std::uint64_t acknowledged = 0;
     std::uint64_t discarded = 0;
-    std::uint64_t kept_bodies = 0; // sent while there was no memory pressure
+};
+
+// Stands between a queue and its consumers, if a broker does more than pass each message on at once; see sockets.hpp.
+class Dispatcher {
+  public:
+    virtual ~Dispatcher() = default;
+    virtual bool may_start_pull(std::uint64_t next_sequence) = 0;
+    virtual std::size_t credit(std::uint64_t next_sequence) = 0;
+    virtual void send(const qc_message& message, const Schedule::Event& on_received) = 0;
+    virtual void settle(std::uint64_t sequence) = 0;
 };
 
 // `Group` is queuecore::Group, or a competitor with the same calls.
@@ -183,8 +191,8 @@ class BasicQueue : public queuecore::Store {
 
     // Attaches a consumer that waits for a whole batch, works on it for about `work`, and acknowledges it.
     void consume_batches(std::size_t prefetch, std::size_t batch, Nanoseconds work) {
-        attach(prefetch - in_flight_, [this, batch, work](std::uint64_t /*sequence*/) {
-            if (next_row_ % batch != 0) return;
+        attach(prefetch - in_flight_, [this, batch, work](std::uint64_t sequence) {
+            if ((dispatcher ? row_from(sequence) + 1 : next_row_) % batch != 0) return;
             busy_until_ = std::max(busy_until_, world_.schedule.now()) + world_.about(work);
             world_.schedule.at(busy_until_, [this, batch] { acknowledge_oldest(batch); });
         });
@@ -250,6 +258,7 @@ class BasicQueue : public queuecore::Store {
 
     void acknowledge(std::uint64_t sequence) {
         CHECK(group_.ack(id_, sequence));
+        if (dispatcher) dispatcher->settle(sequence);
         rows_[row_from(sequence)].is_deleted = true;
         in_flight_ -= 1;
         counts.acknowledged += 1;
@@ -257,24 +266,22 @@ class BasicQueue : public queuecore::Store {
 
     void reject(std::uint64_t sequence) {
         CHECK(group_.requeue(id_, sequence));
+        if (dispatcher) dispatcher->settle(sequence);
         rejected_.insert(sequence);
         in_flight_ -= 1;
     }
 
+    // The number of further messages that the consumer's prefetch allows.
+    std::size_t credit() const { return credit_; }
+
     void dispatch() {
+        if (dispatcher) return dispatch_to_socket();
         qc_message messages[max_credit];
-        std::size_t count = 0;
-        try {
-            count = group_.pull(id_, messages, std::min({credit_, max_per_pull, max_credit}));
-        } catch (const queuecore::Error& error) {
-            if (error.status() != QC_ERR_STORE || !has_failed_read_) throw;
-        }
-        credit_ -= count;
-        in_flight_ += count;
-        counts.delivered += count;
+        const std::size_t count = pull(messages, credit_);
+        note_deliveries(count);
         for (std::size_t i = 0; i < count; ++i) {
             CHECK_EQUAL(messages[i].sequence, take_next_sequence());
-            if (world_.release_percent && can_send) send(messages[i].sequence);
+            if (world_.release_percent) send(messages[i].sequence);
             consumer_(messages[i].sequence);
         }
     }
@@ -284,7 +291,7 @@ class BasicQueue : public queuecore::Store {
     std::uint64_t first_unreadable = UINT64_MAX;
     Connections* connections = nullptr; // without them, any number of reads run at once
     std::size_t max_per_pull = SIZE_MAX;
-    bool can_send = true;               // false: socket writes no longer complete
+    std::unique_ptr<Dispatcher> dispatcher;
     bool answers_at_once = false;       // whatever the disk's read time
 
   private:
@@ -305,10 +312,40 @@ class BasicQueue : public queuecore::Store {
         return rows_[next_row_++].sequence;
     }
 
+    // It may have been deleted.
+    std::uint64_t next_sequence() const { return rejected_.empty() ? (next_row_ + 1) * messages_.sequence_step : *rejected_.begin(); }
+
+    std::size_t pull(qc_message* out, std::size_t credit) {
+        try {
+            return group_.pull(id_, out, std::min({credit, max_per_pull, max_credit}));
+        } catch (const queuecore::Error& error) {
+            if (error.status() != QC_ERR_STORE || !has_failed_read_) throw;
+            return 0;
+        }
+    }
+
+    void note_deliveries(std::size_t count) {
+        credit_ -= count;
+        in_flight_ += count;
+        counts.delivered += count;
+    }
+
+    void dispatch_to_socket() {
+        if (!dispatcher->may_start_pull(next_sequence())) return;
+        qc_message messages[max_credit];
+        const std::size_t count = pull(messages, std::min(credit_, dispatcher->credit(next_sequence())));
+        std::size_t taken = 0;
+        for (; taken < count && dispatcher->credit(messages[taken].sequence) > 0; ++taken) {
+            CHECK_EQUAL(messages[taken].sequence, take_next_sequence());
+            dispatcher->send(messages[taken], [this, sequence = messages[taken].sequence] { consumer_(sequence); });
+        }
+        note_deliveries(taken);
+        for (; taken < count; ++taken) CHECK(group_.put_back(id_, messages[taken].sequence));
+    }
+
     void send(std::uint64_t sequence) {
         world_.schedule.after(world_.send_time, [this, sequence, tracker = group_.usage(id_)] {
-            if (tracker->is_under_pressure(*world_.release_percent) && group_.release_body(id_, sequence)) return;
-            if (!rows_[row_from(sequence)].is_deleted) counts.kept_bodies += 1;
+            if (tracker->is_under_pressure(*world_.release_percent)) group_.release_body(id_, sequence);
         });
     }
 

@@ -1,5 +1,8 @@
 // Workloads for a broker that releases the bodies of sent messages under memory pressure, as docs/cursor.md teaches.
 #include "case.hpp"
+#include "sockets.hpp"
+
+#include <climits>
 
 namespace {
 
@@ -10,15 +13,22 @@ constexpr Nanoseconds work = 20 * millisecond;
 Count messages_in(Count percent, Bytes of = limit) { return of * percent / 100 / KiB; }
 
 struct Releasing : Broker {
-    explicit Releasing(int release_percent, const Setup& setup = {limit}) : Broker(setup) {
+    explicit Releasing(const DeliveryRules& rules = {}, const Setup& setup = {limit}) : Broker(setup), sockets(*this, rules) {
         world.disk.read_time = 10 * millisecond;
-        world.release_percent = release_percent;
+    }
+
+    // The first `hung_credit` messages are for competing consumers that hang.
+    Queue& add_connected(Count stored, Count hung_credit = 0) {
+        Queue& queue = add({KiB}, stored);
+        const auto write = [this](Bytes /*bytes*/, const Schedule::Event& on_sent) { world.schedule.after(world.send_time, on_sent); };
+        sockets.connect(queue, write, hung_credit);
+        return queue;
     }
 
     // Each has a backlog of its own, and their prefetch windows add up to twice the limit.
     void add_hung_consumers(Count count) {
         const Count window = messages_in(200) / count;
-        for (Queue* queue : add_many(count, {KiB}, window + 1'000)) queue->stall(window);
+        for (Count i = 0; i < count; ++i) add_connected(window + 1'000).stall(window);
         run(2 * second);
     }
 
@@ -32,23 +42,24 @@ struct Releasing : Broker {
         CHECK(reaches(queue, acknowledged));
         return {queue.counts.reads, queue.counts.loaded / 150, "reads"};
     }
+
+    Sockets sockets;
 };
 
 template <int release_percent>
 Result beside_hung_consumers() {
-    Releasing broker(release_percent);
+    Releasing broker({release_percent});
     broker.add_hung_consumers(500);
-    Queue& healthy = broker.add({KiB}, messages);
+    Queue& healthy = broker.add_connected(messages);
     healthy.compete(0, prefetch, work);
     return broker.reads_per_150_messages(healthy, messages);
 }
 
 // The control for the cases above and below: their hung consumers do starve the others in a broker that keeps its bodies.
 Result beside_hung_consumers_if_bodies_are_kept() {
-    Releasing broker(50);
-    broker.world.release_percent.reset();
+    Releasing broker({INT_MAX, UINT64_MAX, false, false});
     broker.add_hung_consumers(500);
-    Queue& healthy = broker.add({KiB}, messages);
+    Queue& healthy = broker.add_connected(messages);
     healthy.compete(0, prefetch, work);
     CHECK(broker.reaches(healthy, 1'000));
     return {healthy.counts.loaded / healthy.counts.reads, 1, "messages per read"};
@@ -58,39 +69,57 @@ Result beside_hung_consumers_if_bodies_are_kept() {
 template <Count queue_percent, Count tenant_percent>
 Result hung_consumer_on_same_queue() {
     const Setup below_tenant{limit * tenant_percent / 100, 1, Tenants::one_for_all};
-    Releasing broker(50, tenant_percent > 0 ? below_tenant : Setup{limit});
+    Releasing broker({}, tenant_percent > 0 ? below_tenant : Setup{limit});
     broker.world.queue_options.limit_bytes = limit * queue_percent / 100;
-    Queue& shared = broker.add({KiB}, messages_in(100) + messages);
+    Queue& shared = broker.add_connected(messages_in(100) + messages, messages_in(100));
     shared.compete(messages_in(100), prefetch, work);
     return broker.reads_per_150_messages(shared, messages);
 }
 
 template <Count percent>
 Result batches_beside_hung_consumers() {
-    Releasing broker(50);
+    Releasing broker;
     broker.add_hung_consumers(20);
     const Count batch = messages_in(percent);
-    Queue& queue = broker.add({KiB}, 3 * batch);
+    Queue& queue = broker.add_connected(3 * batch);
     queue.consume_batches(batch, batch, work);
     return broker.reads_per_150_messages(queue, 3 * batch);
 }
 
 template <Count used_percent, Count most_reads>
 Result rejections() {
-    Releasing broker(50);
+    Releasing broker;
     broker.memory.increase(limit * used_percent / 100);
-    Queue& queue = broker.add({KiB}, messages);
+    Queue& queue = broker.add_connected(messages);
     queue.compete(0, prefetch, work, 10);
     CHECK(broker.reaches(queue, messages));
     CHECK_EQUAL(queue.counts.loaded > messages, used_percent >= 50);
     return {queue.counts.reads, most_reads, "reads"};
 }
 
-// A seeded broker for the guarantee of progress. Its hung consumers have backlogs or live queues, and some of them have full sockets.
+// The workers have received 100 messages each in turn, and their bodies were released. Then one of them is replaced.
+template <Count workers>
+Result one_of_many_workers_leaves() {
+    Releasing broker({0});
+    Queue& queue = broker.add_connected(workers * prefetch);
+    queue.stall(workers * prefetch);
+    broker.run(10 * second);
+    CHECK_EQUAL(std::exchange(queue.counts, {}).delivered, workers * prefetch);
+    for (Count i = 0; i < prefetch; ++i) queue.reject(1 + i * workers);
+    queue.stall(prefetch);
+    broker.run(10 * second);
+    CHECK_EQUAL(queue.counts.delivered, prefetch);
+    std::cout << "the redeliveries take " << queue.counts.reads << " reads\n";
+    return {queue.counts.loaded / prefetch, std::min<Count>(workers, 200), "rows per redelivery"};
+}
+
+// A seeded broker for the guarantee of progress. Its hung consumers have backlogs or live queues, and some of them have stuck sockets.
+// A harsh one also has queue limits, larger batches, and consumers that hang long before the others. Many of its sockets get stuck
+// at some point, with a prefetch far above their limit of unsent bytes.
 class HungConsumers {
   public:
-    explicit HungConsumers(std::uint64_t seed)
-        : dice_(seed), broker_(choose_threshold(), choose_setup()), has_batches_(dice_.one_in(2)) {
+    HungConsumers(std::uint64_t seed, bool is_harsh)
+        : dice_(seed), rules_(choose_rules(is_harsh)), broker_(rules_, choose_setup()), has_batches_(dice_.one_in(2)) {
         World& world = broker_.world;
         world.disk.read_time = dice_.one_of({0, 5}) * millisecond;
         world.send_time = dice_.one_of({1, 30}) * millisecond;
@@ -98,39 +127,59 @@ class HungConsumers {
         world.reads_ahead = dice_.one_in(3);
         broker_.set_max_reads(dice_.one_of({0, 2, 16}));
         world.schedule.every(10 * millisecond, [this] { peak_ = std::max(peak_, broker_.memory.bytes()); });
-        add_hung_consumers(dice_.one_of({5, 50, 300}), dice_.one_of({20, 50, 150}));
-        add_hung_consumers(dice_.one_of({5, 300}), dice_.one_of({10, 50}));
+        if (is_harsh) {
+            world.queue_options.limit_bytes = dice_.one_of({0, 0, 25, 50}) * small_limit / 100;
+            batch_factor_ = dice_.one_of({1, 2, 4});
+            const Count count = dice_.one_of({1, 5, 50});
+            add_hung_consumers(count, dice_.one_of({20, 80, 400}), dice_.one_of({1, 3, 20}));
+            broker_.run(10 * second);
+        }
+        for (const bool is_first : {true, false}) {
+            const Count windows_percent = is_first ? dice_.one_of({20, 50, 150}) : dice_.one_of({10, 50});
+            add_hung_consumers(is_first ? dice_.one_of({5, 50, 300}) : dice_.one_of({5, 300}), windows_percent, 20);
+        }
     }
 
     // Returns whether a working consumer gets all of its messages.
     bool completes() {
-        window_ = has_batches_ ? messages_in(dice_.one_of({10, 50, 150}), small_limit) : prefetch;
+        const Count window = has_batches_ ? batch_factor_ * messages_in(dice_.one_of({10, 50, 150}), small_limit) : prefetch;
         const Count hung_credit = has_batches_ ? 0 : messages_in(dice_.one_of({0, 100}), small_limit);
-        Queue& queue = broker_.add({KiB}, hung_credit + 2 * std::max<Count>(window_, 1'000));
-        if (has_batches_) queue.consume_batches(window_, window_, work);
-        else queue.compete(hung_credit, window_, work, dice_.one_of({0, 10}));
-        window_ += hung_credit;
-        const bool is_complete = broker_.reaches(queue, has_batches_ ? 2 * window_ : 2'000);
-        held_bytes_ += std::min(queue.counts.kept_bodies, window_) * KiB + window_ * QC_MESSAGE_OVERHEAD_BYTES;
+        Queue& queue = broker_.add_connected(hung_credit + 2 * std::max<Count>(window, 1'000), hung_credit);
+        if (has_batches_) queue.consume_batches(window, window, work);
+        else queue.compete(hung_credit, window, work, dice_.one_of({0, 10}));
+        const bool is_complete = broker_.reaches(queue, has_batches_ ? 2 * window : 2'000);
+        own_bytes_ = KiB + (window + hung_credit) * QC_MESSAGE_OVERHEAD_BYTES;
         CHECK_AT_MOST(peak_, small_limit * 11 / 10 + broker_.first_group().stats().queues * KiB);
         return is_complete;
     }
 
-    // Whether the bytes that the manual tells you to add up are below half of the limit.
-    bool is_within_guarantee() const { return held_bytes_ < small_limit / 2; }
+    // Whether the bytes that the manual tells you to add up are below half of each limit.
+    bool is_within_guarantee() const {
+        const Bytes own_limit = broker_.world.queue_options.limit_bytes;
+        return other_bytes_ + own_bytes_ < small_limit / 2 && (own_limit == 0 || own_bytes_ < own_limit / 2);
+    }
 
   private:
     static constexpr Bytes small_limit = 4 * MiB;
 
-    int choose_threshold() { return static_cast<int>(dice_.one_of({0, 20, 50})); }
+    DeliveryRules choose_rules(bool is_harsh) {
+        DeliveryRules rules{static_cast<int>(dice_.one_of({0, 20, 50}))};
+        if (is_harsh) rules = {50, dice_.one_of({4, 16, 64}) * KiB};
+        return rules;
+    }
     Setup choose_setup() { return {small_limit, 1, dice_.pick({Tenants::none, Tenants::one_for_all})}; }
 
-    void add_hung_consumers(Count count, Count windows_percent) {
+    void add_hung_consumers(Count count, Count windows_percent, Count stuck_one_in) {
         const Count window = messages_in(windows_percent, small_limit) / count + 1;
         const bool is_live = dice_.one_in(2);
-        const auto queues = broker_.add_many(count, {KiB}, is_live ? 0 : window + 500);
+        std::vector<Queue*> queues;
+        while (queues.size() < count) queues.push_back(&broker_.add_connected(is_live ? 0 : window + 500));
         for (Queue* queue : queues) {
-            queue->can_send = !dice_.one_in(20);
+            other_bytes_ += KiB + window * QC_MESSAGE_OVERHEAD_BYTES;
+            if (dice_.one_in(stuck_one_in)) {
+                get_stuck(*queue, stuck_one_in < 20 && dice_.one_in(2) ? dice_.below(window) : 0);
+                other_bytes_ += 2 * std::min(rules_.max_unsent_bytes + KiB, window * KiB);
+            }
             queue->stall(window);
             if (is_live) queue->push_committed(window);
             broker_.run(is_live ? 40 * millisecond : millisecond);
@@ -141,26 +190,36 @@ class HungConsumers {
         }
         broker_.run(2 * second);
         for (Queue* queue : queues) {
-            const Count bodies = queue->can_send ? queue->counts.kept_bodies : window;
-            held_bytes_ += (2 * bodies + 1) * KiB + window * QC_MESSAGE_OVERHEAD_BYTES;
             if (dice_.one_in(20)) queue->expire_oldest(window / 2);
             if (dice_.one_in(20)) queue->purge();
         }
     }
 
+    // The kernel's buffer takes the first `buffered` messages.
+    void get_stuck(Queue& queue, Count buffered) {
+        broker_.sockets.connect(queue, [this, buffered](Bytes /*bytes*/, const Schedule::Event& on_sent) mutable {
+            if (buffered == 0) return;
+            buffered -= 1;
+            broker_.world.schedule.after(broker_.world.send_time, on_sent);
+        });
+    }
+
     Dice dice_;
+    const DeliveryRules rules_;
     Releasing broker_;
     const bool has_batches_;
-    Count window_ = 0;
-    Bytes held_bytes_ = 0;
+    Count batch_factor_ = 1;
+    Bytes own_bytes_ = 0, other_bytes_ = 0; // of the working consumer's queue, and of all others
     std::int64_t peak_ = 0;
 };
 
+// No ordinary broker may hang, even outside the guarantee.
+template <bool is_harsh>
 Result guarantee_of_progress() {
-    const Count seeds = seed_count(500);
+    const Count seeds = seed_count(500) / (is_harsh ? 4 : 1);
     Count covered = 0, hangs = 0, other_hangs = 0;
     for (std::uint64_t seed = 0; seed < seeds; ++seed) {
-        HungConsumers broker(seed);
+        HungConsumers broker(seed, is_harsh);
         const bool completes = broker.completes();
         covered += broker.is_within_guarantee() ? 1 : 0;
         if (completes) continue;
@@ -169,7 +228,7 @@ Result guarantee_of_progress() {
     }
     std::cout << "the guarantee covers " << covered << " of " << seeds << " brokers, and " << other_hangs << " others hang\n";
     CHECK(covered > 0 || seeds < 10);
-    return {hangs, 0, "brokers that hang"};
+    return {is_harsh ? hangs : hangs + other_hangs, 0, "brokers that hang"};
 }
 
 } // namespace
@@ -187,6 +246,9 @@ int main() {
         {"batches_of_300_percent", batches_beside_hung_consumers<300>},
         {"rejections_without_pressure", rejections<0, messages / 200>},
         {"rejections_under_pressure", rejections<60, 10 * messages / 200>},
-        {"guarantee_of_progress", guarantee_of_progress},
+        {"one_of_50_workers_leaves", one_of_many_workers_leaves<50>},
+        {"one_of_300_workers_leaves", one_of_many_workers_leaves<300>},
+        {"guarantee_of_progress", guarantee_of_progress<false>},
+        {"guarantee_of_progress_in_harsh_brokers", guarantee_of_progress<true>},
     });
 }

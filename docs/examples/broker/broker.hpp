@@ -73,9 +73,10 @@ class Broker {
         require(store.limits.max_ids > 0, "max_ids must be positive");
         require(options.release_percent >= 0 && options.release_percent <= 100, "release_percent must be from 0 to 100");
         // Producers can exceed their quota by one message, which must not use up the headroom.
-        const std::uint64_t most = store.capacity() - std::min(store.capacity(), 2 * MessageStore::max_message_bytes);
+        const std::uint64_t most = store.capacity() - std::min(store.capacity(), 2 * store.limits.max_message_bytes);
         require(options.disk_quota <= most, "disk_quota can be at most " + std::to_string(most) +
-                                                " in this store; lower it or max_ids, or raise the store's max_bytes");
+                                                " in this store; lower it, max_ids or max_message_bytes,"
+                                                " or raise the store's max_bytes");
         return options;
     }
 
@@ -85,6 +86,7 @@ class Broker {
         core_.group.on_signal([this] { post([] {}); }); // the wake-up callback
         loop_.start_timer([this] {                      // every 10 ms
             core_.group.tick();
+            consumers_.on_timer();
             deduplication_.on_timer();
             stalls_.tick(core_.group);
             dispatch();
@@ -107,7 +109,6 @@ class Broker {
         const auto finish = [this](Batch batch, Outcome outcome) {
             post([this, batch = std::move(batch), outcome] {
                 for (const Change& change : batch) change.on_done(change, outcome);
-                producers_.after_commit();
             });
         };
         const auto fail = [this](const std::string& reason) {

@@ -1,13 +1,15 @@
 // Delivers messages to competing consumers, and deletes those that they acknowledge.
 //
 // Invariants:
-// 1. Every message in flight is in the `unacknowledged` of exactly one consumer. It may have no body in memory, so its
-//    row stays in the store until it is acknowledged or expires.
-// 2. A queue's `turns` has exactly its consumers with credit, and its `credit` is their total.
+// 1. Every message in flight is in the window of exactly one consumer. It may have no body in memory, so its row
+//    stays in the store until it is acknowledged or expires.
+// 2. A queue's `turns` has exactly its consumers with credit, and its `credit` is their total. A consumer has the
+//    credit of its window, except that pacing suspends it until its next write completes.
 // 3. Nothing is delivered at `max_pending_deletes`, so the pending deletes never exceed that plus all prefetch windows.
 #ifndef EXAMPLE_BROKER_CONSUMERS_HPP
 #define EXAMPLE_BROKER_CONSUMERS_HPP
 
+#include "body_release.hpp"
 #include "core.hpp"
 
 namespace example {
@@ -17,46 +19,47 @@ class Consumers {
   public:
     static constexpr std::size_t default_prefetch = 100, max_prefetch = 65'535;
 
-    explicit Consumers(Core& core) : core_(core) {}
+    explicit Consumers(Core& core) : core_(core), release_(core.options.release_percent) {}
 
     /// The consumer has at most `prefetch` unacknowledged messages; 0 selects the default. Returns 0 if the queue was
-    /// deleted.
-    ConsumerId subscribe(qc_queue_id queue_id, std::size_t prefetch, Deliver deliver) {
+    /// deleted. If it is deleted later, that ends the subscription, and `on_deleted` runs once on the loop, but never
+    /// after unsubscribe(). It may call the broker, and must not throw.
+    ConsumerId subscribe(qc_queue_id queue_id, std::size_t prefetch, Deliver deliver, std::function<void()> on_deleted = {}) {
         const auto queue = core_.find(queue_id);
         if (!queue) return 0;
         prefetch = prefetch == 0 ? default_prefetch : std::min(prefetch, max_prefetch);
-        const auto consumer = std::make_shared<Consumer>(Consumer{++last_id_, queue_id, prefetch, std::move(deliver)});
+        const auto window = std::make_shared<Window>(queue_id, prefetch, core_.options.max_unsent_bytes);
+        const auto consumer =
+            std::make_shared<Subscription>(Subscription{++last_id_, window, std::move(deliver), std::move(on_deleted)});
         consumers_[consumer->id] = queue->consumers[consumer->id] = consumer;
-        queue->turns.push_back(consumer);
-        queue->credit += prefetch;
-        make_due(*queue);
+        renew_credit(*queue, consumer);
         return consumer->id;
     }
 
     void unsubscribe(ConsumerId id) {
-        const auto removed = consumers_.extract(id);
-        const auto queue = removed ? core_.find(removed.mapped()->queue) : nullptr;
+        const std::shared_ptr<Subscription> consumer = find(id);
+        consumers_.erase(id);
+        const auto queue = consumer ? core_.find(consumer->window->queue) : nullptr;
         if (!queue) return;
-        const std::shared_ptr<Consumer>& consumer = removed.mapped();
         queue->consumers.erase(id);
-        queue->turns.erase(std::remove(queue->turns.begin(), queue->turns.end(), consumer), queue->turns.end());
-        queue->credit -= consumer->credit();
-        if (queue->consumers.empty()) return core_.group.consumers_left(queue->id); // requeues all messages in flight
-        for (const auto& message : consumer->unacknowledged) core_.group.requeue(queue->id, message.first);
-        make_due(*queue);
+        set_credit(*queue, consumer, 0);
+        if (queue->consumers.empty()) {
+            core_.group.consumers_left(queue->id); // requeues all messages in flight
+        } else {
+            consumer->window->for_each([&](std::uint64_t sequence) { core_.group.requeue(queue->id, sequence); });
+            make_due(*queue);
+            release_.watch_remaining(queue->consumers.begin()->second->window);
+        }
+        release_.forget(*consumer->window);
     }
 
-    /// Call it when a message's socket write has completed, so that a consumer that hangs holds little memory.
-    // [sent]
+    /// Call it whenever a message's socket write has completed. The consumer gets no further messages otherwise.
     void on_sent(ConsumerId id, std::uint64_t sequence) {
-        const auto consumer = consumers_.find(id);
-        if (consumer == consumers_.end() || consumer->second->unacknowledged.count(sequence) == 0) return;
-        const qc_queue_id queue = consumer->second->queue;
-        if (core_.group.usage(queue)->is_under_pressure(core_.options.release_percent)) {
-            core_.group.release_body(queue, sequence);
-        }
+        const std::shared_ptr<Subscription> consumer = find(id);
+        if (!consumer || !release_.on_sent(core_.group, consumer->window, sequence)) return;
+        if (consumer->credit == consumer->window->credit()) return;
+        renew_credit(*core_.group.store(consumer->window->queue), consumer);
     }
-    // [sent]
 
     // [acknowledge]
     void acknowledge(ConsumerId id, std::uint64_t sequence) {
@@ -70,7 +73,7 @@ class Consumers {
         };
         // An expiry may be deleting the same row. Only the store can then tell whether this delete has freed anything.
         if (queue->removals == 0) core_.writer.submit(Erase{queue->number, sequence, disk_bytes}, on_done);
-        else core_.writer.submit(EraseSlice{queue->number, sequence, sequence}, on_done);
+        else core_.writer.submit(EraseSlice{queue->number, sequence, sequence, 1, disk_bytes}, on_done);
     }
 
     void reject(ConsumerId id, std::uint64_t sequence) {
@@ -92,7 +95,7 @@ class Consumers {
         if (!queue) return true;
         queue->is_due = false;
         try {
-            core_.group.pull(queue->id, queue->credit, [&](const auto& message) { return deliver(*queue, message); });
+            pull(*queue);
         } catch (const std::exception& error) { // a store read has failed, and the group will retry it
             log_error("read", error.what());
         }
@@ -100,42 +103,87 @@ class Consumers {
     }
     // [serve]
 
+    void on_timer() { release_.tick(core_.group); }
+
     /// Call it when the queue is deleted.
     void forget(Queue& queue) {
-        for (const auto& consumer : std::exchange(queue.consumers, {})) consumers_.erase(consumer.first);
+        for (const auto& [id, consumer] : std::exchange(queue.consumers, {})) {
+            release_.forget(*consumer->window);
+            const auto tell = [this, id = id](Outcome /*of the deletion*/) {
+                const auto ended = consumers_.extract(id);
+                if (ended && ended.mapped()->on_deleted) ended.mapped()->on_deleted();
+            };
+            core_.answer(tell, Outcome::stored);
+        }
         queue.turns.clear();
+        queue.credit = 0;
     }
 
   private:
+    std::shared_ptr<Subscription> find(ConsumerId id) const {
+        const auto found = consumers_.find(id);
+        return found != consumers_.end() ? found->second : nullptr;
+    }
+
     // [serve]
-    owning::Flow deliver(Queue& queue, const owning::Delivery<Body>& message) {
-        const std::shared_ptr<Consumer> consumer = std::move(queue.turns.front());
-        queue.turns.pop_front();
-        queue.credit -= 1;
-        consumer->unacknowledged.emplace(message.sequence, disk_size_of(message.body));
-        if (consumer->credit() > 0) queue.turns.push_back(consumer);
+    void pull(Queue& queue) {
+        const bool is_paced = core_.group.usage(queue.id)->is_under_pressure(pacing_percent); // once per pull
+        const std::uint64_t number = ++pulls_;
+        if (!find_taker(queue, is_paced, number)) return;
+        const std::size_t credit = queue.credit;
+        const std::size_t delivered = core_.group.pull(queue.id, credit, [&](const owning::Delivery<Body>& message) {
+            deliver(queue, message, number);
+            return find_taker(queue, is_paced, number) ? owning::Flow::go_on : owning::Flow::stop;
+        });
+        if (delivered == credit) make_due(queue); // small messages can leave room for more
+    }
+
+    void deliver(Queue& queue, const owning::Delivery<Body>& message, std::uint64_t pull_number) {
+        const std::shared_ptr<Subscription> consumer = queue.turns.front();
+        queue.turns.splice(queue.turns.end(), queue.turns, consumer->turn);
+        consumer->last_pull = pull_number;
+        consumer->window->add(message.sequence, size_of(message.body), disk_size_of(message.body));
+        release_.watch(consumer->window);
+        set_credit(queue, consumer, consumer->window->credit());
         try {
             consumer->deliver(message);
         } catch (const std::exception& error) {
             log_error("delivery", error.what());
             unsubscribe(consumer->id);
         }
-        return queue.turns.empty() ? owning::Flow::stop : owning::Flow::go_on;
     }
     // [serve]
 
+    // Returns whether the first consumer in `turns` can take a message, after suspending those that pacing excludes.
+    // Only the unsent messages of earlier pulls count, or each pull would end after one message.
+    static bool find_taker(Queue& queue, bool is_paced, std::uint64_t pull_number) {
+        while (is_paced && !queue.turns.empty()) {
+            const std::shared_ptr<Subscription> next = queue.turns.front();
+            if (!next->window->has_unsent() || next->last_pull == pull_number) break;
+            set_credit(queue, next, 0);
+        }
+        return !queue.turns.empty();
+    }
+
     // Returns the queue and the message's size on disk, or no queue if the consumer does not hold the message.
     std::pair<std::shared_ptr<Queue>, std::uint64_t> return_credit(ConsumerId id, std::uint64_t sequence) {
-        const auto found = consumers_.find(id);
-        if (found == consumers_.end()) return {};
-        const std::shared_ptr<Consumer>& consumer = found->second;
-        const auto message = consumer->unacknowledged.extract(sequence);
-        if (!message) return {};
-        auto queue = core_.group.store(consumer->queue);
-        if (consumer->credit() == 1) queue->turns.push_back(consumer);
-        queue->credit += 1;
-        make_due(*queue);
-        return {std::move(queue), message.mapped()};
+        const std::shared_ptr<Subscription> consumer = find(id);
+        const auto disk_bytes = consumer ? consumer->window->remove(sequence) : std::nullopt;
+        if (!disk_bytes) return {};
+        auto queue = core_.group.store(consumer->window->queue);
+        renew_credit(*queue, consumer);
+        return {std::move(queue), *disk_bytes};
+    }
+
+    void renew_credit(Queue& queue, const std::shared_ptr<Subscription>& consumer) {
+        set_credit(queue, consumer, consumer->window->credit());
+        make_due(queue);
+    }
+
+    static void set_credit(Queue& queue, const std::shared_ptr<Subscription>& consumer, std::size_t credit) {
+        if (consumer->credit == 0 && credit > 0) consumer->turn = queue.turns.insert(queue.turns.end(), consumer);
+        if (consumer->credit > 0 && credit == 0) queue.turns.erase(consumer->turn);
+        queue.credit = queue.credit - std::exchange(consumer->credit, credit) + credit;
     }
 
     // The pull follows when the event has ended, so that many acknowledgements share one.
@@ -144,9 +192,11 @@ class Consumers {
     }
 
     Core& core_;
-    std::map<ConsumerId, std::shared_ptr<Consumer>> consumers_;
+    BodyRelease release_;
+    std::map<ConsumerId, std::shared_ptr<Subscription>> consumers_;
     std::deque<qc_queue_id> due_;
     std::size_t pending_deletes_ = 0;
+    std::uint64_t pulls_ = 0;
     ConsumerId last_id_ = 0;
 };
 

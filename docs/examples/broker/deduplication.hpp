@@ -40,6 +40,9 @@ class Deduplication {
     /// Call it when the message is submitted to the writer. Its window starts now.
     qc_entry begin_write(const qc_key& key) { return history_.insert(key, 0, Clock::now()).entry; }
 
+    /// For a duplicate of a pending write: `confirm` gets the outcome of that write.
+    void follow(const qc_key& key, Confirm confirm) { followers_.emplace(key, std::move(confirm)); }
+
     void end_write(const qc_key& key, qc_entry entry, Outcome outcome) {
         if (outcome == Outcome::stored) {
             history_.erase(entry); // remembers the ID until its window ends
@@ -47,6 +50,7 @@ class Deduplication {
         } else {
             history_.forget(entry); // or the retry of a lost message would be confirmed
         }
+        while (const auto follower = followers_.extract(key)) follower.mapped()(outcome);
     }
 
     /// Inserts alone would reclaim the memory of a burst too slowly.
@@ -89,6 +93,7 @@ class Deduplication {
     const qc_key secret_;
     queuecore::ChronoHistory<> history_;
     std::map<qc_key, std::weak_ptr<bool>, ByBytes> watched_; // exactly the flags that are still false
+    std::multimap<qc_key, Confirm, ByBytes> followers_;
     std::string buffer_;
 };
 

@@ -1,4 +1,5 @@
-// The settings of the broker. StoreLimits has those of its store, including the deduplication window.
+// The settings of the broker. StoreLimits has those of its store, including the deduplication window
+// and the maximum sizes of messages and names.
 #ifndef EXAMPLE_BROKER_OPTIONS_HPP
 #define EXAMPLE_BROKER_OPTIONS_HPP
 
@@ -13,11 +14,12 @@ struct Options {
     /// The bytes of unfinished writes, in addition to the memory limit.
     std::uint64_t write_budget = 4 << 20;
     /// Producers wait while this many bytes of messages are stored. The rest of the store's capacity() is headroom for
-    /// consumers that publish, and must be at least 2 MiB.
+    /// consumers that publish, and must have room for two of the largest messages.
     std::uint64_t disk_quota = 1ULL << 30;
     /// Delivery pauses while this many acknowledged messages are not yet deleted. A crash redelivers them.
     std::size_t max_pending_deletes = 20'000;
-    /// The bodies of sent messages are released once this percentage of the memory limit is in use.
+    /// The bodies of sent messages are released once this percentage of the memory limit is in use. Above 50, hung
+    /// consumers can starve the others.
     int release_percent = 50;
     /// The queues' maximum page size. With 0, each is derived from the write budget and the memory limit.
     std::uint64_t page_bytes = 0;
@@ -27,6 +29,8 @@ struct Options {
     /// Runs on the loop if the store has failed permanently and the broker has stopped. Close the connections and end the
     /// process. Exiting at once loses no confirmed message; for a clean shutdown, destroy the broker on another thread.
     std::function<void(const std::string& reason)> on_failure{};
+    /// A consumer gets no further message while more than this many bytes wait for its socket.
+    std::uint64_t max_unsent_bytes = 256 << 10;
 };
 
 } // namespace example

@@ -3,15 +3,14 @@
 // Invariants:
 // 1. A producer's messages are accepted in the order in which it sent them, and only the oldest one waits for anything.
 // 2. One call numbers a message, pushes it and submits its write, so all three orders agree.
-// 3. The write budget counts a message until its write has an outcome, and the disk quota until it is deleted.
-// 4. A duplicate is confirmed only after its original has been stored.
+// 3. The write budget counts a message until its write has an outcome, and the disk quota until it is deleted. The
+//    budget also counts a publish that needs no write while its confirm has to wait, so that those are bounded too.
+// 4. A duplicate is confirmed only after its original has been stored, but does not hold back later messages.
 #ifndef EXAMPLE_BROKER_PRODUCERS_HPP
 #define EXAMPLE_BROKER_PRODUCERS_HPP
 
-#include "core.hpp"
 #include "deduplication.hpp"
-
-#include <set>
+#include "ticket.hpp"
 
 namespace example {
 
@@ -30,42 +29,37 @@ class Producers {
         return last_id_;
     }
 
-    /// `confirm` runs exactly once, on the loop, and must not throw. It may call the broker.
+    /// `confirm` runs exactly once, on the loop, after those of the producer's earlier publishes. It may call the
+    /// broker, and must not throw.
     ///
     /// If this returns false, stop reading publishes from the connection until `resume` runs. You may still pass on those
     /// that you have already read, and must keep reading its acknowledgements. Once the broker has stopped, `resume` never
     /// runs, so close the connections from Options::on_failure.
     bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm) {
         const auto producer = producers_.find(id);
-        const auto queue = core_.find(queue_id);
-        if (producer == producers_.end()) { // it was removed, or the broker is stopping
+        if (producer == producers_.end()) { // it was removed, so no client depends on the order
             core_.answer(std::move(confirm), Outcome::unknown);
             return false;
         }
         std::deque<Publish>& held = producer->second.held;
-        if (!queue || disk_size_of(body) > MessageStore::max_message_bytes) {
-            core_.answer(std::move(confirm), Outcome::rejected);
-            return held.empty();
-        }
-        const auto key = deduplication_.key_of(*queue, body->id);
-        if (!held.empty() && deduplication_.original_of(key) == Deduplication::Original::stored) {
-            core_.answer(std::move(confirm), Outcome::stored); // now, because the wait could outlast the window
+        Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), {producer->second.line, std::move(confirm)}});
+        if (core_.is_stopping) {
+            drop_held(producer->second);
             return false;
         }
-        held.push_back({queue_id, std::move(body), key, std::move(confirm)});
+        const auto queue = core_.find(queue_id);
+        if (!queue || disk_size_of(publish.body) > core_.store.limits.max_message_bytes) decide(publish, Outcome::rejected);
+        else publish.key = deduplication_.key_of(*queue, publish.body->id);
         if (held.size() == 1 && advance(id, producer->second)) return true;
-        if (key) held.back().is_copy_stored = deduplication_.watch(*key);
+        // The wait could outlast the deduplication window.
+        if (original_of(publish) == Original::stored) decide(publish, Outcome::stored);
+        else if (publish.key) publish.is_copy_stored = deduplication_.watch(*publish.key);
         return false;
     }
 
     /// Call it when the connection closes. Its waiting messages are dropped, and their outcome is `unknown`.
     void remove(ProducerId id) {
-        auto removed = producers_.extract(id);
-        if (!removed) return;
-        Producer& producer = removed.mapped();
-        if (producer.request) producer.tracker->cancel(*producer.request); // if it is too late, admit() cleans up
-        for (Publish& publish : producer.held) core_.answer(std::move(publish.confirm), Outcome::unknown);
-        awaiting_original_.erase(id);
+        if (auto removed = producers_.extract(id)) drop_held(removed.mapped());
     }
 
     // ---- The other parts of the broker call these.
@@ -79,20 +73,19 @@ class Producers {
         }
     }
 
-    void after_commit() {
-        for (const ProducerId id : std::exchange(awaiting_original_, {})) continue_with(id);
-    }
-
     void stop() {
-        while (!producers_.empty()) remove(producers_.begin()->first);
+        for (auto& producer : producers_) drop_held(producer.second);
     }
 
   private:
+    using Original = Deduplication::Original;
+
     struct Publish {
         qc_queue_id queue;
-        Body body;
-        std::optional<qc_key> key;
-        Confirm confirm;
+        Body body; // null once it has an outcome
+        Ticket ticket;
+        std::optional<qc_key> key{};
+        std::optional<Outcome> outcome{}; // set if it needs no write
         queuecore::Reservation disk{}, disk_mirror{}, budget{};
         std::shared_ptr<const bool> is_copy_stored{}; // set if it has a key and has had to wait
     };
@@ -101,15 +94,30 @@ class Producers {
         EventLoop::Task resume;
         Role role;
         std::deque<Publish> held{};
+        std::shared_ptr<Ticket::Line> line = std::make_shared<Ticket::Line>();
         queuecore::Usage* tracker = nullptr; // at which the oldest message has made `request`
         std::optional<queuecore::Usage::Request> request{};
     };
 
-    static std::uint64_t budget_for(const Body& body) { return size_of(body) + sizeof(Change); }
+    static std::uint64_t budget_for(const Body& body) { return (body ? size_of(body) : 0) + sizeof(Change); }
 
-    Deduplication::Original original_of(const Publish& publish) const {
-        if (publish.is_copy_stored && *publish.is_copy_stored) return Deduplication::Original::stored;
+    static void decide(Publish& publish, Outcome outcome) {
+        publish.outcome = outcome;
+        publish.body = nullptr;
+        publish.key.reset();
+        publish.is_copy_stored = nullptr;
+    }
+
+    Original original_of(const Publish& publish) const {
+        if (publish.is_copy_stored && *publish.is_copy_stored) return Original::stored;
         return deduplication_.original_of(publish.key);
+    }
+
+    void drop_held(Producer& producer) {
+        if (producer.request) producer.tracker->cancel(*producer.request); // if it is too late, admit() cleans up
+        producer.request.reset();
+        for (const Publish& publish : producer.held) publish.ticket.answer(core_, publish.outcome.value_or(Outcome::unknown));
+        producer.held.clear();
     }
 
     // Handles the producer's messages in order. Returns false if one has to wait.
@@ -117,22 +125,27 @@ class Producers {
         for (; !producer.held.empty(); producer.held.pop_front()) {
             Publish& next = producer.held.front();
             const auto queue = core_.find(next.queue);
-            const auto original = original_of(next); // again after every wait
-            if (!queue || original == Deduplication::Original::stored) {
-                core_.answer(std::move(next.confirm), queue ? Outcome::stored : Outcome::rejected);
-                continue;
-            }
-            if (original == Deduplication::Original::pending) {
-                awaiting_original_.insert(id);
+            const Original original = original_of(next); // again after every wait
+            if (!queue && !next.outcome) decide(next, Outcome::rejected);
+            else if (original == Original::stored) decide(next, Outcome::stored);
+
+            const bool needs_write = !next.outcome && original == Original::none;
+            const bool is_confirmed_at_once = next.outcome && next.ticket.is_next();
+            if (needs_write && !admit_to_disk(id, producer)) return false;
+            if (!is_confirmed_at_once && !admit(id, producer, core_.write_budget, budget_for(next.body), &Publish::budget)) {
                 return false;
             }
-            // The quota comes first, so that a full disk does not tie up the budget.
-            queuecore::Usage& quota = core_.disk.gate(producer.role);
-            if (!admit(id, producer, quota, disk_size_of(next.body), &Publish::disk)) return false;
-            if (!next.disk_mirror) next.disk_mirror = core_.disk.mirror(producer.role, next.disk.bytes());
-            if (!admit(id, producer, core_.write_budget, budget_for(next.body), &Publish::budget)) return false;
-            accept(*queue, next);
+            if (needs_write) accept(*queue, next);
+            else confirm_without_write(next);
         }
+        return true;
+    }
+
+    bool admit_to_disk(ProducerId id, Producer& producer) {
+        Publish& next = producer.held.front();
+        if (!next.disk) next.budget.release(); // the quota comes first, so that a full disk does not tie up the budget
+        if (!admit(id, producer, core_.disk.gate(producer.role), disk_size_of(next.body), &Publish::disk)) return false;
+        if (!next.disk_mirror) next.disk_mirror = core_.disk.mirror(producer.role, next.disk.bytes());
         return true;
     }
 
@@ -148,7 +161,7 @@ class Producers {
             core_.post([this, id, &tracker, bytes, slot] {
                 queuecore::Reservation granted = tracker.adopt(bytes);
                 const auto waiting = producers_.find(id);
-                if (waiting == producers_.end()) return; // releases the bytes
+                if (waiting == producers_.end() || core_.is_stopping) return; // releases the bytes
                 waiting->second.held.front().*slot = std::move(granted);
                 continue_with(id);
             });
@@ -162,9 +175,19 @@ class Producers {
         if (!advance(id, producer)) return;
         core_.post([this, id] {
             const auto found = producers_.find(id);
-            if (found == producers_.end() || !found->second.held.empty()) return; // it has left, or is waiting again
+            if (found == producers_.end() || !found->second.held.empty() || core_.is_stopping) return;
             const EventLoop::Task resume = found->second.resume; // a copy, because it may remove the producer
             if (resume) resume();
+        });
+    }
+
+    // A duplicate of a pending write gets the outcome of that write. Only its confirm waits, so the producer's later
+    // messages can still join the same commit.
+    void confirm_without_write(Publish& publish) {
+        publish.ticket.keep(std::move(publish.budget));
+        if (publish.outcome) return publish.ticket.answer(core_, *publish.outcome);
+        deduplication_.follow(*publish.key, [this, id = publish.queue, ticket = publish.ticket](Outcome outcome) {
+            ticket.answer(core_, outcome == Outcome::stored && !core_.find(id) ? Outcome::rejected : outcome);
         });
     }
 
@@ -177,9 +200,9 @@ class Producers {
         // The bytes stay counted, until finish() or the message's delete releases them.
         for (auto* admitted : {&publish.disk, &publish.disk_mirror, &publish.budget}) admitted->detach();
         core_.store_name(queue);
-        auto on_done = [this, id = queue.id, entry, confirm = std::move(publish.confirm)](const Insert& insert,
-                                                                                         Outcome outcome) {
-            core_.answer(confirm, finish(id, insert, entry, outcome)); // the publisher confirm
+        auto on_done = [this, id = queue.id, entry, ticket = std::move(publish.ticket)](const Insert& insert,
+                                                                                       Outcome outcome) {
+            ticket.answer(core_, finish(id, insert, entry, outcome)); // the publisher confirm
         };
         core_.writer.submit(Insert{queue.number, sequence, std::move(publish.body), publish.key}, std::move(on_done));
     }
@@ -200,7 +223,6 @@ class Producers {
     Core& core_;
     Deduplication& deduplication_;
     std::map<ProducerId, Producer> producers_;
-    std::set<ProducerId> awaiting_original_; // their oldest message is a duplicate of a pending write
     ProducerId last_id_ = 0;
 };
 

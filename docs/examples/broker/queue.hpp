@@ -3,9 +3,11 @@
 #define EXAMPLE_BROKER_QUEUE_HPP
 
 #include "../store/message_store.hpp"
+#include "window.hpp"
 #include <queuecore/read_pool.hpp>
 
 #include <deque>
+#include <list>
 #include <map>
 
 namespace example {
@@ -19,15 +21,14 @@ using ConsumerId = std::uint64_t;
 /// std::exception, the consumer is unsubscribed. A socket write that completes later must copy the `Body` pointer.
 using Deliver = std::function<void(const owning::Delivery<Body>&)>;
 
-struct Consumer {
-    std::size_t credit() const { return prefetch - unacknowledged.size(); }
-
+struct Subscription {
     ConsumerId id;
-    qc_queue_id queue;
-    std::size_t prefetch;
+    std::shared_ptr<Window> window;
     Deliver deliver;
-    /// The size on disk of each message by its sequence number, since a released message has no body to measure.
-    std::map<std::uint64_t, std::uint64_t> unacknowledged{};
+    std::function<void()> on_deleted;
+    std::size_t credit = 0;                                    ///< Its part of the queue's. If not 0, it has a turn.
+    std::list<std::shared_ptr<Subscription>>::iterator turn{}; ///< Its place in the queue's `turns`.
+    std::uint64_t last_pull = 0;                               ///< The number of the pull that made its last delivery.
 };
 
 struct Queue {
@@ -49,11 +50,11 @@ struct Queue {
     bool is_stored = false;             ///< Its name is in the store, or on the way there.
     qc_queue_id id = 0;
 
-    std::map<ConsumerId, std::shared_ptr<Consumer>> consumers{};
-    std::deque<std::shared_ptr<Consumer>> turns{}; ///< The consumers that have credit, in round-robin order.
-    std::size_t credit = 0;                        ///< Their total.
-    bool is_due = false;                           ///< It is waiting for its turn to be served.
-    std::size_t removals = 0;                      ///< Unfinished purges and expiries.
+    std::map<ConsumerId, std::shared_ptr<Subscription>> consumers{};
+    std::list<std::shared_ptr<Subscription>> turns{}; ///< The consumers that have credit, in round-robin order.
+    std::size_t credit = 0;                           ///< Their total.
+    bool is_due = false;                              ///< It is waiting for its turn to be served.
+    std::size_t removals = 0;                         ///< Unfinished purges and expiries.
 };
 
 } // namespace example

@@ -13,6 +13,8 @@
 #include "producers.hpp"
 #include "sweeper.hpp"
 
+#include <set>
+
 namespace example {
 
 /// Each `confirm` runs exactly once, on the loop. `stored` means that the removal is durable. These calls apply no
@@ -27,8 +29,8 @@ class Queues {
     /// returns 0, which all calls treat like a deleted queue. A queue survives a restart only once it has had a message.
     qc_queue_id open(const std::string& name) {
         if (const auto found = by_name_.find(name); found != by_name_.end()) return found->second;
-        if (const char* obstacle = obstacle_to_creating(name)) {
-            log_error("creating a queue", obstacle);
+        if (const std::string obstacle = obstacle_to_creating(name); !obstacle.empty()) {
+            log_error("creating a queue", obstacle.c_str());
             return 0;
         }
         const QueueNumber number = free_numbers_.empty() ? ++last_number_ : free_numbers_.back();
@@ -42,7 +44,7 @@ class Queues {
         if (!queue || core_.is_stopping) return refuse(confirm);
         std::vector<std::uint64_t> in_flight;
         for (const auto& consumer : queue->consumers) {
-            for (const auto& message : consumer.second->unacknowledged) in_flight.push_back(message.first);
+            consumer.second->window->for_each([&](std::uint64_t sequence) { in_flight.push_back(sequence); });
         }
         std::sort(in_flight.begin(), in_flight.end());
         std::vector<Sweeper::Range> ranges{{queue->first_sequence, queue->last_committed}};
@@ -61,7 +63,7 @@ class Queues {
         remove_ranges(queue, {{std::max(first, queue->first_sequence), std::min(last, queue->last_committed)}}, confirm);
     }
 
-    /// Deletes a queue, and unsubscribes its consumers. Its name can be reused at once.
+    /// Deletes a queue, and ends its subscriptions. Its name can be reused at once.
     void remove(const std::string& name, const Confirm& confirm) {
         const auto queue = core_.find(open(name)); // so that a missing queue needs no special case
         if (!queue || core_.is_stopping) return refuse(confirm);
@@ -98,21 +100,25 @@ class Queues {
 
   private:
     // One queue can have a whole write budget uncommitted, and as much again waiting for delivery. A page should hold
-    // both, if all reads together stay well below a quarter of the memory limit. It is at least the default of 1 MiB.
+    // both, if all reads together stay well below a quarter of the memory limit. It is smaller than the default of
+    // 1 MiB only if they would otherwise exceed that quarter.
     static qc_queue_options choose_page_size(const Options& options, std::uint64_t memory_limit) {
         const std::uint64_t affordable = std::min(2 * options.write_budget, memory_limit / 5 / Core::max_reads);
-        const std::uint64_t bytes = std::clamp<std::uint64_t>(affordable, 1 << 20, 16 << 20);
+        const std::uint64_t least = default_page_bytes(memory_limit, Core::max_reads);
+        const std::uint64_t bytes = std::clamp<std::uint64_t>(affordable, least, 16 << 20);
         qc_queue_options page{};
         page.page_bytes = options.page_bytes != 0 ? options.page_bytes : bytes;
-        page.page_messages = options.page_messages != 0 ? options.page_messages : bytes / 256; // so bytes limit a page
+        const std::uint64_t messages = std::max<std::uint64_t>(bytes / 256, 200); // so that bytes limit a page
+        page.page_messages = options.page_messages != 0 ? options.page_messages : messages;
         return page;
     }
 
-    const char* obstacle_to_creating(const std::string& name) const {
+    std::string obstacle_to_creating(const std::string& name) const {
+        const std::size_t longest = core_.store.limits.max_name_bytes;
         if (core_.is_stopping) return "the broker has stopped";
-        if (name.empty() || name.size() > MessageStore::max_name_bytes) return "its name must have 1 to 255 bytes";
+        if (name.empty() || name.size() > longest) return "its name must have 1 to " + std::to_string(longest) + " bytes";
         if (free_numbers_.empty() && last_number_ == MessageStore::max_queues) return "there are too many queues";
-        return nullptr;
+        return "";
     }
 
     Queue& add(const Recovered::Queue& stored) {

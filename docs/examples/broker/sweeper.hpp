@@ -1,6 +1,9 @@
 // Deletes ranges of messages in slices, for purges, expiry and deleted queues. In one piece, a large range would hold up
 // all producers behind its transaction, and many small ones would hold up the deletes that consumers wait for.
 //
+// Only the store knows how many messages a range has, and how large they are. A range therefore starts with a small
+// slice, so that many almost empty ones share a commit, and each further slice is twice as large.
+//
 // Invariant: the slices in the writer cover fewer than `max_rows` plus one slice. Unfinished ranges take turns.
 #ifndef EXAMPLE_BROKER_SWEEPER_HPP
 #define EXAMPLE_BROKER_SWEEPER_HPP
@@ -24,7 +27,7 @@ class Sweeper {
         for (const Range& range : ranges) {
             if (range.first > range.last) continue;
             job->unfinished += 1;
-            waiting_.emplace_back(job, EraseSlice{number, range.first, range.last});
+            waiting_.emplace_back(job, slice_of(number, range, std::min(first_slice, range.last - range.first + 1)));
         }
         if (job->unfinished == 0) job->on_done(Outcome::stored);
         submit_slices();
@@ -40,13 +43,14 @@ class Sweeper {
                 end_range(*job, Outcome::unknown);
                 continue;
             }
-            rows_in_writer_ += rows_of(slice);
+            rows_in_writer_ += slice.max_messages;
             core_.writer.submit(slice, [this, job](const EraseSlice& done, Outcome outcome) { finish(job, done, outcome); });
         }
     }
 
   private:
-    static constexpr std::uint64_t max_rows = 2 * EraseSlice::max_messages;
+    static constexpr std::uint64_t first_slice = 16, largest_slice = 1000, max_rows = 2 * largest_slice;
+    static constexpr std::uint64_t bytes_per_row = 4 << 10; // a larger message counts as several rows
 
     struct Job {
         qc_queue_id id;
@@ -55,20 +59,23 @@ class Sweeper {
         Outcome outcome = Outcome::stored;
     };
 
-    static std::uint64_t rows_of(const EraseSlice& slice) {
-        return std::min(slice.last - slice.first + 1, EraseSlice::max_messages);
+    static EraseSlice slice_of(QueueNumber number, Range range, std::uint64_t rows) {
+        return {number, range.first, range.last, rows, rows * bytes_per_row};
     }
 
     void finish(const std::shared_ptr<Job>& job, const EraseSlice& slice, Outcome outcome) {
-        rows_in_writer_ -= rows_of(slice);
+        rows_in_writer_ -= slice.max_messages;
         if (outcome == Outcome::stored) {
             core_.disk.release(slice.disk_bytes);
             if (core_.group.contains(job->id)) {
                 for (const std::uint64_t sequence : slice.erased) core_.group.remove_message(job->id, sequence);
             }
         }
-        if (outcome == Outcome::stored && slice.has_more) {
-            waiting_.emplace_back(job, EraseSlice{slice.queue, slice.erased.back() + 1, slice.last});
+        if (outcome == Outcome::stored && slice.next_bytes > 0) {
+            const Range rest{slice.erased.empty() ? slice.first : slice.erased.back() + 1, slice.last};
+            const std::uint64_t doubled = std::min(2 * slice.max_messages, largest_slice);
+            const std::uint64_t for_next_message = slice.next_bytes / bytes_per_row + 1;
+            waiting_.emplace_back(job, slice_of(slice.queue, rest, std::max(doubled, for_next_message)));
         } else {
             end_range(*job, outcome);
         }

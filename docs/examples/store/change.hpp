@@ -41,17 +41,15 @@ struct Erase {
     std::uint64_t sequence, disk_bytes;
 };
 
-/// Deletes the oldest messages of a range, but only as many as fit into a short transaction.
+/// Deletes the oldest messages of a range, but only as many as fit into its limits, which can be none.
 struct EraseSlice {
-    static constexpr std::uint64_t max_messages = 1000, max_bytes = 4 << 20;
-
     QueueNumber queue;
-    std::uint64_t first, last;
+    std::uint64_t first, last, max_messages, max_bytes;
 
     // The store fills in the results.
     std::vector<std::uint64_t> erased{};
     std::uint64_t disk_bytes = 0;
-    bool has_more = false;
+    std::uint64_t next_bytes = 0; ///< The size of the range's oldest remaining message, or 0 if there is none.
 };
 
 struct Change {
@@ -60,6 +58,14 @@ struct Change {
 
     Lane lane() const {
         return std::holds_alternative<Erase>(what) || std::holds_alternative<EraseSlice>(what) ? deletes : writes;
+    }
+
+    /// The most bytes of messages that it inserts or deletes.
+    std::uint64_t max_bytes() const {
+        if (const auto* insert = std::get_if<Insert>(&what)) return disk_size_of(insert->body);
+        if (const auto* erase = std::get_if<Erase>(&what)) return erase->disk_bytes;
+        if (const auto* slice = std::get_if<EraseSlice>(&what)) return slice->max_bytes;
+        return 0;
     }
 
     std::variant<NameQueue, Insert, Erase, EraseSlice> what;

@@ -25,7 +25,19 @@ struct StoreLimits {
     std::chrono::seconds id_window{300};
     /// The most IDs that are remembered, at 31 bytes of memory each. Beyond that, the window becomes shorter.
     std::uint64_t max_ids = 3'000'000;
+    /// Brokers reject a larger message, as measured by disk_size_of(). SQLite's limit is usually a billion bytes.
+    /// Lowering this or the next limit does not affect what is already stored.
+    std::uint64_t max_message_bytes = 1 << 20;
+    /// Brokers create no queue with a longer name.
+    std::size_t max_name_bytes = 255;
 };
+
+/// Returns the library's default of 1 MiB, or less if so many reads could then reserve more than a quarter of the limit.
+/// Their pages would be evicted before they are delivered.
+inline std::uint64_t default_page_bytes(std::uint64_t memory_limit, std::size_t max_reads) {
+    const bool is_unlimited = memory_limit == 0;
+    return is_unlimited ? 1 << 20 : std::clamp<std::uint64_t>(memory_limit / 4 / max_reads, 1, 1 << 20);
+}
 
 /// What a broker has to know after a restart.
 struct Recovered {
@@ -45,14 +57,14 @@ struct Recovered {
 class MessageStore {
   public:
     static constexpr std::size_t readers = 4;
-    static constexpr std::uint64_t max_message_bytes = 1 << 20; ///< As measured by disk_size_of().
-    static constexpr std::size_t max_name_bytes = 255;
     /// 45 bits last for 11 years at 100,000 messages per second, and leave 18 for the queue's number.
     static constexpr std::uint64_t max_sequence = (1ULL << 45) - 1, max_queues = (1 << 18) - 1;
 
     explicit MessageStore(const std::string& path, const StoreLimits& store_limits = {})
         : limits(store_limits), file_(path, limits.max_bytes), keys_(file_, limits.id_window, limits.max_ids) {
-        sqlite3_limit(file_.handle(), SQLITE_LIMIT_LENGTH, max_message_bytes);
+        const std::uint64_t max_row_bytes = sqlite3_limit(file_.handle(), SQLITE_LIMIT_LENGTH, -1);
+        require_between("max_message_bytes", limits.max_message_bytes, row_overhead_bytes, max_row_bytes);
+        require_between("max_name_bytes", limits.max_name_bytes, 1, max_row_bytes - row_overhead_bytes);
         if (file_.number("SELECT count(*) FROM sqlite_master") == 0) file_.transact([this] { create_tables(); });
         if (file_.number("PRAGMA user_version") != 1) {
             throw DatabaseError(path + " has a format that this store cannot read");
@@ -66,8 +78,8 @@ class MessageStore {
     /// deduplication keys need room too, and `admit` can exceed a limit by one message.
     std::uint64_t capacity() const {
         const std::uint64_t usable = limits.max_bytes / 3;
-        const std::uint64_t reserved = std::min(limits.max_ids, usable / sizeof(qc_key)) * sizeof(qc_key) + max_message_bytes;
-        return usable - std::min(usable, reserved);
+        const std::uint64_t keys = std::min(limits.max_ids, usable / sizeof(qc_key)) * sizeof(qc_key);
+        return usable - std::min(usable, keys + limits.max_message_bytes);
     }
 
     /// Takes two index lookups per queue, however many messages it has.
@@ -137,6 +149,11 @@ class MessageStore {
         std::vector<std::uint64_t> rows_to_erase{};
     };
 
+    static void require_between(const std::string& name, std::uint64_t value, std::uint64_t least, std::uint64_t most) {
+        if (value >= least && value <= most) return;
+        throw std::invalid_argument(name + " must be from " + std::to_string(least) + " to " + std::to_string(most));
+    }
+
     static std::uint64_t row_id(QueueNumber queue, std::uint64_t sequence) {
         return queue * (max_sequence + 1) + std::min(sequence, max_sequence);
     }
@@ -180,12 +197,15 @@ class MessageStore {
 
     void apply(EraseSlice& slice, Transaction& transaction) {
         erase_rows(transaction); // or their sizes would be subtracted twice
-        slice = {slice.queue, slice.first, slice.last};
+        slice = {slice.queue, slice.first, slice.last, slice.max_messages, slice.max_bytes};
         const auto on_row = [&](const Sqlite::Row& row) {
-            slice.has_more = slice.erased.size() == EraseSlice::max_messages || slice.disk_bytes >= EraseSlice::max_bytes;
-            if (slice.has_more) return false;
+            const std::uint64_t bytes = row.number(1) + row_overhead_bytes;
+            if (slice.erased.size() == slice.max_messages || slice.disk_bytes + bytes > slice.max_bytes) {
+                slice.next_bytes = bytes;
+                return false;
+            }
             slice.erased.push_back(sequence_of(row.number(0)));
-            slice.disk_bytes += row.number(1) + row_overhead_bytes;
+            slice.disk_bytes += bytes;
             return true;
         };
         const std::uint64_t first = row_id(slice.queue, slice.first);

@@ -27,6 +27,9 @@ class Writer {
   public:
     /// The most changes that one transaction takes from each lane.
     static constexpr std::size_t max_batch = 4096;
+    /// A transaction takes no further delete once it frees this many bytes more than it inserts. The store has to read
+    /// a large message in order to free it, and producers wait meanwhile.
+    static constexpr std::uint64_t max_freed_bytes = 8 << 20;
 
     /// All three run on the writer's thread, and only `commit` may throw.
     struct Callbacks {
@@ -111,6 +114,7 @@ class Writer {
             skipped_lane_ = 1 - skipped_lane_; // they take turns
             lanes_[skipped_lane_].taken = 0;
         }
+        limit_freed_bytes();
         Batch batch;
         batch.reserve(lanes_[0].taken + lanes_[1].taken);
         for (Lane& lane : lanes_) {
@@ -118,6 +122,16 @@ class Writer {
             lane.waiting.erase(lane.waiting.begin(), lane.waiting.begin() + lane.taken);
         }
         return batch;
+    }
+
+    // The inserts raise the limit, so that the deletes keep up with any write budget.
+    void limit_freed_bytes() {
+        auto& [writes, deletes] = lanes_;
+        std::uint64_t limit = max_freed_bytes, freed = 0;
+        for (std::size_t i = 0; i < writes.taken; ++i) limit += writes.waiting[i].max_bytes();
+        std::size_t count = 0;
+        while (count < deletes.taken && freed < limit) freed += deletes.waiting[count++].max_bytes();
+        deletes.taken = count;
     }
 
     // Returns nothing if the changes go back to the front of their lanes, to be retried in smaller batches.

@@ -1,6 +1,6 @@
 // Persistent queues for a multi-threaded server. Any thread may call the server, except from one of its callbacks.
-// It shares the store and the writer of the reference broker in ../broker, which adds competing consumers,
-// deduplication, a disk quota, purging and the deletion of queues.
+// It shares the store, the writer and the consumer's window with the reference broker in ../broker, which adds
+// competing consumers, deduplication, a disk quota, purging and the deletion of queues.
 //
 // Invariants:
 // 1. The group's lock guards the queues and their consumers. Nothing blocks under it.
@@ -11,6 +11,7 @@
 #ifndef EXAMPLE_THREADS_SERVER_HPP
 #define EXAMPLE_THREADS_SERVER_HPP
 
+#include "../broker/body_release.hpp"
 #include "../event_loop.hpp"
 #include "../store/message_store.hpp"
 #include "../store/writer.hpp"
@@ -27,8 +28,6 @@ struct Consumer {
     /// Runs under the group's lock, so it only hands the message to the connection's thread. It must not throw.
     std::function<void(std::uint64_t sequence, const Body& body)> send;
     qc_queue_id queue = 0;
-    /// The size on disk of each message by its sequence number, since a released message has no body to measure.
-    std::map<std::uint64_t, std::uint64_t> unacknowledged{};
 };
 
 struct ServerOptions {
@@ -38,6 +37,7 @@ struct ServerOptions {
     std::chrono::milliseconds read_timeout{10'000}; ///< Far longer than any healthy read.
     /// Runs on the writer's thread if the store has failed permanently. Have another thread shut the server down.
     std::function<void(const std::string& reason)> on_failure{};
+    std::uint64_t max_unsent_bytes = 256 << 10; ///< A consumer gets no message while more than this waits for its socket.
 };
 
 class Server {
@@ -51,12 +51,14 @@ class Server {
         if (options.write_budget == 0 || options.max_pending_deletes == 0) {
             throw std::invalid_argument("write_budget and max_pending_deletes must be positive");
         }
+        queue_options_.page_bytes = default_page_bytes(memory.limit(), max_reads);
         shared_.with([this, state = store.recover()](Group& group) {
             group.set_policy(queuecore::PagingPolicy::weighted_quotas);
-            group.set_max_reads(4 * MessageStore::readers);
+            group.set_max_reads(max_reads);
             recover(group, state);
         });
         loop_.start_timer([this] {
+            shared_.with([this](Group& group) { release_.tick(group); });
             if (!shared_.tick().empty()) log_error("dispatch", "unexpected exception");
         });
     }
@@ -72,7 +74,7 @@ class Server {
     /// uses admit_async instead, as in broker/producers.hpp. `confirm` runs on any thread, possibly under the group's
     /// lock, and must not block or throw.
     void publish(const std::string& name, const Body& body, const Confirm& confirm) {
-        if (disk_size_of(body) > MessageStore::max_message_bytes) return confirm(Outcome::rejected);
+        if (disk_size_of(body) > store_.limits.max_message_bytes) return confirm(Outcome::rejected);
         if (write_budget_.admit(size_of(body)) != QC_OK) return confirm(Outcome::unknown);
         queuecore::Reservation admitted = write_budget_.adopt(size_of(body)); // releases the bytes if anything throws
         shared_.with([&](Group& group) {
@@ -95,9 +97,12 @@ class Server {
     void subscribe(const std::string& name, const std::shared_ptr<Consumer>& consumer) {
         shared_.with([&](Group& group) {
             const qc_queue_id id = consumer->queue = open(group, name);
-            group.store(id)->consumer = consumer;
+            Queue& queue = *group.store(id);
+            if (queue.window) release_.forget(*queue.window);
+            queue.consumer = consumer;
+            queue.window = std::make_shared<Window>(id, consumer->prefetch, options_.max_unsent_bytes);
             group.requeue_all(id);
-            serve(group, id, *group.store(id));
+            serve(group, id, queue);
         });
     }
 
@@ -106,16 +111,19 @@ class Server {
             if (!is_subscribed(group, consumer)) return;
             group.consumers_left(consumer.queue);
             group.store(consumer.queue)->consumer = nullptr;
+            release_.forget(*group.store(consumer.queue)->window);
         });
     }
 
-    /// Call it when a message's socket write has completed, so that a consumer that hangs holds little memory. A late
+    /// Call it whenever a message's socket write has completed. The consumer gets no further messages otherwise. A late
     /// call is harmless.
     void on_sent(const Consumer& consumer, std::uint64_t sequence) {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer)) return;
-            const qc_queue_id id = consumer.queue;
-            if (group.usage(id)->is_under_pressure(options_.release_percent)) group.release_body(id, sequence);
+            Queue& queue = *group.store(consumer.queue);
+            const std::size_t credit = queue.window->credit();
+            if (!release_.on_sent(group, queue.window, sequence)) return;
+            if (queue.window->credit() > credit || !queue.window->has_unsent()) serve(group, consumer.queue, queue);
         });
     }
 
@@ -125,7 +133,7 @@ class Server {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer) || group.ack(consumer.queue, sequence) != owning::Settled::done) return;
             Queue& queue = *group.store(consumer.queue);
-            const std::uint64_t disk_bytes = queue.consumer->unacknowledged.extract(sequence).mapped();
+            const std::uint64_t disk_bytes = queue.window->remove(sequence).value();
             pending_deletes_ += 1;
             const auto on_done = [this](const Erase& /*erase*/, Outcome) { pending_deletes_ -= 1; };
             writer_.submit(Erase{queue.number, sequence, disk_bytes}, on_done);
@@ -135,6 +143,8 @@ class Server {
     // [acknowledge]
 
   private:
+    static constexpr std::size_t max_reads = 4 * MessageStore::readers;
+
     struct Queue {
         void read(owning::Page<Body>& page) {
             reader.submit(page, [&store = store, number = number](auto& rows, std::size_t worker) {
@@ -147,6 +157,7 @@ class Server {
         QueueNumber number;
         std::uint64_t last_sequence;
         std::shared_ptr<Consumer> consumer{};
+        std::shared_ptr<Window> window{}; // of the latest consumer
         bool is_held_back = false;
     };
     using Group = owning::Group<Body, Queue>;
@@ -157,11 +168,14 @@ class Server {
             if (!std::exchange(queue.is_held_back, true)) held_back_.push_back(id);
             return;
         }
-        Consumer& consumer = *queue.consumer;
+        Window& window = *queue.window;
+        if (window.has_unsent() && group.usage(id)->is_under_pressure(pacing_percent)) return;
         try {
-            group.pull(id, consumer.prefetch - consumer.unacknowledged.size(), [&](const owning::Delivery<Body>& message) {
-                consumer.unacknowledged.emplace(message.sequence, disk_size_of(message.body));
-                consumer.send(message.sequence, message.body);
+            group.pull(id, window.credit(), [&](const owning::Delivery<Body>& message) {
+                window.add(message.sequence, size_of(message.body), disk_size_of(message.body));
+                release_.watch(queue.window);
+                queue.consumer->send(message.sequence, message.body);
+                return window.credit() > 0 ? owning::Flow::go_on : owning::Flow::stop;
             });
         } catch (const std::exception& error) { // a DatabaseError, QC_ERR_TIMEOUT or QC_ERR_STORE
             log_error("read", error.what());    // no message is lost, and the group reads the page again
@@ -197,8 +211,8 @@ class Server {
     // Creates the queue if it does not exist, and throws if that is impossible.
     qc_queue_id open(Group& group, const std::string& name) {
         if (const auto found = queues_.find(name); found != queues_.end()) return found->second;
-        if (name.empty() || name.size() > MessageStore::max_name_bytes) {
-            throw std::invalid_argument("a queue's name must have 1 to 255 bytes");
+        if (const std::size_t longest = store_.limits.max_name_bytes; name.empty() || name.size() > longest) {
+            throw std::invalid_argument("a queue's name must have 1 to " + std::to_string(longest) + " bytes");
         }
         if (last_number_ == MessageStore::max_queues) throw std::length_error("there are too many queues");
         writer_.submit(NameQueue{++last_number_, name, recovered_sequence_ + 1}, [](const NameQueue&, Outcome) {});
@@ -207,7 +221,7 @@ class Server {
 
     qc_queue_id add(Group& group, const Recovered::Queue& stored) {
         Queue queue{store_, owning::ReadPool::Reader(reads_), stored.number, recovered_sequence_};
-        const qc_queue_id id = group.add_queue(std::make_shared<Queue>(std::move(queue)));
+        const qc_queue_id id = group.add_queue(std::make_shared<Queue>(std::move(queue)), queue_options_);
         group.open(id, stored.oldest_stored, stored.newest_stored);
         return queues_[stored.name] = id;
     }
@@ -220,12 +234,14 @@ class Server {
     // Members are destroyed from the bottom up: the writes finish, and then the reads are cancelled.
     MessageStore& store_;
     const ServerOptions options_;
+    qc_queue_options queue_options_{};
     std::map<std::string, qc_queue_id> queues_;
     QueueNumber last_number_ = 0;
     std::uint64_t recovered_sequence_ = 0; // all queues continue above it, so that clients never see a number twice
     std::size_t pending_deletes_ = 0;
     std::vector<qc_queue_id> held_back_; // by the pending deletes
     bool is_stopping_ = false;
+    BodyRelease release_{options_.release_percent};
     queuecore::Usage write_budget_; // not a child of the memory tracker
     EventLoop loop_;
     owning::ReadPool reads_;

@@ -1,0 +1,125 @@
+// Releases the bodies of sent messages when memory is short, so that a consumer that hangs holds almost none. The
+// threaded server uses this file too.
+//
+// A body is released as soon as it is sent if there is memory pressure at that moment, and otherwise kept for a cheap
+// redelivery. The pressure may come later, so each window that has bodies is also checked once a second.
+//
+// Invariant: a window is in `watched_` while it has kept a body. It leaves at the first check that finds nothing to wait
+// for, so consumers without bodies cost nothing.
+#ifndef EXAMPLE_BROKER_BODY_RELEASE_HPP
+#define EXAMPLE_BROKER_BODY_RELEASE_HPP
+
+#include "../store/errors.hpp"
+#include "window.hpp"
+
+#include <algorithm>
+
+namespace example {
+
+/// `Group` is an owning group.
+class BodyRelease {
+  public:
+    explicit BodyRelease(int percent) : percent_(percent) {}
+
+    /// Call it after each delivery.
+    void watch(const std::shared_ptr<Window>& window) {
+        if (window->place_) return;
+        window->next_check_ = ticks_ + ticks_per_check;
+        window->place_ = watched_.insert(watched_.end(), window);
+    }
+
+    /// Call it for one of a queue's remaining consumers when another has left, whose credit nobody may use now.
+    void watch_remaining(const std::shared_ptr<Window>& window) {
+        window->has_inherited_credit_ = true;
+        watch(window);
+    }
+
+    /// Empties the window. Call it when its consumer has left, or its queue was removed.
+    void forget(Window& window) {
+        while (!window.messages_.empty()) window.remove(window.messages_.begin()->first);
+        if (window.place_) watched_.erase(*window.place_);
+        window.place_.reset();
+    }
+
+    /// Returns false if the consumer no longer holds the message.
+    template <typename Group>
+    bool on_sent(Group& group, const std::shared_ptr<Window>& window, std::uint64_t sequence) {
+        const auto message = window->messages_.find(sequence);
+        if (message == window->messages_.end()) return false;
+        // [sent]
+        if (group.usage(window->queue)->is_under_pressure(percent_)) {
+            group.release_body(window->queue, sequence);
+            window->set_state(message->second, State::released);
+        } else {
+            window->set_state(message->second, State::kept);
+            watch(window);
+        }
+        // [sent]
+        return true;
+    }
+
+    /// Call it every 10 ms.
+    template <typename Group>
+    void tick(Group& group) {
+        for (ticks_ += 1; !watched_.empty() && watched_.front()->next_check_ <= ticks_;) {
+            const std::shared_ptr<Window> window = std::move(watched_.front());
+            watched_.pop_front();
+            window->place_.reset();
+            if (!check(group, *window)) watch(window);
+        }
+    }
+
+  private:
+    using State = Window::State;
+    static constexpr std::uint64_t ticks_per_check = 100;
+
+    // Returns whether the window needs no further check.
+    template <typename Group>
+    bool check(Group& group, Window& window) {
+        const bool has_unused_credit = window.has_unsent() || window.has_inherited_credit_;
+        if (window.messages_.empty() || (window.kept_ == 0 && !has_unused_credit)) return true;
+        const bool lacks_memory = group.usage(window.queue)->is_under_pressure(percent_) || group.waits_for_memory(window.queue);
+        if (!lacks_memory || !has_held_since_last_check(window)) return false;
+        if (window.kept_ > 0) release_sent(group, window);
+        return !has_unused_credit || withdraw_credit(group, window);
+    }
+
+    static bool has_held_since_last_check(const Window& window) {
+        return std::any_of(window.messages_.begin(), window.messages_.end(),
+                           [&](const auto& message) { return message.second.check < window.next_check_; });
+    }
+
+    template <typename Group>
+    static void release_sent(Group& group, Window& window) {
+        for (auto& [sequence, message] : window.messages_) {
+            if (message.state == State::unsent) continue;
+            group.release_body(window.queue, sequence);
+            window.set_state(message, State::released);
+        }
+    }
+
+    // The group protects as much of a queue's cache from eviction as the last pull has asked for, up to a page. That
+    // would last indefinitely if no consumer can take those messages. The smallest pull that finds a message replaces
+    // that amount by what is in flight, and a release cancels it altogether. Returns false if nothing is cached yet.
+    template <typename Group>
+    static bool withdraw_credit(Group& group, Window& window) {
+        const auto put_back = [&](const auto& message) { group.put_back(window.queue, message.sequence); };
+        try {
+            if (group.queue_stats(window.queue).in_memory == 0 || group.pull(window.queue, 1, put_back) == 0) return false;
+        } catch (const std::exception& error) {
+            log_error("read", error.what());
+            return false;
+        }
+        release_sent(group, window);
+        window.has_inherited_credit_ = false;
+        return true;
+    }
+
+    const int percent_;
+    std::uint64_t ticks_ = 0;
+    std::list<std::shared_ptr<Window>> watched_; // in the order of their checks, which are spread over the ticks
+};
+
+} // namespace example
+
+#endif

@@ -1,0 +1,101 @@
+// The messages that one consumer holds, and how many more it may get. The threaded server uses this file too.
+//
+// A body cannot be released before its socket write has completed. The prefetch alone would therefore let a client that
+// stops reading, or a slow network, fill the memory, so the window also limits the unsent bytes.
+//
+// Invariants:
+// 1. `unsent_bytes_` and `kept_` are the totals of the messages in those two states.
+// 2. A window with free prefetch and nothing unsent has credit, however large the next message is.
+#ifndef EXAMPLE_BROKER_WINDOW_HPP
+#define EXAMPLE_BROKER_WINDOW_HPP
+
+#include <queuecore.h>
+
+#include <cstdint>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+
+namespace example {
+
+/// From this memory usage, start no pull for a consumer that has unsent messages. The group shortens its pages from here
+/// on, so the memory is better spent on those than on bodies that wait for a socket.
+inline constexpr int pacing_percent = 70;
+
+class Window {
+  public:
+    Window(qc_queue_id queue_id, std::size_t prefetch, std::uint64_t max_unsent_bytes)
+        : queue(queue_id), prefetch_(prefetch), max_unsent_bytes_(max_unsent_bytes) {}
+
+    // [credit]
+    /// Assumes that the next messages are as large as the last one, so check it again after each delivery.
+    std::size_t credit() const {
+        if (unsent_bytes_ > max_unsent_bytes_) return 0;
+        const std::uint64_t fitting = (max_unsent_bytes_ - unsent_bytes_) / last_bytes_;
+        const std::size_t free_prefetch = prefetch_ - messages_.size();
+        return fitting < free_prefetch ? fitting + 1 : free_prefetch;
+    }
+    // [credit]
+
+    bool has_unsent() const { return unsent_bytes_ > 0; }
+
+    /// Records a delivery. `bytes` is the size that the group counts, and must be positive.
+    void add(std::uint64_t sequence, std::uint64_t bytes, std::uint64_t disk_bytes) {
+        messages_.emplace_hint(messages_.end(), sequence, Held{disk_bytes, bytes, next_check_});
+        unsent_bytes_ += bytes;
+        last_bytes_ = bytes;
+        has_inherited_credit_ = false;
+    }
+
+    /// Returns the message's size on disk, or nothing if the consumer does not hold it. A client can only answer what it
+    /// has received, so the message no longer counts as unsent.
+    std::optional<std::uint64_t> remove(std::uint64_t sequence) {
+        const auto removed = messages_.extract(sequence);
+        if (!removed) return std::nullopt;
+        set_state(removed.mapped(), State::released);
+        return removed.mapped().disk_bytes;
+    }
+
+    /// Calls `visit` with each sequence number, in order.
+    template <typename Visit>
+    void for_each(const Visit& visit) const {
+        for (const auto& message : messages_) visit(message.first);
+    }
+
+    const qc_queue_id queue;
+
+  private:
+    friend class BodyRelease;
+
+    enum class State : std::uint8_t { unsent, kept, released };
+
+    struct Held {
+        std::uint64_t disk_bytes; // a released message has no body to measure
+        std::uint64_t bytes;
+        std::uint64_t check; // the window's `next_check_` at the delivery
+        State state = State::unsent;
+    };
+
+    void set_state(Held& message, State state) {
+        if (message.state == State::unsent) unsent_bytes_ -= message.bytes;
+        if (message.state == State::kept) kept_ -= 1;
+        if (state == State::kept) kept_ += 1;
+        message.state = state;
+    }
+
+    const std::size_t prefetch_;
+    const std::uint64_t max_unsent_bytes_;
+    std::map<std::uint64_t, Held> messages_; // by sequence number
+    std::uint64_t unsent_bytes_ = 0, last_bytes_ = 1;
+    std::size_t kept_ = 0;
+
+    // BodyRelease checks the window once a second while it has a place in the watchlist.
+    std::optional<std::list<std::shared_ptr<Window>>::iterator> place_;
+    std::uint64_t next_check_ = 0;      // in ticks
+    bool has_inherited_credit_ = false; // the queue's last pull may have been for a consumer that has left
+};
+
+} // namespace example
+
+#endif

@@ -1,0 +1,111 @@
+// Frozen sockets and hung consumers in the example brokers. `Rig` is a Fixture that runs one of them.
+#ifndef QUEUECORE_TESTS_EXAMPLES_UNSENT_BODIES_HPP
+#define QUEUECORE_TESTS_EXAMPLES_UNSENT_BODIES_HPP
+
+#include "memory_pressure.hpp"
+
+// Restarts the broker with a backlog in "q", plenty of memory, and room for so many orders in a consumer's socket.
+template <typename Rig>
+void restart_with_unsent_limit(Rig& rig, int messages, int unsent) {
+    store_backlog(rig, "q", messages);
+    rig.memory.set_limit(64 << 20);
+    rig.max_unsent_bytes = unsent * size_of(order(1));
+    rig.restart();
+}
+
+template <typename Rig>
+void a_frozen_socket_gets_one_message_beyond_its_limit() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 9, 3);
+    Client client(rig, "q", 100);
+    for (int number = 1; number <= 4; ++number) client.receive(number);
+    client.expect_nothing();
+    client.connection.on_sent(2);
+    client.receive(5);
+    client.connection.on_sent(2); // a repeated call makes no more room
+    client.expect_nothing();
+    client.ack(1, 1); // the client has it, although its completion is late
+    client.receive(6);
+}
+
+template <typename Rig>
+void a_message_above_the_limit_of_unsent_bytes_is_delivered() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 5, 0);
+    const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit());
+    Client(rig, "q", 100).forward(1, 5);
+}
+
+template <typename Rig>
+void under_pressure_a_pull_waits_for_the_last_write_and_then_uses_all_credit() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 9, 100);
+    const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 100 * 71);
+    Client client(rig, "q", 4);
+    for (int number = 1; number <= 4; ++number) client.receive(number);
+    client.ack(1, 2);
+    client.connection.on_sent(3);
+    client.expect_nothing();
+    client.connection.on_sent(4);
+    for (int number = 5; number <= 6; ++number) client.receive(number);
+}
+
+template <typename Rig>
+void without_pressure_unsent_messages_do_not_delay_a_pull() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 9, 100);
+    const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 100 * 65);
+    Client client(rig, "q", 4);
+    for (int number = 1; number <= 4; ++number) client.receive(number);
+    client.ack(1, 1);
+    client.receive(5);
+}
+
+template <typename Rig>
+void a_kept_body_is_released_when_the_pressure_comes_later() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 2, 100);
+    Client client(rig, "q", 10);
+    const auto sent = client.receive(1), unsent = client.receive(2);
+    client.connection.on_sent(1);
+    CHECK(!sent.expired());
+    const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 100 * 60);
+    wait_until([&] { return sent.expired(); });
+    let_time_pass();
+    CHECK(!unsent.expired());
+}
+
+// Restarts the broker with room for 6,400 orders, which makes a page of 100. `block` then leaves each of 100 queues with
+// a page that no consumer takes. The guarantee allows for that, so a large batch must still complete.
+template <typename Rig>
+void expect_progress_beside_blocked_queues(const std::function<void(Rig&, const std::string& queue)>& block) {
+    constexpr int queues = 100, batch = 3000;
+    Rig rig;
+    for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), 100);
+    store_backlog(rig, "q", batch);
+    rig.memory.set_limit(6400 * size_of(order(100)));
+    rig.max_unsent_bytes = size_of(order(1));
+    rig.restart();
+    for (int i = 0; i < queues; ++i) block(rig, std::to_string(i));
+    wait_until([&] { return rig.memory.percent() <= 85; });
+    Client(rig, "q", batch).forward(1, batch);
+}
+
+template <typename Rig>
+void frozen_sockets_do_not_keep_the_caches_of_their_queues_from_eviction() {
+    expect_progress_beside_blocked_queues<Rig>([](Rig& rig, const std::string& queue) { Client(rig, queue, 1000).receive(1); });
+}
+
+template <typename Rig>
+std::vector<Test> unsent_body_tests() {
+    return {
+        TEST(a_frozen_socket_gets_one_message_beyond_its_limit<Rig>),
+        TEST(a_message_above_the_limit_of_unsent_bytes_is_delivered<Rig>),
+        TEST(under_pressure_a_pull_waits_for_the_last_write_and_then_uses_all_credit<Rig>),
+        TEST(without_pressure_unsent_messages_do_not_delay_a_pull<Rig>),
+        TEST(a_kept_body_is_released_when_the_pressure_comes_later<Rig>),
+        TEST(frozen_sockets_do_not_keep_the_caches_of_their_queues_from_eviction<Rig>),
+    };
+}
+
+#endif
