@@ -72,7 +72,7 @@ inline void a_duplicate_of_a_pending_write_does_not_split_the_commit() {
     hang_the_disk(rig);
     const std::int64_t before = disk::commits;
     Pipeline pipeline(rig);
-    for (const int number : {1, 1, 2, 2, 1, 3}) CHECK(pipeline.publish(order(number)));
+    for (const int number : {1, 1, 2, 2, 1, 3}) CHECK(pipeline.publish(order(number, rig.write_budget / 4)));
     disk::flushes_hang = false;
     pipeline.expect(std::vector(6, Outcome::stored));
     CHECK_EQUAL(disk::commits - before, 2); // including the one that hung
@@ -126,7 +126,7 @@ inline void deletions_of_small_queues_share_commits() {
         disk::flush_micros = 2000;
         disk::flushes_hang = false;
         rig.wait_for_stored(queues + 1);
-        CHECK_AT_MOST(disk::commits - before, queues / 5);
+        CHECK_AT_MOST(disk::commits - before, each == 2 ? queues / 20 : queues / 5);
         CHECK_EQUAL(rig.count_rows(), 5000 + 2);
     }
 }

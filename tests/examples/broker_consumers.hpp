@@ -127,17 +127,46 @@ inline void frozen_workers_do_not_starve_another_on_their_queue() {
 }
 
 inline void a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction() {
-    expect_progress_beside_blocked_queues<Rig>([](Rig& rig, const std::string& queue) {
-        std::promise<void> has_left;
-        rig.run([&] {
-            rig.add_consumer(queue, 1, [&rig](ConsumerId hung, const auto& message) { rig.broker->consumers().on_sent(hung, message.sequence); });
-            rig.add_consumer(queue, 1000, [&](ConsumerId worker, const auto& /*message*/) {
-                rig.broker->consumers().unsubscribe(worker);
-                has_left.set_value();
-            });
-        });
-        has_left.get_future().wait();
+    expect_progress_beside_blocked_queues<Rig>(1, [](Rig& rig, const std::string& queue) {
+        Client(rig, queue, 1).forward(1, 1);
+        Client(rig, queue, 1000).connection.close();
+        const int before = rig.stored;
+        rig.flood(queue, 2, 100);
+        rig.wait_for_stored(before + 99);
     });
+}
+
+// No release can then tell the group that the last pull's credit is used up.
+inline void hung_consumers_whose_messages_have_expired_do_not_keep_their_caches_from_eviction() {
+    constexpr int queues = 100;
+    Rig rig;
+    for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), 100);
+    rig.memory.set_limit(6400 * size_of(order(100))); // a page has 100 orders
+    rig.write_budget = 1 << 20;
+    rig.restart();
+    for (int i = 0; i < queues; ++i) {
+        Client client(rig, std::to_string(i), 100);
+        for (int number = 1; number <= 100; ++number) client.receive(number);
+        rig.run([&] {
+            for (int number = 1; number <= 100; ++number) rig.broker->consumers().on_sent(rig.last_consumer, number);
+            rig.broker->queues().expire(rig.id(std::to_string(i)), 1, 100, rig.count_outcome());
+        });
+        rig.wait_for_stored(i + 1);
+    }
+    for (int i = 0; i < queues; ++i) rig.flood(std::to_string(i), 101, 199);
+    rig.wait_for_stored(queues * 100);
+    wait_until([&] { return rig.memory.percent() <= 85; });
+}
+
+inline void rejecting_after_a_timeout_adds_no_copies_to_a_frozen_socket() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 9, 1);
+    Client client(rig, "q", 100);
+    for (const int number : {1, 2}) client.receive(number);
+    for (const int number : {1, 2}) rig.run([&] { rig.broker->consumers().reject(rig.last_consumer, number); });
+    client.expect_nothing();
+    for (const int number : {1, 2}) client.connection.on_sent(number);
+    client.forward(1, 9);
 }
 
 // Otherwise, each completed write would take a whole cache from the group, and return all but one message.
@@ -170,6 +199,8 @@ inline std::vector<Test> consumer_tests() {
         TEST(a_write_that_completes_during_shutdown_loses_no_message),
         TEST(frozen_workers_do_not_starve_another_on_their_queue),
         TEST(a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction),
+        TEST(hung_consumers_whose_messages_have_expired_do_not_keep_their_caches_from_eviction),
+        TEST(rejecting_after_a_timeout_adds_no_copies_to_a_frozen_socket),
         TEST(a_slow_socket_with_a_large_prefetch_causes_few_put_backs),
         TEST(consumers_that_leave_do_not_disturb_the_turns_of_the_others),
     };

@@ -28,7 +28,7 @@ inline void copies_that_both_waited_for_the_budget_are_stored_once() {
 
 inline void a_retry_does_not_outwait_its_deduplication_window() {
     Rig rig;
-    rig.limits.id_window = 2s;
+    rig.limits.id_window = 3s;
     restart_with_backlog(rig, 1);
     rig.fill_write_budget();
     rig.start_publish("q", order(1));
@@ -75,6 +75,16 @@ inline void consumed_messages_are_still_duplicates_after_a_restart() {
     rig.subscribe("q");
     publish_orders(rig, "q", 1, 6);
     rig.expect_deliveries("q", 6, 6);
+}
+
+inline void a_retry_is_still_a_duplicate_after_the_size_limit_was_lowered() {
+    Rig rig;
+    rig.publish("q", order(1));
+    rig.wait_for_stored(1);
+    rig.limits.max_message_bytes = 100;
+    rig.restart();
+    rig.publish("q", order(1));
+    rig.wait_for_stored(2);
 }
 
 inline void a_backlog_keeps_no_id_live() {
@@ -163,6 +173,7 @@ inline std::vector<Test> deduplication_tests() {
         TEST(a_retry_does_not_outwait_its_deduplication_window),
         TEST(waiting_copies_are_duplicates_even_after_the_window),
         TEST(consumed_messages_are_still_duplicates_after_a_restart),
+        TEST(a_retry_is_still_a_duplicate_after_the_size_limit_was_lowered),
         TEST(a_backlog_keeps_no_id_live),
         TEST(expired_ids_leave_memory_at_once_and_the_store_with_the_next_key),
         TEST(remembered_ids_are_capped_in_memory_and_in_the_store),

@@ -114,8 +114,8 @@ Result one_of_many_workers_leaves() {
 }
 
 // A seeded broker for the guarantee of progress. Its hung consumers have backlogs or live queues, and some of them have stuck sockets.
-// A harsh one also has queue limits, larger batches, and consumers that hang long before the others. Many of its sockets get stuck
-// at some point, with a prefetch far above their limit of unsent bytes.
+// A harsh one also has queue limits, larger batches, and consumers that hang long before the others. Many of its sockets are slow,
+// or get stuck at some point, with a prefetch far above their limit of unsent bytes.
 class HungConsumers {
   public:
     HungConsumers(std::uint64_t seed, bool is_harsh)
@@ -132,6 +132,7 @@ class HungConsumers {
             batch_factor_ = dice_.one_of({1, 2, 4});
             const Count count = dice_.one_of({1, 5, 50});
             add_hung_consumers(count, dice_.one_of({20, 80, 400}), dice_.one_of({1, 3, 20}));
+            for (Count left = dice_.one_of({0, 0, 10, 40}); left > 0; --left) add_slow_socket();
             broker_.run(10 * second);
         }
         for (const bool is_first : {true, false}) {
@@ -193,6 +194,17 @@ class HungConsumers {
             if (dice_.one_in(20)) queue->expire_oldest(window / 2);
             if (dice_.one_in(20)) queue->purge();
         }
+    }
+
+    // Its consumer works, but its backlog outlasts the test.
+    void add_slow_socket() {
+        Queue& queue = broker_.add({KiB}, 10'000);
+        broker_.sockets.connect(queue, [this, free_at = Nanoseconds{0}](Bytes /*bytes*/, const Schedule::Event& on_sent) mutable {
+            free_at = std::max(free_at, broker_.world.schedule.now()) + 100 * millisecond;
+            broker_.world.schedule.at(free_at, on_sent);
+        });
+        queue.consume(prefetch, 0);
+        other_bytes_ += KiB + prefetch * QC_MESSAGE_OVERHEAD_BYTES + 2 * (rules_.max_unsent_bytes + KiB);
     }
 
     // The kernel's buffer takes the first `buffered` messages.

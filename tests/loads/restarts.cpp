@@ -39,8 +39,10 @@ class Network {
         socket.unsent.pop_front();
         const Nanoseconds now = schedule_.now();
         free_at_ = std::max(free_at_, now) + time_for(bytes, bytes_per_second_);
-        schedule_.at(free_at_, on_sent);
-        schedule_.at(std::max(free_at_, now + time_for(bytes, socket.bytes_per_second)), [this, &socket] { take_turn(socket); });
+        schedule_.at(std::max(free_at_, now + time_for(bytes, socket.bytes_per_second)), [this, &socket, on_sent = on_sent] {
+            on_sent();
+            take_turn(socket);
+        });
     }
 
     Schedule& schedule_;

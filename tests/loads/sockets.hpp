@@ -36,8 +36,11 @@ class Sockets {
         auto usage(qc_queue_id queue) const { return raw.usage(queue); }
         bool waits_for_memory(qc_queue_id queue) const { return raw.waits_for_memory(queue); }
         qc_cursor_stats queue_stats(qc_queue_id queue) const { return raw.queue_stats(queue); }
-        void release_body(qc_queue_id queue, std::uint64_t sequence) { raw.release_body(queue, sequence); }
         void put_back(qc_queue_id queue, std::uint64_t sequence) { CHECK(raw.put_back(queue, sequence)); }
+
+        queuecore::owning::Settled release_body(qc_queue_id queue, std::uint64_t sequence) {
+            return raw.release_body(queue, sequence) ? queuecore::owning::Settled::done : queuecore::owning::Settled::not_in_flight;
+        }
 
         std::size_t pull(qc_queue_id queue, std::size_t max, const std::function<void(const qc_message&)>& consumer) {
             std::vector<qc_message> messages(max);
@@ -71,7 +74,7 @@ class Sockets {
             });
         }
 
-        void settle(std::uint64_t sequence) override { CHECK(window_of(sequence)->remove(sequence).has_value()); }
+        void settle(std::uint64_t sequence) override { CHECK(window_of(sequence)->acknowledge(sequence).has_value()); }
 
       private:
         // The queue enforces the prefetch.

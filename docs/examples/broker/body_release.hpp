@@ -2,15 +2,16 @@
 // threaded server uses this file too.
 //
 // A body is released as soon as it is sent if there is memory pressure at that moment, and otherwise kept for a cheap
-// redelivery. The pressure may come later, so each window that has bodies is also checked once a second.
+// redelivery. The pressure may come later, so a window is also checked once a second after a delivery.
 //
-// Invariant: a window is in `watched_` while it has kept a body. It leaves at the first check that finds nothing to wait
-// for, so consumers without bodies cost nothing.
+// Invariant: a window is in `watched_` while it has kept a body, or may keep its queue's cache from eviction. It leaves
+// at the first check that finds neither, so idle consumers cost nothing.
 #ifndef EXAMPLE_BROKER_BODY_RELEASE_HPP
 #define EXAMPLE_BROKER_BODY_RELEASE_HPP
 
 #include "../store/errors.hpp"
 #include "window.hpp"
+#include <queuecore/owning.hpp>
 
 #include <algorithm>
 
@@ -30,26 +31,26 @@ class BodyRelease {
 
     /// Call it for one of a queue's remaining consumers when another has left, whose credit nobody may use now.
     void watch_remaining(const std::shared_ptr<Window>& window) {
-        window->has_inherited_credit_ = true;
+        window->has_open_credit_ = true;
         watch(window);
     }
 
     /// Empties the window. Call it when its consumer has left, or its queue was removed.
     void forget(Window& window) {
-        while (!window.messages_.empty()) window.remove(window.messages_.begin()->first);
+        window.clear();
         if (window.place_) watched_.erase(*window.place_);
         window.place_.reset();
     }
 
-    /// Returns false if the consumer no longer holds the message.
+    /// Returns false if the window no longer knows the message.
     template <typename Group>
     bool on_sent(Group& group, const std::shared_ptr<Window>& window, std::uint64_t sequence) {
+        if (window->end_rejected_write(sequence)) return true; // it precedes any redelivery on the socket
         const auto message = window->messages_.find(sequence);
         if (message == window->messages_.end()) return false;
         // [sent]
         if (group.usage(window->queue)->is_under_pressure(percent_)) {
-            group.release_body(window->queue, sequence);
-            window->set_state(message->second, State::released);
+            release(group, *window, *message);
         } else {
             window->set_state(message->second, State::kept);
             watch(window);
@@ -76,27 +77,38 @@ class BodyRelease {
     // Returns whether the window needs no further check.
     template <typename Group>
     bool check(Group& group, Window& window) {
-        const bool has_unused_credit = window.has_unsent() || window.has_inherited_credit_;
-        if (window.messages_.empty() || (window.kept_ == 0 && !has_unused_credit)) return true;
-        const bool lacks_memory = group.usage(window.queue)->is_under_pressure(percent_) || group.waits_for_memory(window.queue);
+        if (window.kept_ == 0 && !may_protect_cache(window)) return true;
+        const qc_queue_id queue = window.queue;
+        const bool lacks_memory = group.usage(queue)->is_under_pressure(percent_) || group.waits_for_memory(queue);
         if (!lacks_memory || !has_held_since_last_check(window)) return false;
         if (window.kept_ > 0) release_sent(group, window);
-        return !has_unused_credit || withdraw_credit(group, window);
+        return !may_protect_cache(window) || withdraw_credit(group, window);
+    }
+
+    static bool may_protect_cache(const Window& window) {
+        return window.has_unsent() || (window.has_open_credit_ && !window.messages_.empty());
     }
 
     static bool has_held_since_last_check(const Window& window) {
-        return std::any_of(window.messages_.begin(), window.messages_.end(),
-                           [&](const auto& message) { return message.second.check < window.next_check_; });
+        const auto is_old = [&](const auto& message) { return message.second.check < window.next_check_; };
+        return !window.rejected_writes_.empty() || std::any_of(window.messages_.begin(), window.messages_.end(), is_old);
     }
 
     template <typename Group>
     static void release_sent(Group& group, Window& window) {
-        for (auto& [sequence, message] : window.messages_) {
-            if (message.state == State::unsent) continue;
-            group.release_body(window.queue, sequence);
-            window.set_state(message, State::released);
+        for (auto& message : window.messages_) {
+            if (message.second.state != State::unsent) release(group, window, message);
         }
     }
+
+    // [sent]
+    template <typename Group>
+    static void release(Group& group, Window& window, std::pair<const std::uint64_t, Window::Held>& message) {
+        window.set_state(message.second, State::released);
+        const auto result = group.release_body(window.queue, message.first);
+        if (result == queuecore::owning::Settled::done) window.has_open_credit_ = false; // otherwise it has expired
+    }
+    // [sent]
 
     // The group protects as much of a queue's cache from eviction as the last pull has asked for, up to a page. That
     // would last indefinitely if no consumer can take those messages. The smallest pull that finds a message replaces
@@ -111,7 +123,7 @@ class BodyRelease {
             return false;
         }
         release_sent(group, window);
-        window.has_inherited_credit_ = false;
+        window.has_open_credit_ = false;
         return true;
     }
 

@@ -107,7 +107,7 @@ class Broker {
     Writer::Callbacks writer_callbacks() {
         const auto commit = [this](Batch& batch) { core_.store.commit(batch); };
         const auto finish = [this](Batch batch, Outcome outcome) {
-            post([this, batch = std::move(batch), outcome] {
+            post([batch = std::move(batch), outcome] {
                 for (const Change& change : batch) change.on_done(change, outcome);
             });
         };

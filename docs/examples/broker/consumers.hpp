@@ -32,7 +32,7 @@ class Consumers {
         const auto consumer =
             std::make_shared<Subscription>(Subscription{++last_id_, window, std::move(deliver), std::move(on_deleted)});
         consumers_[consumer->id] = queue->consumers[consumer->id] = consumer;
-        renew_credit(*queue, consumer);
+        renew_credit(consumer);
         return consumer->id;
     }
 
@@ -53,18 +53,21 @@ class Consumers {
         release_.forget(*consumer->window);
     }
 
-    /// Call it whenever a message's socket write has completed. The consumer gets no further messages otherwise.
+    /// Call it whenever a message's socket write has completed, even if the message was rejected meanwhile.
+    /// Deliveries pause while too many are outstanding. An acknowledgement counts as a completed write too.
     void on_sent(ConsumerId id, std::uint64_t sequence) {
         const std::shared_ptr<Subscription> consumer = find(id);
         if (!consumer || !release_.on_sent(core_.group, consumer->window, sequence)) return;
-        if (consumer->credit == consumer->window->credit()) return;
-        renew_credit(*core_.group.store(consumer->window->queue), consumer);
+        if (consumer->credit != consumer->window->credit()) renew_credit(consumer);
     }
 
     // [acknowledge]
     void acknowledge(ConsumerId id, std::uint64_t sequence) {
-        const auto [queue, disk_bytes] = return_credit(id, sequence);
-        if (!queue || core_.group.ack(queue->id, sequence) != owning::Settled::done) return; // it may have expired
+        const std::shared_ptr<Subscription> consumer = find(id);
+        const auto disk_bytes = consumer ? consumer->window->acknowledge(sequence) : std::nullopt;
+        if (!disk_bytes) return;
+        const auto queue = renew_credit(consumer);
+        if (core_.group.ack(queue->id, sequence) != owning::Settled::done) return; // it may have expired
         if (core_.is_stopping) return; // it is redelivered after the restart
         pending_deletes_ += 1;
         const auto on_done = [this](const auto& erase, Outcome outcome) {
@@ -72,12 +75,13 @@ class Consumers {
             if (outcome == Outcome::stored) core_.disk.release(erase.disk_bytes);
         };
         // An expiry may be deleting the same row. Only the store can then tell whether this delete has freed anything.
-        if (queue->removals == 0) core_.writer.submit(Erase{queue->number, sequence, disk_bytes}, on_done);
-        else core_.writer.submit(EraseSlice{queue->number, sequence, sequence, 1, disk_bytes}, on_done);
+        if (queue->removals == 0) core_.writer.submit(Erase{queue->number, sequence, *disk_bytes}, on_done);
+        else core_.writer.submit(EraseSlice{queue->number, sequence, sequence, 1, *disk_bytes}, on_done);
     }
 
     void reject(ConsumerId id, std::uint64_t sequence) {
-        if (const auto queue = return_credit(id, sequence).first) core_.group.requeue(queue->id, sequence);
+        const std::shared_ptr<Subscription> consumer = find(id);
+        if (consumer && consumer->window->reject(sequence)) core_.group.requeue(renew_credit(consumer)->id, sequence);
     }
     // [acknowledge]
 
@@ -165,19 +169,12 @@ class Consumers {
         return !queue.turns.empty();
     }
 
-    // Returns the queue and the message's size on disk, or no queue if the consumer does not hold the message.
-    std::pair<std::shared_ptr<Queue>, std::uint64_t> return_credit(ConsumerId id, std::uint64_t sequence) {
-        const std::shared_ptr<Subscription> consumer = find(id);
-        const auto disk_bytes = consumer ? consumer->window->remove(sequence) : std::nullopt;
-        if (!disk_bytes) return {};
+    // Call it when the consumer's window has changed. Returns its queue.
+    std::shared_ptr<Queue> renew_credit(const std::shared_ptr<Subscription>& consumer) {
         auto queue = core_.group.store(consumer->window->queue);
-        renew_credit(*queue, consumer);
-        return {std::move(queue), *disk_bytes};
-    }
-
-    void renew_credit(Queue& queue, const std::shared_ptr<Subscription>& consumer) {
-        set_credit(queue, consumer, consumer->window->credit());
-        make_due(queue);
+        set_credit(*queue, consumer, consumer->window->credit());
+        make_due(*queue);
+        return queue;
     }
 
     static void set_credit(Queue& queue, const std::shared_ptr<Subscription>& consumer, std::size_t credit) {

@@ -48,8 +48,11 @@ class Producers {
             return false;
         }
         const auto queue = core_.find(queue_id);
-        if (!queue || disk_size_of(publish.body) > core_.store.limits.max_message_bytes) decide(publish, Outcome::rejected);
-        else publish.key = deduplication_.key_of(*queue, publish.body->id);
+        if (queue) publish.key = deduplication_.key_of(*queue, publish.body->id);
+        if (!queue || disk_size_of(publish.body) > core_.store.limits.max_message_bytes) {
+            // The original may have been stored before the limit was lowered.
+            decide(publish, original_of(publish) == Original::stored ? Outcome::stored : Outcome::rejected);
+        }
         if (held.size() == 1 && advance(id, producer->second)) return true;
         // The wait could outlast the deduplication window.
         if (original_of(publish) == Original::stored) decide(publish, Outcome::stored);
@@ -99,7 +102,8 @@ class Producers {
         std::optional<queuecore::Usage::Request> request{};
     };
 
-    static std::uint64_t budget_for(const Body& body) { return (body ? size_of(body) : 0) + sizeof(Change); }
+    static constexpr std::uint64_t budget_for_confirm = 256; // its ticket and its callbacks
+    static std::uint64_t budget_for(const Body& body) { return size_of(body) + sizeof(Change); }
 
     static void decide(Publish& publish, Outcome outcome) {
         publish.outcome = outcome;
@@ -130,23 +134,28 @@ class Producers {
             else if (original == Original::stored) decide(next, Outcome::stored);
 
             const bool needs_write = !next.outcome && original == Original::none;
-            const bool is_confirmed_at_once = next.outcome && next.ticket.is_next();
-            if (needs_write && !admit_to_disk(id, producer)) return false;
-            if (!is_confirmed_at_once && !admit(id, producer, core_.write_budget, budget_for(next.body), &Publish::budget)) {
-                return false;
-            }
+            if (!(needs_write ? admit_write(id, producer) : admit_confirm(id, producer))) return false;
             if (needs_write) accept(*queue, next);
             else confirm_without_write(next);
         }
         return true;
     }
 
-    bool admit_to_disk(ProducerId id, Producer& producer) {
+    // The quota comes first, so that a full disk does not tie up the budget.
+    bool admit_write(ProducerId id, Producer& producer) {
         Publish& next = producer.held.front();
-        if (!next.disk) next.budget.release(); // the quota comes first, so that a full disk does not tie up the budget
+        if (!next.disk) next.budget.release(); // from admit_confirm(), if its original has failed since then
         if (!admit(id, producer, core_.disk.gate(producer.role), disk_size_of(next.body), &Publish::disk)) return false;
         if (!next.disk_mirror) next.disk_mirror = core_.disk.mirror(producer.role, next.disk.bytes());
-        return true;
+        return admit(id, producer, core_.write_budget, budget_for(next.body), &Publish::budget);
+    }
+
+    bool admit_confirm(ProducerId id, Producer& producer) {
+        Publish& next = producer.held.front();
+        next.disk.release();
+        next.disk_mirror.release();
+        const bool is_confirmed_at_once = next.outcome && next.ticket.is_next();
+        return is_confirmed_at_once || admit(id, producer, core_.write_budget, budget_for_confirm, &Publish::budget);
     }
 
     // Returns true once the oldest message's `slot` holds the bytes. Otherwise, continue_with() runs when it does.
@@ -184,6 +193,7 @@ class Producers {
     // A duplicate of a pending write gets the outcome of that write. Only its confirm waits, so the producer's later
     // messages can still join the same commit.
     void confirm_without_write(Publish& publish) {
+        publish.budget.shrink_to(budget_for_confirm);
         publish.ticket.keep(std::move(publish.budget));
         if (publish.outcome) return publish.ticket.answer(core_, *publish.outcome);
         deduplication_.follow(*publish.key, [this, id = publish.queue, ticket = publish.ticket](Outcome outcome) {

@@ -4,7 +4,7 @@
 // stops reading, or a slow network, fill the memory, so the window also limits the unsent bytes.
 //
 // Invariants:
-// 1. `unsent_bytes_` and `kept_` are the totals of the messages in those two states.
+// 1. `unsent_bytes_` is the total of the unsent messages and `rejected_writes_`, and `kept_` counts the kept messages.
 // 2. A window with free prefetch and nothing unsent has credit, however large the next message is.
 #ifndef EXAMPLE_BROKER_WINDOW_HPP
 #define EXAMPLE_BROKER_WINDOW_HPP
@@ -45,16 +45,26 @@ class Window {
         messages_.emplace_hint(messages_.end(), sequence, Held{disk_bytes, bytes, next_check_});
         unsent_bytes_ += bytes;
         last_bytes_ = bytes;
-        has_inherited_credit_ = false;
+        has_open_credit_ = true;
     }
 
-    /// Returns the message's size on disk, or nothing if the consumer does not hold it. A client can only answer what it
-    /// has received, so the message no longer counts as unsent.
-    std::optional<std::uint64_t> remove(std::uint64_t sequence) {
+    /// Returns the message's size on disk, or nothing if the consumer does not hold it. An acknowledgement shows that
+    /// the client has the message, so it no longer counts as unsent.
+    std::optional<std::uint64_t> acknowledge(std::uint64_t sequence) {
         const auto removed = messages_.extract(sequence);
         if (!removed) return std::nullopt;
         set_state(removed.mapped(), State::released);
         return removed.mapped().disk_bytes;
+    }
+
+    /// Returns false if the consumer does not hold the message. The reason may be a timeout, so an unfinished write
+    /// still counts, or every timeout would add a copy to a frozen socket.
+    bool reject(std::uint64_t sequence) {
+        const auto removed = messages_.extract(sequence);
+        if (!removed) return false;
+        if (removed.mapped().state == State::unsent) rejected_writes_.emplace(sequence, removed.mapped().bytes);
+        else set_state(removed.mapped(), State::released);
+        return true;
     }
 
     /// Calls `visit` with each sequence number, in order.
@@ -84,16 +94,29 @@ class Window {
         message.state = state;
     }
 
+    bool end_rejected_write(std::uint64_t sequence) {
+        const auto write = rejected_writes_.extract(sequence);
+        if (write) unsent_bytes_ -= write.mapped();
+        return !write.empty();
+    }
+
+    void clear() {
+        messages_.clear();
+        rejected_writes_.clear();
+        unsent_bytes_ = kept_ = 0;
+    }
+
     const std::size_t prefetch_;
     const std::uint64_t max_unsent_bytes_;
-    std::map<std::uint64_t, Held> messages_; // by sequence number
+    std::map<std::uint64_t, Held> messages_;                      // by sequence number
+    std::multimap<std::uint64_t, std::uint64_t> rejected_writes_; // their sizes, by sequence number
     std::uint64_t unsent_bytes_ = 0, last_bytes_ = 1;
     std::size_t kept_ = 0;
 
     // BodyRelease checks the window once a second while it has a place in the watchlist.
     std::optional<std::list<std::shared_ptr<Window>>::iterator> place_;
-    std::uint64_t next_check_ = 0;      // in ticks
-    bool has_inherited_credit_ = false; // the queue's last pull may have been for a consumer that has left
+    std::uint64_t next_check_ = 0; // in ticks
+    bool has_open_credit_ = false; // no release has followed the queue's last pull; see withdraw_credit()
 };
 
 } // namespace example

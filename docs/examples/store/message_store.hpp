@@ -19,7 +19,8 @@
 namespace example {
 
 struct StoreLimits {
-    /// The maximum size of the database file. The disk also needs about 100 MB for SQLite's log.
+    /// The maximum size of the database file. The disk also needs about 100 MB for SQLite's log, and more if
+    /// a commit can be that large.
     std::uint64_t max_bytes = 4ULL << 30;
     /// How long a message ID is remembered. It must exceed the longest write outage plus a producer's retry delay.
     std::chrono::seconds id_window{300};

@@ -38,6 +38,7 @@ struct ServerOptions {
     /// Runs on the writer's thread if the store has failed permanently. Have another thread shut the server down.
     std::function<void(const std::string& reason)> on_failure{};
     std::uint64_t max_unsent_bytes = 256 << 10; ///< A consumer gets no message while more than this waits for its socket.
+    std::uint64_t page_bytes = 0;               ///< The maximum page size. With 0, it is derived from the memory limit.
 };
 
 class Server {
@@ -51,7 +52,7 @@ class Server {
         if (options.write_budget == 0 || options.max_pending_deletes == 0) {
             throw std::invalid_argument("write_budget and max_pending_deletes must be positive");
         }
-        queue_options_.page_bytes = default_page_bytes(memory.limit(), max_reads);
+        queue_options_.page_bytes = options.page_bytes != 0 ? options.page_bytes : default_page_bytes(memory.limit(), max_reads);
         shared_.with([this, state = store.recover()](Group& group) {
             group.set_policy(queuecore::PagingPolicy::weighted_quotas);
             group.set_max_reads(max_reads);
@@ -72,7 +73,7 @@ class Server {
 
     /// Blocks while the write budget is full, so read the client's acknowledgements on another thread. An event loop
     /// uses admit_async instead, as in broker/producers.hpp. `confirm` runs on any thread, possibly under the group's
-    /// lock, and must not block or throw.
+    /// lock, and must not block or throw. If the queue cannot be created, this throws and does not run `confirm`.
     void publish(const std::string& name, const Body& body, const Confirm& confirm) {
         if (disk_size_of(body) > store_.limits.max_message_bytes) return confirm(Outcome::rejected);
         if (write_budget_.admit(size_of(body)) != QC_OK) return confirm(Outcome::unknown);
@@ -115,8 +116,8 @@ class Server {
         });
     }
 
-    /// Call it whenever a message's socket write has completed. The consumer gets no further messages otherwise. A late
-    /// call is harmless.
+    /// Call it whenever a message's socket write has completed. Deliveries pause while too many are outstanding. An
+    /// acknowledgement counts as a completed write too, and a late call is harmless.
     void on_sent(const Consumer& consumer, std::uint64_t sequence) {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer)) return;
@@ -133,7 +134,7 @@ class Server {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer) || group.ack(consumer.queue, sequence) != owning::Settled::done) return;
             Queue& queue = *group.store(consumer.queue);
-            const std::uint64_t disk_bytes = queue.window->remove(sequence).value();
+            const std::uint64_t disk_bytes = queue.window->acknowledge(sequence).value();
             pending_deletes_ += 1;
             const auto on_done = [this](const Erase& /*erase*/, Outcome) { pending_deletes_ -= 1; };
             writer_.submit(Erase{queue.number, sequence, disk_bytes}, on_done);
