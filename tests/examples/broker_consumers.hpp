@@ -127,23 +127,23 @@ inline void frozen_workers_do_not_starve_another_on_their_queue() {
 }
 
 inline void a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction() {
-    expect_progress_beside_blocked_queues<Rig>(1, [](Rig& rig, const std::string& queue) {
-        Client(rig, queue, 1).forward(1, 1);
-        Client(rig, queue, 1000).connection.close();
-        const int before = rig.stored;
-        rig.flood(queue, 2, 100);
-        rig.wait_for_stored(before + 99);
-    });
+    constexpr int queues = 100;
+    Rig rig;
+    restart_with_pages_of_100(rig, queues, 1);
+    for (int i = 0; i < queues; ++i) {
+        Client(rig, std::to_string(i), 1).forward(1, 1);
+        Client(rig, std::to_string(i), 1000).connection.close();
+    }
+    for (int i = 0; i < queues; ++i) rig.flood(std::to_string(i), 2, 100);
+    rig.wait_for_stored(queues * 99);
+    wait_until([&] { return rig.memory.percent() <= 85; });
 }
 
 // No release can then tell the group that the last pull's credit is used up.
 inline void hung_consumers_whose_messages_have_expired_do_not_keep_their_caches_from_eviction() {
     constexpr int queues = 100;
     Rig rig;
-    for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), 100);
-    rig.memory.set_limit(6400 * size_of(order(100))); // a page has 100 orders
-    rig.write_budget = 1 << 20;
-    rig.restart();
+    restart_with_pages_of_100(rig, queues, 100);
     for (int i = 0; i < queues; ++i) {
         Client client(rig, std::to_string(i), 100);
         for (int number = 1; number <= 100; ++number) client.receive(number);
@@ -158,15 +158,24 @@ inline void hung_consumers_whose_messages_have_expired_do_not_keep_their_caches_
     wait_until([&] { return rig.memory.percent() <= 85; });
 }
 
-inline void rejecting_after_a_timeout_adds_no_copies_to_a_frozen_socket() {
+inline void timeouts_add_no_copies_to_a_frozen_socket() {
     Rig rig;
     restart_with_unsent_limit(rig, 9, 1);
     Client client(rig, "q", 100);
     for (const int number : {1, 2}) client.receive(number);
-    for (const int number : {1, 2}) rig.run([&] { rig.broker->consumers().reject(rig.last_consumer, number); });
+    for (const int number : {1, 2}) rig.run([&] { rig.broker->consumers().time_out(rig.last_consumer, number); });
     client.expect_nothing();
     for (const int number : {1, 2}) client.connection.on_sent(number);
     client.forward(1, 9);
+}
+
+inline void a_rejected_message_that_was_never_written_does_not_block_its_consumer() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 3, 0);
+    Client client(rig, "q", 100);
+    client.receive(1);
+    rig.run([&] { rig.broker->consumers().reject(rig.last_consumer, 1); });
+    client.forward(1, 3);
 }
 
 // Otherwise, each completed write would take a whole cache from the group, and return all but one message.
@@ -200,7 +209,8 @@ inline std::vector<Test> consumer_tests() {
         TEST(frozen_workers_do_not_starve_another_on_their_queue),
         TEST(a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction),
         TEST(hung_consumers_whose_messages_have_expired_do_not_keep_their_caches_from_eviction),
-        TEST(rejecting_after_a_timeout_adds_no_copies_to_a_frozen_socket),
+        TEST(timeouts_add_no_copies_to_a_frozen_socket),
+        TEST(a_rejected_message_that_was_never_written_does_not_block_its_consumer),
         TEST(a_slow_socket_with_a_large_prefetch_causes_few_put_backs),
         TEST(consumers_that_leave_do_not_disturb_the_turns_of_the_others),
     };

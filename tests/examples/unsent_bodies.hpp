@@ -75,26 +75,26 @@ void a_kept_body_is_released_when_the_pressure_comes_later() {
     CHECK(!unsent.expired());
 }
 
-// Restarts the broker with room for 6,400 orders, which makes a page of 100. `block` then leaves each of 100 queues with
-// a page that no consumer takes. The guarantee allows for that, so a large batch must still complete.
+// Restarts the broker with backlogs in the queues "0", "1" and so on, and room for 64 pages of 100 orders.
 template <typename Rig>
-void expect_progress_beside_blocked_queues(int backlog, const std::function<void(Rig&, const std::string& queue)>& block) {
-    constexpr int queues = 100, batch = 3000;
-    Rig rig;
+void restart_with_pages_of_100(Rig& rig, int queues, int backlog) {
     for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), backlog);
-    store_backlog(rig, "q", batch);
     rig.memory.set_limit(6400 * size_of(order(100)));
-    rig.max_unsent_bytes = size_of(order(1));
     rig.write_budget = 1 << 20;
     rig.restart();
-    for (int i = 0; i < queues; ++i) block(rig, std::to_string(i));
-    wait_until([&] { return rig.memory.percent() <= 85; });
-    Client(rig, "q", batch).forward(1, batch);
 }
 
+// Each socket's first pull asks for more than a page. The guarantee covers this broker.
 template <typename Rig>
 void frozen_sockets_do_not_keep_the_caches_of_their_queues_from_eviction() {
-    expect_progress_beside_blocked_queues<Rig>(100, [](Rig& rig, const std::string& queue) { Client(rig, queue, 1000).receive(1); });
+    constexpr int queues = 100, batch = 3000;
+    Rig rig;
+    store_backlog(rig, "q", batch);
+    rig.max_unsent_bytes = size_of(order(1));
+    restart_with_pages_of_100(rig, queues, 100);
+    for (int i = 0; i < queues; ++i) Client(rig, std::to_string(i), 500).receive(1);
+    wait_until([&] { return rig.memory.percent() <= 85; });
+    Client(rig, "q", batch).forward(1, batch);
 }
 
 template <typename Rig>

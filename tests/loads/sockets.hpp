@@ -74,7 +74,7 @@ class Sockets {
             });
         }
 
-        void settle(std::uint64_t sequence) override { CHECK(window_of(sequence)->acknowledge(sequence).has_value()); }
+        void settle(std::uint64_t sequence) override { CHECK(window_of(sequence)->remove(sequence).has_value()); }
 
       private:
         // The queue enforces the prefetch.

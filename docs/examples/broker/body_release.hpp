@@ -45,15 +45,16 @@ class BodyRelease {
     /// Returns false if the window no longer knows the message.
     template <typename Group>
     bool on_sent(Group& group, const std::shared_ptr<Window>& window, std::uint64_t sequence) {
-        if (window->end_rejected_write(sequence)) return true; // it precedes any redelivery on the socket
+        if (window->end_overdue_write(sequence)) return true; // it precedes any redelivery on the socket
         const auto message = window->messages_.find(sequence);
         if (message == window->messages_.end()) return false;
         // [sent]
         if (group.usage(window->queue)->is_under_pressure(percent_)) {
-            release(group, *window, *message);
+            const Settled result = group.release_body(window->queue, sequence);
+            note_release(group, *window, message->second, result);
         } else {
             window->set_state(message->second, State::kept);
-            watch(window);
+            watch(window); // the pressure may come later
         }
         // [sent]
         return true;
@@ -71,6 +72,7 @@ class BodyRelease {
     }
 
   private:
+    using Settled = queuecore::owning::Settled;
     using State = Window::State;
     static constexpr std::uint64_t ticks_per_check = 100;
 
@@ -91,28 +93,28 @@ class BodyRelease {
 
     static bool has_held_since_last_check(const Window& window) {
         const auto is_old = [&](const auto& message) { return message.second.check < window.next_check_; };
-        return !window.rejected_writes_.empty() || std::any_of(window.messages_.begin(), window.messages_.end(), is_old);
+        return !window.overdue_writes_.empty() || std::any_of(window.messages_.begin(), window.messages_.end(), is_old);
     }
 
     template <typename Group>
     static void release_sent(Group& group, Window& window) {
-        for (auto& message : window.messages_) {
-            if (message.second.state != State::unsent) release(group, window, message);
+        for (auto& [sequence, message] : window.messages_) {
+            if (message.state == State::unsent) continue;
+            note_release(group, window, message, group.release_body(window.queue, sequence));
         }
     }
 
-    // [sent]
+    // A release cancels the credit of the queue's last pull, unless the message has expired or that pull is still waiting.
     template <typename Group>
-    static void release(Group& group, Window& window, std::pair<const std::uint64_t, Window::Held>& message) {
-        window.set_state(message.second, State::released);
-        const auto result = group.release_body(window.queue, message.first);
-        if (result == queuecore::owning::Settled::done) window.has_open_credit_ = false; // otherwise it has expired
+    static void note_release(const Group& group, Window& window, Window::Held& message, Settled result) {
+        window.set_state(message, State::released);
+        if (!window.has_open_credit_ || result != Settled::done) return;
+        window.has_open_credit_ = group.queue_stats(window.queue).last_wait != QC_WAIT_NONE;
     }
-    // [sent]
 
     // The group protects as much of a queue's cache from eviction as the last pull has asked for, up to a page. That
     // would last indefinitely if no consumer can take those messages. The smallest pull that finds a message replaces
-    // that amount by what is in flight, and a release cancels it altogether. Returns false if nothing is cached yet.
+    // that amount by what is in flight, and a release then cancels it. Returns false if the pull has to be repeated.
     template <typename Group>
     static bool withdraw_credit(Group& group, Window& window) {
         const auto put_back = [&](const auto& message) { group.put_back(window.queue, message.sequence); };

@@ -53,8 +53,8 @@ class Consumers {
         release_.forget(*consumer->window);
     }
 
-    /// Call it whenever a message's socket write has completed, even if the message was rejected meanwhile.
-    /// Deliveries pause while too many are outstanding. An acknowledgement counts as a completed write too.
+    /// Call it whenever a message's socket write has completed. Deliveries pause while too many are outstanding. An
+    /// acknowledgement or a rejection counts as a completed write too, and a late call is harmless.
     void on_sent(ConsumerId id, std::uint64_t sequence) {
         const std::shared_ptr<Subscription> consumer = find(id);
         if (!consumer || !release_.on_sent(core_.group, consumer->window, sequence)) return;
@@ -64,7 +64,7 @@ class Consumers {
     // [acknowledge]
     void acknowledge(ConsumerId id, std::uint64_t sequence) {
         const std::shared_ptr<Subscription> consumer = find(id);
-        const auto disk_bytes = consumer ? consumer->window->acknowledge(sequence) : std::nullopt;
+        const auto disk_bytes = consumer ? consumer->window->remove(sequence) : std::nullopt;
         if (!disk_bytes) return;
         const auto queue = renew_credit(consumer);
         if (core_.group.ack(queue->id, sequence) != owning::Settled::done) return; // it may have expired
@@ -81,9 +81,16 @@ class Consumers {
 
     void reject(ConsumerId id, std::uint64_t sequence) {
         const std::shared_ptr<Subscription> consumer = find(id);
-        if (consumer && consumer->window->reject(sequence)) core_.group.requeue(renew_credit(consumer)->id, sequence);
+        if (consumer && consumer->window->remove(sequence)) core_.group.requeue(renew_credit(consumer)->id, sequence);
     }
     // [acknowledge]
+
+    /// Use this instead of reject() if you take a message back while its write may still be queued, as after an
+    /// acknowledgement timeout. That write keeps counting until you call on_sent() for it, so call that if you drop it too.
+    void time_out(ConsumerId id, std::uint64_t sequence) {
+        const std::shared_ptr<Subscription> consumer = find(id);
+        if (consumer && consumer->window->time_out(sequence)) core_.group.requeue(renew_credit(consumer)->id, sequence);
+    }
 
     std::size_t pending_deletes() const { return pending_deletes_; }
 

@@ -4,7 +4,7 @@
 // stops reading, or a slow network, fill the memory, so the window also limits the unsent bytes.
 //
 // Invariants:
-// 1. `unsent_bytes_` is the total of the unsent messages and `rejected_writes_`, and `kept_` counts the kept messages.
+// 1. `unsent_bytes_` is the total of the unsent messages and `overdue_writes_`, and `kept_` counts the kept messages.
 // 2. A window with free prefetch and nothing unsent has credit, however large the next message is.
 #ifndef EXAMPLE_BROKER_WINDOW_HPP
 #define EXAMPLE_BROKER_WINDOW_HPP
@@ -48,21 +48,21 @@ class Window {
         has_open_credit_ = true;
     }
 
-    /// Returns the message's size on disk, or nothing if the consumer does not hold it. An acknowledgement shows that
-    /// the client has the message, so it no longer counts as unsent.
-    std::optional<std::uint64_t> acknowledge(std::uint64_t sequence) {
+    /// For an acknowledgement or a rejection, which shows that the message is no longer in the socket. Returns its size
+    /// on disk, or nothing if the consumer does not hold it.
+    std::optional<std::uint64_t> remove(std::uint64_t sequence) {
         const auto removed = messages_.extract(sequence);
         if (!removed) return std::nullopt;
         set_state(removed.mapped(), State::released);
         return removed.mapped().disk_bytes;
     }
 
-    /// Returns false if the consumer does not hold the message. The reason may be a timeout, so an unfinished write
-    /// still counts, or every timeout would add a copy to a frozen socket.
-    bool reject(std::uint64_t sequence) {
+    /// Removes a message, but keeps counting its unfinished write, or every timeout would add a copy to a frozen socket.
+    /// Returns false if the consumer does not hold the message.
+    bool time_out(std::uint64_t sequence) {
         const auto removed = messages_.extract(sequence);
         if (!removed) return false;
-        if (removed.mapped().state == State::unsent) rejected_writes_.emplace(sequence, removed.mapped().bytes);
+        if (removed.mapped().state == State::unsent) overdue_writes_.emplace(sequence, removed.mapped().bytes);
         else set_state(removed.mapped(), State::released);
         return true;
     }
@@ -94,29 +94,29 @@ class Window {
         message.state = state;
     }
 
-    bool end_rejected_write(std::uint64_t sequence) {
-        const auto write = rejected_writes_.extract(sequence);
+    bool end_overdue_write(std::uint64_t sequence) {
+        const auto write = overdue_writes_.extract(sequence);
         if (write) unsent_bytes_ -= write.mapped();
         return !write.empty();
     }
 
     void clear() {
         messages_.clear();
-        rejected_writes_.clear();
+        overdue_writes_.clear();
         unsent_bytes_ = kept_ = 0;
     }
 
     const std::size_t prefetch_;
     const std::uint64_t max_unsent_bytes_;
-    std::map<std::uint64_t, Held> messages_;                      // by sequence number
-    std::multimap<std::uint64_t, std::uint64_t> rejected_writes_; // their sizes, by sequence number
+    std::map<std::uint64_t, Held> messages_;                     // by sequence number
+    std::multimap<std::uint64_t, std::uint64_t> overdue_writes_; // their sizes, by sequence number
     std::uint64_t unsent_bytes_ = 0, last_bytes_ = 1;
     std::size_t kept_ = 0;
 
     // BodyRelease checks the window once a second while it has a place in the watchlist.
     std::optional<std::list<std::shared_ptr<Window>>::iterator> place_;
     std::uint64_t next_check_ = 0; // in ticks
-    bool has_open_credit_ = false; // no release has followed the queue's last pull; see withdraw_credit()
+    bool has_open_credit_ = false; // the queue's last pull may still protect its cache; see withdraw_credit()
 };
 
 } // namespace example

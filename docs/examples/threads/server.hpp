@@ -134,7 +134,7 @@ class Server {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer) || group.ack(consumer.queue, sequence) != owning::Settled::done) return;
             Queue& queue = *group.store(consumer.queue);
-            const std::uint64_t disk_bytes = queue.window->acknowledge(sequence).value();
+            const std::uint64_t disk_bytes = queue.window->remove(sequence).value();
             pending_deletes_ += 1;
             const auto on_done = [this](const Erase& /*erase*/, Outcome) { pending_deletes_ -= 1; };
             writer_.submit(Erase{queue.number, sequence, disk_bytes}, on_done);
