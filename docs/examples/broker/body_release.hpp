@@ -5,7 +5,7 @@
 // redelivery. The pressure may come later, so a window is also checked once a second after a delivery.
 //
 // Invariant: a window is in `watched_` while it has kept a body, or may keep its queue's cache from eviction. It leaves
-// at the first check that finds neither, so idle consumers cost nothing.
+// at the first check that finds neither, so consumers that hold nothing cost nothing.
 #ifndef EXAMPLE_BROKER_BODY_RELEASE_HPP
 #define EXAMPLE_BROKER_BODY_RELEASE_HPP
 
@@ -51,7 +51,7 @@ class BodyRelease {
         // [sent]
         if (group.usage(window->queue)->is_under_pressure(percent_)) {
             const Settled result = group.release_body(window->queue, sequence);
-            note_release(group, *window, message->second, result);
+            note_release(group, *window, message->second, result); // updates the window
         } else {
             window->set_state(message->second, State::kept);
             watch(window); // the pressure may come later

@@ -54,7 +54,7 @@ class Consumers {
     }
 
     /// Call it whenever a message's socket write has completed. Deliveries pause while too many are outstanding. An
-    /// acknowledgement or a rejection counts as a completed write too, and a late call is harmless.
+    /// acknowledgement or a rejection counts as a completed write too, except after time_out(). A late call is harmless.
     void on_sent(ConsumerId id, std::uint64_t sequence) {
         const std::shared_ptr<Subscription> consumer = find(id);
         if (!consumer || !release_.on_sent(core_.group, consumer->window, sequence)) return;
@@ -86,7 +86,7 @@ class Consumers {
     // [acknowledge]
 
     /// Use this instead of reject() if you take a message back while its write may still be queued, as after an
-    /// acknowledgement timeout. That write keeps counting until you call on_sent() for it, so call that if you drop it too.
+    /// acknowledgement timeout. That write counts as unsent until on_sent(), which you must call even if you cancel it.
     void time_out(ConsumerId id, std::uint64_t sequence) {
         const std::shared_ptr<Subscription> consumer = find(id);
         if (consumer && consumer->window->time_out(sequence)) core_.group.requeue(renew_credit(consumer)->id, sequence);
