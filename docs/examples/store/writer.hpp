@@ -124,14 +124,16 @@ class Writer {
         return batch;
     }
 
-    // The inserts raise the limit, so that the deletes keep up with any write budget.
+    // The inserts raise the limit, so that the deletes keep up with any write budget. They are measured only if that is
+    // necessary, because it touches every body while the mutex is held.
     void limit_freed_bytes() {
         auto& [writes, deletes] = lanes_;
         std::uint64_t limit = max_freed_bytes, freed = 0;
-        for (std::size_t i = 0; i < writes.taken; ++i) limit += writes.waiting[i].max_bytes();
-        std::size_t count = 0;
-        while (count < deletes.taken && freed < limit) freed += deletes.waiting[count++].max_bytes();
-        deletes.taken = count;
+        for (std::size_t count = 0, measured = 0; count < deletes.taken; ++count) {
+            while (freed >= limit && measured < writes.taken) limit += writes.waiting[measured++].max_bytes();
+            if (freed >= limit) deletes.taken = count;
+            else freed += deletes.waiting[count].max_bytes();
+        }
     }
 
     // Returns nothing if the changes go back to the front of their lanes, to be retried in smaller batches.
