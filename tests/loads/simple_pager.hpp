@@ -31,6 +31,7 @@ class SimplePager {
     void set_read_ahead(qc_queue_id /*id*/, bool is_on) { CHECK(!is_on); }
     void set_max_reads(Count max_reads) { max_reads_ = max_reads; }
     void tick() {}
+    bool put_back(qc_queue_id /*id*/, Count /*sequence*/) { return false; } // only queues with sockets need it
     queuecore::Usage* usage(qc_queue_id /*id*/) const { return &memory_; }
 
     qc_queue_id add_queue(queuecore::Store& store, const qc_queue_options& options) {
