@@ -186,6 +186,18 @@ inline void a_slow_socket_with_a_large_prefetch_causes_few_put_backs() {
     CHECK_AT_MOST(rig.broker->delivery_stats().put_back, 1000);
 }
 
+// The upgrade notes recommend this for a small broker with few queues.
+inline void a_larger_page_also_holds_more_small_messages() {
+    Rig rig;
+    store_backlog(rig, "q", 3000, 10);
+    rig.memory.set_limit(4 << 20);
+    rig.options.page_bytes = 1 << 20;
+    rig.restart();
+    rig.connect("q", 1, [](std::uint64_t /*sequence*/, const Body& /*body*/) {});
+    wait_until([&] { return rig.broker->delivery_stats().delivered > 0; });
+    CHECK_EQUAL(rig.broker->group_stats().loaded, 3000);
+}
+
 inline void consumers_that_leave_do_not_disturb_the_turns_of_the_others() {
     Rig rig;
     Client first(rig, "q", 9), second(rig, "q", 9), third(rig, "q", 9), fourth(rig, "q", 9);
@@ -212,6 +224,7 @@ inline std::vector<Test> consumer_tests() {
         TEST(timeouts_add_no_copies_to_a_frozen_socket),
         TEST(a_rejected_message_that_was_never_written_does_not_block_its_consumer),
         TEST(a_slow_socket_with_a_large_prefetch_causes_few_put_backs),
+        TEST(a_larger_page_also_holds_more_small_messages),
         TEST(consumers_that_leave_do_not_disturb_the_turns_of_the_others),
     };
 }

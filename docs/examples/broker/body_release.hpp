@@ -29,7 +29,7 @@ class BodyRelease {
         window->place_ = watched_.insert(watched_.end(), window);
     }
 
-    /// Call it for one of a queue's remaining consumers when another has left, whose credit nobody may use now.
+    /// When a consumer leaves, call it for one of the queue's remaining ones, so that its unused credit is withdrawn.
     void watch_remaining(const std::shared_ptr<Window>& window) {
         window->has_open_credit_ = true;
         watch(window);
@@ -42,7 +42,7 @@ class BodyRelease {
         window.place_.reset();
     }
 
-    /// Returns false if the window no longer knows the message.
+    /// Call it when a socket write has completed. Returns false if the consumer has already settled the message.
     template <typename Group>
     bool on_sent(Group& group, const std::shared_ptr<Window>& window, std::uint64_t sequence) {
         if (window->end_overdue_write(sequence)) return true; // it precedes any redelivery on the socket
@@ -131,7 +131,7 @@ class BodyRelease {
 
     const int percent_;
     std::uint64_t ticks_ = 0;
-    std::list<std::shared_ptr<Window>> watched_; // in the order of their checks, which are spread over the ticks
+    std::list<std::shared_ptr<Window>> watched_; // in the order of their checks
 };
 
 } // namespace example

@@ -108,7 +108,7 @@ class Queues {
         const std::uint64_t bytes = std::clamp<std::uint64_t>(affordable, least, 16 << 20);
         qc_queue_options page{};
         page.page_bytes = options.page_bytes != 0 ? options.page_bytes : bytes;
-        const std::uint64_t messages = std::max<std::uint64_t>(bytes / 256, 200); // so that bytes limit a page
+        const std::uint64_t messages = std::max<std::uint64_t>(bytes, 1 << 20) / 256; // so that bytes limit a page
         page.page_messages = options.page_messages != 0 ? options.page_messages : messages;
         return page;
     }
