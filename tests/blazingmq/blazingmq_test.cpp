@@ -300,6 +300,7 @@ void random_operations_agree_with_a_simple_model() {
     }
     CHECK(failures > 10);
   }
+  Value::throws = false;  // The last step may have set it: the steps depend on the map's random hash seed.
 }
 
 // Runs a call again and again, with an allocator that runs out one block later each time, until it succeeds.
