@@ -35,7 +35,7 @@ test: ## Run the quick Rust, C and C++ tests
 
 # The suites before and after the + run in parallel. Those that write to java/*/target or target/debug belong in the first lane.
 test-slow: ## Run the remaining CI tests
-	@scripts/install-deps.sh python cpp demo java docs bench valgrind compat install sqlite
+	@scripts/install-deps.sh python cpp demo java docs bench valgrind compat install sqlite stomp-tests
 	@$(MAKE) build
 	@LIBRARY_BUILT_IN=$(target) scripts/run_suites.py \
 		test-java-default test-java-newest test-docs test-compat test-rust-examples test-trace test-loom-sample test-summary + \
@@ -84,7 +84,7 @@ clean: ## Remove the build output, except dist/ and a separate Cargo build.build
 	@rm -rf $(target) java/*/target
 
 deps: ## Install the Debian packages for CI up front (otherwise each target installs its own)
-	@scripts/install-deps.sh python cpp demo java docs bench lint valgrind compat install sqlite
+	@scripts/install-deps.sh python cpp demo java docs bench lint valgrind compat install sqlite stomp-tests
 
 ##@ Individual test suites
 .PHONY: test-portable test-platforms test-java-slow test-rust test-loom test-cpp test-trace test-group test-loads test-sanitizers test-docs test-monitoring test-demo test-java test-compat test-install
@@ -93,8 +93,8 @@ test-crate: ## Run the Rust unit, model-based, incident and documentation tests
 	@cargo $(cargo_test) --features async --no-fail-fast --lib --test '*'
 	@cargo $(cargo_test) --features async --doc
 
-test-rust-examples: build-stomp-broker ## Test the STOMP broker in examples/, also with stomp.py
-	@scripts/install-deps.sh python venv
+test-rust-examples: build-stomp-broker ## Test the STOMP broker in examples/, also with stock clients
+	@scripts/install-deps.sh python venv stomp-tests
 	@cargo $(cargo_test) $(stomp_broker)
 	@scripts/test-stomp.sh $(target)/stomp/release/stomp-broker
 

@@ -46,6 +46,11 @@ for part in "$@"; do
         ;;
     python) command -v python3 >/dev/null || missing+=(python3) ;;
     venv) python3 -c "import ensurepip" 2>/dev/null || missing+=(python3-venv) ;;
+    stomp-tests)
+        ruby -e 'require "stomp"' 2>/dev/null || missing+=(ruby ruby-stomp)
+        perl -MNet::Stomp -e 1 2>/dev/null || missing+=(libnet-stomp-perl)
+        PATH=$PATH:/usr/sbin:/sbin command -v ip >/dev/null || missing+=(iproute2)
+        ;;
     sqlite) command -v sqlite3 >/dev/null || missing+=(sqlite3) ;;
     valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;
     wine) command -v wine >/dev/null || missing+=(wine wine64) ;;

@@ -368,7 +368,8 @@ def rebuild(source: Source, tables: dict[str, Table], new: sqlite3.Connection) -
         notes.append("Dropped the deduplication keys, so that resending a lost message stores it again.")
     else:
         new.executemany("INSERT OR IGNORE INTO keys VALUES (?, ?, ?)", ((key, *rest) for key, rest in rows["keys"]))
-    new.execute("INSERT INTO totals VALUES (?, ?, 0, 0, ?)", (saved_bytes, last_sequence, secret))
+    inserts = counts.total() if is_stomp else 0  # its status line derives the backlog from inserts minus deletes
+    new.execute("INSERT INTO totals VALUES (?, ?, ?, 0, ?)", (saved_bytes, last_sequence, inserts, secret))
     new.execute("PRAGMA user_version = 1")
     new.execute("COMMIT")
     new.execute("PRAGMA journal_mode = WAL")

@@ -4,7 +4,8 @@
 
 use crate::Result;
 use crate::broker::ClientId;
-use crate::server::Server;
+use crate::peer::Peer;
+use crate::server::{Server, Stop};
 use crate::session::Session;
 use crate::stomp::{self, Decoder};
 use bytes::BytesMut;
@@ -19,30 +20,38 @@ use tokio::io::{self, AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout, timeout_at};
 
-const READ_BYTES: usize = 32 << 10;
+pub const READ_BYTES: usize = 32 << 10;
 /// Without it, sockets that never send anything would use up the connection limit.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a closing connection waits for its writes to be committed, and for the client to take the receipts.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 const LINGER: Duration = Duration::from_secs(1);
 
-pub async fn run(server: Arc<Server>, socket: impl AsyncRead + AsyncWrite) {
+pub async fn run(server: Arc<Server>, socket: impl AsyncRead + AsyncWrite, peer: Peer) {
     let (mut input, output) = io::split(socket);
-    let mut is_stopping = server.is_stopping.subscribe();
+    let mut stop_reason = server.stop_reason.subscribe();
     let slot = server.connection_slots.try_acquire();
-    let mut session = Session::new(&server);
+    let mut session = Session::new(&server, peer);
     let client = session.client;
 
     let mut writing = pin!(write_output(&server, client, output));
-    let last_frame = if slot.is_err() {
-        stomp::error("there are too many connections; see --max-connections", None)
+    let end = if slot.is_err() {
+        Err("there are too many connections; see --max-connections".into())
     } else {
         tokio::select! {
-            end = read_frames(&mut session, &mut input) => end.unwrap_or_else(|error| stomp::error(error, None)),
-            _ = is_stopping.wait_for(|is_stopping| *is_stopping) => stomp::error("the broker is shutting down", None),
+            end = read_frames(&mut session, &mut input) => end,
+            Ok(reason) = stop_reason.wait_for(Option::is_some) => match &*reason {
+                Some(Stop::Failure(reason)) => {
+                    server.broker().abandon_replies(client);
+                    Err(reason.as_str().into())
+                }
+                _ => Err("the broker is shutting down".into()),
+            },
             _ = &mut writing => return, // the socket has failed
+            () = peer.vanished(Duration::from_secs(server.options.unreachable_timeout)) => return,
         }
     };
+    let last_frame = end.unwrap_or_else(|error| stomp::error(session.version, error, None));
     server.broker().close(client, last_frame);
 
     // Discard further input. A client may not read until its own write has completed, and closing a socket with unread
@@ -74,11 +83,12 @@ async fn read_frames(session: &mut Session<'_>, socket: &mut (impl AsyncRead + U
             return Ok(Vec::new());
         }
         loop {
-            let next = match decoder.decode(&mut input) {
+            let next = match decoder.decode(&mut input, session.version) {
                 Ok(Some(frame)) => session.handle(&frame).await,
                 Ok(None) => break,
                 Err(error) => {
-                    ControlFlow::Break(stomp::error(error, decoder.partial_frame().header("receipt")))
+                    let receipt = decoder.partial_frame().header("receipt");
+                    ControlFlow::Break(stomp::error(session.version, error, receipt))
                 }
             };
             if let ControlFlow::Break(last_frame) = next {

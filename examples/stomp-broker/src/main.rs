@@ -1,4 +1,4 @@
-//! A durable queue broker that speaks STOMP 1.2, as an example of queuecore. README.md maps each pattern to its file.
+//! A durable queue broker that speaks STOMP, as an example of queuecore. README.md maps each pattern to its file.
 //!
 //! A message travels through the modules in this order: `connection` reads its frame, `session` interprets it,
 //! `admission` waits until there is room for it, `broker` queues it, `store` commits it, and `broker` delivers it.
@@ -6,10 +6,13 @@
 mod admission;
 mod broker;
 mod connection;
+mod ignored_headers;
 mod log;
 mod options;
+mod peer;
 mod server;
 mod session;
+mod status;
 mod stomp;
 mod store;
 #[cfg(test)]
@@ -17,12 +20,14 @@ mod tests;
 
 use clap::Parser;
 use options::Options;
+use peer::Peer;
 use server::Server;
 use std::io::{self, Write};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::pin::pin;
 use std::time::Duration;
-use std::{path, process};
+use std::{path, process, thread};
+use store::Store;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
@@ -51,8 +56,12 @@ async fn run(options: Options) -> Result {
         .map_err(|error| format!("cannot listen on {}: {error}", options.listen))?;
     let (address, data) = (listener.local_addr()?, path::absolute(&options.data)?);
     let mut lock_waits = log::Throttled::default();
-    let (server, mut commits) = loop {
-        match Server::open(options.clone()) {
+    let open = || {
+        let store = Store::open(&options)?;
+        Result::Ok((store.open_reader()?, Server::open(options.clone(), store)?))
+    };
+    let (reader, (server, mut commits)) = loop {
+        match open() {
             Ok(opened) => break opened,
             Err(error) if store::is_busy(&*error) => {
                 lock_waits.warn(format_args!("recovery has to wait: {error}"))
@@ -66,7 +75,7 @@ async fn run(options: Options) -> Result {
             () = &mut stop_signal => return Ok(()),
         }
     };
-    if address.ip() != Ipv4Addr::LOCALHOST {
+    if address.ip() != Ipv4Addr::LOCALHOST && address.ip() != Ipv6Addr::LOCALHOST {
         log::write(format_args!(
             "warning: this broker is an example without authentication, so anyone who can reach {address} can read \
              and write all queues"
@@ -77,22 +86,39 @@ async fn run(options: Options) -> Result {
     let accept = async || {
         let (socket, _) = listener.accept().await?;
         socket.set_nodelay(true)?;
-        Ok(socket)
+        let peer = Peer::watch(&socket, Duration::from_secs(options.unreachable_timeout))?;
+        Ok((socket, peer))
+    };
+    let shared = server.clone();
+    thread::Builder::new()
+        .name("full-store".into())
+        .spawn(move || store::warn_while_full(&shared, reader))?;
+    let mut status_line = status::StatusLine::new(&server);
+    let log_status = async {
+        loop {
+            sleep(Duration::from_secs(options.status_interval.max(1).into())).await;
+            status_line.log(&server);
+        }
     };
     let serve_until_signal = async {
         tokio::select! {
             () = server.listen(accept) => {}
+            () = log_status => {}
             () = stop_signal => {}
         }
         server.shut_down().await;
     };
-    let status = tokio::select! {
-        () = serve_until_signal => 0,
-        Err(error) = server.dispatch(&mut commits) => {
-            log::write(format_args!("error: {error}"));
-            1
-        }
+    let result = tokio::select! {
+        () = serve_until_signal => Ok(()),
+        result = server.dispatch(&mut commits) => result,
     };
+    match &result {
+        Ok(()) => status_line.log(&server),
+        Err(error) => {
+            log::write(format_args!("error: {error}"));
+            server.abort(error.to_string()).await;
+        }
+    }
     // Exit without joining the threads, which a hung disk could block. All confirmed changes are durable.
-    process::exit(status)
+    process::exit(result.is_err().into())
 }

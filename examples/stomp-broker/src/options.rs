@@ -4,7 +4,7 @@ use crate::store::MessageId;
 use clap::{Parser, value_parser};
 use std::path::PathBuf;
 
-/// A durable queue broker that speaks STOMP 1.2. It is an example of queuecore, and has no authentication.
+/// A durable queue broker that speaks STOMP 1.0 to 1.2. It is an example of queuecore, and has no authentication.
 #[derive(Parser, Clone)]
 #[command(version)]
 pub struct Options {
@@ -40,7 +40,7 @@ pub struct Options {
     #[arg(long, value_name = "COUNT", default_value_t = 20_000, value_parser = value_parser!(u32).range(1..))]
     pub max_subscriptions: u32,
 
-    /// The maximum number of queues. Empty queues are removed only at a restart
+    /// The maximum number of queues. A queue is removed when it is empty and has no subscription
     #[arg(long, value_name = "COUNT", default_value_t = 20_000)]
     #[arg(value_parser = value_parser!(u64).range(1..=MessageId::MAX_QUEUES))]
     pub max_queues: u64,
@@ -52,6 +52,14 @@ pub struct Options {
     /// How long a store read may take before it is cancelled and retried
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 10_000, value_parser = value_parser!(u32).range(1..))]
     pub read_timeout: u32,
+
+    /// How long a client's machine may be unreachable before its connection is closed
+    #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = value_parser!(u64).range(2..=36_000))]
+    pub unreachable_timeout: u64,
+
+    /// How often a status line is logged while the broker is active, or 0 for never
+    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    pub status_interval: u32,
 }
 
 fn parse_limit(text: &str) -> Result<u64, &'static str> {

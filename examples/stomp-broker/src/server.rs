@@ -1,8 +1,10 @@
 //! Shares the broker between tasks, and runs those that belong to no client: the dispatcher and the listener.
 
 use crate::broker::{Broker, DiskQuota};
+use crate::ignored_headers::IgnoredHeaders;
 use crate::options::Options;
-use crate::store::Commits;
+use crate::peer::Peer;
+use crate::store::{Commits, Store};
 use crate::{Result, connection, log};
 use queuecore::usage::{self, Usage};
 use queuecore::{Heap, Shared};
@@ -17,6 +19,13 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 /// A shutdown waits this long for the last commits and receipts, and then for the checkpoint.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(1);
+/// After a fatal error, the ERROR frames get this long to reach the sockets. Waiting longer would delay the restart.
+const ABORT_TIMEOUT: Duration = Duration::from_millis(200);
+
+pub enum Stop {
+    Shutdown,
+    Failure(String),
+}
 
 pub struct Server {
     pub options: Options,
@@ -25,22 +34,27 @@ pub struct Server {
     pub write_budget: Shared<Usage>,
     pub disk: DiskQuota,
     pub connection_slots: Semaphore,
-    /// Becomes true at shutdown. Each connection holds a receiver until it has closed.
-    pub is_stopping: watch::Sender<bool>,
+    pub memory: Shared<Usage>,
+    pub ignored_headers: IgnoredHeaders,
+    /// Each connection holds a receiver until it has closed.
+    pub stop_reason: watch::Sender<Option<Stop>>,
 }
 
 impl Server {
     /// Recovers the stored queues. Pass the second result to `dispatch`.
-    pub fn open(options: Options) -> Result<(Arc<Server>, Commits)> {
+    pub fn open(options: Options, store: Store) -> Result<(Arc<Server>, Commits)> {
+        let tracker = |limit| Usage::new(usage::Options { limit, ..Default::default() }, &Heap::default());
+        let memory = tracker(options.memory_limit)?;
         let disk = DiskQuota::new(options.disk_limit)?;
-        let (broker, commits) = Broker::open(&options, disk.clone())?;
-        let limit = (options.memory_limit / 4).min(4 << 20);
+        let (broker, commits) = Broker::open(&options, store, memory.clone(), disk.clone())?;
         let server = Server {
             broker: Mutex::new(broker),
-            write_budget: Usage::new(usage::Options { limit, ..Default::default() }, &Heap::default())?,
+            write_budget: tracker((options.memory_limit / 4).min(4 << 20))?,
             disk,
             connection_slots: Semaphore::new(options.max_connections as usize),
-            is_stopping: watch::Sender::new(false),
+            memory,
+            ignored_headers: IgnoredHeaders::default(),
+            stop_reason: watch::Sender::default(),
             options,
         };
         Ok((Arc::new(server), commits))
@@ -72,14 +86,14 @@ impl Server {
     }
 
     /// Starts a task for each connection, and never returns.
-    pub async fn listen<S>(self: &Arc<Self>, mut accept: impl AsyncFnMut() -> io::Result<S>)
+    pub async fn listen<S>(self: &Arc<Self>, mut accept: impl AsyncFnMut() -> io::Result<(S, Peer)>)
     where
         S: AsyncRead + AsyncWrite + Send + 'static,
     {
         let mut failures = log::Throttled::default();
         loop {
             match accept().await {
-                Ok(socket) => drop(tokio::spawn(connection::run(self.clone(), socket))),
+                Ok((socket, peer)) => drop(tokio::spawn(connection::run(self.clone(), socket, peer))),
                 Err(error) => {
                     // The process may be out of file descriptors, so give other connections time to close.
                     failures.warn(format_args!("cannot accept a connection: {error}"));
@@ -89,11 +103,17 @@ impl Server {
         }
     }
 
+    /// Call it when `dispatch` has failed. It tells the clients why, and confirms nothing more.
+    pub async fn abort(&self, reason: String) {
+        self.stop_reason.send_replace(Some(Stop::Failure(reason)));
+        _ = timeout(ABORT_TIMEOUT, self.stop_reason.closed()).await;
+    }
+
     /// Stops reading from the clients, and waits until they have the receipts for all that they have sent so far.
     pub async fn shut_down(&self) {
-        self.is_stopping.send_replace(true);
+        self.stop_reason.send_replace(Some(Stop::Shutdown));
         let flushed = async {
-            self.is_stopping.closed().await;
+            self.stop_reason.closed().await;
             while !self.broker().is_flushed() {
                 sleep(Duration::from_millis(1)).await; // for the changes of clients that have gone
             }

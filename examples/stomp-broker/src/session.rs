@@ -1,13 +1,15 @@
 //! Turns one client's STOMP frames into calls of the broker.
 
-use crate::broker::{AckMode, ClientId, Signals, Verdict};
+use crate::broker::{AckMode, ClientId, Signals, SubscriptionName, Verdict};
+use crate::peer::Peer;
 use crate::server::Server;
-use crate::stomp::{self, Frame};
+use crate::stomp::{self, Frame, Version};
 use crate::store::MessageId;
 use crate::{Result, admission};
 use std::num::IntErrorKind;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 const DEFAULT_PREFETCH: usize = 100;
 /// The limit for destinations and subscription IDs, which the broker keeps in memory.
@@ -18,13 +20,15 @@ pub struct Session<'a> {
     pub server: &'a Server,
     pub client: ClientId,
     pub signals: Arc<Signals>,
+    pub peer: Peer,
+    pub version: Version,
     pub is_connected: bool,
 }
 
 impl<'a> Session<'a> {
-    pub fn new(server: &'a Server) -> Self {
+    pub fn new(server: &'a Server, peer: Peer) -> Self {
         let (client, signals) = server.broker().add_client();
-        Session { server, client, signals, is_connected: false }
+        Session { server, client, signals, peer, version: Version::default(), is_connected: false }
     }
 
     /// Bounds the receipts that wait for a commit or for the socket. The write budget does not, because duplicates and
@@ -42,9 +46,9 @@ impl<'a> Session<'a> {
     pub async fn handle(&mut self, frame: &Frame) -> ControlFlow<Vec<u8>> {
         let receipt = frame.header("receipt");
         if let Err(error) = self.execute(frame).await {
-            return ControlFlow::Break(stomp::error(error, receipt));
+            return ControlFlow::Break(stomp::error(self.version, error, receipt));
         }
-        let reply = receipt.map(stomp::receipt);
+        let reply = receipt.map(|id| stomp::receipt(self.version, id));
         if frame.command == "DISCONNECT" {
             return ControlFlow::Break(reply.unwrap_or_default());
         }
@@ -66,7 +70,7 @@ impl<'a> Session<'a> {
             {
                 Err("transactions are not supported".into())
             }
-            "SEND" => admission::publish(self, destination(frame)?, frame).await,
+            "SEND" => admission::publish(self, self.destination(frame)?, frame).await,
             // Ignoring these would consume messages that the client meant to leave in the queue.
             "SUBSCRIBE" if frame.header("selector").is_some_and(|selector| !selector.is_empty()) => {
                 Err("selectors are not supported".into())
@@ -74,27 +78,43 @@ impl<'a> Session<'a> {
             "SUBSCRIBE" if frame.header("browser") == Some("true") => Err("browsing is not supported".into()),
             "SUBSCRIBE" => server.broker().subscribe(
                 client,
-                name(frame, "id")?,
-                destination(frame)?,
+                subscription_name(frame)?,
+                self.destination(frame)?,
                 ack_mode(frame)?,
                 prefetch(frame)?,
+                self.version,
             ),
-            "UNSUBSCRIBE" => server.broker().unsubscribe(client, name(frame, "id")?),
+            "UNSUBSCRIBE" => server.broker().unsubscribe(client, &subscription_name(frame)?),
             "ACK" => server.broker().answer(client, message_id(frame)?, Verdict::Acknowledge),
+            "NACK" if frame.header("requeue").is_some_and(|value| value.eq_ignore_ascii_case("false")) => {
+                server.broker().answer(client, message_id(frame)?, Verdict::Acknowledge)
+            }
             "NACK" => server.broker().answer(client, message_id(frame)?, Verdict::Requeue),
             "DISCONNECT" => server.broker().unsubscribe_all(client),
             command => Err(format!("unknown command {command:.40}").into()),
         }
     }
 
-    /// Also accepts STOMP 1.1, which several clients use by default.
     fn connect(&mut self, frame: &Frame) -> Result {
+        static SESSIONS: AtomicU64 = AtomicU64::new(0);
         let accepted = frame.header("accept-version").unwrap_or("1.0").split(',').map(str::trim);
-        let version = accepted.filter(|version| matches!(*version, "1.1" | "1.2")).max();
-        let connected = stomp::connected(version.ok_or("the supported STOMP versions are 1.1 and 1.2")?);
-        self.server.broker().reply(self.client, connected);
+        let is_accepted = |version: &Version| accepted.clone().any(|name| name == version.name());
+        let version = Version::ALL.into_iter().rfind(is_accepted);
+        self.version = version.ok_or("the supported STOMP versions are 1.0, 1.1 and 1.2")?;
         self.is_connected = true;
+        let session = format!("{}-{}", std::process::id(), SESSIONS.fetch_add(1, Ordering::Relaxed));
+        self.server.broker().reply(self.client, stomp::connected(self.version, &session));
         Ok(())
+    }
+
+    /// Returns the destination of a SEND or SUBSCRIBE, and warns about the requests in it that the broker ignores.
+    fn destination<'f>(&self, frame: &'f Frame) -> Result<&'f str> {
+        let destination = name(frame, "destination")?;
+        if destination.strip_prefix("/queue/").is_none_or(str::is_empty) {
+            return Err("a destination must have the form /queue/NAME".into());
+        }
+        self.server.ignored_headers.warn_about(frame, destination);
+        Ok(destination)
     }
 }
 
@@ -111,12 +131,12 @@ fn name<'a>(frame: &'a Frame, header: &str) -> Result<&'a str> {
     })?)
 }
 
-fn destination(frame: &Frame) -> Result<&str> {
-    let destination = name(frame, "destination")?;
-    match destination.strip_prefix("/queue/") {
-        None | Some("") => Err("a destination must have the form /queue/NAME".into()),
-        Some(_) => Ok(destination),
+/// Only STOMP 1.0 may leave out the ID.
+fn subscription_name(frame: &Frame) -> Result<SubscriptionName> {
+    if frame.version == Version::V1_0 && frame.header("id").is_none_or(str::is_empty) {
+        return Ok(SubscriptionName::Destination(name(frame, "destination")?.to_owned()));
     }
+    Ok(SubscriptionName::Id(name(frame, "id")?.to_owned()))
 }
 
 fn ack_mode(frame: &Frame) -> Result<AckMode> {
@@ -128,19 +148,25 @@ fn ack_mode(frame: &Frame) -> Result<AckMode> {
     }
 }
 
-/// Other brokers take 0 or -1 to mean unlimited, so those select the default.
+/// Other brokers take 0 or -1 to mean unlimited, so those select the default. So does an invalid value in ActiveMQ's
+/// header, because clients that were written for 0.2.8 may send anything in it.
 fn prefetch(frame: &Frame) -> Result<usize> {
-    let Some(count) = frame.header("prefetch-count") else { return Ok(DEFAULT_PREFETCH) };
-    match count.trim().parse::<isize>().map_err(|error| *error.kind()) {
-        Ok(count @ 1..) => Ok(count as usize),
-        Ok(_) | Err(IntErrorKind::NegOverflow) => Ok(DEFAULT_PREFETCH),
-        Err(IntErrorKind::PosOverflow) => Ok(usize::MAX),
-        Err(_) => Err("prefetch-count must be an integer".into()),
+    let parse = |count: &str| match count.trim().parse::<isize>().map_err(|error| *error.kind()) {
+        Ok(count @ 1..) => Some(count as usize),
+        Ok(_) | Err(IntErrorKind::NegOverflow) => Some(DEFAULT_PREFETCH),
+        Err(IntErrorKind::PosOverflow) => Some(usize::MAX),
+        Err(_) => None,
+    };
+    match frame.header("prefetch-count") {
+        Some(count) => Ok(parse(count).ok_or("prefetch-count must be an integer")?),
+        None => Ok(frame.header("activemq.prefetchSize").and_then(parse).unwrap_or(DEFAULT_PREFETCH)),
     }
 }
 
-/// STOMP 1.2 echoes a message's `ack` header in `id`, and 1.1 echoes `message-id`. We send the same value in both.
+/// STOMP 1.2 echoes a message's `ack` header in `id`, and earlier versions echo `message-id`. Both have the same value.
 fn message_id(frame: &Frame) -> Result<MessageId> {
-    let id = frame.header("id").or(frame.header("message-id")).and_then(|id| id.parse().ok());
-    Ok(MessageId(id.ok_or("id must be the ack header of a message")?))
+    let [usual, other] =
+        if frame.version == Version::V1_0 { ["message-id", "id"] } else { ["id", "message-id"] };
+    let id = frame.header(usual).or(frame.header(other)).and_then(|id| id.parse().ok());
+    Ok(MessageId(id.ok_or("id must be the ack header of a message, or message-id its message-id")?))
 }

@@ -72,6 +72,7 @@ class Broker:
         self.arguments = list(arguments)
         # A command that runs the broker, such as nsenter.
         self.launcher: list[str] = []
+        self.address = "127.0.0.1"
         self.memory = memory
         self.disk = disk
         self._root = tempfile.TemporaryDirectory(prefix="stomp-broker-")
@@ -92,7 +93,7 @@ class Broker:
     def start(self) -> None:
         """Starts or restarts the broker on a new port, and waits until it accepts connections."""
         self.port = free_port()
-        command = [*self.launcher, self.executable, "--listen", f"127.0.0.1:{self.port}", "--data", str(self.data)]
+        command = [*self.launcher, self.executable, "--listen", f"{self.address}:{self.port}", "--data", str(self.data)]
         command += ["--memory-limit", str(self.memory), "--disk-limit", str(self.disk), *self.arguments]
         with self._log.open("ab") as log:
             # The broker inherits Python's ignored SIGXFSZ and SIGPIPE. A write beyond a file size limit therefore
@@ -128,12 +129,12 @@ class Broker:
         self._final_stderr = self.stderr
         self._root.cleanup()
 
-    def connect(self, *, handshake: bool = True) -> Client:
+    def connect(self, *, handshake: bool = True, version: str = "1.2") -> Client:
         """Returns a new client. Without the handshake, it has not sent CONNECT."""
         client = Client(self.port)
         self._clients.append(client)
         if handshake:
-            client.handshake()
+            client.handshake(version)
         return client
 
     def drain(self, queue: str, expected: int = 0) -> list[int]:

@@ -1,4 +1,4 @@
-"""A raw STOMP 1.2 client, which can also pipeline frames, send malformed ones and stop reading.
+"""A raw STOMP client, which can also pipeline frames, send malformed ones and stop reading.
 
 Test messages are numbered: a body consists of a decimal number, a space and padding. The same number identifies the
 receipt of the SEND, so a test can compare what the broker confirmed with what it delivered.
@@ -94,20 +94,24 @@ def in_background(function: Callable[_P, _T], /, *arguments: _P.args, **options:
 class Client:
     """A connection to a broker on the loopback interface, for use by one thread at a time."""
 
-    def __init__(self, port: int) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), TIMEOUT)
+    def __init__(self, target: int | socket.socket) -> None:
+        """Takes the broker's port, or a connected socket."""
+        self.socket = socket.create_connection(("127.0.0.1", target), TIMEOUT) if isinstance(target, int) else target
+        self.socket.settimeout(TIMEOUT)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.output = bytearray()  # Written, but not yet sent.
         self.confirmed: set[int] = set()  # The message numbers for which publish() has seen a receipt.
+        self._has_escapes = True
         self._input = b""
         self._position = 0
         self._messages: collections.deque[Frame] = collections.deque()
 
-    def handshake(self) -> None:
-        self.write(encode("CONNECT", {"accept-version": "1.2", "host": "/"}))
-        version = self.expect("CONNECTED").headers.get("version")
-        if version != "1.2":
-            raise AssertionError(f"the broker chose version {version!r} instead of '1.2'")
+    def handshake(self, version: str = "1.2") -> None:
+        self.write(encode("CONNECT", {} if version == "1.0" else {"accept-version": version, "host": "/"}))
+        chosen = self.expect("CONNECTED").headers.get("version")
+        if chosen != version:
+            raise AssertionError(f"the broker chose version {chosen!r} instead of {version!r}")
+        self._has_escapes = version != "1.0"
 
     def write(self, data: bytes) -> None:
         """Buffers the bytes. They are sent during the next read() or flush()."""
@@ -163,7 +167,7 @@ class Client:
         headers: dict[str, str] = {}
         for line in lines:
             name, value = line.split(":", 1)
-            headers.setdefault(unescape(name), unescape(value))
+            headers.setdefault(*((unescape(name), unescape(value)) if self._has_escapes else (name, value)))
         length = headers.get("content-length")
         end = separator.end() + int(length) if length else self._input.find(b"\0", separator.end())
         if not 0 <= end < len(self._input):

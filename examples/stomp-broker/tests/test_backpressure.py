@@ -11,6 +11,7 @@ The time limits in this module only detect starvation. They allow for a heavily 
 the broker's speed.
 """
 
+import contextlib
 import time
 
 from broker import BrokerTest
@@ -38,6 +39,33 @@ class FullStore(BrokerTest):
         broker = self.start_broker(disk=4 * MIB)
         self.fill(broker, new_queue(), 1000)
         broker.wait_for_log("producers are paused")
+
+    def test_a_producer_that_exits_at_a_full_store_loses_nothing(self) -> None:
+        broker, queue, other = self.start_broker(disk=MIB), new_queue(), new_queue()
+        _, count = self.fill(broker, queue, 1000)
+        client = broker.connect()
+        client.write(b"".join(send_frame(other, number, 1000, receipt=False) for number in range(300)))
+        client.flush()
+        client.close()
+        time.sleep(0.5)
+        broker.drain(queue, count)
+        self.assert_numbers(broker.drain(other, 300), range(300))
+
+    def test_paused_clients_that_have_left_do_not_use_up_the_connections(self) -> None:
+        for version in "1.0", "1.2":
+            with self.subTest(version):
+                broker, queue = self.start_broker("--max-connections", "2", disk=MIB), new_queue()
+                _, count = self.fill(broker, queue, 1000)
+                client = broker.connect(version=version)
+                client.write(send_frame(queue, 0, 1000))
+                self.assertIsNone(client.unexpected_frame())
+                client.close()
+                consumer = None
+                while consumer is None:
+                    time.sleep(0.05)
+                    with contextlib.suppress(Closed):
+                        consumer = broker.connect().subscribe(queue)
+                self.assert_numbers(consumer.consume(count), range(count))
 
     def test_a_full_store_can_be_drained_and_accepts_messages_again(self) -> None:
         broker, queue = self.start_broker(disk=4 * MIB), new_queue()

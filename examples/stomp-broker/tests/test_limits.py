@@ -31,14 +31,13 @@ class Limits(BrokerTest):
         client.call("UNSUBSCRIBE", {"id": "a"})
         broker.connect().subscribe(queue)
 
-    def test_a_queue_beyond_the_limit_is_refused_until_a_restart_finds_another_empty(self) -> None:
+    def test_a_queue_beyond_the_limit_is_refused_until_another_is_empty_and_unused(self) -> None:
         broker, (kept, emptied, third) = self.start_broker("--max-queues", "2"), [new_queue() for _ in range(3)]
-        broker.connect().publish(kept, [1]).publish(emptied, [2], with_id=True)
-        self.assertEqual(broker.drain(emptied), [2])
+        client = broker.connect().publish(kept, [1]).publish(emptied, [2], with_id=True).subscribe(emptied)
+        self.assertEqual(client.consume(1), [2])
         with self.assertRaisesRegex(Closed, "--max-queues"):
             broker.connect().subscribe(third)
-        broker.kill()
-        broker.start()
+        client.disconnect()
         broker.connect().publish(third, [3])
         broker.kill()
         broker.arguments = []
@@ -47,6 +46,36 @@ class Limits(BrokerTest):
         broker.kill()
         broker.start()
         self.assertEqual([broker.drain(queue) for queue in (kept, emptied, third)], [[1], [4], [3]])
+
+    def test_a_reply_queue_per_request_exhausts_neither_the_queues_nor_their_numbers(self) -> None:
+        """There are more queues than the broker keeps numbers for, so later ones take those of removed ones."""
+        broker, ids, oldest = self.start_broker("--max-queues", "501"), set[str](), new_queue()
+        client = broker.connect().publish(oldest, [0], with_id=True)
+        self.assertEqual(broker.drain(oldest), [0])
+        for _ in range(24):
+            queues = [new_queue() for _ in range(500)]
+            for queue in queues:
+                client.write(encode("SUBSCRIBE", {"id": queue, "destination": queue}))
+                client.write(send_frame(queue, 0, receipt=False))
+            ids.update(client.receive().headers["message-id"] for _ in queues)
+            client.write(b"".join(encode("UNSUBSCRIBE", {"id": queue}) for queue in queues))
+            client.call("ACK", {"id": 0})  # its receipt waits for the deletes
+        self.assertEqual(len(ids), 12_000, "the number of different IDs")
+        client.publish(oldest, [0, 1], with_id=True).publish(queues[0], [2])
+        broker.kill()
+        broker.start()
+        self.assertEqual([broker.drain(queue) for queue in (oldest, *queues[:2])], [[1], [2], []])
+
+    def test_a_refused_or_duplicate_request_leaves_no_queue_behind(self) -> None:
+        broker, queue = self.start_broker("--max-queues", "2", "--max-subscriptions", "1", disk=MIB), new_queue()
+        broker.connect().publish(queue, [0], with_id=True)
+        self.assertEqual(broker.drain(queue), [0])
+        client = broker.connect().publish(queue, [0], with_id=True).subscribe(new_queue())
+        with self.assertRaisesRegex(Closed, "--max-subscriptions"):
+            broker.connect().subscribe(new_queue())
+        with self.assertRaisesRegex(Closed, "--disk-limit"):
+            broker.connect().publish(new_queue(), [0], MIB // 2)
+        client.publish(new_queue(), [0])
 
     def test_oversized_and_unsupported_requests_are_refused(self) -> None:
         broker, queue = self.start_broker("--max-header-bytes", "1000", disk=MIB), new_queue()
@@ -114,7 +143,7 @@ class Limits(BrokerTest):
                 client.disconnect()
 
     def test_the_broker_warns_when_max_ids_shortens_the_window(self) -> None:
-        broker, queue = self.start_broker("--max-ids", "100"), new_queue()
+        broker, queue = self.start_broker("--max-ids", "100", "--status-interval", "0"), new_queue()
         producer = broker.connect().publish(queue, range(100), with_id=True).publish(queue, [0], with_id=True)
         self.assertEqual(broker.stderr, "")
         producer.publish(queue, range(100, 300), with_id=True)

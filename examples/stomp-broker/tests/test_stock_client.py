@@ -1,16 +1,19 @@
-"""An unmodified client library, stomp.py, can publish, consume and disconnect without a login."""
+"""Unmodified client libraries for Python, Ruby and Perl work with their default settings."""
 
 import queue
 import subprocess
 import sys
 import threading
+import time
 from pathlib import Path
 from typing import Any
 
 import stomp  # type: ignore[import]
 
-from broker import ProtocolTest
-from client import TIMEOUT
+from broker import BrokerTest, ProtocolTest
+from client import MIB, TIMEOUT, new_queue
+
+CLIENTS = Path(__file__).parent / "clients"
 
 
 class StockClient(ProtocolTest):
@@ -58,3 +61,32 @@ class StockClient(ProtocolTest):
         client.disconnect(receipt="bye")
         self.assertTrue(disconnected.wait(TIMEOUT), "the client did not disconnect")
         self.assertEqual(self.broker.drain(self.queue), [])
+
+
+class Stomp10Clients(BrokerTest):
+    def test_ruby_and_perl_can_work_on_a_job_with_headers_that_their_version_lacks(self) -> None:
+        broker = self.start_broker()
+        for interpreter, program in ("ruby", "worker.rb"), ("perl", "worker.pl"):
+            with self.subTest(interpreter):
+                jobs, results, client = new_queue(), new_queue(), broker.connect()
+                headers = {"empty": "", "x-content-length": 1, "note": r"a\n\npath\cforged", "path": r"D\c\\tmp"}
+                client.call("SEND", {"destination": jobs, **headers, "content-length": 5}, b"a\0b\n\n")
+                command = [interpreter, str(CLIENTS / program), str(broker.port), jobs, results]
+                subprocess.run(command, check=True, timeout=TIMEOUT)
+                result = client.subscribe(results).receive()
+                self.assertEqual((result.body, result.headers["path"]), (b"a\0b\n\n", r"D:\tmp"))
+                self.assertEqual(broker.drain(jobs), [])
+
+    def test_a_long_pause_at_the_connection_limit_does_not_break_the_ruby_client(self) -> None:
+        broker, jobs = self.start_broker("--max-connections", "3", disk=MIB), new_queue()
+        _, count = self.fill(broker, jobs, 1000)
+        consumer = broker.connect()
+        command = ["ruby", str(CLIENTS / "producer.rb"), str(broker.port), new_queue()]
+        producer = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+        self.addCleanup(producer.communicate)
+        self.addCleanup(producer.kill)
+        assert producer.stdout
+        self.assertEqual(producer.stdout.readline(), "sent\n")
+        time.sleep(0.5)
+        consumer.subscribe(jobs).consume(count)
+        self.assertEqual(producer.stdout.readline(), "RECEIPT\n")

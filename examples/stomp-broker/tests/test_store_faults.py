@@ -9,10 +9,11 @@ import contextlib
 import resource
 import sqlite3
 import subprocess
+import time
 from collections.abc import Iterator
 
 from broker import Broker, BrokerTest
-from client import MIB, TIMEOUT, in_background, new_queue, send_frame
+from client import KIB, MIB, TIMEOUT, Closed, encode, in_background, new_queue, send_frame
 
 FAILING = "abs(-9223372036854775807 - 1 + 0 * id)"  # an integer overflow
 ENDLESS = "(WITH RECURSIVE n(i) AS (SELECT id UNION ALL SELECT i FROM n) SELECT count(*) FROM n)"
@@ -71,6 +72,45 @@ class Writes(BrokerTest):
                 broker.kill()
                 broker.start()
                 self.assert_numbers(broker.drain(queue), range(count))
+
+    def test_producers_that_exit_during_a_slow_commit_lose_nothing(self) -> None:
+        broker, queues = self.start_broker(memory=MIB), [new_queue() for _ in range(3)]
+        with hung_writes(broker):
+            for queue in queues:
+                client = broker.connect()
+                client.write(b"".join(send_frame(queue, number, 1000, receipt=False) for number in range(500)))
+                client.write(encode("DISCONNECT", {}))
+                client.flush()
+                client.close()
+            time.sleep(0.5)
+        for queue in queues:
+            self.assert_numbers(broker.drain(queue, 500), range(500))
+
+    def test_a_queue_keeps_its_number_until_its_deletes_are_durable(self) -> None:
+        broker, old, new = self.start_broker("--max-queues", "1"), new_queue(), new_queue()
+        consumer = broker.connect().publish(old, [0]).subscribe(old)
+        with hung_writes(broker):
+            consumer.consume(1)
+            consumer.write(encode("UNSUBSCRIBE", {"id": "0"}))
+            self.assertIsNone(consumer.unexpected_frame())
+            with self.assertRaisesRegex(Closed, "--max-queues"):
+                broker.connect().subscribe(new)
+        consumer.disconnect()
+        broker.connect().subscribe(new)
+
+    def test_a_bulk_ack_is_deleted_in_several_commits(self) -> None:
+        """Otherwise, the receipts of all other clients would wait for the whole of it."""
+        broker, queue = self.start_broker(), new_queue()
+        consumer = broker.connect().publish(queue, range(40), MIB).subscribe(queue, "client")
+        last = [consumer.receive() for _ in range(40)][-1]
+        with database_of(broker) as database:
+            database.execute("CREATE TABLE commits (deletes)")
+            record = "INSERT INTO commits VALUES (new.deletes - old.deletes)"
+            database.execute(f"CREATE TRIGGER record AFTER UPDATE ON totals BEGIN {record}; END")
+            consumer.call("ACK", {"id": last.headers["ack"]})
+            largest, total = database.execute("SELECT max(deletes), sum(deletes) FROM commits").fetchone()
+        self.assertEqual(total, 40)
+        self.assertLessEqual(largest, 8, "the messages of 1 MiB in one commit")
 
     def test_deletes_pass_an_insert_that_keeps_failing(self) -> None:
         broker, queue = self.start_broker(), new_queue()
@@ -158,7 +198,7 @@ class FullDisk(BrokerTest):
                 producer = broker.connect().publish(queue, range(2000), 4000)
                 if stop is Broker.kill:
                     in_background(producer.publish_until_stopped, queue, 2000, size=4000)
-                    broker.wait_for_log("a write has failed")
+                    broker.wait_for_log(f'the disk is full; the largest queues are "{queue}"')
                 stop(broker)
                 fill = ["sh", "-c", 'cat /dev/zero >"$0/other"', str(broker.data)]
                 subprocess.run([*broker.launcher, *fill], stderr=subprocess.DEVNULL)
@@ -174,6 +214,33 @@ class Reads(BrokerTest):
         broker.stop()
         broker.start()
         return broker
+
+    def test_a_corrupt_page_sends_an_error_and_stops_the_broker(self) -> None:
+        """The consumer's ACKs cannot be committed, and the ERROR must not wait for them."""
+        broker, queue = self.start_broker(), new_queue()
+        broker.connect().publish(queue, range(2000), 1000, window=1000)
+        broker.stop()
+        image = bytearray((path := broker.data / "queues.db").read_bytes())
+        start = image.rindex(b"\n\n1500 x") // (16 * KIB) * 16 * KIB
+        image[start : start + 100] = bytes(100)
+        path.write_bytes(image)
+        broker.start()
+        with hung_writes(broker), self.assertRaisesRegex(Closed, "ERROR: the store cannot read .*salvage.py"):
+            consumer = broker.connect().subscribe(queue)
+            while True:
+                consumer.write(encode("ACK", {"id": consumer.receive().headers["ack"], "receipt": "held"}))
+        self.assertEqual(broker.process.wait(TIMEOUT), 1)
+        self.assertRegex(broker.stderr, f'error: the store cannot read "{queue}".*salvage.py')
+
+    def test_a_read_that_reports_corruption_only_briefly_is_retried(self) -> None:
+        broker = self.start_with_backlog(queue := new_queue())
+        with database_of(broker) as database:
+            database.execute("PRAGMA synchronous = OFF")
+            database.execute("UPDATE messages SET content = CAST(content AS TEXT)")
+            consumer = broker.connect().subscribe(queue)
+            broker.wait_for_log("a read has failed")
+            database.execute("UPDATE messages SET content = CAST(content AS BLOB)")
+        self.assert_numbers(consumer.consume(100), range(100))
 
     def test_failed_reads_are_retried(self) -> None:
         broker = self.start_with_backlog(queue := new_queue())

@@ -7,7 +7,7 @@ use super::Broker;
 use super::consumers::Verdict;
 use super::disk_quota::Holdings;
 use super::outbox::{Outbox, Output, Reply, Signals};
-use super::subscriptions::SubscriptionId;
+use super::subscriptions::{SubscriptionId, SubscriptionName};
 use crate::store::{MessageId, Position};
 use crate::{Result, log};
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -24,8 +24,8 @@ pub struct Client {
     pub outbox: Outbox,
     /// The writer's position just after this client's last changes.
     pub changes: Position,
-    pub subscriptions: HashMap<String, SubscriptionId>,
-    /// The subscriptions that wait for room in the outbox.
+    pub subscriptions: HashMap<SubscriptionName, SubscriptionId>,
+    /// The subscriptions that wait for room in the outbox, and some that have ended.
     pub parked: VecDeque<SubscriptionId>,
     /// The messages that wait for this client's ACK.
     pub held: HashMap<MessageId, SubscriptionId>,
@@ -85,6 +85,12 @@ impl Broker {
         self.hold_reply(client, last_frame, true);
     }
 
+    /// Call it before `close` with an ERROR once no more commits will be reported, or that frame would wait for them.
+    pub fn abandon_replies(&mut self, client: ClientId) {
+        self.clients[client].outbox.drop_held_replies();
+        self.clients[client].changes = Position::default();
+    }
+
     pub fn remove_client(&mut self, client: ClientId) {
         self.close(client, Vec::new());
         self.clients[client] = Client::default();
@@ -119,7 +125,9 @@ impl Broker {
             parked.rotate_left(1); // or the same queue would fill the outbox every time
         }
         for id in parked {
-            self.queues.offer(self.subscriptions.get(id)?.queue, id)?;
+            if let Ok(subscription) = self.subscriptions.get(id) {
+                self.queues.offer(subscription.queue, id)?;
+            }
         }
         // Only now, so that a message which is stuck in the outbox is not lost with the connection.
         written

@@ -6,9 +6,10 @@
 //! 2. A subscription is in exactly one place: in its queue's `turns`, parked until its client's socket write completes,
 //!    or suspended until it has credit again.
 
-use super::subscriptions::{AckMode, Subscription, SubscriptionId};
+use super::subscriptions::{AckMode, Subscription, SubscriptionId, SubscriptionName};
 use super::{Broker, ClientId};
 use crate::Result;
+use crate::stomp::Version;
 use crate::store::{MessageId, Row};
 use queuecore::owning::QueueId;
 use std::collections::VecDeque;
@@ -23,35 +24,61 @@ impl Broker {
     pub fn subscribe(
         &mut self,
         client: ClientId,
-        name: &str,
+        name: SubscriptionName,
         destination: &str,
         mode: AckMode,
         prefetch: usize,
+        version: Version,
     ) -> Result {
-        if self.clients[client].subscriptions.contains_key(name) {
+        if self.clients[client].subscriptions.contains_key(&name) {
             return Err("the connection already has a subscription with this id".into());
         }
-        let (queue, unacknowledged) = (self.queues.find_or_add(destination)?, VecDeque::new());
-        let subscription =
-            Subscription { client, name: name.to_owned(), queue, mode, prefetch, unacknowledged };
-        let id = self.subscriptions.add(subscription)?;
-        self.clients[client].subscriptions.insert(name.to_owned(), id);
+        let queue = self.queues.find_or_add(destination)?;
+        let subscription = Subscription {
+            client,
+            name: name.clone(),
+            version,
+            queue,
+            mode,
+            prefetch,
+            unacknowledged: VecDeque::new(),
+            held_since_check: None,
+        };
+        let id = self.subscriptions.add(subscription);
+        let id = id.inspect_err(|_| _ = self.queues.remove_if_unused(queue, self.durable))?;
+        self.clients[client].subscriptions.insert(name, id);
         self.queues.group.store_mut(queue)?.subscription_count += 1;
         self.queues.offer(queue, id)
     }
 
-    /// Requeues the unacknowledged messages. Those of an auto subscription are acknowledged instead, because the client
-    /// will receive them ahead of this frame's receipt.
-    pub fn unsubscribe(&mut self, client: ClientId, name: &str) -> Result {
-        let id =
-            *self.clients[client].subscriptions.get(name).ok_or("there is no subscription with this id")?;
-        let is_auto = self.subscriptions.get(id)?.mode == AckMode::Auto;
-        self.end_subscription(id, if is_auto { Verdict::Acknowledge } else { Verdict::Requeue })
+    /// A destination stands for all of the client's subscriptions to it, with or without an ID.
+    pub fn unsubscribe(&mut self, client: ClientId, name: &SubscriptionName) -> Result {
+        let own = &self.clients[client].subscriptions;
+        let ids = match name {
+            SubscriptionName::Id(_) => Vec::from_iter(own.get(name).copied()),
+            SubscriptionName::Destination(destination) => {
+                let queue = self.queues.find(destination);
+                let matches =
+                    |id: &_| self.subscriptions.get(*id).is_ok_and(|other| Some(other.queue) == queue);
+                own.values().copied().filter(matches).collect()
+            }
+        };
+        if ids.is_empty() {
+            return Err("there is no subscription with this id".into());
+        }
+        ids.into_iter().try_for_each(|id| self.cancel(id))
     }
 
     pub fn unsubscribe_all(&mut self, client: ClientId) -> Result {
-        let names = Vec::from_iter(self.clients[client].subscriptions.keys().cloned());
-        names.iter().try_for_each(|name| self.unsubscribe(client, name))
+        let ids = Vec::from_iter(self.clients[client].subscriptions.values().copied());
+        ids.into_iter().try_for_each(|id| self.cancel(id))
+    }
+
+    /// Requeues the unacknowledged messages. Those of an auto subscription are acknowledged instead, because the client
+    /// will receive them ahead of this frame's receipt.
+    fn cancel(&mut self, id: SubscriptionId) -> Result {
+        let is_auto = self.subscriptions.get(id)?.mode == AckMode::Auto;
+        self.end_subscription(id, if is_auto { Verdict::Acknowledge } else { Verdict::Requeue })
     }
 
     /// For a connection that has ended without DISCONNECT.
@@ -64,17 +91,19 @@ impl Broker {
         let ended = self.subscriptions.remove(id)?;
         let client = &mut self.clients[ended.client];
         client.subscriptions.remove(&ended.name);
-        client.parked.retain(|other| *other != id);
+        self.subscriptions.prune(&mut client.parked, client.subscriptions.len());
         for row in ended.unacknowledged {
             self.settle(ended.client, ended.queue, row, verdict)?;
         }
         let queue = self.queues.group.store_mut(ended.queue)?;
-        queue.turns.retain(|other| *other != id);
         queue.subscription_count -= 1;
-        if queue.subscription_count == 0 {
-            self.queues.group.consumers_left(ended.queue)?; // so that other queues can have its cache
+        self.subscriptions.prune(&mut queue.turns, queue.subscription_count);
+        if queue.subscription_count > 0 {
+            return self.queues.make_due(ended.queue);
         }
-        self.queues.make_due(ended.queue)
+        self.queues.group.consumers_left(ended.queue)?; // so that other queues can have its cache
+        self.body_release.forget_credit(ended.queue);
+        self.queues.remove_if_unused(ended.queue, self.durable)
     }
 
     /// Handles ACK and NACK. It ignores a message that the client does not hold, for example after an UNSUBSCRIBE.
@@ -116,6 +145,7 @@ impl Broker {
         self.queues.group.settle(queue, row.id.sequence())?;
         self.writer.delete(row);
         client.changes.deletes = self.writer.submitted().deletes;
+        self.queues.group.store_mut(queue)?.last_delete = client.changes.deletes;
         self.disk.release(row.disk_bytes)
     }
 }

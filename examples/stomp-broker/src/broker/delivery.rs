@@ -3,12 +3,13 @@
 use super::Broker;
 use super::clients::Clients;
 use super::queues::Queue;
-use super::subscriptions::{AckMode, Subscriptions};
-use crate::store::{MessageId, Row, disk_size, explain};
+use super::subscriptions::{AckMode, Subscription, SubscriptionId, SubscriptionName, Subscriptions};
+use crate::store::{MessageId, Row, disk_size, explain, is_corrupt};
 use crate::{Result, stomp};
 use bytes::Bytes;
 use queuecore::owning::{MessageRef, PullError, QueueId};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// These two bound how long the dispatcher holds the lock.
@@ -16,12 +17,8 @@ const MAX_TURNS: usize = 64;
 const MAX_PULL: usize = 128;
 /// Delivery pauses while this many acknowledged messages are not yet deleted. A crash redelivers them.
 const MAX_PENDING_DELETES: u64 = 20_000;
-
-/// The bodies of delivered messages are released once this percentage of the memory limit is in use. Hung consumers
-/// can keep that much, and the rest must have room for the largest message.
-pub fn release_percent(memory_limit: u64) -> u32 {
-    if memory_limit >= 4 * stomp::MAX_BODY_BYTES as u64 { 50 } else { 0 }
-}
+/// SQLite reports an I/O error during a read as corruption, so the broker retries for this long before it stops.
+const CORRUPTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Broker {
     /// Tells the dispatcher to call `serve_queues` for a reason that the group does not know about.
@@ -37,73 +34,82 @@ impl Broker {
         // The commit that ends this pause also wakes the dispatcher.
         if self.writer.submitted().deletes - self.durable.deletes < MAX_PENDING_DELETES {
             for queue in self.queues.take_due(MAX_TURNS)? {
-                self.serve(queue)?;
+                if let Some(error) = self.serve(queue)? {
+                    self.handle_failed_read(queue, error)?;
+                }
             }
         }
         Ok(self.queues.group.ready())
     }
 
-    fn serve(&mut self, id: QueueId) -> Result {
-        let Broker { queues, clients, subscriptions, .. } = self;
+    /// Returns the error if the pull has failed.
+    fn serve(&mut self, id: QueueId) -> Result<Option<PullError<rusqlite::Error>>> {
+        let Broker { queues, clients, subscriptions, body_release, .. } = self;
         let queue = queues.group.store_mut(id)?;
-        if !find_taker(queue, subscriptions, clients)? {
-            return Ok(());
+        if !find_taker(queue, subscriptions, clients) {
+            return Ok(None);
         }
-        let mut credit = 0;
-        for subscription in queue.turns.iter().take(MAX_PULL) {
-            credit += subscriptions.credit(subscriptions.get(*subscription)?);
+        let takers = queue.turns.iter().take(MAX_PULL).filter_map(|id| subscriptions.get(*id).ok());
+        let credit: usize = takers.map(|subscription| subscriptions.credit(subscription)).sum();
+        let releases = body_release.begin_pull(&queues.group, id)?;
+        let mut deliveries = match queues.group.pull(id, credit.min(MAX_PULL)) {
+            Ok(deliveries) => deliveries,
+            Err(error) => return Ok(Some(error)),
+        };
+        let count = deliveries.len();
+        // If the outboxes fill up, the remaining deliveries return to the queue.
+        while find_taker(deliveries.store_mut(), subscriptions, clients)
+            && let Some(mut delivery) = deliveries.next()
+        {
+            let (message, queue) = delivery.message_and_store();
+            queue.corrupt_since = None;
+            let (taker, subscription) = copy_to_outbox(&message, queue, subscriptions, clients)?;
+            if releases { delivery.release_body() } else { body_release.watch(taker, subscription) }
         }
-        let is_under_pressure = queues.group.usage(id)?.is_under_pressure(self.release_percent);
-        match queues.group.pull(id, credit.min(MAX_PULL)) {
-            Ok(mut deliveries) => {
-                // If the outboxes fill up, the remaining deliveries return to the queue.
-                while find_taker(deliveries.store_mut(), subscriptions, clients)?
-                    && let Some(mut delivery) = deliveries.next()
-                {
-                    let (message, queue) = delivery.message_and_store();
-                    copy_to_outbox(&message, queue, subscriptions, clients)?;
-                    if is_under_pressure {
-                        delivery.release_body(); // so that a hung consumer holds almost no memory
-                    }
-                }
+        if releases && count > 0 {
+            body_release.forget_credit(id);
+        }
+        Ok(None)
+    }
+
+    /// No message is lost, and the queue is ready again within two ticks. But no retry can read a corrupt page.
+    fn handle_failed_read(&mut self, id: QueueId, error: PullError<rusqlite::Error>) -> Result {
+        if let PullError::Store(error) = &error
+            && is_corrupt(error)
+        {
+            let Queue { corrupt_since, name, .. } = self.queues.group.store_mut(id)?;
+            if corrupt_since.get_or_insert_with(Instant::now).elapsed() >= CORRUPTION_TIMEOUT {
+                return Err(format!("the store cannot read {name:?}: {}", explain(error)).into());
             }
-            // No message is lost, and the queue is ready again within two ticks.
-            Err(error) => {
-                let reason = match &error {
-                    PullError::Store(error) => explain(error),
-                    error => error.to_string(),
-                };
-                self.read_failures.warn(format_args!("a read has failed and will be retried: {reason}"))
-            }
         }
+        self.read_failures.warn(format_args!("a read has failed and will be retried: {error}"));
         Ok(())
     }
 }
 
 /// Sets aside the subscriptions that cannot take a message now. Returns whether the next in turn can.
-fn find_taker(queue: &mut Queue, subscriptions: &mut Subscriptions, clients: &mut Clients) -> Result<bool> {
+fn find_taker(queue: &mut Queue, subscriptions: &mut Subscriptions, clients: &mut Clients) -> bool {
     while let Some(&id) = queue.turns.front() {
-        let subscription = subscriptions.get(id)?;
-        let client = &mut clients[subscription.client];
-        if subscriptions.credit(subscription) == 0 {
-            subscriptions.suspend(id);
-        } else if client.outbox.is_full() {
-            client.parked.push_back(id);
-        } else {
-            return Ok(true);
+        match subscriptions.get(id) {
+            Err(_) => {} // it has ended
+            Ok(subscription) if subscriptions.credit(subscription) == 0 => subscriptions.suspend(id),
+            Ok(&Subscription { client, .. }) if clients[client].outbox.is_full() => {
+                clients[client].parked.push_back(id)
+            }
+            Ok(_) => return true,
         }
         queue.turns.pop_front();
     }
-    Ok(false)
+    false
 }
 
-/// Gives the message to the subscription that is next in turn.
-fn copy_to_outbox(
+/// Gives the message to the subscription that is next in turn, and returns that.
+fn copy_to_outbox<'a>(
     message: &MessageRef<Bytes>,
     queue: &mut Queue,
-    subscriptions: &mut Subscriptions,
+    subscriptions: &'a mut Subscriptions,
     clients: &mut Clients,
-) -> Result {
+) -> Result<(SubscriptionId, &'a mut Subscription)> {
     let taker = queue.turns.pop_front().ok_or("no subscription has credit")?;
     queue.turns.push_back(taker);
     let row =
@@ -114,12 +120,15 @@ fn copy_to_outbox(
     let output = client.outbox.output();
     let frame = stomp::Message {
         destination: &queue.name,
-        subscription: &subscription.name,
+        subscription: match &subscription.name {
+            SubscriptionName::Id(id) => Some(id),
+            SubscriptionName::Destination(_) => None,
+        },
         id: row.id.0,
         is_redelivered: message.redeliveries > 0,
         content: message.body,
     };
-    frame.encode(&mut output.bytes);
+    frame.encode(&mut output.bytes, subscription.version);
     if subscription.mode == AckMode::Auto {
         output.auto_acks.push((taker, row.id));
     } else {
@@ -129,5 +138,5 @@ fn copy_to_outbox(
         client.held.insert(row.id, taker);
         client.holdings.add(row.disk_bytes);
     }
-    Ok(())
+    Ok((taker, subscription))
 }

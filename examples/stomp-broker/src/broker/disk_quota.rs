@@ -56,13 +56,17 @@ impl DiskQuota {
         })
     }
 
-    pub fn has_waiting_producers(&self) -> bool {
-        self.stored.stats().waiting > 0
+    pub fn bytes(&self) -> u64 {
+        self.stored.bytes() as u64
+    }
+
+    pub fn waiting_producers(&self) -> usize {
+        self.stored.stats().waiting as usize
     }
 
     /// Counts a worker's bytes at once, or fails.
     pub fn take_headroom(&self, bytes: u64, worker: &mut Holdings) -> Result<Reservation<'static>> {
-        let total = self.stored.bytes() as u64 + bytes;
+        let total = self.bytes() + bytes;
         if total > self.limit / 2 {
             if total > self.limit || worker.borrowed_bytes + bytes > worker.allowed_bytes {
                 return Err("the store is full; see --disk-limit".into());
@@ -77,7 +81,7 @@ impl DiskQuota {
     /// that its extra headers and NACKs add at most one more window before it is refused.
     pub fn repay(&self, worker: &mut Holdings, message_bytes: u64, is_deleted: bool) {
         let allowance = message_bytes + EXTRA_RESULT_BYTES;
-        let repaid = match self.stored.bytes() as u64 {
+        let repaid = match self.bytes() {
             stored if stored < self.limit / 4 * 3 => allowance,
             _ if is_deleted => message_bytes,
             _ => 0,
@@ -86,7 +90,7 @@ impl DiskQuota {
         worker.borrowed_bytes = worker.borrowed_bytes.saturating_sub(repaid);
     }
 
-    /// Call it when a delete is submitted. The writer applies that before any insert that takes its place.
+    /// Call it when a delete is submitted. The writer frees that space before it is needed for an insert.
     pub fn release(&self, bytes: u64) -> Result {
         Ok(self.stored.decrease(bytes)?)
     }

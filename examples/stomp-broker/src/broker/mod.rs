@@ -1,11 +1,13 @@
 //! The broker's state: queues, clients and subscriptions. It lives behind one mutex, and after `open` no call blocks or
 //! touches a socket. Its methods are spread over the files of this module.
 
+mod body_release;
 mod clients;
 mod consumers;
 mod deduplication;
 mod delivery;
 mod disk_quota;
+mod numbers;
 mod outbox;
 mod producers;
 mod queues;
@@ -15,13 +17,16 @@ pub use clients::ClientId;
 pub use consumers::Verdict;
 pub use disk_quota::DiskQuota;
 pub use outbox::Signals;
-pub use subscriptions::AckMode;
+pub use subscriptions::{AckMode, SubscriptionName};
 
 use crate::options::Options;
 use crate::store::{Commit, Commits, Position, Store, Writer};
 use crate::{Result, log};
+use body_release::BodyRelease;
 use clients::Clients;
 use deduplication::Deduplication;
+use queuecore::Shared;
+use queuecore::usage::Usage;
 use queues::Queues;
 use subscriptions::Subscriptions;
 use tokio::sync::oneshot;
@@ -38,17 +43,20 @@ pub struct Broker {
     writer: Writer,
     /// The writer has committed all changes before this position.
     durable: Position,
-    release_percent: u32,
+    body_release: BodyRelease,
     read_failures: log::Throttled,
-    disk_pauses: log::Throttled,
 }
 
 impl Broker {
     /// Recovers the queues, the deduplication history and the disk usage, without reading any message.
-    pub fn open(options: &Options, disk: DiskQuota) -> Result<(Broker, Commits)> {
-        let store = Store::open(options)?;
+    pub fn open(
+        options: &Options,
+        store: Store,
+        memory: Shared<Usage>,
+        disk: DiskQuota,
+    ) -> Result<(Broker, Commits)> {
         let totals = store.totals()?;
-        let queues = Queues::recover(options, &store, totals.last_sequence)?;
+        let queues = Queues::recover(options, &store, memory, totals.last_sequence)?;
         let deduplication = Deduplication::recover(options, &store, totals.secret)?;
         disk.recover(totals.disk_bytes)?;
         let (writer, commits) = Writer::start(store, totals.position)?;
@@ -60,9 +68,8 @@ impl Broker {
             disk,
             writer,
             durable: totals.position,
-            release_percent: delivery::release_percent(options.memory_limit),
+            body_release: BodyRelease::new(options.memory_limit),
             read_failures: log::Throttled::default(),
-            disk_pauses: log::Throttled::default(),
         };
         Ok((broker, commits))
     }
@@ -72,7 +79,7 @@ impl Broker {
         commit.inserts.into_iter().try_for_each(|insert| self.finish_insert(insert))?;
         self.durable = commit.durable;
         self.clients.release_replies(self.durable);
-        Ok(())
+        self.queues.remove_drained(self.durable)
     }
 
     pub fn is_flushed(&self) -> bool {
@@ -84,22 +91,27 @@ impl Broker {
         self.writer.checkpoint()
     }
 
-    /// Call it every 10 to 100 ms.
+    /// Call it every 10 ms.
     pub fn tick(&mut self) -> Result {
         self.queues.group.tick();
         self.deduplication.tick();
-        if self.disk.has_waiting_producers() {
-            self.disk_pauses
-                .warn(format_args!("producers are paused until messages are consumed; see --disk-limit"));
-        }
+        self.body_release.tick(&mut self.queues.group, &mut self.subscriptions)?;
         while let Some(id) = self.subscriptions.resume_next() {
             self.queues.offer(self.subscriptions.get(id)?.queue, id)?;
         }
         Ok(())
     }
 
-    #[cfg(test)]
+    pub fn submitted(&self) -> Position {
+        self.writer.submitted()
+    }
+
     pub fn stats(&self) -> queuecore::owning::DetailedGroupStats {
         self.queues.group.detailed_stats()
+    }
+
+    #[cfg(test)]
+    pub fn any_queue_id(&mut self) -> Result<queuecore::owning::QueueId> {
+        self.queues.find_or_add("/queue/any")
     }
 }

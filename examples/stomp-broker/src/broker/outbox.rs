@@ -90,6 +90,11 @@ impl Outbox {
         self.held_replies.push_back(reply);
     }
 
+    pub fn drop_held_replies(&mut self) {
+        self.unsent_reply_bytes -=
+            self.held_replies.drain(..).map(|reply| reply.memory_size()).sum::<usize>();
+    }
+
     /// Moves replies to the output, in order. Returns whether any are still waiting for a commit.
     pub fn release_replies(&mut self, durable: Position) -> bool {
         while let Some(reply) = self.held_replies.pop_front_if(|reply| durable.has_reached(reply.after)) {

@@ -7,22 +7,29 @@
 
 use super::{Broker, ClientId};
 use crate::Result;
+use crate::stomp::Frame;
 use crate::store::{Insert, MessageId, memory_size};
 use bytes::Bytes;
-use queuecore::history::Key;
-use queuecore::owning::{QueueId, Write};
+use queuecore::history::{Key, key_from_bytes};
+use queuecore::owning::Write;
 use queuecore::usage::Reservation;
 use std::mem;
 
 impl Broker {
-    pub fn find_or_add_queue(&mut self, name: &str) -> Result<QueueId> {
-        self.queues.find_or_add(name)
-    }
-
-    /// A message without an ID has no key, and is never a duplicate.
-    pub fn key_of(&self, queue: QueueId, id: Option<&str>) -> Result<Option<Key>> {
-        let name = &self.queues.group.store(queue)?.name;
-        Ok(id.filter(|id| !id.is_empty()).map(|id| self.deduplication.key_of(name, id)))
+    /// A message without a deduplication ID has no key, and is never a duplicate.
+    ///
+    /// A consumer may retry a job by republishing it with all of its headers. That copy is a new message, so its key
+    /// includes the `message-id` of the original, which is the same if the consumer has to send the copy again.
+    pub fn key_of(&self, destination: &str, send: &Frame) -> Option<Key> {
+        let key = self
+            .deduplication
+            .key_of(destination, send.header("deduplication-id").filter(|id| !id.is_empty())?);
+        match send.header("message-id").and_then(|id| id.parse().ok()) {
+            Some(id) if self.queues.has_issued(destination, MessageId(id)) => {
+                Some(key_from_bytes(&id.to_le_bytes(), &key))
+            }
+            _ => Some(key),
+        }
     }
 
     /// Returns whether the key belongs to a duplicate. If so, the client's receipts wait until the original is durable.
@@ -42,7 +49,7 @@ impl Broker {
     pub fn publish(
         &mut self,
         client: ClientId,
-        queue: QueueId,
+        destination: &str,
         content: Bytes,
         key: Option<Key>,
         disk: Reservation<'static>,
@@ -51,6 +58,7 @@ impl Broker {
         if self.absorb_duplicate(client, key) {
             return Ok(()); // another copy was accepted while this one waited
         }
+        let queue = self.queues.find_or_add(destination)?; // only now, because it could be removed during a wait
         let state = self.queues.group.store_mut(queue)?;
         if state.last_sequence == MessageId::MAX_SEQUENCE {
             return Err("the store has run out of sequence numbers".into());
@@ -64,7 +72,7 @@ impl Broker {
         let entry = key.map(|key| self.deduplication.begin_write(&key, position)).transpose();
         let entry = entry.inspect_err(|_| _ = group.aborted(queue, id.sequence()))?; // or it would block the queue
         let state = group.store_mut(queue)?;
-        let new_queue_name = (!mem::replace(&mut state.is_stored, true)).then(|| state.name.clone());
+        let new_queue_name = (!mem::replace(&mut state.is_stored, true)).then(|| state.name.to_string());
         disk.detach();
         self.writer.insert(Insert { id, content, key, entry, new_queue_name, queue, _budget: budget });
         self.clients[client].changes.inserts = position;

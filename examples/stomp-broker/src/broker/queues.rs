@@ -1,32 +1,37 @@
-//! Creates and recovers queues. They share one group, which decides what is in memory, and one read pool.
+//! Creates, recovers and removes queues. They share one group, which decides what is in memory, and one read pool.
 
+use super::numbers::Numbers;
 use super::subscriptions::SubscriptionId;
 use crate::Result;
 use crate::options::Options;
-use crate::store::{self, MessageId, Store};
+use crate::store::{self, MessageId, Position, Store};
 use bytes::Bytes;
 use queuecore::owning::read_pool::{ReadPool, Reader};
 use queuecore::owning::{self, Group, Page, PagingPolicy, QueueId, QueueOptions};
-use queuecore::usage::{self, Usage};
-use queuecore::{Heap, cursor};
+use queuecore::usage::Usage;
+use queuecore::{Heap, Shared, cursor};
 use rusqlite::Connection;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 const READERS: usize = 4;
 
 /// The group owns these, and calls each the "store" of its queue.
 pub struct Queue {
-    pub name: String,
+    pub name: Arc<str>,
     pub number: u64,
     pub last_sequence: u64,
     /// Whether its name is in the store, or on the way there.
     pub is_stored: bool,
+    /// The writer's position in the lane of deletes, just after this queue's last one.
+    pub last_delete: u64,
     pub subscription_count: usize,
-    /// The subscriptions that may be able to take a message, in round-robin order.
+    /// The subscriptions that may be able to take a message, in round-robin order, and some that have ended.
     pub turns: VecDeque<SubscriptionId>,
+    /// Since when its reads have reported a corrupt file.
+    pub corrupt_since: Option<Instant>,
     is_due: bool,
     reader: Reader<Connection>,
 }
@@ -45,73 +50,125 @@ impl owning::Store for Queue {
 pub struct Queues {
     pub group: Group<Queue>,
     pool: ReadPool<Connection>,
-    by_name: HashMap<String, QueueId>,
-    /// One for each queue that may still be created.
-    free_numbers: Vec<u64>,
-    /// All queues continue above the highest sequence number of earlier runs, so no message ID is used twice.
-    last_recovered_sequence: u64,
+    by_name: HashMap<Arc<str>, QueueId>,
+    max_count: usize,
+    numbers: Numbers,
+    /// New queues continue above the highest sequence number of earlier runs and removed queues, so no message ID is
+    /// used twice.
+    last_retired_sequence: u64,
+    /// The queues that will be removed once their deletes are durable.
+    draining: HashSet<QueueId>,
     /// The queues that wait to be served, and the dispatcher's wake-up for them.
     due: VecDeque<QueueId>,
     pub due_signal: Arc<Notify>,
 }
 
 impl Queues {
-    pub fn recover(options: &Options, store: &Store, last_sequence: u64) -> Result<Queues> {
+    pub fn recover(
+        options: &Options,
+        store: &Store,
+        memory: Shared<Usage>,
+        last_sequence: u64,
+    ) -> Result<Queues> {
         let connections = (0..READERS).map(|_| store.open_reader()).collect::<rusqlite::Result<Vec<_>>>()?;
         let handles = Vec::from_iter(connections.iter().map(Connection::get_interrupt_handle));
         let timeout = Duration::from_millis(options.read_timeout.into());
         let pool = ReadPool::with_cancel(connections, timeout, move |index| handles[index].interrupt())?;
 
-        let memory = usage::Options { limit: options.memory_limit, ..Default::default() };
-        let mut group = Group::new(Usage::new(memory, &Heap::default())?, &Heap::default())?;
+        let mut group = Group::new(memory, &Heap::default())?;
         group.set_policy(PagingPolicy::WeightedQuotas)?; // busy queues get more memory than slow or hung ones
-        group.set_max_reads(4 * READERS as u64)?; // further queues wait without reserving memory
+        // Each read can reserve a page, so a small broker starts fewer. Smaller pages would cost more reads instead.
+        let pages_in_a_quarter = options.memory_limit / 4 / cursor::Options::default().page_bytes;
+        let max_reads = pages_in_a_quarter.clamp(2, 4 * READERS as u64);
+        group.set_max_reads(max_reads)?; // further queues wait without reserving memory
 
-        let backlogs = store.backlogs()?;
-        let taken: HashSet<u64> = backlogs.iter().map(|backlog| backlog.oldest.queue_number()).collect();
-        let free_numbers = (0..MessageId::MAX_QUEUES).filter(|number| !taken.contains(number));
+        let stored = store.queues()?;
         let mut queues = Queues {
             group,
             pool,
             by_name: HashMap::new(),
-            free_numbers: free_numbers
-                .take((options.max_queues as usize).saturating_sub(taken.len()))
-                .collect(),
-            last_recovered_sequence: last_sequence,
+            max_count: options.max_queues as usize,
+            numbers: Numbers::recover(options.max_queues, &stored),
+            last_retired_sequence: last_sequence,
+            draining: HashSet::new(),
             due: VecDeque::new(),
             due_signal: Arc::default(),
         };
-        for backlog in backlogs {
-            let queue = queues.add(&backlog.name, backlog.oldest.queue_number(), true)?;
-            queues.group.open(queue, backlog.oldest.sequence(), backlog.newest.sequence())?;
+        for queue in stored {
+            if let Some((oldest, newest)) = queue.backlog {
+                let id = queues.add(queue.name.into(), true)?;
+                queues.group.open(id, oldest.sequence(), newest.sequence())?;
+            }
         }
         Ok(queues)
     }
 
-    pub fn find_or_add(&mut self, name: &str) -> Result<QueueId> {
-        if let Some(queue) = self.by_name.get(name) {
-            return Ok(*queue);
-        }
-        let number = self.free_numbers.pop().ok_or("there are too many queues; see --max-queues")?;
-        self.add(name, number, false)
+    pub fn find(&self, name: &str) -> Option<QueueId> {
+        self.by_name.get(name).copied()
     }
 
-    fn add(&mut self, name: &str, number: u64, is_stored: bool) -> Result<QueueId> {
+    /// Unless the caller then adds a message or a subscription, it must call `remove_if_unused`.
+    pub fn find_or_add(&mut self, name: &str) -> Result<QueueId> {
+        match self.find(name) {
+            Some(queue) => Ok(queue),
+            None if self.by_name.len() >= self.max_count => {
+                Err("there are too many queues; see --max-queues".into())
+            }
+            None => self.add(name.into(), false),
+        }
+    }
+
+    fn add(&mut self, name: Arc<str>, is_stored: bool) -> Result<QueueId> {
         let queue = Queue {
-            name: name.to_owned(),
-            number,
-            last_sequence: self.last_recovered_sequence,
+            number: self.numbers.assign(&name).ok_or("there is no free queue number")?,
+            name: name.clone(),
+            last_sequence: self.last_retired_sequence,
             is_stored,
+            last_delete: 0,
             subscription_count: 0,
             turns: VecDeque::new(),
+            corrupt_since: None,
             is_due: false,
             reader: self.pool.reader(),
         };
         // A busy queue caches about a page, which should hold its uncommitted messages. So let bytes limit the page.
         let pages = cursor::Options { page_messages: 4096, ..Default::default() };
         let id = self.group.add_queue(queue, QueueOptions::default().with_cursor_options(pages))?;
-        self.by_name.insert(name.to_owned(), id);
+        self.by_name.insert(name, id);
         Ok(id)
+    }
+
+    /// Removes a queue that has no message and no subscription. That waits until its deletes are durable, or a crash
+    /// could leave its messages to the next queue with its number.
+    pub fn remove_if_unused(&mut self, id: QueueId, durable: Position) -> Result {
+        let (queue, stats) = (self.group.store(id)?, self.group.queue_stats(id)?);
+        let is_empty =
+            stats.totals.in_memory == 0 && stats.only_stored.is_none() && stats.oldest_open_write.is_none();
+        if !is_empty || queue.subscription_count > 0 {
+            return Ok(());
+        }
+        if queue.last_delete > durable.deletes {
+            self.draining.insert(id);
+            return Ok(());
+        }
+        let Queue { name, number, last_sequence, .. } = self.group.remove_queue(id)?;
+        self.last_retired_sequence = self.last_retired_sequence.max(last_sequence);
+        self.draining.remove(&id);
+        self.by_name.remove(&name);
+        self.numbers.retire(name, number);
+        Ok(())
+    }
+
+    /// Call it after each commit.
+    pub fn remove_drained(&mut self, durable: Position) -> Result {
+        std::mem::take(&mut self.draining).into_iter().try_for_each(|id| self.remove_if_unused(id, durable))
+    }
+
+    /// Whether the message came from the queue with this name, even if that queue has since been removed.
+    pub fn has_issued(&self, name: &str, message: MessageId) -> bool {
+        let queue = self.find(name).and_then(|id| self.group.store(id).ok());
+        self.numbers.get(name) == Some(message.queue_number())
+            && message.sequence() <= queue.map_or(self.last_retired_sequence, |queue| queue.last_sequence)
     }
 
     /// Adds a subscription to the queue's turns.
@@ -133,7 +190,8 @@ impl Queues {
 
     /// Returns the queues that have waited longest, and wakes the dispatcher again if there are more.
     pub fn take_due(&mut self, max: usize) -> Result<Vec<QueueId>> {
-        let taken = Vec::from_iter(self.due.drain(..max.min(self.due.len())));
+        let mut taken = Vec::from_iter(self.due.drain(..max.min(self.due.len())));
+        taken.retain(|id| self.group.contains(*id));
         for id in &taken {
             self.group.store_mut(*id)?.is_due = false;
         }

@@ -7,6 +7,7 @@
 use super::ClientId;
 use crate::Result;
 use crate::options::Options;
+use crate::stomp::Version;
 use crate::store::{MessageId, Row};
 use queuecore::owning::QueueId;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -25,14 +26,24 @@ pub enum AckMode {
     Individual,
 }
 
+/// How a client refers to one of its subscriptions.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum SubscriptionName {
+    Id(String),
+    Destination(String),
+}
+
 pub struct Subscription {
     pub client: ClientId,
-    pub name: String,
+    pub name: SubscriptionName,
+    pub version: Version,
     pub queue: QueueId,
     pub mode: AckMode,
     pub prefetch: usize,
     /// In the order of delivery.
     pub unacknowledged: VecDeque<Row>,
+    /// Set while `BodyRelease` watches it: how many of those messages it already held at the last check.
+    pub held_since_check: Option<usize>,
 }
 
 impl Subscription {
@@ -85,6 +96,17 @@ impl Subscriptions {
         Ok(self.by_id.get(&id).ok_or("the subscription has ended")?)
     }
 
+    pub fn get_mut(&mut self, id: SubscriptionId) -> Result<&mut Subscription> {
+        Ok(self.by_id.get_mut(&id).ok_or("the subscription has ended")?)
+    }
+
+    /// Drops the ended subscriptions from a list once they are the majority, so that an unsubscribe needs no search.
+    pub fn prune(&self, list: &mut VecDeque<SubscriptionId>, live_count: usize) {
+        if list.len() > 2 * live_count {
+            list.retain(|id| self.by_id.contains_key(id));
+        }
+    }
+
     /// How many more messages the subscription can take now.
     pub fn credit(&self, subscription: &Subscription) -> usize {
         subscription.prefetch.min(self.shared_window()).saturating_sub(subscription.unacknowledged.len())
@@ -96,7 +118,7 @@ impl Subscriptions {
         (self.budget.saturating_sub(self.total_unacknowledged) / 4).clamp(least, MAX_WINDOW)
     }
 
-    pub fn hold(&mut self, id: SubscriptionId, row: Row) -> Result<&Subscription> {
+    pub fn hold(&mut self, id: SubscriptionId, row: Row) -> Result<&mut Subscription> {
         let subscription = self.by_id.get_mut(&id).ok_or("the subscription has ended")?;
         subscription.unacknowledged.push_back(row);
         self.total_unacknowledged += 1;
@@ -111,6 +133,9 @@ impl Subscriptions {
         };
         let first = if subscription.mode == AckMode::Cumulative { 0 } else { last };
         let rows = Vec::from_iter(subscription.unacknowledged.drain(first..=last));
+        if let Some(count) = &mut subscription.held_since_check {
+            *count -= (last + 1).min(*count).saturating_sub(first);
+        }
         if subscription.unacknowledged.is_empty() {
             subscription.unacknowledged.shrink_to(super::IDLE_CAPACITY);
         }

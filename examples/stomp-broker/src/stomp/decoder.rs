@@ -1,6 +1,6 @@
 //! Parses frames incrementally. The result does not depend on how the input is split, and the time is linear.
 
-use super::Frame;
+use super::{Frame, Version};
 use bytes::{Buf, BytesMut};
 use std::mem;
 
@@ -33,7 +33,8 @@ impl Decoder {
     }
 
     /// Takes the next frame from `input`. After `None`, append to the input and call again. Errors are final.
-    pub fn decode(&mut self, input: &mut BytesMut) -> Result<Option<Frame>> {
+    pub fn decode(&mut self, input: &mut BytesMut, version: Version) -> Result<Option<Frame>> {
+        self.frame.version = version;
         loop {
             if let State::Body { content_length } = self.state {
                 return self.take_body(input, content_length);
@@ -82,7 +83,8 @@ impl Decoder {
                 let header = line.split_once(':').filter(|(name, _)| !name.is_empty());
                 let (name, value) = header.ok_or("a header must have the form NAME:VALUE")?;
                 // CONNECT has no escapes, so a passcode may contain a backslash.
-                let header = if matches!(self.frame.command.as_str(), "CONNECT" | "STOMP") {
+                let is_connect = matches!(self.frame.command.as_str(), "CONNECT" | "STOMP");
+                let header = if is_connect || self.frame.version == Version::V1_0 {
                     (name.to_owned(), value.to_owned())
                 } else {
                     (unescape(name)?, unescape(value)?)
@@ -116,7 +118,7 @@ impl Decoder {
     }
 }
 
-fn unescape(mut text: &str) -> Result<String> {
+pub fn unescape(mut text: &str) -> Result<String> {
     let mut plain = String::with_capacity(text.len());
     while let Some((before, escape)) = text.split_once('\\') {
         plain.push_str(before);

@@ -1,4 +1,4 @@
-//! The STOMP wire format: <https://stomp.github.io/stomp-specification-1.2.html>.
+//! The wire format of STOMP 1.0, 1.1 and 1.2: <https://stomp.github.io>.
 //!
 //! The existing crates are written for clients. Their decoders have no limit for headers, or parse an incomplete frame
 //! again whenever more of it arrives, which lets one slow client use quadratic time.
@@ -11,17 +11,37 @@ pub mod tests;
 pub use decoder::{Decoder, MAX_BODY_BYTES};
 pub use encoder::{Content, Message, connected, error, receipt};
 
+/// On the wire, the versions differ in how they escape headers.
+#[derive(Default, Clone, Copy, PartialEq, PartialOrd, Debug)]
+pub enum Version {
+    V1_0,
+    V1_1,
+    /// This also applies until a client has connected.
+    #[default]
+    V1_2,
+}
+
+impl Version {
+    pub const ALL: [Version; 3] = [Version::V1_0, Version::V1_1, Version::V1_2];
+
+    pub fn name(self) -> &'static str {
+        ["1.0", "1.1", "1.2"][self as usize]
+    }
+}
+
 /// A frame from a client, with its headers unescaped.
 #[derive(Default, Clone, PartialEq, Debug)]
 pub struct Frame {
+    pub version: Version,
     pub command: String,
     pub headers: Vec<(String, String)>,
     pub body: bytes::Bytes,
 }
 
 impl Frame {
-    /// Returns the first header with this name, as the specification requires.
+    /// Returns the first header with this name, as the specification requires. STOMP 1.0 clients may pad its value.
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|header| header.0 == name).map(|header| header.1.as_str())
+        let (_, value) = self.headers.iter().find(|header| header.0 == name)?;
+        Some(if self.version == Version::V1_0 { value.trim_ascii() } else { value })
     }
 }

@@ -1,6 +1,6 @@
 //! Property tests of the codec. `make fuzz` runs `check_any_input` on a fuzzer's bytes.
 
-use super::{Content, Decoder, Frame, Message};
+use super::{Content, Decoder, Frame, Message, Version};
 use bytes::BytesMut;
 
 const MAX_HEAD_BYTES: usize = 300;
@@ -9,12 +9,13 @@ const MAX_HEAD_BYTES: usize = 300;
 fn decode<'a>(
     pieces: impl Iterator<Item = &'a [u8]>,
     max_head_bytes: usize,
+    version: Version,
 ) -> (Vec<Frame>, Option<&'static str>) {
     let (mut decoder, mut input, mut frames) = (Decoder::new(max_head_bytes), BytesMut::new(), Vec::new());
     for piece in pieces {
         input.extend_from_slice(piece);
         loop {
-            match decoder.decode(&mut input) {
+            match decoder.decode(&mut input, version) {
                 Ok(Some(frame)) => frames.push(frame),
                 Ok(None) => break,
                 Err(error) => return (frames, Some(error)),
@@ -24,34 +25,68 @@ fn decode<'a>(
     (frames, None)
 }
 
-/// Any input gives the same result however it is split, and whatever is accepted can be delivered unchanged.
+/// Any input gives the same result however it is split, and whatever is accepted can be delivered in every version.
 pub fn check_any_input(input: &[u8]) {
-    let whole = decode(input.chunks(input.len().max(1)), MAX_HEAD_BYTES);
-    for size in [1, 7] {
-        assert_eq!(decode(input.chunks(size), MAX_HEAD_BYTES), whole, "in pieces of {size}");
+    for sender in [Version::V1_0, Version::V1_2] {
+        let whole = decode(input.chunks(input.len().max(1)), MAX_HEAD_BYTES, sender);
+        for size in [1, 7] {
+            assert_eq!(decode(input.chunks(size), MAX_HEAD_BYTES, sender), whole, "in pieces of {size}");
+        }
+        for receiver in Version::ALL {
+            whole.0.iter().for_each(|send| check_delivery(send, receiver));
+        }
     }
-    whole.0.iter().for_each(check_delivery);
 }
 
-fn check_delivery(send: &Frame) {
+/// Parses a frame's headers as strictly as a client of that version may, without using the decoder.
+fn parse_headers(head: &str, version: Version) -> Vec<(String, String)> {
+    let unescape = |text: &str| match version {
+        Version::V1_0 => text.to_owned(),
+        _ => Vec::from_iter(text.split(r"\\").map(|part| {
+            let part = part.replace(r"\n", "\n").replace(r"\c", ":");
+            let part = if version == Version::V1_2 { part.replace(r"\r", "\r") } else { part };
+            assert!(!part.contains('\\'), "{text:?} has an undefined escape");
+            part
+        }))
+        .join(r"\"),
+    };
+    assert!(version != Version::V1_2 || !head.contains('\r'), "{head:?} has a carriage return");
+    let headers = head.split('\n').skip(1).filter_map(|line| line.split_once(':'));
+    headers.map(|(name, value)| (unescape(name), unescape(value))).collect()
+}
+
+fn check_delivery(send: &Frame, version: Version) {
     let (content, mut output) = (Content::of(send), Vec::new());
     let bytes = content.to_bytes();
     assert_eq!(content.len(), bytes.len());
-    Message { destination: "/queue/a:b", subscription: "\\", id: 7, is_redelivered: true, content: &bytes }
-        .encode(&mut output);
-    let (frames, error) = decode(output.chunks(output.len()), usize::MAX);
-    assert_eq!((frames.len(), error), (1, None));
-    assert_eq!(frames[0].body, send.body);
+    Message {
+        destination: "/queue/a:b",
+        subscription: Some("\\"),
+        id: 7,
+        is_redelivered: true,
+        content: &bytes,
+    }
+    .encode(&mut output, version);
+    let (head, rest) = output.split_at(output.windows(2).position(|pair| pair == b"\n\n").unwrap_or(0));
+    assert_eq!(rest, [b"\n\n", &send.body[..], b"\0"].concat());
 
     let length = send.body.len().to_string();
     let ours = [("destination", "/queue/a:b"), ("subscription", "\\"), ("message-id", "7"), ("ack", "7")];
     let ours = [&ours[..], &[("redelivered", "true"), ("content-length", &length)]].concat();
-    for (name, value) in &ours {
-        assert_eq!(frames[0].header(name), Some(*value), "{name}");
+    let is_custom = |(name, _): &(String, String)| name != "receipt" && ours.iter().all(|our| our.0 != name);
+    let (custom, mut others): (Vec<_>, Vec<_>) =
+        parse_headers(&String::from_utf8_lossy(head), version).into_iter().partition(is_custom);
+    others.sort_by_key(|(name, _)| ours.iter().position(|our| our.0 == name));
+    assert_eq!(Vec::from_iter(others.iter().map(|(name, value)| (&**name, &**value))), ours, "{version:?}");
+
+    let mut expected = Vec::from_iter(send.headers.iter().filter(|header| is_custom(header)).cloned());
+    if version == Version::V1_0 {
+        expected.retain(|(name, value)| name.trim() == name && !value.trim().is_empty());
+        for (name, value) in &mut expected {
+            (*name, *value) = (name.replace('\n', r"\n").replace(':', r"\c"), value.replace('\n', r"\n"));
+        }
     }
-    let is_custom = |(name, _): &&(String, String)| name != "receipt" && ours.iter().all(|our| our.0 != name);
-    let custom_headers = |frame: &Frame| Vec::from_iter(frame.headers.iter().filter(is_custom).cloned());
-    assert_eq!(custom_headers(&frames[0]), custom_headers(send));
+    assert_eq!(custom, expected, "{version:?}");
 }
 
 #[cfg(test)]
@@ -59,6 +94,7 @@ mod seeded {
     use super::*;
     use crate::stomp::decoder::{MAX_BODY_BYTES, MAX_HEADERS};
     use crate::tests::common::{Random, rounds};
+    use Version::V1_2;
 
     fn text(random: &mut Random, min_length: u64) -> String {
         let alphabet = ['a', 'c', 'n', ' ', ':', '\\', '\n', '\r', 'ö'];
@@ -82,7 +118,7 @@ mod seeded {
             stream.extend(line.bytes().chain(if random.one_in(3) { "\r\n" } else { "\n" }.bytes()));
         }
         stream.extend(body.iter().chain(&[0]));
-        Frame { command: "SEND".into(), headers, body: body.into() }
+        Frame { version: V1_2, command: "SEND".into(), headers, body: body.into() }
     }
 
     #[test]
@@ -92,7 +128,7 @@ mod seeded {
             let (mut random, mut stream) = (Random::new(seed), Vec::new());
             let frames = Vec::from_iter((0..4).map(|_| add_frame(&mut random, &mut stream)));
             let pieces = stream.chunks(1 + random.below(100) as usize);
-            assert_eq!(decode(pieces, MAX_HEAD_BYTES), (frames, None), "seed {seed}");
+            assert_eq!(decode(pieces, MAX_HEAD_BYTES, V1_2), (frames, None), "seed {seed}");
             check_any_input(&stream);
 
             let position = random.below(stream.len() as u64) as usize;
@@ -100,7 +136,7 @@ mod seeded {
             let length = if random.one_in(10) { MAX_HEAD_BYTES - random.below(40) as usize } else { 1 };
             stream.splice(position..=position, vec![damage; length]);
             check_any_input(&stream);
-            refused += u64::from(decode(stream.chunks(1), MAX_HEAD_BYTES).1.is_some());
+            refused += u64::from(decode(stream.chunks(1), MAX_HEAD_BYTES, V1_2).1.is_some());
         }
         assert!(refused > 1000 * rounds(), "only {refused} damaged streams were refused");
     }
@@ -112,20 +148,21 @@ mod seeded {
             let (mut decoder, mut input) = (Decoder::new(MAX_HEAD_BYTES), BytesMut::from(start));
             for _ in 0..length {
                 input.extend_from_slice(b"x");
-                assert_eq!(decoder.decode(&mut input), Ok(None));
+                assert_eq!(decoder.decode(&mut input, V1_2), Ok(None));
                 *input.last_mut().unwrap() = 0;
             }
         }
         // Complete lines leave the input, so they cannot be parsed again either.
         let (mut decoder, mut input) = (Decoder::new(MAX_HEAD_BYTES), BytesMut::from("SEND\nkey:value\nne"));
-        assert_eq!(decoder.decode(&mut input), Ok(None));
+        assert_eq!(decoder.decode(&mut input, V1_2), Ok(None));
         assert_eq!(input, "ne");
     }
 
     #[test]
     fn each_limit_is_exact() {
-        let is_accepted =
-            |frame: String, max_head_bytes| decode(frame.as_bytes().chunks(999), max_head_bytes).0.len() == 1;
+        let is_accepted = |frame: String, max_head_bytes| {
+            decode(frame.as_bytes().chunks(999), max_head_bytes, V1_2).0.len() == 1
+        };
         for extra in [0, 1] {
             let (value, body) = ("x".repeat(MAX_HEAD_BYTES - 9 + extra), "x".repeat(MAX_BODY_BYTES + extra));
             let accepted = [

@@ -33,6 +33,8 @@ fn allocate(connection: &Connection, chunk_bytes: i32) -> Result<()> {
     set_chunk_size(connection, chunk_bytes)?;
     // SAFETY: this operation takes a pointer to a 64-bit integer.
     unsafe { control_file(connection, ffi::SQLITE_FCNTL_SIZE_HINT, &mut bytes) }
+        // SQLite reports a lack of space as a failed write here.
+        .map_err(|code| if code == ffi::SQLITE_IOERR_WRITE { ffi::SQLITE_FULL } else { code })
         .map_err(|code| error(code, "cannot allocate space for the database file"))
 }
 

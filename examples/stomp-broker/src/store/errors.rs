@@ -20,9 +20,8 @@ pub fn is_busy(error: &(dyn std::error::Error + 'static)) -> bool {
     error.downcast_ref().and_then(Error::sqlite_error_code) == Some(ErrorCode::DatabaseBusy)
 }
 
-/// Describes an error. If it comes from a corrupt file, the text also says what to do.
-pub fn explain(error: &(dyn std::error::Error + 'static)) -> String {
-    let is_corrupt = error.downcast_ref().is_some_and(|error| match error {
+pub fn is_corrupt(error: &(dyn std::error::Error + 'static)) -> bool {
+    error.downcast_ref().is_some_and(|error| match error {
         Error::SqliteFailure(failure, _) => {
             matches!(failure.code, ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)
         }
@@ -32,6 +31,10 @@ pub fn explain(error: &(dyn std::error::Error + 'static)) -> String {
         | Error::FromSqlConversionFailure(..)
         | Error::IntegralValueOutOfRange(..) => true,
         _ => false,
-    });
-    if is_corrupt { format!("{error}; {SALVAGE_ADVICE}") } else { error.to_string() }
+    })
+}
+
+/// Describes an error. If it comes from a corrupt file, the text also says what to do.
+pub fn explain(error: &(dyn std::error::Error + 'static)) -> String {
+    if is_corrupt(error) { format!("{error}; {SALVAGE_ADVICE}") } else { error.to_string() }
 }

@@ -11,13 +11,15 @@ mod change;
 mod checkpoints;
 mod database;
 mod errors;
+mod full_store;
 mod key_log;
 mod recovery;
 mod sqlite_file;
 mod writer;
 
 pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
-pub use errors::{explain, is_busy};
+pub use errors::{explain, is_busy, is_corrupt};
+pub use full_store::warn_while_full;
 pub use writer::{Commit, Commits, Writer};
 
 use crate::options::Options;
@@ -44,11 +46,12 @@ pub struct Totals {
     pub secret: Key,
 }
 
-/// A queue with stored messages.
-pub struct Backlog {
+/// The row of an empty queue stays until its name or number is used again.
+pub struct StoredQueue {
     pub name: String,
-    pub oldest: MessageId,
-    pub newest: MessageId,
+    pub number: u64,
+    /// Its oldest and newest message, if it has any.
+    pub backlog: Option<(MessageId, MessageId)>,
 }
 
 pub struct Store {
@@ -69,7 +72,7 @@ impl Store {
         Ok(Store { database, keys: KeyLog::new(options) })
     }
 
-    /// Opens a connection for `read_page`.
+    /// Opens a connection for `read_page` or `warn_while_full`.
     pub fn open_reader(&self) -> rusqlite::Result<Connection> {
         self.database.open_reader()
     }
@@ -78,18 +81,8 @@ impl Store {
         read_totals(self.database.connection())
     }
 
-    /// Uses two index lookups per queue. The row of an empty queue stays until its name or number is used again.
-    pub fn backlogs(&self) -> rusqlite::Result<Vec<Backlog>> {
-        let rows = "FROM messages WHERE id BETWEEN number << ?1 AND (number << ?1) + ?2";
-        let sql = format!(
-            "SELECT name, (SELECT min(id) {rows}) AS oldest, (SELECT max(id) {rows})
-             FROM queues WHERE oldest IS NOT NULL"
-        );
-        let mut select = self.database.connection().prepare(&sql)?;
-        let backlogs = select.query_map((MessageId::SEQUENCE_BITS, MessageId::MAX_SEQUENCE), |row| {
-            Ok(Backlog { name: row.get(0)?, oldest: MessageId(row.get(1)?), newest: MessageId(row.get(2)?) })
-        })?;
-        backlogs.collect()
+    pub fn queues(&self) -> rusqlite::Result<Vec<StoredQueue>> {
+        read_queues(self.database.connection())
     }
 
     /// Passes the saved deduplication keys to `restore`, oldest first, with the present time on their clock.
@@ -142,6 +135,18 @@ pub fn read_page(
         }
     }
     Ok(())
+}
+
+/// Uses two index lookups per queue.
+fn read_queues(connection: &Connection) -> rusqlite::Result<Vec<StoredQueue>> {
+    let rows = "FROM messages WHERE id BETWEEN number << ?1 AND (number << ?1) + ?2";
+    let sql = format!("SELECT name, number, (SELECT min(id) {rows}), (SELECT max(id) {rows}) FROM queues");
+    let mut select = connection.prepare(&sql)?;
+    let queues = select.query_map((MessageId::SEQUENCE_BITS, MessageId::MAX_SEQUENCE), |row| {
+        let (name, number, oldest, newest): (_, _, Option<u64>, Option<u64>) = row.try_into()?;
+        Ok(StoredQueue { name, number, backlog: oldest.map(MessageId).zip(newest.map(MessageId)) })
+    })?;
+    queues.collect()
 }
 
 fn read_totals(connection: &Connection) -> rusqlite::Result<Totals> {

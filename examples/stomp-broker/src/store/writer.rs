@@ -8,8 +8,11 @@
 //!    the broker bounds the deletes.
 
 use super::errors::{explain, is_temporary};
+use super::full_store::IS_DISK_FULL;
 use super::{Insert, Position, Row, Store};
 use crate::{Result, log};
+use rusqlite::ErrorCode;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
 use std::time::Duration;
@@ -18,6 +21,9 @@ use tokio::sync::oneshot;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(1);
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
+/// A commit takes no more deletes than this, so that a bulk ACK does not delay the receipts of other clients. It exceeds
+/// the write budget, so the inserts that take the place of deleted messages cannot get ahead of those deletes.
+const MAX_DELETED_BYTES: u64 = 8 << 20;
 
 /// A completed transaction.
 pub struct Commit {
@@ -90,7 +96,7 @@ impl Lanes {
     fn run(&mut self, inbox: &Receiver<Change>) -> rusqlite::Result<()> {
         let mut backoff = MIN_BACKOFF;
         while self.receive(inbox) {
-            if self.try_commit(self.inserts.len(), self.deletes.len())? {
+            if self.try_commit(self.inserts.len(), self.next_deletes())? {
                 self.failures.resolve("writes have resumed");
                 backoff = MIN_BACKOFF;
             } else if self.commit_what_fits()? {
@@ -123,9 +129,19 @@ impl Lanes {
         }
     }
 
+    /// Returns how many deletes the next commit may take.
+    fn next_deletes(&self) -> usize {
+        let mut bytes = 0;
+        let is_last = |row: &Row| {
+            bytes += row.disk_bytes;
+            bytes >= MAX_DELETED_BYTES
+        };
+        self.deletes.iter().position(is_last).map_or(self.deletes.len(), |last| last + 1)
+    }
+
     /// Tries ever shorter batches from each lane, because a nearly full disk may have room for those.
     fn commit_what_fits(&mut self) -> rusqlite::Result<bool> {
-        let (mut deletes, mut inserts) = (self.deletes.len(), self.inserts.len());
+        let (mut deletes, mut inserts) = (self.next_deletes(), self.inserts.len());
         while deletes > 0 && !self.try_commit(0, deletes)? {
             deletes /= 2;
         }
@@ -147,6 +163,9 @@ impl Lanes {
                 Ok(true)
             }
             Err(error) if is_temporary(&error) => {
+                if error.sqlite_error_code() == Some(ErrorCode::DiskFull) {
+                    IS_DISK_FULL.store(true, Ordering::Relaxed);
+                }
                 self.failures.warn(format_args!("a write has failed and will be retried: {error}"));
                 Ok(false)
             }

@@ -9,7 +9,7 @@ const LARGE: usize = 90_000;
 
 #[test]
 fn traffic_and_probes_do_not_cost_a_paused_send_its_place_in_line() -> Result {
-    run("", async |server| {
+    run("--max-connections 1", async |server| {
         let mut client = Client::connect(server).await?;
         client.publish("input", 0..30, 10).await?;
         let exhausted = server.write_budget.admit_owned(server.write_budget.limit()).await?;
@@ -25,13 +25,14 @@ fn traffic_and_probes_do_not_cost_a_paused_send_its_place_in_line() -> Result {
 
 #[test]
 fn a_client_that_leaves_during_a_pause_leaks_neither_its_request_nor_its_quota() -> Result {
-    run(SMALL_DISK, async |server| {
+    run(&format!("{SMALL_DISK} --max-connections 1"), async |server| {
         let exhausted = server.write_budget.admit_owned(server.write_budget.limit()).await?;
         let mut client = Client::connect(server).await?;
         client.write(&send_frame("a", 0, LARGE, "")).await?;
         until(|| server.write_budget.stats().waiting == 1).await;
         drop(client);
         until(|| server.write_budget.stats().waiting == 0).await;
+        until(|| server.connection_slots.available_permits() == 1).await;
         drop(exhausted);
         Client::connect(server).await?.publish("a", 0..5, LARGE).await?;
         assert_eq!(server.write_budget.bytes(), 0);
@@ -59,7 +60,7 @@ fn a_paused_copy_is_confirmed_once_another_copy_is_stored() -> Result {
         producer.publish("jobs", 0..5, LARGE).await?;
         let frame = send_frame("results", 0, LARGE, "deduplication-id:x\n");
         producer.write(&frame).await?;
-        assert_eq!(producer.socket.read_u8().await?, b'\n', "a probe");
+        until(|| server.disk.waiting_producers() == 1).await;
         worker.subscribe("jobs", "client", 1).await?;
         worker.receive(0..1).await?;
         worker.write(&frame).await?;
@@ -78,7 +79,7 @@ fn acks_behind_a_paused_send_free_a_full_store() -> Result {
         first_owner.receive(0..5).await?;
         client.subscribe("a", "client", 5).await?;
         client.write(&send_frame("b", 0, LARGE, "")).await?;
-        assert_eq!(client.socket.read_u8().await?, b'\n', "a probe");
+        until(|| server.disk.waiting_producers() == 1).await;
 
         drop(first_owner); // the paused client now gets the only messages that can make room
         let (mut messages, mut is_confirmed) = (Vec::new(), false);
@@ -160,7 +161,8 @@ fn concurrent_producers_keep_their_order_under_backpressure() -> Result {
 fn an_accept_error_does_not_end_the_server() -> Result {
     run("", async |server| {
         let (ours, theirs) = duplex(1000);
-        let mut results = [Err(std::io::Error::other("too many open files")), Ok(theirs)].into_iter();
+        let mut results =
+            [Err(std::io::Error::other("too many open files")), Ok((theirs, Peer::default()))].into_iter();
         let accept = async || match results.next() {
             Some(result) => result,
             None => std::future::pending().await,

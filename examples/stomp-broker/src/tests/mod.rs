@@ -4,11 +4,14 @@ mod backpressure;
 #[path = "../../../../tests/common/mod.rs"]
 pub mod common;
 mod paging;
+mod removal;
 mod retries;
 
 use crate::options::Options;
+use crate::peer::Peer;
 use crate::server::Server;
-use crate::stomp::{Decoder, Frame};
+use crate::stomp::{Decoder, Frame, Version};
+use crate::store::{Commits, Store};
 use crate::{Result, connection};
 use bytes::BytesMut;
 use clap::Parser;
@@ -27,10 +30,14 @@ fn options(data: &TempDir, arguments: &str) -> Options {
     Options::parse_from(["stomp-broker", "--data", directory].into_iter().chain(arguments.split_whitespace()))
 }
 
+fn open(data: &TempDir, arguments: &str) -> Result<(Arc<Server>, Commits)> {
+    Server::open(options(data, arguments), Store::open(&options(data, arguments))?)
+}
+
 /// Runs a broker on several threads, so that the library's futures are also woken across threads.
 fn run_in(data: &TempDir, arguments: &str, test: impl AsyncFnOnce(&Arc<Server>) -> Result) -> Result {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(4).enable_all().build()?;
-    let (server, mut commits) = Server::open(options(data, arguments))?;
+    let (server, mut commits) = open(data, arguments)?;
     let result = runtime.block_on(async {
         tokio::select! {
             result = server.dispatch(&mut commits) => result,
@@ -75,7 +82,7 @@ impl Client {
 
     async fn connect_with_buffer(server: &Arc<Server>, bytes: usize) -> Result<Client> {
         let (ours, theirs) = duplex(bytes);
-        tokio::spawn(connection::run(server.clone(), theirs));
+        tokio::spawn(connection::run(server.clone(), theirs, Peer::default()));
         Client::start(ours).await
     }
 
@@ -98,7 +105,7 @@ impl Client {
 
     async fn next(&mut self) -> Result<Frame> {
         loop {
-            if let Some(frame) = self.decoder.decode(&mut self.input)? {
+            if let Some(frame) = self.decoder.decode(&mut self.input, Version::V1_2)? {
                 return Ok(frame);
             }
             self.input.reserve(1 << 16);

@@ -1,7 +1,7 @@
 //! Counts store reads.
 
 use super::*;
-use crate::broker::AckMode;
+use crate::broker::{AckMode, SubscriptionName};
 
 /// Stores a backlog in each queue, and stops the broker.
 fn store_backlogs(backlogs: impl Iterator<Item = (String, u64)>) -> Result<TempDir> {
@@ -30,7 +30,8 @@ fn many_backlogs_are_read_in_whole_pages_after_a_restart() -> Result {
             let mut broker = server.broker(); // all consumers arrive at once
             for number in 0..QUEUES {
                 let (client, _) = broker.add_client();
-                broker.subscribe(client, "0", &format!("/queue/{number}"), AckMode::Individual, 20)?;
+                let (name, queue) = (SubscriptionName::Id("0".into()), format!("/queue/{number}"));
+                broker.subscribe(client, name, &queue, AckMode::Individual, 20, Version::V1_2)?;
             }
         }
         until(|| server.broker().stats().deliveries.delivered == QUEUES * 20).await;
@@ -55,6 +56,82 @@ fn hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() -> Result {
         healthy.consume(0..5000).await?;
         let pages = reads(server) - reads_before;
         assert!(pages <= 25, "{pages} reads for 5,000 messages");
+        Ok(())
+    })
+}
+
+/// Here, the hung consumers hold little, but their queues have cached pages. Equal quotas need 201 reads.
+#[test]
+fn the_backlogs_of_hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() -> Result {
+    let hung_queues = || (0..20).map(|number| format!("hung{number}"));
+    let data = store_backlogs(hung_queues().map(|name| (name, 1500)).chain([("healthy".into(), 20_000)]))?;
+    run_in(&data, "--memory-limit 8MiB", async |server| {
+        let mut hung = Client::connect(server).await?;
+        for queue in hung_queues() {
+            hung.subscribe(&queue, "client", 100).await?;
+            hung.receive(0..100).await?;
+        }
+        let (mut healthy, reads_before) = (Client::connect(server).await?, reads(server));
+        healthy.subscribe("healthy", "client", 100).await?;
+        healthy.consume(0..20_000).await?;
+        let pages = reads(server) - reads_before;
+        assert!(pages <= 30, "{pages} reads for 20,000 messages");
+        Ok(())
+    })
+}
+
+fn memory(server: &Server) -> u64 {
+    server.memory.bytes() as u64
+}
+
+#[test]
+fn bodies_that_were_sent_before_memory_ran_short_are_released_later() -> Result {
+    run("--memory-limit 8MiB", async |server| {
+        let (mut hung, mut producer) = (Client::connect(server).await?, Client::connect(server).await?);
+        hung.subscribe("hung", "client", 30).await?;
+        for number in 0..30 {
+            producer.publish("hung", number..number + 1, 100_000).await?;
+            hung.receive(number..number + 1).await?;
+        }
+        let ticks = server.broker().stats().ticks;
+        until(|| server.broker().stats().ticks > ticks + 200).await;
+        assert!(memory(server) > 3_000_000, "without pressure, only {} bytes were kept", memory(server));
+
+        let _pressure = server.memory.try_acquire_owned(2 << 20)?;
+        until(|| memory(server) < (2 << 20) + 100_000).await;
+        drop(hung);
+        producer.subscribe("hung", "client", 30).await?;
+        producer.consume(0..30).await
+    })
+}
+
+/// The worker's last pulls have delivered nothing, so no release has ended their credit.
+#[test]
+fn the_credit_of_a_worker_that_has_left_does_not_protect_the_caches_of_hung_consumers() -> Result {
+    let data = store_backlogs([("healthy".into(), 20_000)].into_iter())?;
+    run_in(&data, "--memory-limit 8MiB", async |server| {
+        let (mut hung, mut worker) = (Client::connect(server).await?, Client::connect(server).await?);
+        let shared_queues = Vec::from_iter((0..60).map(|number| format!("shared{number}")));
+        for queue in &shared_queues {
+            worker.publish(queue, 0..100, 20_000).await?;
+            hung.subscribe(queue, "client", 1).await?;
+            hung.receive(0..1).await?;
+        }
+        for queue in &shared_queues {
+            worker.subscribe(queue, "client-individual", 100).await?;
+        }
+        for _ in 0..2000 {
+            let message = worker.expect("MESSAGE").await?;
+            worker.ack(&message).await?;
+        }
+        drop(worker);
+        let ticks = server.broker().stats().ticks;
+        until(|| server.broker().stats().ticks > ticks + 300).await;
+        let (mut healthy, reads_before) = (Client::connect(server).await?, reads(server));
+        healthy.subscribe("healthy", "client", 100).await?;
+        healthy.consume(0..20_000).await?;
+        let pages = reads(server) - reads_before;
+        assert!(pages <= 30, "{pages} reads for 20,000 messages");
         Ok(())
     })
 }

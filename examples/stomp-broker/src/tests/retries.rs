@@ -9,7 +9,7 @@ use queuecore::usage::Usage;
 #[test]
 fn repeated_and_split_commits_apply_each_change_exactly_once() -> Result {
     const COUNT: u64 = 40;
-    let queue = Server::open(options(&TempDir::new()?, ""))?.0.broker().find_or_add_queue("/queue/a")?;
+    let queue = open(&TempDir::new()?, "")?.0.broker().any_queue_id()?;
     let budget = Usage::new(Default::default(), &Heap::default())?;
     let insert = |sequence: u64| Insert {
         id: MessageId::new(0, sequence),
@@ -46,8 +46,7 @@ fn repeated_and_split_commits_apply_each_change_exactly_once() -> Result {
         assert_eq!(totals.position, end, "seed {seed}");
         assert_eq!(totals.disk_bytes, kept.iter().map(|row| row.disk_bytes).sum::<u64>(), "seed {seed}");
         assert_eq!(keys, Vec::from_iter(1..=COUNT), "seed {seed}");
-        let backlogs =
-            Vec::from_iter(store.backlogs()?.iter().map(|backlog| (backlog.oldest, backlog.newest)));
+        let backlogs = Vec::from_iter(store.queues()?.iter().filter_map(|queue| queue.backlog));
         assert_eq!(backlogs, [(kept[0].id, kept[kept.len() - 1].id)], "seed {seed}");
     }
     Ok(())

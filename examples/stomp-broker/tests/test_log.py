@@ -1,0 +1,46 @@
+"""The log shows what the broker is doing, and can never stop it."""
+
+import fcntl
+import os
+import re
+import time
+
+from broker import BrokerTest
+from client import MIB, escape, new_queue
+
+
+class Log(BrokerTest):
+    def test_the_status_lines_add_up_and_stop_while_the_broker_is_idle(self) -> None:
+        broker, queue = self.start_broker("--status-interval", "1", memory=MIB), new_queue()
+        broker.connect().publish(queue, range(3000), 1000, window=1000)
+        broker.wait_for_log("backlog 3000 (3.0 MiB)")
+        broker.kill()
+        broker.start()
+        broker.connect().subscribe(queue).consume(3000)
+        broker.wait_for_log("backlog 0 (0.0 MiB), memory 0.0 of 1.0 MiB")
+        log = broker.stderr
+        lines = re.findall(r"(\d+) messages in, (\d+) out, .* (\d+) store reads, ([\d.]+) messages per read, \d+ e", log)
+        self.assertEqual([sum(int(line[column]) for line in lines) for column in (0, 1)], [3000, 3000])
+        self.assertAlmostEqual(sum(int(reads) * float(size) for *_, reads, size in lines), 3000, delta=300)
+        time.sleep(2.2)
+        self.assertEqual(broker.stderr, log)
+
+    def test_a_full_store_names_its_largest_queues_on_one_line_even_after_a_restart(self) -> None:
+        broker, producer_queue = self.start_broker(disk=8 * MIB), new_queue()
+        broker.connect().publish(escape("/queue/odrers\nerror: \x1b[2J"), range(9000), 256, window=1000)
+        for _ in range(5):
+            broker.connect().publish(new_queue(), range(10))
+        broker.kill()
+        broker.start()
+        broker.connect().publish_until_stopped(producer_queue, size=1000, timeout=0.5)
+        broker.wait_for_log(rf'the largest queues are "/queue/odrers\nerror: \u{{1b}}[2J" (2.7 MiB), "{producer_queue}"')
+
+    def test_a_pipe_that_nobody_reads_does_not_block_the_broker(self) -> None:
+        broker, (reader, writer) = self.new_broker(), os.pipe()
+        self.addCleanup(os.close, reader)
+        self.addCleanup(os.close, writer)
+        os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
+        broker.launcher = ["sh", "-c", f'exec "$@" 2>/proc/{os.getpid()}/fd/{writer}', "sh"]
+        broker.start()
+        broker.connect().call("SEND", {"destination": new_queue(), "expires": 1})
+        broker.stop()

@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# stomp-python.sh ARGUMENT...: runs Python with the client library stomp.py, which the first run installs from PyPI into a
+# virtual environment in the target directory.
+set -euo pipefail
+venv=$(cd "$(dirname "$0")/.." && source scripts/common.sh && echo "$target/stomp/venv")
+stomp_version=9.0.0
+
+# Checking the version also repairs an interrupted installation, and applies a change of the pin.
+installed=$("$venv/bin/python3" -c 'from importlib.metadata import *; print(version("stomp.py"))' 2>/dev/null || true)
+if [[ $installed != "$stomp_version" ]]; then
+    python3 -m venv "$venv"
+    "$venv/bin/pip" install --quiet --disable-pip-version-check "stomp.py==$stomp_version"
+fi
+
+exec "$venv/bin/python3" -B -u "$@"
