@@ -25,9 +25,15 @@ cmake --build $(target)/$(2) $(jobs) -- --quiet
 endef
 
 ##@ Start here
-.PHONY: demo test test-slow
+.PHONY: demo demo-stomp test test-slow
 demo: build-demo ## Replay three broker incidents and write target/demo/index.html (options: ARGS=--help)
 	@$(target)/demo-build/queuecore-demo $(target)/demo $(ARGS)
+
+demo-stomp: ## Watch the STOMP broker page 200 MB through 8 MiB, across a crash and beside hung consumers
+	@scripts/install-deps.sh python venv
+	@echo "Building the STOMP broker, which takes a few minutes the first time"
+	@$(MAKE) build-stomp-broker
+	@scripts/stomp-python.sh examples/stomp-broker/demo.py $(target)/stomp/release/stomp-broker
 
 test: ## Run the quick Rust, C and C++ tests
 	@scripts/install-deps.sh python cpp
