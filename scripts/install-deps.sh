@@ -49,6 +49,7 @@ for part in "$@"; do
     stomp-tests)
         ruby -e 'require "stomp"' 2>/dev/null || missing+=(ruby ruby-stomp)
         perl -MNet::Stomp -e 1 2>/dev/null || missing+=(libnet-stomp-perl)
+        php --ri stomp >/dev/null 2>&1 || missing+=(php-cli php-stomp)
         PATH=$PATH:/usr/sbin:/sbin command -v ip >/dev/null || missing+=(iproute2)
         ;;
     sqlite) command -v sqlite3 >/dev/null || missing+=(sqlite3) ;;

@@ -62,7 +62,8 @@ class Broker:
     def _lines(self) -> Iterator[str]:
         assert self.process.stdout
         for line in self.process.stdout:
-            print(f"    {line}", end="", flush=True)
+            with contextlib.suppress(BrokenPipeError):  # the main thread reports that
+                print(f"    {line}", end="", flush=True)
             yield line
 
     def stop(self, how: signal.Signals) -> float:
@@ -82,11 +83,12 @@ class Client:
     def __init__(self, broker: Broker) -> None:
         self.frames: queue.Queue[Any] = queue.Queue()
         listener = stomp.ConnectionListener()
-        listener.on_receipt = listener.on_message = listener.on_error = self.frames.put
+        listener.on_connected = listener.on_receipt = listener.on_message = listener.on_error = self.frames.put
         listener.on_disconnected = lambda: self.frames.put(None)
         self.stomp = stomp.Connection12([("127.0.0.1", broker.port)])
         self.stomp.set_listener("", listener)
-        self.stomp.connect(wait=True)
+        self.stomp.connect()
+        self.next_frame()
 
     def next_frame(self) -> Any:
         try:

@@ -4,39 +4,42 @@
 //! awaited to the end, since a recreated one would lose its place in line. Dropping it releases any granted bytes.
 
 use crate::Result;
+use crate::broker::Keys;
 use crate::connection::READ_BYTES;
 use crate::session::Session;
 use crate::stomp::{self, Frame, Version};
 use crate::store::{Insert, disk_size, memory_size};
-use queuecore::history::Key;
 use queuecore::usage::Reservation;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::sleep;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-/// The connections that wait for the disk quota may use about this much memory before they are probed.
-const MAX_PAUSED_BYTES: usize = 4 << 20;
+/// Paused connections may use as much memory as `--memory-limit`, or this if it is more, before they are probed.
+const MIN_PAUSED_BYTES: u64 = 8 << 20;
 
 /// Returns when the message is on its way to the store, or has turned out to be a duplicate.
 pub async fn publish(session: &Session<'_>, destination: &str, frame: &Frame) -> Result {
     let Session { server, client, .. } = *session;
-    let key = server.broker().key_of(destination, frame);
-    if server.broker().absorb_duplicate(client, key) {
+    let keys = server.broker().keys_of(destination, frame);
+    if server.broker().absorb_duplicate(client, keys) {
         return Ok(());
     }
     let content = stomp::Content::of(frame);
-    // The quota comes first, so that a full disk does not tie up the budget.
-    let disk = tokio::select! {
-        biased;
-        disk = admit_to_disk(session, disk_size(content.len())) => disk?,
-        end = watch_paused_send(session, key, content.len() + READ_BYTES) => return end,
+    let admit = async {
+        // The quota comes first, so that a full disk does not tie up the budget.
+        let disk = admit_to_disk(session, disk_size(content.len())).await?;
+        let bytes = memory_size(content.len()) + size_of::<Insert>();
+        Result::Ok((disk, server.write_budget.admit_owned(bytes as u64).await?))
     };
-    let budget = tokio::select! {
+    tokio::select! {
         biased;
-        budget = server.write_budget.admit_owned((memory_size(content.len()) + size_of::<Insert>()) as u64) => budget?,
-        end = watch_paused_send(session, key, 0) => return end,
-    };
-    server.broker().publish(client, destination, content.to_bytes(), key, disk, budget)
+        admitted = admit => {
+            let (disk, budget) = admitted?;
+            server.broker().publish(client, destination, content.to_bytes(), keys, disk, budget)
+        }
+        end = watch_paused_send(session, keys, content.len()) => end,
+    }
 }
 
 /// A client that holds unacknowledged messages must not wait for the quota, because the ACKs that would free it may be
@@ -58,27 +61,35 @@ async fn admit_to_disk(session: &Session<'_>, bytes: u64) -> Result<Reservation<
     }
 }
 
-/// Returns if another copy of the message is accepted, whose deduplication window could end before this wait does.
+/// Completes when another copy of the message is accepted, whose deduplication window could end before this wait does.
 ///
-/// While we do not read, only a failing write reveals that the client has gone. But such a probe resets the connection,
-/// and so loses what the client sent before it left. We therefore probe only if paused connections crowd out others:
-/// at the connection limit, or if those at a full store, each with about `bytes_at_quota`, use too much memory.
-async fn watch_paused_send(session: &Session<'_>, key: Option<Key>, bytes_at_quota: usize) -> Result {
+/// It also looks for a client that has left. While we do not read, only a failing write reveals that. But such a probe
+/// resets the connection, and loses the rest of what the client has sent. So we probe only if the paused connections
+/// crowd out others: if each is like this one, they hold too much memory, or more of some other limit than is left.
+async fn watch_paused_send(session: &Session<'_>, keys: Keys, frame_bytes: usize) -> Result {
     let Session { server, client, .. } = *session;
     loop {
         sleep(PROBE_INTERVAL).await;
-        if server.broker().absorb_duplicate(client, key) {
+        let mut broker = server.broker();
+        if broker.absorb_duplicate(client, keys) {
             return Ok(());
         }
-        let is_crowded = server.connection_slots.available_permits() == 0
-            || server.disk.waiting_producers() * bytes_at_quota > MAX_PAUSED_BYTES;
-        match session.version {
+        let paused = server.disk.waiting_producers() + server.write_budget.stats().waiting as usize;
+        let is_crowded = (paused * (frame_bytes + READ_BYTES)) as u64
+            > server.options.memory_limit.max(MIN_PAUSED_BYTES)
+            || paused > server.connection_slots.available_permits()
+            || broker.lacks_room_for_more_like(client, paused)
+            || server.is_accept_failing.load(Ordering::Relaxed);
+        if is_crowded {
+            broker.crowding.warn(format_args!(
+                "too many producers are paused, so any that have left lose their unconfirmed messages"
+            ));
             // STOMP 1.0 has no heart-beats, and Ruby's client fails on the newlines of a probe.
-            Version::V1_0 if is_crowded && session.peer.has_closed() => {
+            if session.version != Version::V1_0 {
+                broker.probe(client);
+            } else if session.peer.has_closed() {
                 return Err("the client has left while its SEND was paused".into());
             }
-            Version::V1_1 | Version::V1_2 if is_crowded => server.broker().probe(client),
-            _ => {}
         }
     }
 }

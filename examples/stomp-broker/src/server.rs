@@ -8,6 +8,7 @@ use crate::store::{Commits, Store};
 use crate::{Result, connection, log};
 use queuecore::usage::{self, Usage};
 use queuecore::{Heap, Shared};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use std::{io, process};
@@ -34,6 +35,7 @@ pub struct Server {
     pub write_budget: Shared<Usage>,
     pub disk: DiskQuota,
     pub connection_slots: Semaphore,
+    pub is_accept_failing: AtomicBool,
     pub memory: Shared<Usage>,
     pub ignored_headers: IgnoredHeaders,
     /// Each connection holds a receiver until it has closed.
@@ -52,6 +54,7 @@ impl Server {
             write_budget: tracker((options.memory_limit / 4).min(4 << 20))?,
             disk,
             connection_slots: Semaphore::new(options.max_connections as usize),
+            is_accept_failing: AtomicBool::new(false),
             memory,
             ignored_headers: IgnoredHeaders::default(),
             stop_reason: watch::Sender::default(),
@@ -92,7 +95,9 @@ impl Server {
     {
         let mut failures = log::Throttled::default();
         loop {
-            match accept().await {
+            let accepted = accept().await;
+            self.is_accept_failing.store(accepted.is_err(), Ordering::Relaxed);
+            match accepted {
                 Ok((socket, peer)) => drop(tokio::spawn(connection::run(self.clone(), socket, peer))),
                 Err(error) => {
                     // The process may be out of file descriptors, so give other connections time to close.

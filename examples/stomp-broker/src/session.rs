@@ -149,7 +149,7 @@ fn ack_mode(frame: &Frame) -> Result<AckMode> {
 }
 
 /// Other brokers take 0 or -1 to mean unlimited, so those select the default. So does an invalid value in ActiveMQ's
-/// header, because clients that were written for 0.2.8 may send anything in it.
+/// header, because a header that is meant for another broker must not get a client refused.
 fn prefetch(frame: &Frame) -> Result<usize> {
     let parse = |count: &str| match count.trim().parse::<isize>().map_err(|error| *error.kind()) {
         Ok(count @ 1..) => Some(count as usize),
@@ -168,5 +168,7 @@ fn message_id(frame: &Frame) -> Result<MessageId> {
     let [usual, other] =
         if frame.version == Version::V1_0 { ["message-id", "id"] } else { ["id", "message-id"] };
     let id = frame.header(usual).or(frame.header(other)).and_then(|id| id.parse().ok());
-    Ok(MessageId(id.ok_or("id must be the ack header of a message, or message-id its message-id")?))
+    Ok(MessageId(
+        id.ok_or("id must be the ack header of a message; before STOMP 1.2, send its message-id header")?,
+    ))
 }

@@ -2,38 +2,46 @@
 
 use crate::log::{self, mib};
 use crate::server::Server;
+use crate::store::Position;
 
-pub struct StatusLine([u64; 6]);
+/// Remembers the counters of the previous line.
+#[derive(Clone, Copy, PartialEq)]
+pub struct StatusLine {
+    changes: Position,
+    reads: u64,
+    loaded: u64,
+    evicted: u64,
+    memory: u64,
+}
 
 impl StatusLine {
     pub fn new(server: &Server) -> StatusLine {
-        let broker = server.broker();
-        let (changes, stats, memory) = (broker.submitted(), broker.stats(), server.memory.bytes() as u64);
-        StatusLine([
-            changes.inserts,
-            changes.deletes,
-            stats.fetches,
-            stats.loaded,
-            stats.totals.evicted,
+        let (broker, memory) = (server.broker(), server.memory.bytes() as u64);
+        let (changes, stats) = (broker.submitted(), broker.stats());
+        StatusLine {
+            changes,
+            reads: stats.fetches,
+            loaded: stats.loaded,
+            evicted: stats.totals.evicted,
             memory,
-        ])
+        }
     }
 
     /// Logs what has happened since the previous line, if anything has.
     pub fn log(&mut self, server: &Server) {
-        let (StatusLine(before), now) = (std::mem::replace(self, StatusLine::new(server)), self.0);
-        let [accepted, removed, reads, loaded, evicted] =
-            std::array::from_fn(|index| now[index] - before[index]);
-        let [inserts, deletes, .., memory] = now;
+        let (before, now) = (std::mem::replace(self, StatusLine::new(server)), *self);
+        let (accepted, removed) =
+            (now.changes.inserts - before.changes.inserts, now.changes.deletes - before.changes.deletes);
+        let (reads, evicted) = (now.reads - before.reads, now.evicted - before.evicted);
         if now != before && server.options.status_interval > 0 {
             log::write(format_args!(
                 "status: {accepted} messages in, {removed} out, backlog {} ({:.1} MiB), memory {:.1} of {:.1} MiB, \
                  {reads} store reads, {:.1} messages per read, {evicted} evicted",
-                inserts.saturating_sub(deletes),
+                now.changes.inserts.saturating_sub(now.changes.deletes),
                 mib(server.disk.bytes()),
-                mib(memory),
+                mib(now.memory),
                 mib(server.options.memory_limit),
-                loaded as f64 / reads.max(1) as f64,
+                (now.loaded - before.loaded) as f64 / reads.max(1) as f64,
             ));
         }
     }

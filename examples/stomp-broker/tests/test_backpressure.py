@@ -11,7 +11,8 @@ The time limits in this module only detect starvation. They allow for a heavily 
 the broker's speed.
 """
 
-import contextlib
+import os
+import resource
 import time
 
 from broker import BrokerTest
@@ -51,21 +52,23 @@ class FullStore(BrokerTest):
         broker.drain(queue, count)
         self.assert_numbers(broker.drain(other, 300), range(300))
 
-    def test_paused_clients_that_have_left_do_not_use_up_the_connections(self) -> None:
-        for version in "1.0", "1.2":
-            with self.subTest(version):
-                broker, queue = self.start_broker("--max-connections", "2", disk=MIB), new_queue()
+    def test_paused_clients_that_have_left_do_not_lock_out_the_consumer(self) -> None:
+        """Each one subscribes to a reply queue, publishes to the full store, and gives up."""
+        limits = "--max-connections", "--max-subscriptions", "--max-queues", "file descriptors"
+        for limit, version in [(limit, "1.2") for limit in limits] + [(limits[0], "1.0")]:
+            with self.subTest(limit=limit, version=version):
+                broker, queue = self.start_broker(*([limit, "10"] if limit[0] == "-" else []), disk=MIB), new_queue()
                 _, count = self.fill(broker, queue, 1000)
-                client = broker.connect(version=version)
-                client.write(send_frame(queue, 0, 1000))
-                self.assertIsNone(client.unexpected_frame())
-                client.close()
-                consumer = None
-                while consumer is None:
-                    time.sleep(0.05)
-                    with contextlib.suppress(Closed):
-                        consumer = broker.connect().subscribe(queue)
-                self.assert_numbers(consumer.consume(count), range(count))
+                if limit == "file descriptors":
+                    most = len(os.listdir(f"/proc/{broker.process.pid}/fd")) + 10
+                    resource.prlimit(broker.process.pid, resource.RLIMIT_NOFILE, (most, most))
+                for _ in range(12):
+                    client = broker.connect(version=version).subscribe(new_queue())
+                    client.write(send_frame(queue, 0, 1000))
+                    self.assertIsNone(client.unexpected_frame())
+                    client.close()
+                self.assert_numbers(broker.connect().subscribe(queue).consume(count), range(count))
+                self.assertIn("any that have left lose their unconfirmed messages", broker.stderr)
 
     def test_a_full_store_can_be_drained_and_accepts_messages_again(self) -> None:
         broker, queue = self.start_broker(disk=4 * MIB), new_queue()

@@ -76,10 +76,18 @@ class RepublishedCopies(ProtocolTest):
             self.republish(message, self.queue)
         self.assertEqual(self.broker.drain(self.queue), [0])
 
+    def test_a_resend_is_a_duplicate_even_if_the_queue_has_meanwhile_issued_its_message_id(self) -> None:
+        client = self.broker.connect().publish(self.queue, [0]).subscribe(self.queue)
+        next_id = int(client.receive().headers["message-id"]) + 1
+        for _ in range(2):
+            client.call("SEND", {"destination": self.queue, "deduplication-id": "x", "message-id": next_id}, b"1 ")
+        client.disconnect()
+        self.assertEqual(self.broker.drain(self.queue), [0, 1])
+
     def test_a_producer_that_sets_its_own_message_id_is_still_deduplicated(self) -> None:
         self.broker.connect().publish(self.queue, range(3))
         future_id = int(self.take(self.queue).headers["message-id"]) + 1000
-        for id in 1, 2, "uuid", future_id:
+        for id in future_id, 1, 2, "uuid", future_id + 1:
             headers = {"destination": self.queue, "deduplication-id": "x", "message-id": id}
             self.broker.connect().call("SEND", headers, b"3 ")
         self.assertEqual(self.broker.drain(self.queue), [1, 2, 3])

@@ -1,4 +1,4 @@
-"""Unmodified client libraries for Python, Ruby and Perl work with their default settings."""
+"""Unmodified client libraries for Python, Ruby, Perl and PHP work with their default settings."""
 
 import queue
 import subprocess
@@ -76,6 +76,15 @@ class Stomp10Clients(BrokerTest):
                 result = client.subscribe(results).receive()
                 self.assertEqual((result.body, result.headers["path"]), (b"a\0b\n\n", r"D:\tmp"))
                 self.assertEqual(broker.drain(jobs), [])
+
+    def test_php_receives_every_message_of_a_backlog(self) -> None:
+        """Its cumulative ACK would also delete the messages that its parser has dropped."""
+        broker, queue = self.start_broker(), new_queue()
+        broker.connect().publish(queue, range(50))
+        command = ["php", str(CLIENTS / "consumer.php"), str(broker.port), queue, "50"]
+        output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=TIMEOUT).stdout
+        self.assertEqual(output.split(), [str(number) for number in range(50)])
+        self.assertEqual(broker.drain(queue), [])
 
     def test_a_long_pause_at_the_connection_limit_does_not_break_the_ruby_client(self) -> None:
         broker, jobs = self.start_broker("--max-connections", "3", disk=MIB), new_queue()

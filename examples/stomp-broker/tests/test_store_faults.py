@@ -18,6 +18,18 @@ from client import KIB, MIB, TIMEOUT, Closed, encode, in_background, new_queue, 
 FAILING = "abs(-9223372036854775807 - 1 + 0 * id)"  # an integer overflow
 ENDLESS = "(WITH RECURSIVE n(i) AS (SELECT id UNION ALL SELECT i FROM n) SELECT count(*) FROM n)"
 
+# Fails the reads of whole database pages while the file TRIGGER exists.
+FAILING_READS = """
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+ssize_t pread64(int file, void *bytes, size_t size, off_t offset) {
+    if (size == 16384 && access(getenv("TRIGGER"), F_OK) == 0) return errno = EIO, -1;
+    return syscall(SYS_pread64, file, bytes, size, offset);
+}
+"""
+
 
 @contextlib.contextmanager
 def database_of(broker: Broker) -> Iterator[sqlite3.Connection]:
@@ -74,7 +86,7 @@ class Writes(BrokerTest):
                 self.assert_numbers(broker.drain(queue), range(count))
 
     def test_producers_that_exit_during_a_slow_commit_lose_nothing(self) -> None:
-        broker, queues = self.start_broker(memory=MIB), [new_queue() for _ in range(3)]
+        broker, queues = self.start_broker(memory=MIB), [new_queue() for _ in range(10)]
         with hung_writes(broker):
             for queue in queues:
                 client = broker.connect()
@@ -86,7 +98,7 @@ class Writes(BrokerTest):
         for queue in queues:
             self.assert_numbers(broker.drain(queue, 500), range(500))
 
-    def test_a_queue_keeps_its_number_until_its_deletes_are_durable(self) -> None:
+    def test_a_queue_is_not_removed_before_its_deletes_are_durable(self) -> None:
         broker, old, new = self.start_broker("--max-queues", "1"), new_queue(), new_queue()
         consumer = broker.connect().publish(old, [0]).subscribe(old)
         with hung_writes(broker):
@@ -225,21 +237,36 @@ class Reads(BrokerTest):
         image[start : start + 100] = bytes(100)
         path.write_bytes(image)
         broker.start()
-        with hung_writes(broker), self.assertRaisesRegex(Closed, "ERROR: the store cannot read .*salvage.py"):
+        with hung_writes(broker), self.assertRaisesRegex(Closed, "ERROR: the store cannot be read.*salvage.py"):
             consumer = broker.connect().subscribe(queue)
             while True:
                 consumer.write(encode("ACK", {"id": consumer.receive().headers["ack"], "receipt": "held"}))
         self.assertEqual(broker.process.wait(TIMEOUT), 1)
-        self.assertRegex(broker.stderr, f'error: the store cannot read "{queue}".*salvage.py')
+        self.assertRegex(broker.stderr, "error: the store cannot be read.*salvage.py")
 
-    def test_a_read_that_reports_corruption_only_briefly_is_retried(self) -> None:
+    def test_a_partly_zeroed_page_is_not_skipped_by_a_retry(self) -> None:
+        broker, queue = self.start_broker(), new_queue()
+        broker.connect().publish(queue, range(5000), 500, window=1000)
+        broker.stop()
+        image = bytearray((path := broker.data / "queues.db").read_bytes())
+        start = image.rindex(b"\n\n2500 x") // (16 * KIB) * 16 * KIB + 8 * KIB
+        image[start : start + 4 * KIB] = bytes(4 * KIB)
+        path.write_bytes(image)
+        broker.start()
+        with self.assertRaisesRegex(Closed, "ERROR: the store cannot be read.*salvage.py"):
+            broker.connect().subscribe(queue).consume(2600)
+
+    def test_an_io_error_is_retried_although_sqlite_reports_it_as_corruption(self) -> None:
         broker = self.start_with_backlog(queue := new_queue())
-        with database_of(broker) as database:
-            database.execute("PRAGMA synchronous = OFF")
-            database.execute("UPDATE messages SET content = CAST(content AS TEXT)")
-            consumer = broker.connect().subscribe(queue)
-            broker.wait_for_log("a read has failed")
-            database.execute("UPDATE messages SET content = CAST(content AS BLOB)")
+        broker.stop()
+        library, trigger = broker.data.parent / "failing-reads.so", broker.data.parent / "trigger"
+        subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=FAILING_READS, text=True, check=True)
+        broker.launcher = ["env", f"LD_PRELOAD={library}", f"TRIGGER={trigger}"]
+        broker.start()
+        trigger.touch()
+        consumer = broker.connect().subscribe(queue)
+        broker.wait_for_log("a read has failed and will be retried: Input/output error")
+        trigger.unlink()
         self.assert_numbers(consumer.consume(100), range(100))
 
     def test_failed_reads_are_retried(self) -> None:

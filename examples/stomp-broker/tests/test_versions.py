@@ -85,5 +85,5 @@ class Headers(ProtocolTest):
                 self.assertEqual(self.forward(sender, headers, receiver), plain, f"from {sender} to {receiver}")
 
     def test_what_stomp_1_0_cannot_represent_forges_no_header_and_no_body(self) -> None:
-        headers = {"a": r"1\nforged\c2\n\nbody", r"b\cc": "3", "empty": "", "blank": " ", "ack ": "4"}
-        self.assertEqual(self.forward("1.2", headers, "1.0"), {"a": r"1\nforged:2\n\nbody", r"b\cc": "3"})
+        headers = {"a": r"1\rforged\c2\n\nbody", r"b\cc": "3", "empty": "", "blank": " ", "ack ": "4"}
+        self.assertEqual(self.forward("1.2", headers, "1.0"), {"a": r"1\rforged:2\n\nbody", r"b\cc": "3"})

@@ -1,11 +1,12 @@
 //! Keeps hung consumers from holding the memory that others need.
 //!
 //! Under memory pressure, a body is released as soon as it has been copied to an outbox. Otherwise, it is kept for a
-//! cheap redelivery. The pressure may come later, so a check runs once a second. If memory is short, it takes back:
+//! cheap redelivery. The pressure may come later, so a check runs once a second. If memory is short, it does two things:
 //!
-//! - The bodies of each subscription that has held a message since the previous check.
-//! - The credit of each queue whose subscriptions have taken nothing since then, and still cannot. The group protects as
-//!   much of a cache from eviction as the last pull has asked for, until a body of that queue is released.
+//! - It releases the bodies of each subscription that has held a message since the previous check.
+//! - It withdraws the *open credit* of each queue whose subscriptions have taken nothing since then, and still cannot.
+//!   That is the amount that the last pull has asked for. The group protects as much of the queue's cache from eviction
+//!   until one of its bodies is released.
 
 use super::queues::Queue;
 use super::subscriptions::{Subscription, SubscriptionId, Subscriptions};
@@ -39,12 +40,12 @@ impl BodyRelease {
         Ok(group.usage(queue)?.is_under_pressure(self.percent))
     }
 
-    /// Call it after a pull that has released a body, and when a queue's last subscription has ended.
+    /// Notes that a queue has no open credit, because its pull has released a body or its last subscription has ended.
     pub fn forget_credit(&mut self, queue: QueueId) {
         self.open_credit.remove(&queue);
     }
 
-    /// Call it after delivering a message whose body is kept.
+    /// Includes a subscription in the next check, because it has just kept a body.
     pub fn watch(&mut self, id: SubscriptionId, subscription: &mut Subscription) {
         if subscription.held_since_check.is_none() {
             subscription.held_since_check = Some(0);
@@ -60,7 +61,8 @@ impl BodyRelease {
         }
         for id in mem::take(&mut self.holders) {
             let Ok(holder) = subscriptions.get_mut(id) else { continue };
-            if holder.held_since_check.take() > Some(0) && self.lacks_memory(group, holder.queue)? {
+            let is_slow = holder.held_since_check.take().is_some_and(|count| count > 0);
+            if is_slow && self.lacks_memory(group, holder.queue)? {
                 for row in &holder.unacknowledged {
                     group.release_body(holder.queue, row.id.sequence());
                 }

@@ -85,7 +85,8 @@ impl Broker {
         self.hold_reply(client, last_frame, true);
     }
 
-    /// Call it before `close` with an ERROR once no more commits will be reported, or that frame would wait for them.
+    /// Drops the replies that wait for a commit, so that an ERROR can be sent after the store has failed. The next call
+    /// for this client must be `close`, because a receipt would no longer wait either.
     pub fn abandon_replies(&mut self, client: ClientId) {
         self.clients[client].outbox.drop_held_replies();
         self.clients[client].changes = Position::default();
@@ -103,6 +104,11 @@ impl Broker {
         if outbox.release_replies(self.durable) {
             self.clients.awaiting_commit.insert(client);
         }
+    }
+
+    /// Whether the free subscriptions or queues would not suffice for `count` more clients like this one.
+    pub fn lacks_room_for_more_like(&self, client: ClientId, count: usize) -> bool {
+        count * self.clients[client].subscriptions.len() > self.subscriptions.room().min(self.queues.room())
     }
 
     /// Makes the connection write something. STOMP allows newlines between frames.

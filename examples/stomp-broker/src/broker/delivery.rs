@@ -9,7 +9,6 @@ use crate::{Result, stomp};
 use bytes::Bytes;
 use queuecore::owning::{MessageRef, PullError, QueueId};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// These two bound how long the dispatcher holds the lock.
@@ -17,8 +16,6 @@ const MAX_TURNS: usize = 64;
 const MAX_PULL: usize = 128;
 /// Delivery pauses while this many acknowledged messages are not yet deleted. A crash redelivers them.
 const MAX_PENDING_DELETES: u64 = 20_000;
-/// SQLite reports an I/O error during a read as corruption, so the broker retries for this long before it stops.
-const CORRUPTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Broker {
     /// Tells the dispatcher to call `serve_queues` for a reason that the group does not know about.
@@ -34,27 +31,32 @@ impl Broker {
         // The commit that ends this pause also wakes the dispatcher.
         if self.writer.submitted().deletes - self.durable.deletes < MAX_PENDING_DELETES {
             for queue in self.queues.take_due(MAX_TURNS)? {
-                if let Some(error) = self.serve(queue)? {
-                    self.handle_failed_read(queue, error)?;
-                }
+                self.serve(queue)?;
             }
         }
         Ok(self.queues.group.ready())
     }
 
-    /// Returns the error if the pull has failed.
-    fn serve(&mut self, id: QueueId) -> Result<Option<PullError<rusqlite::Error>>> {
+    fn serve(&mut self, id: QueueId) -> Result {
         let Broker { queues, clients, subscriptions, body_release, .. } = self;
         let queue = queues.group.store_mut(id)?;
         if !find_taker(queue, subscriptions, clients) {
-            return Ok(None);
+            return Ok(());
         }
         let takers = queue.turns.iter().take(MAX_PULL).filter_map(|id| subscriptions.get(*id).ok());
         let credit: usize = takers.map(|subscription| subscriptions.credit(subscription)).sum();
         let releases = body_release.begin_pull(&queues.group, id)?;
         let mut deliveries = match queues.group.pull(id, credit.min(MAX_PULL)) {
             Ok(deliveries) => deliveries,
-            Err(error) => return Ok(Some(error)),
+            Err(PullError::Store(error)) if is_corrupt(&error) => {
+                return Err(format!("the store cannot be read: {}", explain(&error)).into());
+            }
+            // No message is lost, and the queue is ready again within two ticks.
+            Err(error) => {
+                return Ok(self
+                    .read_failures
+                    .warn(format_args!("a read has failed and will be retried: {error}")));
+            }
         };
         let count = deliveries.len();
         // If the outboxes fill up, the remaining deliveries return to the queue.
@@ -62,27 +64,12 @@ impl Broker {
             && let Some(mut delivery) = deliveries.next()
         {
             let (message, queue) = delivery.message_and_store();
-            queue.corrupt_since = None;
             let (taker, subscription) = copy_to_outbox(&message, queue, subscriptions, clients)?;
             if releases { delivery.release_body() } else { body_release.watch(taker, subscription) }
         }
         if releases && count > 0 {
             body_release.forget_credit(id);
         }
-        Ok(None)
-    }
-
-    /// No message is lost, and the queue is ready again within two ticks. But no retry can read a corrupt page.
-    fn handle_failed_read(&mut self, id: QueueId, error: PullError<rusqlite::Error>) -> Result {
-        if let PullError::Store(error) = &error
-            && is_corrupt(error)
-        {
-            let Queue { corrupt_since, name, .. } = self.queues.group.store_mut(id)?;
-            if corrupt_since.get_or_insert_with(Instant::now).elapsed() >= CORRUPTION_TIMEOUT {
-                return Err(format!("the store cannot read {name:?}: {}", explain(error)).into());
-            }
-        }
-        self.read_failures.warn(format_args!("a read has failed and will be retried: {error}"));
         Ok(())
     }
 }

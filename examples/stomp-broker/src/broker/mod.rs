@@ -17,6 +17,7 @@ pub use clients::ClientId;
 pub use consumers::Verdict;
 pub use disk_quota::DiskQuota;
 pub use outbox::Signals;
+pub use producers::Keys;
 pub use subscriptions::{AckMode, SubscriptionName};
 
 use crate::options::Options;
@@ -45,6 +46,7 @@ pub struct Broker {
     durable: Position,
     body_release: BodyRelease,
     read_failures: log::Throttled,
+    pub crowding: log::Throttled,
 }
 
 impl Broker {
@@ -70,6 +72,7 @@ impl Broker {
             durable: totals.position,
             body_release: BodyRelease::new(options.memory_limit),
             read_failures: log::Throttled::default(),
+            crowding: log::Throttled::default(),
         };
         Ok((broker, commits))
     }

@@ -1,31 +1,35 @@
 //! Gives each queue name a number, which is part of its message IDs.
 //!
-//! A removed queue keeps its number until all others have been used, as its row in the store does. So its message IDs
-//! are still recognized when a consumer republishes the last job of a queue, even after a restart.
+//! The name of a removed queue is *retired*: it keeps its number, as its row in the store does, until no unused number
+//! is left. So its message IDs are still recognized when a consumer republishes the last job of a queue.
 
 use crate::store::{MessageId, StoredQueue};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
-/// At least this many removed queues keep their numbers, unless `--max-queues` leaves no room for that.
+/// At least this many retired names keep their numbers, unless `--max-queues` leaves no room for that.
 const MIN_RETIRED: u64 = 10_000;
 
 #[derive(Default)]
 pub struct Numbers {
     /// The number of each name, and its key in `retired` if it is there.
     by_name: HashMap<Arc<str>, (u64, u64)>,
-    /// The names of removed queues, the oldest first.
+    /// The oldest first.
     retired: BTreeMap<u64, Arc<str>>,
     retirements: u64,
-    never_used: Vec<u64>,
+    never_used: VecDeque<u64>,
 }
 
 impl Numbers {
-    /// All stored queues start as removed ones.
+    /// All stored names start as retired ones. The store does not record their order.
     pub fn recover(max_queues: u64, stored: &[StoredQueue]) -> Numbers {
         let taken = HashSet::<u64>::from_iter(stored.iter().map(|queue| queue.number));
-        // With number 0, the IDs would look like the counters and timestamps that producers put into `message-id`.
-        let free = (1..MessageId::MAX_QUEUES).chain([0]).filter(|number| !taken.contains(number));
+        // A random start makes it unlikely that the message IDs of another broker look like ours. With number 0, the
+        // counters and timestamps that producers put into `message-id` would, so that is the last resort.
+        let start = 1 + RandomState::new().hash_one(()) % (MessageId::MAX_QUEUES - 1);
+        let free =
+            (start..MessageId::MAX_QUEUES).chain((0..start).rev()).filter(|number| !taken.contains(number));
         let never_used =
             free.take(((max_queues + MIN_RETIRED) as usize).saturating_sub(taken.len())).collect();
         let mut numbers = Numbers { never_used, ..Numbers::default() };
@@ -43,8 +47,10 @@ impl Numbers {
             self.retired.remove(retirement);
             return Some(*number);
         }
-        let number =
-            self.never_used.pop().or_else(|| Some(self.by_name.remove(&self.retired.pop_first()?.1)?.0))?;
+        let number = self
+            .never_used
+            .pop_front()
+            .or_else(|| Some(self.by_name.remove(&self.retired.pop_first()?.1)?.0))?;
         self.by_name.insert(name.clone(), (number, 0));
         Some(number)
     }

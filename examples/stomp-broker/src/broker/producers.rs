@@ -15,26 +15,30 @@ use queuecore::owning::Write;
 use queuecore::usage::Reservation;
 use std::mem;
 
+/// A message is a duplicate if one of these is known. It has none without a deduplication ID, and usually one.
+pub type Keys = [Option<Key>; 2];
+
 impl Broker {
-    /// A message without a deduplication ID has no key, and is never a duplicate.
-    ///
     /// A consumer may retry a job by republishing it with all of its headers. That copy is a new message, so its key
     /// includes the `message-id` of the original, which is the same if the consumer has to send the copy again.
-    pub fn key_of(&self, destination: &str, send: &Frame) -> Option<Key> {
-        let key = self
-            .deduplication
-            .key_of(destination, send.header("deduplication-id").filter(|id| !id.is_empty())?);
-        match send.header("message-id").and_then(|id| id.parse().ok()) {
-            Some(id) if self.queues.has_issued(destination, MessageId(id)) => {
-                Some(key_from_bytes(&id.to_le_bytes(), &key))
+    pub fn keys_of(&self, destination: &str, send: &Frame) -> Keys {
+        let Some(id) = send.header("deduplication-id").filter(|id| !id.is_empty()) else { return [None; 2] };
+        let key = self.deduplication.key_of(destination, id);
+        let original = send.header("message-id").and_then(|id| id.parse().ok()).map(MessageId);
+        match original.filter(|id| self.queues.numbers.get(destination) == Some(id.queue_number())) {
+            None => [Some(key), None],
+            // If the queue has yet to issue this ID, the message is no copy, but a later resend could look like one.
+            Some(id) => {
+                let is_copy = id.sequence() <= self.queues.last_sequence(destination);
+                [(!is_copy).then_some(key), Some(key_from_bytes(&id.0.to_le_bytes(), &key))]
             }
-            _ => Some(key),
         }
     }
 
-    /// Returns whether the key belongs to a duplicate. If so, the client's receipts wait until the original is durable.
-    pub fn absorb_duplicate(&mut self, client: ClientId, key: Option<Key>) -> bool {
-        let Some(position) = key.and_then(|key| self.deduplication.find_original(&key)) else { return false };
+    /// Returns whether the keys belong to a duplicate. If so, the client's receipts wait until the original is durable.
+    pub fn absorb_duplicate(&mut self, client: ClientId, keys: Keys) -> bool {
+        let original = keys.iter().flatten().find_map(|key| self.deduplication.find_original(key));
+        let Some(position) = original else { return false };
         let changes = &mut self.clients[client].changes;
         changes.inserts = changes.inserts.max(position);
         true
@@ -51,11 +55,11 @@ impl Broker {
         client: ClientId,
         destination: &str,
         content: Bytes,
-        key: Option<Key>,
+        keys: Keys,
         disk: Reservation<'static>,
         budget: Reservation<'static>,
     ) -> Result {
-        if self.absorb_duplicate(client, key) {
+        if self.absorb_duplicate(client, keys) {
             return Ok(()); // another copy was accepted while this one waited
         }
         let queue = self.queues.find_or_add(destination)?; // only now, because it could be removed during a wait
@@ -69,18 +73,20 @@ impl Broker {
 
         let group = &mut self.queues.group;
         group.push(queue, id.sequence(), memory_size(content.len()), content.clone(), Write::Uncommitted)?;
-        let entry = key.map(|key| self.deduplication.begin_write(&key, position)).transpose();
-        let entry = entry.inspect_err(|_| _ = group.aborted(queue, id.sequence()))?; // or it would block the queue
+        let [first, second] =
+            keys.map(|key| key.map(|key| self.deduplication.begin_write(&key, position)).transpose());
+        let entries = first.and_then(|first| Ok([first, second?]));
+        let entries = entries.inspect_err(|_| _ = group.aborted(queue, id.sequence()))?; // or it would block the queue
         let state = group.store_mut(queue)?;
         let new_queue_name = (!mem::replace(&mut state.is_stored, true)).then(|| state.name.to_string());
         disk.detach();
-        self.writer.insert(Insert { id, content, key, entry, new_queue_name, queue, _budget: budget });
+        self.writer.insert(Insert { id, content, keys, entries, new_queue_name, queue, _budget: budget });
         self.clients[client].changes.inserts = position;
         Ok(())
     }
 
     pub(super) fn finish_insert(&mut self, insert: Insert) -> Result {
         self.queues.group.committed(insert.queue, insert.id.sequence())?;
-        insert.entry.map_or(Ok(()), |entry| self.deduplication.end_write(entry))
+        insert.entries.into_iter().flatten().try_for_each(|entry| self.deduplication.end_write(entry))
     }
 }

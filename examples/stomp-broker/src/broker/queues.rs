@@ -4,7 +4,7 @@ use super::numbers::Numbers;
 use super::subscriptions::SubscriptionId;
 use crate::Result;
 use crate::options::Options;
-use crate::store::{self, MessageId, Position, Store};
+use crate::store::{self, Position, Store};
 use bytes::Bytes;
 use queuecore::owning::read_pool::{ReadPool, Reader};
 use queuecore::owning::{self, Group, Page, PagingPolicy, QueueId, QueueOptions};
@@ -13,7 +13,7 @@ use queuecore::{Heap, Shared, cursor};
 use rusqlite::Connection;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::Notify;
 
 const READERS: usize = 4;
@@ -30,8 +30,6 @@ pub struct Queue {
     pub subscription_count: usize,
     /// The subscriptions that may be able to take a message, in round-robin order, and some that have ended.
     pub turns: VecDeque<SubscriptionId>,
-    /// Since when its reads have reported a corrupt file.
-    pub corrupt_since: Option<Instant>,
     is_due: bool,
     reader: Reader<Connection>,
 }
@@ -42,7 +40,9 @@ impl owning::Store for Queue {
 
     fn read(&mut self, page: &mut Page<Bytes, rusqlite::Error>) -> rusqlite::Result<()> {
         let number = self.number;
-        self.reader.submit(page, move |page, connection| store::read_page(connection, number, page));
+        self.reader.submit(page, move |page, reader| {
+            store::with_io_errors(|| store::read_page(reader, number, page))
+        });
         Ok(())
     }
 }
@@ -52,7 +52,7 @@ pub struct Queues {
     pool: ReadPool<Connection>,
     by_name: HashMap<Arc<str>, QueueId>,
     max_count: usize,
-    numbers: Numbers,
+    pub numbers: Numbers,
     /// New queues continue above the highest sequence number of earlier runs and removed queues, so no message ID is
     /// used twice.
     last_retired_sequence: u64,
@@ -103,6 +103,10 @@ impl Queues {
         Ok(queues)
     }
 
+    pub fn room(&self) -> usize {
+        self.max_count.saturating_sub(self.by_name.len())
+    }
+
     pub fn find(&self, name: &str) -> Option<QueueId> {
         self.by_name.get(name).copied()
     }
@@ -111,9 +115,7 @@ impl Queues {
     pub fn find_or_add(&mut self, name: &str) -> Result<QueueId> {
         match self.find(name) {
             Some(queue) => Ok(queue),
-            None if self.by_name.len() >= self.max_count => {
-                Err("there are too many queues; see --max-queues".into())
-            }
+            None if self.room() == 0 => Err("there are too many queues; see --max-queues".into()),
             None => self.add(name.into(), false),
         }
     }
@@ -127,7 +129,6 @@ impl Queues {
             last_delete: 0,
             subscription_count: 0,
             turns: VecDeque::new(),
-            corrupt_since: None,
             is_due: false,
             reader: self.pool.reader(),
         };
@@ -159,16 +160,15 @@ impl Queues {
         Ok(())
     }
 
-    /// Call it after each commit.
+    /// Removes the queues that were only waiting for this commit.
     pub fn remove_drained(&mut self, durable: Position) -> Result {
         std::mem::take(&mut self.draining).into_iter().try_for_each(|id| self.remove_if_unused(id, durable))
     }
 
-    /// Whether the message came from the queue with this name, even if that queue has since been removed.
-    pub fn has_issued(&self, name: &str, message: MessageId) -> bool {
+    /// No message of this queue has had a higher sequence number, even if the queue has been removed.
+    pub fn last_sequence(&self, name: &str) -> u64 {
         let queue = self.find(name).and_then(|id| self.group.store(id).ok());
-        self.numbers.get(name) == Some(message.queue_number())
-            && message.sequence() <= queue.map_or(self.last_retired_sequence, |queue| queue.last_sequence)
+        queue.map_or(self.last_retired_sequence, |queue| queue.last_sequence)
     }
 
     /// Adds a subscription to the queue's turns.

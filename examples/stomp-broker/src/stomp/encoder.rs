@@ -92,6 +92,7 @@ impl Message<'_> {
             }
         }
         output.extend_from_slice(rest);
+        end_frame(output, version);
     }
 }
 
@@ -105,10 +106,16 @@ fn frame<'a>(
     output.push(b'\n');
     headers.into_iter().for_each(|(name, value)| put_header(&mut output, version, name, value));
     output.extend_from_slice(b"\n\0");
+    end_frame(&mut output, version);
     output
 }
 
-/// STOMP 1.0 has no escapes, but a newline, or a colon in a name, would forge another header, so those stay escaped.
+/// PHP's extension discards a frame unless a newline separates it from the next.
+fn end_frame(output: &mut Vec<u8>, version: Version) {
+    output.extend((version == Version::V1_0).then_some(b'\n'));
+}
+
+/// STOMP 1.0 has no escapes, but a line break, or a colon in a name, could forge another header, so those stay escaped.
 /// Its clients also trim what they read, so a header is left out if that would change its name or empty its value.
 fn put_header(output: &mut Vec<u8>, version: Version, name: &str, value: &str) {
     let has_escapes = version != Version::V1_0;
@@ -118,7 +125,7 @@ fn put_header(output: &mut Vec<u8>, version: Version, name: &str, value: &str) {
     for (text, delimiter) in [(name, b':'), (value, b'\n')] {
         for byte in text.bytes() {
             match byte {
-                b'\r' if version == Version::V1_2 => output.extend_from_slice(br"\r"),
+                b'\r' if version != Version::V1_1 => output.extend_from_slice(br"\r"),
                 b'\n' => output.extend_from_slice(br"\n"),
                 b':' if has_escapes || byte == delimiter => output.extend_from_slice(br"\c"),
                 b'\\' if has_escapes => output.extend_from_slice(br"\\"),

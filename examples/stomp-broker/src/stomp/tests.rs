@@ -50,7 +50,7 @@ fn parse_headers(head: &str, version: Version) -> Vec<(String, String)> {
         }))
         .join(r"\"),
     };
-    assert!(version != Version::V1_2 || !head.contains('\r'), "{head:?} has a carriage return");
+    assert!(version == Version::V1_1 || !head.contains('\r'), "{head:?} has a carriage return");
     let headers = head.split('\n').skip(1).filter_map(|line| line.split_once(':'));
     headers.map(|(name, value)| (unescape(name), unescape(value))).collect()
 }
@@ -68,7 +68,8 @@ fn check_delivery(send: &Frame, version: Version) {
     }
     .encode(&mut output, version);
     let (head, rest) = output.split_at(output.windows(2).position(|pair| pair == b"\n\n").unwrap_or(0));
-    assert_eq!(rest, [b"\n\n", &send.body[..], b"\0"].concat());
+    let end: &[u8] = if version == Version::V1_0 { b"\0\n" } else { b"\0" };
+    assert_eq!(rest, [b"\n\n", &send.body[..], end].concat());
 
     let length = send.body.len().to_string();
     let ours = [("destination", "/queue/a:b"), ("subscription", "\\"), ("message-id", "7"), ("ack", "7")];
@@ -83,7 +84,8 @@ fn check_delivery(send: &Frame, version: Version) {
     if version == Version::V1_0 {
         expected.retain(|(name, value)| name.trim() == name && !value.trim().is_empty());
         for (name, value) in &mut expected {
-            (*name, *value) = (name.replace('\n', r"\n").replace(':', r"\c"), value.replace('\n', r"\n"));
+            let escape = |text: &str| text.replace('\n', r"\n").replace('\r', r"\r");
+            (*name, *value) = (escape(name).replace(':', r"\c"), escape(value));
         }
     }
     assert_eq!(custom, expected, "{version:?}");

@@ -41,9 +41,9 @@ pub fn disk_size(length: usize) -> u64 {
 pub struct Insert {
     pub id: MessageId,
     pub content: Bytes,
-    /// The key of its deduplication ID, and that key's entry in the history.
-    pub key: Option<Key>,
-    pub entry: Option<Entry>,
+    /// The keys of its deduplication ID, and their entries in the history.
+    pub keys: [Option<Key>; 2],
+    pub entries: [Option<Entry>; 2],
     /// A queue's name is stored with its first message.
     pub new_queue_name: Option<String>,
     /// The group's ID of the queue, for reporting the commit.

@@ -20,6 +20,17 @@ pub fn is_busy(error: &(dyn std::error::Error + 'static)) -> bool {
     error.downcast_ref().and_then(Error::sqlite_error_code) == Some(ErrorCode::DatabaseBusy)
 }
 
+/// SQLite reports an I/O error during a read as corruption. This tells them apart, because a retry may fix the former.
+pub fn with_io_errors(query: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
+    errno::set_errno(errno::Errno(0));
+    query().map_err(|failure| match errno::errno() {
+        cause @ errno::Errno(libc::EIO | libc::ENXIO | libc::ERANGE) => {
+            error(ffi::SQLITE_IOERR_READ, &cause.to_string())
+        }
+        _ => failure,
+    })
+}
+
 pub fn is_corrupt(error: &(dyn std::error::Error + 'static)) -> bool {
     error.downcast_ref().is_some_and(|error| match error {
         Error::SqliteFailure(failure, _) => {

@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The writer sets it when the file system has no space.
+/// True while commits fail because the database cannot grow.
 pub(super) static IS_DISK_FULL: AtomicBool = AtomicBool::new(false);
 
 /// Run it on a thread of its own. It never returns.
 pub fn warn_while_full(server: &Server, reader: Connection) {
     loop {
         sleep(POLL_INTERVAL);
-        let problem = match (IS_DISK_FULL.swap(false, Ordering::Relaxed), server.disk.waiting_producers()) {
+        let problem = match (IS_DISK_FULL.load(Ordering::Relaxed), server.disk.waiting_producers()) {
             (true, _) => "the disk is full",
             (false, 1..) => "producers are paused until messages are consumed; see --disk-limit",
             (false, 0) => continue,

@@ -18,7 +18,7 @@ mod sqlite_file;
 mod writer;
 
 pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
-pub use errors::{explain, is_busy, is_corrupt};
+pub use errors::{explain, is_busy, is_corrupt, with_io_errors};
 pub use full_store::warn_while_full;
 pub use writer::{Commit, Commits, Writer};
 
@@ -106,7 +106,10 @@ impl Store {
                 deletes.get((totals.position.deletes - start.deletes) as usize..).unwrap_or_default();
             delete_messages(connection, deletes, &mut totals)?; // first, so that the inserts can reuse the pages
             insert_messages(connection, inserts, &mut totals)?;
-            self.keys.append(connection, &Vec::from_iter(inserts.iter().filter_map(|insert| insert.key)))?;
+            self.keys.append(
+                connection,
+                &Vec::from_iter(inserts.iter().flat_map(|insert| insert.keys).flatten()),
+            )?;
             let Totals { disk_bytes, last_sequence, position, .. } = totals;
             connection
                 .prepare_cached(

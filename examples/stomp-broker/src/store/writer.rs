@@ -21,8 +21,8 @@ use tokio::sync::oneshot;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(1);
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
-/// A commit takes no more deletes than this, so that a bulk ACK does not delay the receipts of other clients. It exceeds
-/// the write budget, so the inserts that take the place of deleted messages cannot get ahead of those deletes.
+/// Limits the deletes of one commit, so that a bulk ACK does not delay the receipts of other clients. The write budget
+/// is smaller than this, so inserts cannot get ahead of the deletes that make room for them.
 const MAX_DELETED_BYTES: u64 = 8 << 20;
 
 /// A completed transaction.
@@ -98,6 +98,7 @@ impl Lanes {
         while self.receive(inbox) {
             if self.try_commit(self.inserts.len(), self.next_deletes())? {
                 self.failures.resolve("writes have resumed");
+                IS_DISK_FULL.store(false, Ordering::Relaxed);
                 backoff = MIN_BACKOFF;
             } else if self.commit_what_fits()? {
                 backoff = MIN_BACKOFF;

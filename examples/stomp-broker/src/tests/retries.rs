@@ -14,8 +14,8 @@ fn repeated_and_split_commits_apply_each_change_exactly_once() -> Result {
     let insert = |sequence: u64| Insert {
         id: MessageId::new(0, sequence),
         content: vec![0; sequence as usize].into(),
-        key: Some([sequence as u8; 16]),
-        entry: None,
+        keys: [Some([sequence as u8; 16]), None],
+        entries: [None, None],
         new_queue_name: (sequence == 1).then(|| "/queue/a".into()),
         queue,
         _budget: budget.try_acquire_owned(0).unwrap(),

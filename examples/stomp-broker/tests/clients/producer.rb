@@ -2,7 +2,7 @@
 require "stomp"
 
 connection = Stomp::Connection.new("guest", "guest", "127.0.0.1", ARGV[0].to_i)
-connection.publish(ARGV[1], "0 ", receipt: "stored")
+connection.publish(ARGV[1], "0 ".ljust(2000), receipt: "stored")
 puts "sent"
 $stdout.flush
 puts connection.receive.command
