@@ -64,8 +64,8 @@ async fn admit_to_disk(session: &Session<'_>, bytes: u64) -> Result<Reservation<
 /// Completes when another copy of the message is accepted, whose deduplication window could end before this wait does.
 ///
 /// It also looks for a client that has left. While we do not read, only a failing write reveals that. But such a probe
-/// resets the connection, and loses the rest of what the client has sent. So we probe only if the paused connections
-/// crowd out others: if each is like this one, they hold too much memory, or more of some other limit than is left.
+/// resets the connection, and loses the rest of what the client has sent. So we probe only a client whose subscriptions
+/// would keep messages from other consumers, or if the paused connections use up the sockets or the memory.
 async fn watch_paused_send(session: &Session<'_>, keys: Keys, frame_bytes: usize) -> Result {
     let Session { server, client, .. } = *session;
     loop {
@@ -78,12 +78,13 @@ async fn watch_paused_send(session: &Session<'_>, keys: Keys, frame_bytes: usize
         let is_crowded = (paused * (frame_bytes + READ_BYTES)) as u64
             > server.options.memory_limit.max(MIN_PAUSED_BYTES)
             || paused > server.connection_slots.available_permits()
-            || broker.lacks_room_for_more_like(client, paused)
             || server.is_accept_failing.load(Ordering::Relaxed);
         if is_crowded {
             broker.crowding.warn(format_args!(
                 "too many producers are paused, so any that have left lose their unconfirmed messages"
             ));
+        }
+        if is_crowded || broker.has_subscriptions(client) {
             // STOMP 1.0 has no heart-beats, and Ruby's client fails on the newlines of a probe.
             if session.version != Version::V1_0 {
                 broker.probe(client);

@@ -95,14 +95,14 @@ impl Server {
     {
         let mut failures = log::Throttled::default();
         loop {
-            let accepted = accept().await;
-            self.is_accept_failing.store(accepted.is_err(), Ordering::Relaxed);
-            match accepted {
+            match accept().await {
                 Ok((socket, peer)) => drop(tokio::spawn(connection::run(self.clone(), socket, peer))),
                 Err(error) => {
                     // The process may be out of file descriptors, so give other connections time to close.
                     failures.warn(format_args!("cannot accept a connection: {error}"));
+                    self.is_accept_failing.store(true, Ordering::Relaxed);
                     sleep(Duration::from_millis(100)).await;
+                    self.is_accept_failing.store(false, Ordering::Relaxed);
                 }
             }
         }

@@ -53,17 +53,17 @@ class FullStore(BrokerTest):
         self.assert_numbers(broker.drain(other, 300), range(300))
 
     def test_paused_clients_that_have_left_do_not_lock_out_the_consumer(self) -> None:
-        """Each one subscribes to a reply queue, publishes to the full store, and gives up."""
-        limits = "--max-connections", "--max-subscriptions", "--max-queues", "file descriptors"
-        for limit, version in [(limit, "1.2") for limit in limits] + [(limits[0], "1.0")]:
+        """Each one publishes to the full store, and gives up."""
+        for limit, version in ("connections", "1.0"), ("connections", "1.2"), ("file descriptors", "1.2"):
             with self.subTest(limit=limit, version=version):
-                broker, queue = self.start_broker(*([limit, "10"] if limit[0] == "-" else []), disk=MIB), new_queue()
+                broker = self.start_broker("--max-connections", "10" if limit == "connections" else "1000", disk=MIB)
+                queue = new_queue()
                 _, count = self.fill(broker, queue, 1000)
                 if limit == "file descriptors":
                     most = len(os.listdir(f"/proc/{broker.process.pid}/fd")) + 10
                     resource.prlimit(broker.process.pid, resource.RLIMIT_NOFILE, (most, most))
                 for _ in range(12):
-                    client = broker.connect(version=version).subscribe(new_queue())
+                    client = broker.connect(version=version)
                     client.write(send_frame(queue, 0, 1000))
                     self.assertIsNone(client.unexpected_frame())
                     client.close()

@@ -1,10 +1,10 @@
 """Unmodified client libraries for Python, Ruby, Perl and PHP work with their default settings."""
 
 import queue
+import select
 import subprocess
 import sys
 import threading
-import time
 from pathlib import Path
 from typing import Any
 
@@ -96,6 +96,6 @@ class Stomp10Clients(BrokerTest):
         self.addCleanup(producer.kill)
         assert producer.stdout
         self.assertEqual(producer.stdout.readline(), "sent\n")
-        time.sleep(0.5)
+        self.assertFalse(select.select([producer.stdout], [], [], 0.5)[0], "the producer was not paused")
         consumer.subscribe(jobs).consume(count)
         self.assertEqual(producer.stdout.readline(), "RECEIPT\n")

@@ -9,7 +9,6 @@ import contextlib
 import resource
 import sqlite3
 import subprocess
-import time
 from collections.abc import Iterator
 
 from broker import Broker, BrokerTest
@@ -94,9 +93,22 @@ class Writes(BrokerTest):
                 client.write(encode("DISCONNECT", {}))
                 client.flush()
                 client.close()
-            time.sleep(0.5)
+            broker.wait_for_log("a write has failed")  # after a second, long enough for several probes
         for queue in queues:
             self.assert_numbers(broker.drain(queue, 500), range(500))
+
+    def test_a_worker_that_dies_while_it_is_paused_does_not_keep_its_jobs(self) -> None:
+        """If the disk is full, only the ACKs of those jobs can end the pause."""
+        for version in "1.0", "1.2":
+            with self.subTest(version):
+                broker, jobs = self.start_broker(memory=MIB), new_queue()
+                worker = broker.connect(version=version).publish(jobs, [0]).subscribe(jobs)
+                worker.receive()
+                with hung_writes(broker):
+                    worker.write(send_frame(new_queue(), 0, 300_000) + send_frame(new_queue(), 1))
+                    self.assertIsNone(worker.unexpected_frame())
+                    worker.close()
+                    self.assertEqual(broker.connect().subscribe(jobs).consume(1), [0])
 
     def test_a_queue_is_not_removed_before_its_deletes_are_durable(self) -> None:
         broker, old, new = self.start_broker("--max-queues", "1"), new_queue(), new_queue()

@@ -106,9 +106,8 @@ impl Broker {
         }
     }
 
-    /// Whether the free subscriptions or queues would not suffice for `count` more clients like this one.
-    pub fn lacks_room_for_more_like(&self, client: ClientId, count: usize) -> bool {
-        count * self.clients[client].subscriptions.len() > self.subscriptions.room().min(self.queues.room())
+    pub fn has_subscriptions(&self, client: ClientId) -> bool {
+        !self.clients[client].subscriptions.is_empty()
     }
 
     /// Makes the connection write something. STOMP allows newlines between frames.

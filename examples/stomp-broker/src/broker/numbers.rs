@@ -25,8 +25,8 @@ impl Numbers {
     /// All stored names start as retired ones. The store does not record their order.
     pub fn recover(max_queues: u64, stored: &[StoredQueue]) -> Numbers {
         let taken = HashSet::<u64>::from_iter(stored.iter().map(|queue| queue.number));
-        // A random start makes it unlikely that the message IDs of another broker look like ours. With number 0, the
-        // counters and timestamps that producers put into `message-id` would, so that is the last resort.
+        // A random start makes it unlikely that the message IDs of another broker look like ours. Number 0 comes last,
+        // because its IDs resemble the counters and timestamps that some producers put into `message-id`.
         let start = 1 + RandomState::new().hash_one(()) % (MessageId::MAX_QUEUES - 1);
         let free =
             (start..MessageId::MAX_QUEUES).chain((0..start).rev()).filter(|number| !taken.contains(number));

@@ -15,7 +15,7 @@ use queuecore::owning::Write;
 use queuecore::usage::Reservation;
 use std::mem;
 
-/// A message is a duplicate if one of these is known. It has none without a deduplication ID, and usually one.
+/// A message is a duplicate if one of these is known. Only a message with a deduplication ID has any.
 pub type Keys = [Option<Key>; 2];
 
 impl Broker {
@@ -27,7 +27,8 @@ impl Broker {
         let original = send.header("message-id").and_then(|id| id.parse().ok()).map(MessageId);
         match original.filter(|id| self.queues.numbers.get(destination) == Some(id.queue_number())) {
             None => [Some(key), None],
-            // If the queue has yet to issue this ID, the message is no copy, but a later resend could look like one.
+            // If the queue has yet to issue this ID, the message is no copy. But a later resend could look like one,
+            // so it gets both keys.
             Some(id) => {
                 let is_copy = id.sequence() <= self.queues.last_sequence(destination);
                 [(!is_copy).then_some(key), Some(key_from_bytes(&id.0.to_le_bytes(), &key))]

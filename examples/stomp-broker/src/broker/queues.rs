@@ -103,10 +103,6 @@ impl Queues {
         Ok(queues)
     }
 
-    pub fn room(&self) -> usize {
-        self.max_count.saturating_sub(self.by_name.len())
-    }
-
     pub fn find(&self, name: &str) -> Option<QueueId> {
         self.by_name.get(name).copied()
     }
@@ -115,7 +111,9 @@ impl Queues {
     pub fn find_or_add(&mut self, name: &str) -> Result<QueueId> {
         match self.find(name) {
             Some(queue) => Ok(queue),
-            None if self.room() == 0 => Err("there are too many queues; see --max-queues".into()),
+            None if self.by_name.len() >= self.max_count => {
+                Err("there are too many queues; see --max-queues".into())
+            }
             None => self.add(name.into(), false),
         }
     }

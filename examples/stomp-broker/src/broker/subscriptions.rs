@@ -76,12 +76,8 @@ impl Subscriptions {
         }
     }
 
-    pub fn room(&self) -> usize {
-        self.max_count - self.by_id.len()
-    }
-
     pub fn add(&mut self, subscription: Subscription) -> Result<SubscriptionId> {
-        if self.room() == 0 {
+        if self.by_id.len() == self.max_count {
             return Err("there are too many subscriptions; see --max-subscriptions".into());
         }
         self.last_id += 1;

@@ -21,11 +21,12 @@ pub fn is_busy(error: &(dyn std::error::Error + 'static)) -> bool {
 }
 
 /// SQLite reports an I/O error during a read as corruption. This tells them apart, because a retry may fix the former.
+/// The three error numbers are those that SQLite's `unixRead` treats that way.
 pub fn with_io_errors(query: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     errno::set_errno(errno::Errno(0));
     query().map_err(|failure| match errno::errno() {
         cause @ errno::Errno(libc::EIO | libc::ENXIO | libc::ERANGE) => {
-            error(ffi::SQLITE_IOERR_READ, &cause.to_string())
+            error(ffi::SQLITE_IOERR_READ, &format!("{cause}; if that persists, {SALVAGE_ADVICE}"))
         }
         _ => failure,
     })
