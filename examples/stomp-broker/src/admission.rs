@@ -74,7 +74,7 @@ async fn watch_paused_send(session: &Session<'_>, keys: Keys, frame_bytes: usize
         if broker.absorb_duplicate(client, keys) {
             return Ok(());
         }
-        let paused = server.disk.waiting_producers() + server.write_budget.stats().waiting as usize;
+        let paused = server.paused_producers();
         let is_crowded = (paused * (frame_bytes + READ_BYTES)) as u64
             > server.options.memory_limit.max(MIN_PAUSED_BYTES)
             || paused > server.connection_slots.available_permits()

@@ -25,12 +25,15 @@ pub const READ_BYTES: usize = 32 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a closing connection waits for its writes to be committed, and for the client to take the receipts.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// At the connection limit, a new client waits this long for the probes to find a paused one that has left.
+const SLOT_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER: Duration = Duration::from_secs(1);
 
 pub async fn run(server: Arc<Server>, socket: impl AsyncRead + AsyncWrite, peer: Peer) {
     let (mut input, output) = io::split(socket);
     let mut stop_reason = server.stop_reason.subscribe();
-    let slot = server.connection_slots.try_acquire();
+    let patience = if server.paused_producers() > 0 { SLOT_TIMEOUT } else { Duration::ZERO };
+    let slot = timeout(patience, server.connection_slots.acquire()).await;
     let mut session = Session::new(&server, peer);
     let client = session.client;
 

@@ -69,6 +69,10 @@ impl Server {
         self.broker.lock().unwrap_or_else(|_| process::abort())
     }
 
+    pub fn paused_producers(&self) -> usize {
+        self.disk.waiting_producers() + self.write_budget.stats().waiting as usize
+    }
+
     /// Delivers messages and completes writes. It returns only after an error that no retry can fix.
     pub async fn dispatch(&self, commits: &mut Commits) -> Result {
         let due_signal = self.broker().due_signal();

@@ -70,6 +70,17 @@ class FullStore(BrokerTest):
                 self.assert_numbers(broker.connect().subscribe(queue).consume(count), range(count))
                 self.assertIn("any that have left lose their unconfirmed messages", broker.stderr)
 
+    def test_a_burst_of_connections_takes_the_slots_of_paused_clients_that_have_left(self) -> None:
+        broker, queue = self.start_broker("--max-connections", "10", disk=MIB), new_queue()
+        self.fill(broker, queue, 1000)
+        for _ in range(4):
+            client = broker.connect()
+            client.write(send_frame(queue, 0, 1000))
+            self.assertIsNone(client.unexpected_frame())
+            client.close()
+        for client in [broker.connect(handshake=False) for _ in range(9)]:
+            client.handshake()
+
     def test_a_full_store_can_be_drained_and_accepts_messages_again(self) -> None:
         broker, queue = self.start_broker(disk=4 * MIB), new_queue()
         producer, count = self.fill(broker, queue, 1000)

@@ -28,7 +28,8 @@ socket.send_fds(socket.socket(fileno=0), [b"."], [connection.fileno()])
 class VanishedClients(BrokerTest):
     def new_namespace(self, *command: str) -> tuple[int, list[str]]:
         """Returns the process that keeps the namespace alive, and a prefix for the commands that should run in it."""
-        holder = subprocess.Popen([*command, "sh", "-c", "echo && exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        pipe = subprocess.PIPE
+        holder = subprocess.Popen([*command, "sh", "-c", "echo && exec cat"], stdin=pipe, stdout=pipe)
         self.addCleanup(holder.communicate)
         if not (holder.stdout and holder.stdout.readline()):
             self.skipTest("this machine does not allow user namespaces")

@@ -53,9 +53,8 @@ impl Broker {
             }
             // No message is lost, and the queue is ready again within two ticks.
             Err(error) => {
-                return Ok(self
-                    .read_failures
-                    .warn(format_args!("a read has failed and will be retried: {error}")));
+                self.read_failures.warn(format_args!("a read has failed and will be retried: {error}"));
+                return Ok(());
             }
         };
         let count = deliveries.len();

@@ -20,6 +20,15 @@ fn reads(server: &Server) -> u64 {
     server.broker().stats().fetches
 }
 
+async fn drain_healthy_queue(server: &Arc<Server>, messages: u64, max_reads: u64) -> Result {
+    let (mut healthy, reads_before) = (Client::connect(server).await?, reads(server));
+    healthy.subscribe("healthy", "client", 100).await?;
+    healthy.consume(0..messages).await?;
+    let pages = reads(server) - reads_before;
+    assert!(pages <= max_reads, "{pages} reads for {messages} messages, instead of at most {max_reads}");
+    Ok(())
+}
+
 /// Without the read limit, the waiting reads reserve all memory, and the later ones get short pages.
 #[test]
 fn many_backlogs_are_read_in_whole_pages_after_a_restart() -> Result {
@@ -51,16 +60,11 @@ fn hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() -> Result {
             hung.subscribe(&queue, "client", 400).await?;
             hung.receive(0..400).await?;
         }
-        let (mut healthy, reads_before) = (Client::connect(server).await?, reads(server));
-        healthy.subscribe("healthy", "client", 100).await?;
-        healthy.consume(0..5000).await?;
-        let pages = reads(server) - reads_before;
-        assert!(pages <= 25, "{pages} reads for 5,000 messages");
-        Ok(())
+        drain_healthy_queue(server, 5000, 25).await
     })
 }
 
-/// Here, the hung consumers hold little, but their queues have cached pages. Equal quotas need 201 reads.
+/// Here, the hung consumers hold little, but their queues have cached pages. Equal quotas need far more reads.
 #[test]
 fn the_backlogs_of_hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() -> Result {
     let hung_queues = || (0..20).map(|number| format!("hung{number}"));
@@ -71,12 +75,7 @@ fn the_backlogs_of_hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() -> 
             hung.subscribe(&queue, "client", 100).await?;
             hung.receive(0..100).await?;
         }
-        let (mut healthy, reads_before) = (Client::connect(server).await?, reads(server));
-        healthy.subscribe("healthy", "client", 100).await?;
-        healthy.consume(0..20_000).await?;
-        let pages = reads(server) - reads_before;
-        assert!(pages <= 30, "{pages} reads for 20,000 messages");
-        Ok(())
+        drain_healthy_queue(server, 20_000, 30).await
     })
 }
 
@@ -127,12 +126,7 @@ fn the_credit_of_a_worker_that_has_left_does_not_protect_the_caches_of_hung_cons
         drop(worker);
         let ticks = server.broker().stats().ticks;
         until(|| server.broker().stats().ticks > ticks + 300).await;
-        let (mut healthy, reads_before) = (Client::connect(server).await?, reads(server));
-        healthy.subscribe("healthy", "client", 100).await?;
-        healthy.consume(0..20_000).await?;
-        let pages = reads(server) - reads_before;
-        assert!(pages <= 30, "{pages} reads for 20,000 messages");
-        Ok(())
+        drain_healthy_queue(server, 20_000, 30).await
     })
 }
 
