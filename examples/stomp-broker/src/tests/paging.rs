@@ -104,29 +104,49 @@ fn bodies_that_were_sent_before_memory_ran_short_are_released_later() -> Result 
     })
 }
 
-/// The worker's last pulls have delivered nothing, so no release has ended their credit.
+/// Each worker leaves while its pull waits for a page, so no release ends the credit of that pull.
 #[test]
 fn the_credit_of_a_worker_that_has_left_does_not_protect_the_caches_of_hung_consumers() -> Result {
     let data = store_backlogs([("healthy".into(), 20_000)].into_iter())?;
-    run_in(&data, "--memory-limit 8MiB", async |server| {
-        let (mut hung, mut worker) = (Client::connect(server).await?, Client::connect(server).await?);
-        let shared_queues = Vec::from_iter((0..60).map(|number| format!("shared{number}")));
+    let shared_queues = Vec::from_iter((0..100).map(|number| format!("shared{number}")));
+    run_in(&data, "", async |server| {
+        let mut producer = Client::connect(server).await?;
         for queue in &shared_queues {
-            worker.publish(queue, 0..100, 20_000).await?;
+            producer.publish(queue, 0..60, 20_000).await?;
+        }
+        Ok(())
+    })?;
+    run_in(&data, "--memory-limit 8MiB", async |server| {
+        let mut hung = Client::connect(server).await?;
+        for queue in &shared_queues {
             hung.subscribe(queue, "client", 1).await?;
             hung.receive(0..1).await?;
         }
-        for queue in &shared_queues {
-            worker.subscribe(queue, "client-individual", 100).await?;
+        {
+            let mut broker = server.broker();
+            for queue in &shared_queues {
+                let (worker, name) = (broker.add_client().0, SubscriptionName::Id("0".into()));
+                broker.subscribe(
+                    worker,
+                    name,
+                    &format!("/queue/{queue}"),
+                    AckMode::Individual,
+                    100,
+                    Version::V1_2,
+                )?;
+                loop {
+                    drop(broker.serve_queues()?);
+                    match broker.take_output(worker) {
+                        output if output.bytes.is_empty() => break,
+                        output => broker.finish_write(worker, output)?,
+                    }
+                }
+                broker.remove_client(worker);
+            }
         }
-        for _ in 0..2000 {
-            let message = worker.expect("MESSAGE").await?;
-            worker.ack(&message).await?;
-        }
-        drop(worker);
         let ticks = server.broker().stats().ticks;
         until(|| server.broker().stats().ticks > ticks + 300).await;
-        drain_healthy_queue(server, 20_000, 30).await
+        drain_healthy_queue(server, 20_000, 100).await // 22 to 36 are usual, and 280 without the withdrawal
     })
 }
 
