@@ -10,6 +10,7 @@
 
 use super::queues::Queue;
 use super::subscriptions::{Subscription, SubscriptionId, Subscriptions};
+use crate::store::fail_if_corrupt;
 use crate::{Result, stomp};
 use queuecore::owning::{Group, QueueId};
 use std::collections::HashMap;
@@ -29,7 +30,7 @@ pub struct BodyRelease {
 
 impl BodyRelease {
     pub fn new(memory_limit: u64) -> BodyRelease {
-        // Hung consumers can keep that much, and the rest must have room for the largest message.
+        // The memory above the threshold must fit the largest message, so a very small broker releases every body.
         let percent = if memory_limit >= 4 * stomp::MAX_BODY_BYTES as u64 { 50 } else { 0 };
         BodyRelease { percent, ticks: 0, holders: Vec::new(), open_credit: HashMap::new() }
     }
@@ -91,8 +92,10 @@ fn withdraw_credit(group: &mut Group<Queue>, queue: QueueId) -> Result<bool> {
     if group.queue_stats(queue)?.totals.in_memory == 0 {
         return Ok(false);
     }
-    let pulled =
-        group.pull(queue, 1).ok().and_then(|mut pull| Some(pull.next()?.message_and_store().0.sequence));
+    let pulled = match group.pull(queue, 1) {
+        Ok(mut deliveries) => deliveries.next().map(|mut delivery| delivery.message_and_store().0.sequence),
+        Err(error) => return fail_if_corrupt(&error).map(|()| false),
+    };
     let Some(sequence) = pulled else { return Ok(false) };
     group.release_body(queue, sequence);
     group.put_back(queue, sequence)?;

@@ -4,10 +4,10 @@ use super::Broker;
 use super::clients::Clients;
 use super::queues::Queue;
 use super::subscriptions::{AckMode, Subscription, SubscriptionId, SubscriptionName, Subscriptions};
-use crate::store::{MessageId, Row, disk_size, explain, is_corrupt};
+use crate::store::{MessageId, Row, disk_size, fail_if_corrupt};
 use crate::{Result, stomp};
 use bytes::Bytes;
-use queuecore::owning::{MessageRef, PullError, QueueId};
+use queuecore::owning::{MessageRef, QueueId};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -48,11 +48,9 @@ impl Broker {
         let releases = body_release.begin_pull(&queues.group, id)?;
         let mut deliveries = match queues.group.pull(id, credit.min(MAX_PULL)) {
             Ok(deliveries) => deliveries,
-            Err(PullError::Store(error)) if is_corrupt(&error) => {
-                return Err(format!("the store cannot be read: {}", explain(&error)).into());
-            }
-            // No message is lost, and the queue is ready again within two ticks.
             Err(error) => {
+                fail_if_corrupt(&error)?;
+                // No message is lost, and the queue is ready again within two ticks.
                 self.read_failures.warn(format_args!("a read has failed and will be retried: {error}"));
                 return Ok(());
             }

@@ -1,5 +1,6 @@
 //! What SQLite's errors mean for the broker.
 
+use queuecore::owning::PullError;
 use rusqlite::{Error, ErrorCode, ffi};
 
 /// Follows each error that means that the file is corrupt.
@@ -32,7 +33,17 @@ pub fn with_io_errors(query: impl FnOnce() -> Result<(), Error>) -> Result<(), E
     })
 }
 
-pub fn is_corrupt(error: &(dyn std::error::Error + 'static)) -> bool {
+/// Call it for every failed pull. A retry cannot read a corrupt page, and may silently skip its rows.
+pub fn fail_if_corrupt(error: &PullError<Error>) -> crate::Result {
+    match error {
+        PullError::Store(error) if is_corrupt(error) => {
+            Err(format!("the store cannot be read: {}", explain(error)).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn is_corrupt(error: &(dyn std::error::Error + 'static)) -> bool {
     error.downcast_ref().is_some_and(|error| match error {
         Error::SqliteFailure(failure, _) => {
             matches!(failure.code, ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)

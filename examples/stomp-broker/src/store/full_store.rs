@@ -23,6 +23,7 @@ pub fn warn_while_full(server: &Server, reader: Connection) {
             (false, 1..) => "producers are paused until messages are consumed; see --disk-limit",
             (false, 0) => continue,
         };
+        // Scanning a large store can take minutes, and the operator should not wait for that.
         if server.disk.bytes() > 1 << 30 {
             log::write(format_args!("warning: {problem}; looking for the largest queues"));
         }

@@ -18,7 +18,7 @@ mod sqlite_file;
 mod writer;
 
 pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
-pub use errors::{explain, is_busy, is_corrupt, with_io_errors};
+pub use errors::{explain, fail_if_corrupt, is_busy, with_io_errors};
 pub use full_store::warn_while_full;
 pub use writer::{Commit, Commits, Writer};
 
