@@ -1,4 +1,5 @@
-// Compares the reference broker with a simple model, under seeded calls and store faults. SEEDS sets the number of runs.
+// Compares the reference broker with a simple model, under seeded calls and store faults. SEEDS sets the number of runs,
+// and FIRST_SEED where they start. Three runs in four also publish transient messages.
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_MODEL_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_MODEL_HPP
 
@@ -9,36 +10,48 @@
 // Only the broker's loop uses the model, apart from play().
 class ModelRun {
   public:
-    explicit ModelRun(unsigned seed) : random_(seed) {}
+    explicit ModelRun(unsigned seed) : random_(seed), transient_percent_(seed % 4 * 33) {}
 
-    void play() {
+    /// Returns how many transient messages were written.
+    std::uint64_t play() {
+        std::uint64_t spilled = 0;
         rig_.memory.set_limit(5000 << pick(6));
         rig_.release_percent = static_cast<int>(pick(2) * 50);
         rig_.max_unsent_bytes = pick(3) * 2000;
         rig_.max_pending_deletes = 1 + pick(30);
         rig_.fail_inserts("true", "io_error(31)");
         for (int life = 0; life < 2; ++life) {
-            rig_.restart();
+            restart();
+            disk::fail_every_nth_spill = 1 + pick(4);
             disk::lose_every_nth_reply = 4 + pick(9);
             rig_.run([this] { may_call_back_ = true; });
-            for (int step = 0; step < 300; ++step) rig_.run([this] { make_call(pick(100)); });
+            for (int step = 0; step < 300; ++step) {
+                rig_.run([this] { make_call(pick(100)); });
+                if (transient_percent_ > 0 && step % 100 == 50) evict();
+            }
             rig_.run([this] { may_call_back_ = false; });
-            disk::lose_every_nth_reply = 0;
+            disk::lose_every_nth_reply = disk::fail_every_nth_spill = 0;
             wait_on_loop([this] { return unanswered_ == 0 && rig_.broker->consumers().pending_deletes() == 0; });
             rig_.run([this] {
                 while (!consumers_.empty()) unsubscribe(consumers_.begin()->first);
                 producer_ = 0;
             });
             rig_.check_saved_total();
-            CHECK_EQUAL(rig_.broker->disk_quota().bytes(), rig_.number("SELECT bytes FROM totals"));
-            CHECK_EQUAL(rig_.count_rows(), messages_.size());
+            const auto is_durable = [](const auto& message) { return !message.second.is_transient; };
+            CHECK_EQUAL(rig_.count_rows(), std::count_if(messages_.begin(), messages_.end(), is_durable));
+            if (transient_percent_ == 0) check_quota_counts_only_rows();
+            spilled += rig_.broker->spilled_messages();
         }
         drain();
+        return spilled;
     }
 
   private:
     struct Stored {
         std::string queue;
+        bool is_transient;
+        bool is_confirmed = false;
+        bool may_be_removed = false; // a removal has come before its confirm, but perhaps after it was accepted
         ConsumerId holder = 0;
     };
     struct Subscription {
@@ -48,6 +61,33 @@ class ModelRun {
     };
 
     std::size_t pick(std::size_t choices) { return random_() % choices; }
+
+    void restart() {
+        rig_.restart();
+        erase_messages([](const Stored& message) { return message.is_transient; });
+        check_quota_counts_only_rows();
+        first_since_restart_ = last_number_ + 1;
+        last_sequence_before_restart_ = highest_sequence_;
+    }
+
+    void check_quota_counts_only_rows() const {
+        CHECK_EQUAL(rig_.broker->disk_quota().bytes(), rig_.number("SELECT bytes FROM totals"));
+    }
+
+    // The pause lets the writes of evicted and released messages begin, which the next calls then meet at any stage.
+    void evict() {
+        rig_.memory.increase(rig_.memory.limit());
+        std::ignore = rig_.memory.try_admit(1);
+        std::this_thread::sleep_for(30ms);
+        rig_.memory.decrease(rig_.memory.limit());
+        std::this_thread::sleep_for(80ms);
+    }
+
+    void erase_messages(const std::function<bool(const Stored&)>& is_gone) {
+        for (auto next = messages_.begin(); next != messages_.end();) {
+            next = is_gone(next->second) ? messages_.erase(next) : std::next(next);
+        }
+    }
 
     void make_call(std::size_t choice) {
         const std::string queue = std::to_string(pick(3));
@@ -81,18 +121,18 @@ class ModelRun {
         if (producer_ == 0) producer_ = rig_.broker->producers().add([] {});
         const qc_queue_id id = rig_.id(queue);
         const int number = ++last_number_;
-        send(id, number, [=](Outcome outcome) {
-            CHECK_EQUAL(outcome == Outcome::rejected, deleted_.count(id));
-            if (outcome == Outcome::stored) messages_[number] = {queue};
-        });
-        if (pick(4) == 0) send(id, number, [=](Outcome outcome) { CHECK_EQUAL(outcome == Outcome::rejected, deleted_.count(id)); });
-    }
-
-    void send(qc_queue_id id, int number, const Confirm& confirm) {
-        rig_.broker->producers().publish(producer_, id, order(number), counted([this, confirm, index = sent_++](Outcome outcome) {
-            CHECK_EQUAL(index, confirmed_++);
-            confirm(outcome);
-        }));
+        const bool is_transient = pick(100) < transient_percent_;
+        messages_[number] = {queue, is_transient};
+        for (std::size_t copies = pick(4) == 0 ? 2 : 1; copies > 0; --copies) {
+            const Confirm confirm = counted([=, index = sent_++](Outcome outcome) {
+                CHECK_EQUAL(index, confirmed_++);
+                // A transient message has its outcome at once, so its queue can be deleted while only the confirm waits.
+                if (!is_transient || outcome == Outcome::rejected) CHECK_EQUAL(outcome == Outcome::rejected, deleted_.count(id));
+                if (messages_.count(number) != 0) messages_[number].is_confirmed = true;
+            });
+            const Durability durability = is_transient ? Durability::transient : Durability::durable;
+            rig_.broker->producers().publish(producer_, id, order(number), confirm, durability);
+        }
     }
 
     void subscribe(const std::string& queue, std::size_t prefetch) {
@@ -105,12 +145,15 @@ class ModelRun {
         Subscription& consumer = consumers_.at(id);
         const int number = std::stoi(message.body->id);
         const auto next = std::find_if(messages_.begin(), messages_.end(), [&](const auto& entry) {
-            const bool may_be_gone = expiring_.count(entry.first) != 0 && entry.first != number;
+            const bool may_be_gone = (expiring_.count(entry.first) != 0 || entry.second.may_be_removed) && entry.first != number;
             return entry.second.queue == consumer.queue && entry.second.holder == 0 && !may_be_gone;
         });
         CHECK(next != messages_.end());
         CHECK_EQUAL(number, next->first);
         CHECK(message.body->text == order(number)->text);
+        CHECK(next->second.is_confirmed || next->second.is_transient);
+        CHECK(number < first_since_restart_ || message.sequence > last_sequence_before_restart_);
+        highest_sequence_ = std::max(highest_sequence_, message.sequence);
         next->second.holder = id;
         consumer.held[message.sequence] = number;
         CHECK_AT_MOST(consumer.held.size(), consumer.prefetch);
@@ -143,23 +186,26 @@ class ModelRun {
         }
     }
 
-    std::vector<int> messages_of(const std::string& queue) const {
+    // Returns the messages that a purge or an expiry certainly covers, and marks those that it might.
+    std::vector<int> begin_removal(const std::string& queue) {
         std::vector<int> numbers;
-        for (const auto& message : messages_) {
-            if (message.second.queue == queue) numbers.push_back(message.first);
+        for (auto& [number, message] : messages_) {
+            if (message.queue != queue) continue;
+            if (message.is_confirmed) numbers.push_back(number);
+            else message.may_be_removed = message.is_transient;
         }
         return numbers;
     }
 
     void purge(const std::string& queue) {
         rig_.broker->queues().purge(rig_.id(queue), counted([](Outcome) {}));
-        for (const int number : messages_of(queue)) {
+        for (const int number : begin_removal(queue)) {
             if (messages_[number].holder == 0) messages_.erase(number);
         }
     }
 
     void expire_all(const std::string& queue) {
-        const std::vector<int> numbers = messages_of(queue);
+        const std::vector<int> numbers = begin_removal(queue);
         expiring_.insert(numbers.begin(), numbers.end());
         rig_.broker->queues().expire(rig_.id(queue), 0, UINT64_MAX, counted([this, numbers](Outcome) {
             for (const int number : numbers) messages_.erase(number);
@@ -169,7 +215,7 @@ class ModelRun {
     void remove(const std::string& queue) {
         deleted_.insert(rig_.id(queue));
         rig_.broker->queues().remove(queue, counted([](Outcome) {}));
-        for (const int number : messages_of(queue)) messages_.erase(number);
+        erase_messages([&](const Stored& message) { return message.queue == queue; });
         for (auto consumer = consumers_.begin(); consumer != consumers_.end();) {
             consumer = consumer->second.queue == queue ? consumers_.erase(consumer) : std::next(consumer);
         }
@@ -183,8 +229,10 @@ class ModelRun {
             for (const auto& consumer : consumers_) {
                 while (!consumer.second.held.empty()) settle_one(consumer.first, 99);
             }
-            return messages_.empty();
+            return rig_.broker->disk_quota().bytes() <= 0;
         });
+        erase_messages([](const Stored& message) { return message.may_be_removed; });
+        CHECK_EQUAL(messages_.size(), 0);
         rig_.expect_empty_store();
     }
 
@@ -197,22 +245,26 @@ class ModelRun {
     }
 
     std::mt19937 random_;
-    std::map<int, Stored> messages_; // confirmed, and not yet gone
+    const std::size_t transient_percent_;
+    std::map<int, Stored> messages_; // published, and not yet gone
+    std::uint64_t highest_sequence_ = 0, last_sequence_before_restart_ = 0;
     std::set<int> expiring_;
     std::set<qc_queue_id> deleted_;
     std::map<ConsumerId, Subscription> consumers_;
     ProducerId producer_ = 0;
-    int last_number_ = 0, unanswered_ = 0, sent_ = 0, confirmed_ = 0;
+    int last_number_ = 0, first_since_restart_ = 0, unanswered_ = 0, sent_ = 0, confirmed_ = 0;
     bool may_call_back_ = false;
     Rig rig_;
 };
 
 inline void random_calls_and_faults_agree_with_a_model() {
-    const int seeds = setting("SEEDS", 5);
-    for (int seed = 0; seed < seeds; ++seed) {
+    const int seeds = setting("SEEDS", 8), first = setting("FIRST_SEED", 0);
+    std::uint64_t spilled = 0;
+    for (int seed = first; seed < first + seeds; ++seed) {
         alarm(120);
-        ModelRun(seed).play();
+        spilled += ModelRun(seed).play();
     }
+    CHECK(spilled > 0 || seeds < 8);
 }
 
 #endif

@@ -121,6 +121,10 @@ struct Rig : Fixture {
         wait_until([&] { return count_rows() == 0 && broker->disk_quota().bytes() <= 0; });
         CHECK_EQUAL(broker->disk_quota().bytes(), 0);
         check_saved_total();
+        CHECK_EQUAL(count_spilled_rows(), 0);
+    }
+    std::uint64_t count_spilled_rows() const {
+        return broker->spilled_messages() == 0 ? 0 : number("SELECT count(*) FROM messages", ".spill/messages.db");
     }
 
     Options options;

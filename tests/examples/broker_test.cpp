@@ -5,6 +5,7 @@
 #include "broker_model.hpp"
 #include "broker_producers.hpp"
 #include "broker_removal.hpp"
+#include "broker_transients.hpp"
 
 int main(int /*count*/, char** arguments) {
     run_tests(arguments, store_fault_tests<Rig>());
@@ -15,5 +16,6 @@ int main(int /*count*/, char** arguments) {
     run_tests(arguments, deduplication_tests());
     run_tests(arguments, consumer_tests());
     run_tests(arguments, removal_tests());
+    run_tests(arguments, transient_tests());
     run_tests(arguments, {TEST(random_calls_and_faults_agree_with_a_model)});
 }

@@ -47,9 +47,9 @@ class Fixture {
             database.run("COMMIT");
         });
     }
-    std::uint64_t number(const std::string& query) const {
+    std::uint64_t number(const std::string& query, const std::string& path_suffix = "") const {
         std::uint64_t result = 0;
-        observe([&](Sqlite& database) { result = database.number(query.c_str()); });
+        observe([&](Sqlite& database) { result = database.number(query.c_str()); }, path_suffix);
         return result;
     }
     std::uint64_t count_rows(const std::string& table = "messages") const { return number("SELECT count(*) FROM " + table); }
@@ -132,10 +132,10 @@ class Fixture {
     std::atomic<int> stored{0}, rejected{0}, unknown{0}, failures{0};
 
   private:
-    void observe(const std::function<void(Sqlite&)>& work) const {
+    void observe(const std::function<void(Sqlite&)>& work, const std::string& path_suffix = "") const {
         disk::is_observer = true;
         {
-            Sqlite database(file.path());
+            Sqlite database(file.path() + path_suffix);
             work(database);
         }
         disk::is_observer = false;

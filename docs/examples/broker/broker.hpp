@@ -20,6 +20,7 @@ class Broker {
     ~Broker() {
         loop_.call([this] { stop_accepting(); });
         core_.writer.stop();                         // waits for the submitted changes
+        transients_.stop_writer();
         loop_.call([this] { dispatch(1'000'000); }); // runs the last confirms
         loop_.stop();
         core_.pool.stop(); // cancels the running queries, and waits until they return
@@ -48,13 +49,15 @@ class Broker {
     const queuecore::Usage& write_budget() const { return core_.write_budget; }
     const queuecore::Usage& disk_quota() const { return core_.disk.for_producers; }
     const StallWatch& stalls() const { return stalls_; }
+    std::uint64_t spilled_messages() const { return transients_.spilled(); }
 
   private:
     // Nothing runs on the loop until the last step, so a failed recovery leaves no event behind.
     Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options, const Recovered& state)
         : core_{store, options, [this](EventLoop::Task event) { post(std::move(event)); },
                 owning::Group<Body, Queue>(memory), Writer(writer_callbacks())},
-          deduplication_(store, state.secret), queues_(core_, producers_, consumers_, stalls_, memory.limit()) {
+          deduplication_(store, state.secret), transients_(core_, memory, stalls_, writer_callbacks()),
+          queues_(core_, producers_, consumers_, transients_, stalls_, memory.limit()) {
         // [policy]
         core_.group.set_policy(queuecore::PagingPolicy::weighted_quotas); // before the first queue is added
         // [policy]
@@ -88,6 +91,7 @@ class Broker {
             core_.group.tick();
             consumers_.on_timer();
             deduplication_.on_timer();
+            transients_.on_timer(); // for transient messages
             stalls_.tick(core_.group);
             dispatch();
         });
@@ -125,14 +129,16 @@ class Broker {
         core_.is_stopping = true;
         producers_.stop(); // waiting messages get Outcome::unknown
         queues_.stop();    // and so do unfinished purges
+        transients_.stop();
     }
 
     EventLoop loop_; // first, because the other members post to it until they are destroyed
     Core core_;
     Deduplication deduplication_;
     StallWatch stalls_;
-    Producers producers_{core_, deduplication_};
-    Consumers consumers_{core_};
+    Transients transients_;
+    Producers producers_{core_, deduplication_, transients_};
+    Consumers consumers_{core_, transients_};
     Queues queues_;
     bool will_dispatch_ = false;
 };

@@ -5,12 +5,13 @@
 //    stays in the store until it is acknowledged or expires.
 // 2. A queue's `turns` has exactly its consumers with credit, and its `credit` is their total. A consumer has the
 //    credit of its window, except that pacing suspends it until its next write completes.
-// 3. Nothing is delivered at `max_pending_deletes`, so the pending deletes never exceed that plus all prefetch windows.
+// 3. Nothing is delivered at `max_pending_deletes`, so the pending deletes never exceed that plus all prefetch windows
+//    and the spills in progress.
 #ifndef EXAMPLE_BROKER_CONSUMERS_HPP
 #define EXAMPLE_BROKER_CONSUMERS_HPP
 
 #include "body_release.hpp"
-#include "core.hpp"
+#include "transients.hpp"
 
 namespace example {
 
@@ -19,7 +20,8 @@ class Consumers {
   public:
     static constexpr std::size_t default_prefetch = 100, max_prefetch = 65'535;
 
-    explicit Consumers(Core& core) : core_(core), release_(core.options.release_percent) {}
+    Consumers(Core& core, Transients& transients)
+        : core_(core), transients_(transients), release_(core.options.release_percent) {}
 
     /// The consumer has at most `prefetch` unacknowledged messages; 0 selects the default. Returns 0 if the queue was
     /// deleted. If it is deleted later, that ends the subscription, and `on_deleted` runs once on the loop, but never
@@ -29,6 +31,7 @@ class Consumers {
         if (!queue) return 0;
         prefetch = prefetch == 0 ? default_prefetch : std::min(prefetch, max_prefetch);
         const auto window = std::make_shared<Window>(queue_id, prefetch, core_.options.max_unsent_bytes);
+        deliver = transients_.intercept(window, std::move(deliver)); // for transient messages
         const auto consumer =
             std::make_shared<Subscription>(Subscription{++last_id_, window, std::move(deliver), std::move(on_deleted)});
         consumers_[consumer->id] = queue->consumers[consumer->id] = consumer;
@@ -64,14 +67,16 @@ class Consumers {
     // [acknowledge]
     void acknowledge(ConsumerId id, std::uint64_t sequence) {
         const std::shared_ptr<Subscription> consumer = find(id);
+        const bool is_transient = consumer && consumer->window->holds_transient(sequence); // for transient messages
         const auto disk_bytes = consumer ? consumer->window->remove(sequence) : std::nullopt;
         if (!disk_bytes) return;
         const auto queue = renew_credit(consumer);
+        if (is_transient) return transients_.acknowledge(*queue, sequence, *disk_bytes); // for transient messages
         if (core_.group.ack(queue->id, sequence) != owning::Settled::done) return; // it may have expired
         if (core_.is_stopping) return; // it is redelivered after the restart
-        pending_deletes_ += 1;
+        core_.pending_deletes += 1;
         const auto on_done = [this](const auto& erase, Outcome outcome) {
-            pending_deletes_ -= 1;
+            core_.pending_deletes -= 1;
             if (outcome == Outcome::stored) core_.disk.release(erase.disk_bytes);
         };
         // An expiry may be deleting the same row. Only the store can then tell whether this delete has freed anything.
@@ -92,7 +97,7 @@ class Consumers {
         if (consumer && consumer->window->time_out(sequence)) core_.group.requeue(renew_credit(consumer)->id, sequence);
     }
 
-    std::size_t pending_deletes() const { return pending_deletes_; }
+    std::size_t pending_deletes() const { return core_.pending_deletes; }
 
     // ---- The other parts of the broker call these.
 
@@ -100,7 +105,7 @@ class Consumers {
     /// Serves one queue. Returns false if there is nothing to do, which also arms the group's wake-up callback.
     bool serve_next() {
         while (const auto ready = core_.group.next_ready()) make_due(*ready.store);
-        if (due_.empty() || core_.is_stopping || pending_deletes_ >= core_.options.max_pending_deletes) return false;
+        if (due_.empty() || core_.is_stopping || core_.pending_deletes >= core_.options.max_pending_deletes) return false;
         const auto queue = core_.find(due_.front());
         due_.pop_front();
         if (!queue) return true;
@@ -196,10 +201,10 @@ class Consumers {
     }
 
     Core& core_;
+    Transients& transients_;
     BodyRelease release_;
     std::map<ConsumerId, std::shared_ptr<Subscription>> consumers_;
     std::deque<qc_queue_id> due_;
-    std::size_t pending_deletes_ = 0;
     std::uint64_t pulls_ = 0;
     ConsumerId last_id_ = 0;
 };

@@ -1,7 +1,7 @@
 // Recognizes a producer's retry within the deduplication window, with one history for all queues.
 //
 // Invariant: an ID is live exactly while its message's write is pending. So a remembered ID proves that its message was
-// stored, and nothing that later happens to the message has to update the history.
+// accepted, and nothing that later happens to the message has to update the history.
 #ifndef EXAMPLE_BROKER_DEDUPLICATION_HPP
 #define EXAMPLE_BROKER_DEDUPLICATION_HPP
 
@@ -30,6 +30,14 @@ class Deduplication {
         return queuecore::key_from_bytes(buffer_, secret_);
     }
     // [key]
+
+    /// Transient messages have keys of their own, or one could stand in for a durable message and then be lost. These
+    /// keys are never saved, so a resend after a restart is accepted.
+    std::optional<qc_key> transient_key_of(const Queue& queue, const std::string& id) {
+        std::optional<qc_key> key = key_of(queue, id);
+        if (key) key->bytes[0] ^= 1; // as unlikely to collide as any other value of a keyed hash
+        return key;
+    }
 
     // [check]
     Original original_of(const std::optional<qc_key>& key) const {

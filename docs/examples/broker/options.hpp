@@ -11,7 +11,7 @@
 namespace example {
 
 struct Options {
-    /// The bytes of unfinished writes, in addition to the memory limit.
+    /// The bytes of unfinished writes, in addition to the memory limit. Transient messages can use 1.5 times as much again.
     std::uint64_t write_budget = 4 << 20;
     /// Producers wait while this many bytes of messages are stored. The rest of the store's capacity() is headroom for
     /// consumers that publish, and must have room for two of the largest messages.

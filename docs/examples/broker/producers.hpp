@@ -2,7 +2,7 @@
 //
 // Invariants:
 // 1. A producer's messages are accepted in the order in which it sent them, and only the oldest one waits for anything.
-// 2. One call numbers a message, pushes it and submits its write, so all three orders agree.
+// 2. One call numbers a durable message, pushes it and submits its write, so all three orders agree.
 // 3. The write budget counts a message until its write has an outcome, and the disk quota until it is deleted. The
 //    budget also counts a publish that needs no write while its confirm has to wait, so that those are bounded too.
 // 4. A duplicate is confirmed only after its original has been stored, but does not hold back later messages.
@@ -11,6 +11,7 @@
 
 #include "deduplication.hpp"
 #include "ticket.hpp"
+#include "transients.hpp"
 
 namespace example {
 
@@ -19,7 +20,8 @@ using ProducerId = std::uint64_t;
 
 class Producers {
   public:
-    Producers(Core& core, Deduplication& deduplication) : core_(core), deduplication_(deduplication) {}
+    Producers(Core& core, Deduplication& deduplication, Transients& transients)
+        : core_(core), deduplication_(deduplication), transients_(transients) {}
 
     /// Registers a connection. `resume` runs as an event of its own when the connection may publish again.
     /// Returns 0 if the broker has stopped; publishes then get the outcome `unknown`.
@@ -35,20 +37,26 @@ class Producers {
     /// If this returns false, stop reading publishes from the connection until `resume` runs. You may still pass on those
     /// that you have already read, and must keep reading its acknowledgements. Once the broker has stopped, `resume` never
     /// runs, so close the connections from Options::on_failure.
-    bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm) {
+    ///
+    /// A transient message is `stored` as soon as it is in its queue, and is gone after a restart; see transients.hpp.
+    bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm,
+                 Durability durability = Durability::durable) {
         const auto producer = producers_.find(id);
         if (producer == producers_.end()) { // it was removed, so no client depends on the order
             core_.answer(std::move(confirm), Outcome::unknown);
             return false;
         }
         std::deque<Publish>& held = producer->second.held;
-        Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), {producer->second.line, std::move(confirm)}});
+        const bool is_transient = durability == Durability::transient;
+        Publish& publish =
+            held.emplace_back(Publish{queue_id, std::move(body), {producer->second.line, std::move(confirm)}, is_transient});
         if (core_.is_stopping) {
             drop_held(producer->second);
             return false;
         }
         const auto queue = core_.find(queue_id);
-        if (queue) publish.key = deduplication_.key_of(*queue, publish.body->id);
+        if (queue && !is_transient) publish.key = deduplication_.key_of(*queue, publish.body->id);
+        if (queue && is_transient) publish.key = deduplication_.transient_key_of(*queue, publish.body->id);
         if (!queue || disk_size_of(publish.body) > core_.store.limits.max_message_bytes) {
             // The original may have been stored before the limit was lowered.
             decide(publish, original_of(publish) == Original::stored ? Outcome::stored : Outcome::rejected);
@@ -87,6 +95,7 @@ class Producers {
         qc_queue_id queue;
         Body body; // null once it has an outcome
         Ticket ticket;
+        bool is_transient;
         std::optional<qc_key> key{};
         std::optional<Outcome> outcome{}; // set if it needs no write
         queuecore::Reservation disk{}, disk_mirror{}, budget{};
@@ -100,6 +109,7 @@ class Producers {
         std::shared_ptr<Ticket::Line> line = std::make_shared<Ticket::Line>();
         queuecore::Usage* tracker = nullptr; // at which the oldest message has made `request`
         std::optional<queuecore::Usage::Request> request{};
+        std::uint64_t spill_wait = 0; // for transient messages
     };
 
     static constexpr std::uint64_t budget_for_confirm = 256; // its ticket and its callbacks
@@ -120,6 +130,7 @@ class Producers {
     void drop_held(Producer& producer) {
         if (producer.request) producer.tracker->cancel(*producer.request); // if it is too late, admit() cleans up
         producer.request.reset();
+        if (!producer.held.empty()) transients_.cancel_wait(producer.held.front().queue, producer.spill_wait);
         for (const Publish& publish : producer.held) publish.ticket.answer(core_, publish.outcome.value_or(Outcome::unknown));
         producer.held.clear();
     }
@@ -133,7 +144,9 @@ class Producers {
             if (!queue && !next.outcome) decide(next, Outcome::rejected);
             else if (original == Original::stored) decide(next, Outcome::stored);
 
-            const bool needs_write = !next.outcome && original == Original::none;
+            const bool is_new = !next.outcome && original == Original::none;
+            if (is_new && next.is_transient && !accept_transient(id, producer, *queue)) return false;
+            const bool needs_write = is_new && !next.is_transient;
             if (!(needs_write ? admit_write(id, producer) : admit_confirm(id, producer))) return false;
             if (needs_write) accept(*queue, next);
             else confirm_without_write(next);
@@ -143,11 +156,33 @@ class Producers {
 
     // The quota comes first, so that a full disk does not tie up the budget.
     bool admit_write(ProducerId id, Producer& producer) {
+        return admit_to_disk(id, producer) &&
+               admit(id, producer, core_.write_budget, budget_for(producer.held.front().body), &Publish::budget);
+    }
+
+    bool admit_to_disk(ProducerId id, Producer& producer) {
         Publish& next = producer.held.front();
         if (!next.disk) next.budget.release(); // from admit_confirm(), if its original has failed since then
         if (!admit(id, producer, core_.disk.gate(producer.role), disk_size_of(next.body), &Publish::disk)) return false;
         if (!next.disk_mirror) next.disk_mirror = core_.disk.mirror(producer.role, next.disk.bytes());
-        return admit(id, producer, core_.write_budget, budget_for(next.body), &Publish::budget);
+        return true;
+    }
+
+    // Returns false if the oldest message has to wait. Otherwise it is in its queue, and only its confirm remains. It
+    // counts against the disk quota from now on, so that a spill finds room.
+    bool accept_transient(ProducerId id, Producer& producer, Queue& queue) {
+        if (!admit_to_disk(id, producer)) return false;
+        producer.spill_wait = transients_.admit(queue, [this, id] {
+            if (producers_.count(id) != 0 && !core_.is_stopping) continue_with(id);
+        });
+        if (producer.spill_wait != 0) return false;
+        Publish& next = producer.held.front();
+        next.disk.detach();
+        next.disk_mirror.detach();
+        transients_.push(queue, next.body);
+        if (next.key) deduplication_.end_write(*next.key, deduplication_.begin_write(*next.key), Outcome::stored);
+        decide(next, Outcome::stored);
+        return true;
     }
 
     bool admit_confirm(ProducerId id, Producer& producer) {
@@ -232,6 +267,7 @@ class Producers {
 
     Core& core_;
     Deduplication& deduplication_;
+    Transients& transients_;
     std::map<ProducerId, Producer> producers_;
     ProducerId last_id_ = 0;
 };

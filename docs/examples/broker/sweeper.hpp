@@ -18,7 +18,7 @@ class Sweeper {
         std::uint64_t first, last; ///< It is empty if `first` is greater.
     };
 
-    explicit Sweeper(Core& core) : core_(core) {}
+    Sweeper(Core& core, Writer& writer) : core_(core), writer_(writer) {}
 
     /// Deletes the messages in these ranges from the store, releases their disk quota, and then removes them from the
     /// group's queue `id`, if that exists. Calls `on_done` once, possibly before it returns.
@@ -44,7 +44,7 @@ class Sweeper {
                 continue;
             }
             rows_in_writer_ += slice.max_messages;
-            core_.writer.submit(slice, [this, job](const EraseSlice& done, Outcome outcome) { finish(job, done, outcome); });
+            writer_.submit(slice, [this, job](const EraseSlice& done, Outcome outcome) { finish(job, done, outcome); });
         }
     }
 
@@ -88,6 +88,7 @@ class Sweeper {
     }
 
     Core& core_;
+    Writer& writer_;
     std::deque<std::pair<std::shared_ptr<Job>, EraseSlice>> waiting_;
     std::uint64_t rows_in_writer_ = 0;
 };

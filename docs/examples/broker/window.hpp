@@ -67,6 +67,13 @@ class Window {
         return true;
     }
 
+    /// The acknowledgement has to know which store has the message. Only brokers with transient messages need these two.
+    void mark_transient(std::uint64_t sequence) { messages_.at(sequence).is_transient = true; }
+    bool holds_transient(std::uint64_t sequence) const {
+        const auto found = messages_.find(sequence);
+        return found != messages_.end() && found->second.is_transient;
+    }
+
     /// Calls `visit` with each sequence number, in order.
     template <typename Visit>
     void for_each(const Visit& visit) const {
@@ -85,6 +92,7 @@ class Window {
         std::uint64_t bytes;
         std::uint64_t check; // the window's `next_check_` at the delivery
         State state = State::unsent;
+        bool is_transient = false;
     };
 
     void set_state(Held& message, State state) {

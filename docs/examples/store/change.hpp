@@ -12,7 +12,7 @@
 namespace example {
 
 enum class Outcome {
-    stored,
+    stored,   ///< For a transient message, this means only that the broker has accepted it.
     rejected, ///< The message can never be stored, or its queue was deleted.
     unknown,  ///< The broker has stopped or the connection has closed. The client should reconnect and resend.
 };
@@ -52,12 +52,18 @@ struct EraseSlice {
     std::uint64_t next_bytes = 0; ///< The size of the range's oldest remaining message, or 0 if there is none.
 };
 
+/// Makes a restart continue above this sequence number, for messages that are delivered without being stored.
+struct ReserveSequences {
+    std::uint64_t last;
+};
+
 struct Change {
     /// Deletes have their own lane in the writer, so that they can free a full store while an insert is being retried.
+    /// A reservation joins them, because it needs no room either.
     enum Lane { writes, deletes };
 
     Lane lane() const {
-        return std::holds_alternative<Erase>(what) || std::holds_alternative<EraseSlice>(what) ? deletes : writes;
+        return std::holds_alternative<Insert>(what) || std::holds_alternative<NameQueue>(what) ? writes : deletes;
     }
 
     /// The most bytes of messages that it inserts or deletes.
@@ -68,7 +74,7 @@ struct Change {
         return 0;
     }
 
-    std::variant<NameQueue, Insert, Erase, EraseSlice> what;
+    std::variant<NameQueue, Insert, Erase, EraseSlice, ReserveSequences> what;
     std::function<void(const Change&, Outcome)> on_done;
     std::uint64_t ticket = 0; ///< The store numbers each change at its first attempt, to recognize it in a retry.
 };

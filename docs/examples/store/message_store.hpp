@@ -2,8 +2,8 @@
 //
 // Invariants, which hold after every transaction:
 // 1. A message's row ID is its queue's number followed by its sequence number, so the table needs no index.
-// 2. The table `totals` has the size of all messages, and the highest sequence number ever stored, so startup needs no
-//    scan.
+// 2. The table `totals` has the size of all messages, and the highest sequence number ever stored or reserved, so
+//    startup needs no scan.
 // 3. It also has the ticket of the last change applied from each lane. Lanes are applied in order, so a retry can skip
 //    exactly those changes that a failed commit has stored after all, however the writer has split the batch.
 #ifndef EXAMPLE_STORE_MESSAGE_STORE_HPP
@@ -137,8 +137,21 @@ class MessageStore {
         // [read]
     }
 
+    /// Like read(), but for a caller that merges several sources. `on_message` returns whether it wants another one.
+    using OnMessage = std::function<bool(std::uint64_t sequence, const Body&)>;
+    void scan(std::size_t worker, QueueNumber queue, std::uint64_t first, std::uint64_t last, const OnMessage& on_message) {
+        const auto on_row = [&](const Sqlite::Row& row) {
+            return on_message(sequence_of(row.number(0)), make_body(row.bytes(1), row.bytes(2)));
+        };
+        readers_[worker].query("SELECT key, id, body FROM messages WHERE key BETWEEN ? AND ? ORDER BY key", on_row,
+                               row_id(queue, first), row_id(queue, last));
+    }
+
     /// Cancels a worker's read. Any thread may call it.
     void interrupt(std::size_t worker) { sqlite3_interrupt(readers_[worker].handle()); }
+
+    /// The absolute path of the database.
+    std::string path() const { return sqlite3_db_filename(file_.handle(), "main"); }
 
     const StoreLimits limits;
 
@@ -189,6 +202,11 @@ class MessageStore {
         transaction.disk_bytes += disk_size_of(insert.body);
         transaction.last_sequence = std::max(transaction.last_sequence, insert.sequence);
         if (insert.key) transaction.keys.push_back(*insert.key);
+    }
+
+    static void apply(const ReserveSequences& reserve, Transaction& transaction) {
+        if (reserve.last > max_sequence) throw DatabaseError("the store has run out of sequence numbers");
+        transaction.last_sequence = std::max(transaction.last_sequence, reserve.last);
     }
 
     static void apply(const Erase& erase, Transaction& transaction) {

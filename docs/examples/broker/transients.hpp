@@ -1,0 +1,391 @@
+// Keeps transient messages in memory, and writes them out only when memory runs short. If all of your messages are
+// durable, skip this file and the lines elsewhere that are marked "for transient messages".
+//
+// The group may drop a cached body at any time, and expects to find the message in the store afterwards. So a queue's
+// store consists of three parts here: its durable rows, its spilled rows, and a map of its unwritten messages. Every
+// message is readable from the moment of its push, and the timing of a write affects only how much memory is in use.
+//
+// Invariants:
+// 1. A message is in the map until it has a row, or is acknowledged or removed. A read copies from the map before it
+//    queries, so it cannot miss a message that is written in between.
+// 2. A message that is acknowledged or removed during its write leaves a tombstone in the map, which hides the row from
+//    reads until it has been deleted. That delete follows the write, because the writer's lanes could reorder the two.
+// 3. Every body in the map is counted. If the group declined it at the push, it counts in `declined_bytes_`, which
+//    pauses producers. If the group evicted or released it, the memory tracker keeps counting it, or reads would reuse
+//    memory that is not free yet.
+// 4. The writer holds at most half a write budget plus one message. The other writes can still be cancelled.
+// 5. A sequence number is used only after the durable store has reserved it, so a restart continues above it.
+#ifndef EXAMPLE_BROKER_TRANSIENTS_HPP
+#define EXAMPLE_BROKER_TRANSIENTS_HPP
+
+#include "../prometheus/stall_watch.hpp"
+#include "sweeper.hpp"
+
+#include <unordered_map>
+
+namespace example {
+
+/// A transient message is confirmed without a write, and does not survive a restart.
+enum class Durability { durable, transient };
+
+class Transients {
+  public:
+    /// `callbacks` are those of the durable store's writer, and this replaces their `commit`.
+    Transients(Core& core, const queuecore::Usage& memory, StallWatch& stalls, Writer::Callbacks callbacks)
+        : core_(core), stalls_(stalls), evicted_memory_(0, &memory),
+          writer_({[&core](Batch& batch) { core.spill.commit(batch); }, callbacks.finish, callbacks.fail}) {}
+    ~Transients() { evicted_memory_.set_bytes(0); }
+
+    /// The number of messages that have been written. Any thread may call it.
+    std::uint64_t spilled() const { return spilled_; }
+
+    // ---- Producers
+
+    /// Returns 0 if the queue can take a message now. Otherwise, `retry` runs once as an event when that may have
+    /// changed, and the result identifies the wait.
+    template <typename Retry>
+    std::uint64_t admit(Queue& queue, const Retry& retry) {
+        State& state = *state_of(queue);
+        reserve_sequences();
+        if (queue.last_sequence < reserved_ && has_room(state)) return 0;
+        state.waiters.emplace(++last_wait_, retry);
+        return last_wait_;
+    }
+
+    /// `retry` can still run if it has already been posted.
+    void cancel_wait(qc_queue_id queue, std::uint64_t wait) {
+        if (const auto state = find(queue)) state->waiters.erase(wait);
+    }
+
+    /// Call it directly after admit(). This class then releases the message's disk quota.
+    void push(Queue& queue, const Body& body) {
+        const std::shared_ptr<State>& state = state_of(queue);
+        const std::uint64_t sequence = ++queue.last_sequence;
+        core_.last_sequence = std::max(core_.last_sequence, sequence);
+        Unwritten& message = state->unwritten.emplace_hint(state->unwritten.end(), sequence, Unwritten{body})->second;
+        // The deleter of the group's pointer reports an eviction or a release. It must not call the group.
+        Body watched(body.get(), [this, weak = std::weak_ptr(state), sequence, body](const Message* /*unused*/) {
+            if (const auto alive = weak.lock()) schedule(alive, sequence);
+        });
+        core_.group.push(queue.id, sequence, memory_for(body), std::move(watched));
+        if (message.stage == Stage::cached) message.is_declined = false;
+        else submit_due_writes();
+    }
+
+    // ---- Consumers
+
+    /// Returns a callback that marks transient messages in the window, and that passes on the producer's own pointer.
+    /// A socket's copy of the group's pointer would hide an eviction.
+    Deliver intercept(const std::shared_ptr<Window>& window, Deliver deliver) {
+        return [this, window, deliver = std::move(deliver)](const owning::Delivery<Body>& message) {
+            if (message.size_bytes != memory_for(message.body)) return deliver(message); // it is durable
+            window->mark_transient(message.sequence);
+            const Map& unwritten = states_.at(window->queue)->unwritten;
+            const auto found = unwritten.find(message.sequence);
+            const Body body = found != unwritten.end() ? found->second.body : message.body;
+            deliver({message.sequence, message.size_bytes, message.redeliveries, body});
+        };
+    }
+
+    void acknowledge(const Queue& queue, std::uint64_t sequence, std::uint64_t disk_bytes) {
+        State& state = *states_.at(queue.id);
+        const auto found = state.unwritten.find(sequence);
+        const bool has_row = found == state.unwritten.end();
+        if (!has_row) forget(state, found);
+        if (core_.group.ack(queue.id, sequence) != owning::Settled::done || !has_row) return; // it may have expired
+        if (queue.removals == 0) delete_row(Erase{queue.number, sequence, disk_bytes}, [] {});
+        else delete_row(EraseSlice{queue.number, sequence, sequence, 1, disk_bytes}, [] {}); // as for a durable message
+    }
+
+    // ---- Queues
+
+    /// Removes the transient messages in these ranges. Calls `on_done` once, possibly before it returns. It does not
+    /// wait for unfinished writes, so it also works on a full disk.
+    void remove(const Queue& queue, const std::vector<Sweeper::Range>& ranges, const Confirm& on_done) {
+        const std::shared_ptr<State> state = find(queue.id);
+        if (!state) return on_done(Outcome::stored);
+        for (const auto [first, last] : ranges) {
+            for (auto next = state->unwritten.lower_bound(first); next != state->unwritten.end() && next->first <= last;) {
+                const std::uint64_t sequence = next->first;
+                forget(*state, next++);
+                if (core_.group.contains(queue.id)) core_.group.remove_message(queue.id, sequence);
+            }
+        }
+        if (state->has_spilled) sweeper_.sweep(queue.id, queue.number, ranges, on_done);
+        else on_done(Outcome::stored);
+    }
+
+    /// Call it after the group has removed the queue. A new queue can take its number at once, because that one starts
+    /// above these sequence numbers.
+    void after_deletion(const Queue& queue) {
+        remove(queue, {{queue.first_sequence, queue.last_sequence}}, [](Outcome) {});
+        if (const auto removed = states_.extract(queue.id)) wake(*removed.mapped());
+    }
+
+    // ---- The broker
+
+    void on_timer() {
+        now_ = Clock::now();
+        if (requested_ == 0) return; // there has been no transient message
+        reserve_sequences();
+        submit_due_writes();
+        stalls_.report_write(stall());
+    }
+
+    /// Call it when the broker stops accepting, and later stop_writer() on another thread.
+    void stop() { sweeper_.submit_slices(); }
+    void stop_writer() { writer_.stop(); }
+
+  private:
+    using Clock = std::chrono::steady_clock;
+    /// Under memory pressure, even a healthy queue releases every body. Most of those are acknowledged within this time.
+    static constexpr std::chrono::milliseconds write_delay{100};
+    /// A restart skips this many sequence numbers at most, so the store's 45 bits last for two million restarts.
+    static constexpr std::uint64_t sequences_ahead = 1 << 24;
+
+    struct State;
+    struct Write {
+        std::shared_ptr<State> state;
+        std::uint64_t sequence;
+        Clock::time_point since; // when it joined its list
+    };
+    using Writes = std::list<Write>;
+
+    enum class Stage : std::uint8_t { cached, scheduled, submitted };
+    struct Unwritten {
+        Body body; // null in a tombstone
+        Stage stage = Stage::cached;
+        bool is_declined = true;  // until its push has cached it
+        Writes::iterator write{}; // while it is scheduled
+    };
+    using Map = std::map<std::uint64_t, Unwritten>;
+
+    // Only a queue that has been offered a transient message has one.
+    struct State {
+        QueueNumber number;
+        std::string name;
+        Map unwritten{};
+        std::size_t declined = 0; // the messages in `declined_bytes_`
+        bool has_spilled = false;
+        std::map<std::uint64_t, EventLoop::Task> waiters{}; // oldest first
+    };
+
+    // Includes the map's entry, the deleter and the scheduled write. The difference from size_of() also identifies a
+    // transient message when the group delivers it.
+    static std::uint64_t memory_for(const Body& body) { return size_of(body) + 256; }
+
+    std::shared_ptr<State> find(qc_queue_id queue) const {
+        const auto found = states_.find(queue);
+        return found != states_.end() ? found->second : nullptr;
+    }
+
+    const std::shared_ptr<State>& state_of(Queue& queue) {
+        std::shared_ptr<State>& state = states_[queue.id];
+        if (state) return state;
+        state = std::make_shared<State>(State{queue.number, queue.name});
+        queue.read_with_transients = [this, &queue](owning::Page<Body>& page) { read(queue, page); };
+        return state;
+    }
+
+    // ---- Backpressure
+
+    // A queue may always have one declined message, so that a neighbour's stuck backlog cannot stop it.
+    bool has_room(const State& state) const { return state.declined == 0 || declined_bytes_ < core_.options.write_budget; }
+
+    void wake(State& state) {
+        for (auto& waiter : std::exchange(state.waiters, {})) core_.post(std::move(waiter.second));
+    }
+
+    // Starts early enough that only the first transient message after a restart has to wait.
+    void reserve_sequences() {
+        if (requested_ > core_.last_sequence + sequences_ahead / 2 || core_.is_stopping) return;
+        if (requested_ == reserved_) reserving_since_ = now_;
+        requested_ = core_.last_sequence + sequences_ahead;
+        core_.writer.submit(ReserveSequences{requested_}, [this](const ReserveSequences& done, Outcome outcome) {
+            if (outcome != Outcome::stored) return;
+            reserved_ = done.last;
+            for (const auto& state : states_) wake(*state.second);
+        });
+    }
+
+    // The group takes these messages for committed, so its own statistics show no stuck write.
+    Stall stall() const {
+        const auto age = [this](Clock::time_point since) { return std::chrono::floor<std::chrono::seconds>(now_ - since); };
+        if (!submitted_.empty()) return {submitted_.front().state->name, age(submitted_.front().since)};
+        return requested_ != reserved_ ? Stall{"(sequence numbers)", age(reserving_since_)} : Stall{};
+    }
+
+    // ---- Writing
+
+    // Runs when the group destroys its pointer to a message.
+    void schedule(const std::shared_ptr<State>& state, std::uint64_t sequence) {
+        const auto found = state->unwritten.find(sequence);
+        if (found == state->unwritten.end()) return; // it was acknowledged or removed
+        Unwritten& message = found->second;
+        message.stage = Stage::scheduled;
+        message.write = list_of(message).insert(list_of(message).end(), {state, sequence, now_});
+        if (!message.is_declined) return evicted_memory_.increase(memory_for(message.body));
+        declined_bytes_ += memory_for(message.body);
+        state->declined += 1;
+    }
+
+    Writes& list_of(const Unwritten& message) { return message.is_declined ? declined_ : evicted_; }
+    Clock::time_point oldest_of(const Writes& writes) const { return writes.empty() ? now_ : writes.front().since; }
+
+    // The oldest write goes first. Those of declined messages skip the delay if they are pausing producers.
+    void submit_due_writes() {
+        const std::uint64_t budget = core_.options.write_budget;
+        while (submitted_bytes_ <= budget / 2 && !core_.is_stopping) {
+            Writes& oldest = oldest_of(evicted_) < oldest_of(declined_) ? evicted_ : declined_;
+            if (now_ - oldest_of(oldest) >= write_delay) submit_first(oldest);
+            else if (!declined_.empty() && declined_bytes_ >= budget) submit_first(declined_);
+            else return;
+        }
+    }
+
+    void submit_first(Writes& writes) {
+        submitted_.splice(submitted_.end(), writes, writes.begin());
+        Write& write = submitted_.back();
+        write.since = now_;
+        Unwritten& message = write.state->unwritten.at(write.sequence);
+        message.stage = Stage::submitted;
+        submitted_bytes_ += memory_for(message.body);
+        writer_.submit(Insert{write.state->number, write.sequence, message.body, std::nullopt},
+                       [this](const Insert& insert, Outcome outcome) { finish_write(insert, outcome); });
+    }
+
+    void finish_write(const Insert& insert, Outcome outcome) {
+        const std::shared_ptr<State> state = std::move(submitted_.front().state); // writes finish in order
+        submitted_.pop_front();
+        submitted_bytes_ -= memory_for(insert.body);
+        if (outcome == Outcome::stored) spilled_ += 1;
+        const auto found = state->unwritten.find(insert.sequence);
+        if (!found->second.body) {
+            // A sweep may have deleted the row already, so let the store tell whether this frees anything.
+            const EraseSlice row{insert.queue, insert.sequence, insert.sequence, 1, disk_size_of(insert.body)};
+            if (outcome == Outcome::stored) delete_row(row, [state, found] { state->unwritten.erase(found); });
+            else core_.disk.release(row.max_bytes);
+        } else if (outcome == Outcome::stored) {
+            state->has_spilled = true;
+            stop_counting(*state, found->second);
+            state->unwritten.erase(found);
+        } else { // it was confirmed, so it stays deliverable
+            stop_counting(*state, found->second);
+            schedule(state, insert.sequence);
+        }
+        submit_due_writes();
+    }
+
+    // For a message that is acknowledged or removed.
+    void forget(State& state, Map::iterator place) {
+        Unwritten& message = place->second;
+        if (!message.body) return;
+        if (message.stage != Stage::cached) stop_counting(state, message);
+        if (message.stage == Stage::submitted) return message.body.reset();
+        if (message.stage == Stage::scheduled) list_of(message).erase(message.write);
+        core_.disk.release(disk_size_of(message.body));
+        state.unwritten.erase(place);
+    }
+
+    void stop_counting(State& state, const Unwritten& message) {
+        if (!message.is_declined) return evicted_memory_.decrease(memory_for(message.body));
+        declined_bytes_ -= memory_for(message.body);
+        state.declined -= 1;
+        if (has_room(state)) wake(state);
+    }
+
+    template <typename What, typename OnDeleted>
+    void delete_row(What row, OnDeleted on_deleted) {
+        if (core_.is_stopping) return;
+        core_.pending_deletes += 1;
+        writer_.submit(std::move(row), [this, on_deleted](const What& done, Outcome outcome) {
+            core_.pending_deletes -= 1;
+            if (outcome != Outcome::stored) return;
+            core_.disk.release(done.disk_bytes);
+            on_deleted();
+        });
+    }
+
+    // ---- Reading
+
+    // Fills a page from the three parts of a queue's store, on a thread of the read pool.
+    struct Merge {
+        using Copies = std::vector<std::pair<std::uint64_t, Body>>;
+
+        // Transient messages can only be in the gaps between durable ones.
+        void fill() {
+            const auto on_durable = [this](std::uint64_t sequence, const Body& body) {
+                return add_transients(sequence - 1) && add(sequence, size_of(body), body);
+            };
+            if (durable != nullptr) durable->scan(worker, queue, page.first(), page.last(), on_durable);
+            add_transients(page.last());
+        }
+
+        bool add_transients(std::uint64_t last) {
+            const auto on_spilled = [this](std::uint64_t sequence, const Body& body) {
+                return add_copies(sequence) && (sequence < next || add(sequence, memory_for(body), body));
+            };
+            if (spill != nullptr && wants_more && next <= last) spill->scan(worker, queue, next, last, on_spilled);
+            return add_copies(last);
+        }
+
+        bool add_copies(std::uint64_t last) {
+            for (; wants_more && next_copy < copies.size() && copies[next_copy].first <= last; ++next_copy) {
+                const auto& [sequence, body] = copies[next_copy];
+                if (body) add(sequence, memory_for(body), body);
+                else next = sequence + 1;
+            }
+            return wants_more;
+        }
+
+        bool add(std::uint64_t sequence, std::uint64_t bytes, const Body& body) {
+            next = sequence + 1;
+            return wants_more = page.add(sequence, bytes, body);
+        }
+
+        owning::Page<Body>& page;
+        const std::size_t worker;
+        const QueueNumber queue;
+        MessageStore* const durable; // null if it has no rows of this queue
+        SpillStore* const spill;     // likewise
+        const Copies& copies;
+        std::size_t next_copy = 0;
+        std::uint64_t next = page.first(); // everything before it has been handled
+        bool wants_more = true;
+    };
+
+    void read(Queue& queue, owning::Page<Body>& page) {
+        const State& state = *states_.at(queue.id);
+        // Once the copies could fill the page alone, it cannot reach any later entry.
+        Merge::Copies copies;
+        std::uint64_t messages = 0, bytes = 0;
+        for (auto next = state.unwritten.lower_bound(page.first()); next != state.unwritten.end(); ++next) {
+            const bool fills_page = messages == page.max_messages() || (messages > 0 && bytes >= page.max_bytes());
+            if (fills_page || next->first > page.last()) break;
+            const Body& body = copies.emplace_back(next->first, next->second.body).second;
+            messages += body ? 1 : 0;
+            bytes += body ? memory_for(body) : 0;
+        }
+        queue.reader.submit(page, [number = queue.number, durable = queue.is_stored ? &core_.store : nullptr,
+                                   spill = state.has_spilled ? &core_.spill : nullptr,
+                                   copies = std::move(copies)](owning::Page<Body>& rows, std::size_t worker) {
+            Merge{rows, worker, number, durable, spill, copies}.fill();
+        });
+    }
+
+    Core& core_;
+    StallWatch& stalls_;
+    queuecore::Usage evicted_memory_; // a child of the memory tracker
+    Writer writer_;                   // a second one, so that no durable message waits behind a spill
+    Sweeper sweeper_{core_, writer_};
+    std::unordered_map<qc_queue_id, std::shared_ptr<State>> states_;
+    Writes declined_, evicted_, submitted_; // oldest first; the evicted ones include released bodies
+    std::uint64_t declined_bytes_ = 0, submitted_bytes_ = 0, last_wait_ = 0;
+    std::uint64_t requested_ = 0, reserved_ = 0; // sequence numbers
+    Clock::time_point now_ = Clock::now(), reserving_since_{};
+    std::atomic<std::uint64_t> spilled_{0};
+};
+
+} // namespace example
+
+#endif

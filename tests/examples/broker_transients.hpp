@@ -1,0 +1,257 @@
+// Transient messages in the reference broker. broker_model.hpp mixes them with faults, and stores/ cuts the power.
+#ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_TRANSIENTS_HPP
+#define QUEUECORE_TESTS_EXAMPLES_BROKER_TRANSIENTS_HPP
+
+#include "broker_rig.hpp"
+
+#include <list>
+
+// Its memory limit holds about 90 orders.
+struct TransientRig : Rig {
+    ~TransientRig() {
+        disk::flushes_hang = false;
+        stop();
+    }
+
+    // Sends one order per event, as fast as backpressure allows. Every nth is durable, if that is set.
+    void send(const std::string& name, int first, int last, int nth_durable = 0) {
+        run([&] {
+            const auto producer = std::make_shared<ProducerId>();
+            EventLoop::Task& step = steps_.emplace_back();
+            step = [this, &step, producer, last, nth_durable, queue = id(name), next = first]() mutable {
+                if (next > last) return;
+                const bool is_durable = nth_durable != 0 && next % nth_durable == 0;
+                const Body body = order(next++);
+                bodies_.push_back(body);
+                const Durability durability = is_durable ? Durability::durable : Durability::transient;
+                if (broker->producers().publish(*producer, queue, body, count_outcome(), durability)) broker->post(std::ref(step));
+            };
+            *producer = broker->producers().add(std::ref(step));
+            step();
+        });
+    }
+    void send_and_wait(const std::string& name, int first, int last, int nth_durable = 0) {
+        const int before = stored;
+        send(name, first, last, nth_durable);
+        wait_for_stored(before + last - first + 1);
+    }
+
+    // Sends a backlog that cannot be written, and returns how many orders are confirmed when the producer has paused.
+    int send_until_paused(const std::string& name, int last) {
+        const int before = stored;
+        send(name, 1, last);
+        wait_for_log("write");
+        for (int seen = -1; seen != stored; let_time_pass()) run([&] { seen = stored; });
+        return stored - before;
+    }
+
+    std::uint64_t bytes_alive() const {
+        std::uint64_t bodies = 0;
+        run([&] { bodies = std::count_if(bodies_.begin(), bodies_.end(), [](const auto& body) { return !body.expired(); }); });
+        return bodies * size_of(order(1));
+    }
+    // The bound that docs/recipes.md states, without the durable writes.
+    std::uint64_t memory_bound(std::uint64_t queues) const {
+        return memory.limit() * 11 / 10 + write_budget * 3 / 2 + 3 * queues * size_of(order(1));
+    }
+
+  private:
+    std::list<EventLoop::Task> steps_;
+    std::vector<std::weak_ptr<const Message>> bodies_;
+};
+
+inline void transient_messages_cost_no_writes_while_consumers_keep_up() {
+    TransientRig rig;
+    rig.flood("idle", 1, 200);
+    rig.wait_for_stored(200);
+    rig.subscribe("a");
+    rig.send_and_wait("a", 1, 1);
+    const std::int64_t commits = disk::commits;
+    rig.send("a", 2, 2000);
+    rig.expect_deliveries("a", 1, 2000);
+    CHECK_EQUAL(disk::commits, commits);
+    CHECK(!std::filesystem::exists(rig.file.path() + ".spill"));
+}
+
+inline void transient_messages_are_confirmed_behind_a_hung_write_but_do_not_overtake_it() {
+    TransientRig rig;
+    rig.subscribe("a");
+    rig.send_and_wait("a", 1, 1);
+    rig.expect_deliveries("a", 1, 1);
+    disk::flushes_hang = true;
+    rig.publish("a", order(2));
+    rig.send_and_wait("a", 3, 5);
+    let_time_pass();
+    CHECK_EQUAL(rig.take_deliveries("a", 0).size(), 0);
+    disk::flushes_hang = false;
+    rig.expect_deliveries("a", 2, 5);
+}
+
+inline void transient_backlog_of_ten_limits_keeps_its_order_among_durable_messages() {
+    for (const int nth_durable : {0, 2, 10}) {
+        TransientRig rig;
+        rig.send_and_wait("a", 1, 1000, nth_durable);
+        CHECK_AT_MOST(400, rig.broker->spilled_messages());
+        CHECK_AT_MOST(rig.bytes_alive(), rig.memory_bound(1));
+        rig.subscribe("a");
+        rig.expect_deliveries("a", 1, 1000);
+        rig.expect_empty_store();
+    }
+}
+
+inline void transient_consumers_continue_while_all_inserts_fail_and_neighbours_are_stuck() {
+    TransientRig rig;
+    rig.fill_write_budget();
+    disk::fail_every_nth_spill = 1;
+    rig.send_until_paused("stuck", 1000);
+    rig.memory.increase(rig.memory.limit()); // so that every push is declined
+    rig.subscribe("a");
+    rig.send("a", 1, 300);
+    rig.expect_deliveries("a", 1, 300);
+    rig.memory.decrease(rig.memory.limit());
+}
+
+inline void transient_backlog_is_bounded_and_readable_while_inserts_fail() {
+    TransientRig rig;
+    disk::fail_every_nth_spill = 1;
+    rig.send_until_paused("a", 1000);
+    // This evicts the cache, but nobody may reuse its memory before it is written.
+    rig.memory.increase(rig.memory.limit() / 2);
+    wait_until([&] { return rig.broker->group_stats().evicted > 30; });
+    rig.memory.decrease(rig.memory.limit() / 2);
+    rig.send_until_paused("c", 1000);
+    CHECK_AT_MOST(rig.bytes_alive(), rig.memory_bound(2));
+    CHECK_AT_MOST(rig.bytes_alive(), rig.memory.bytes() + 2 * rig.write_budget);
+
+    rig.subscribe("a");
+    rig.expect_deliveries("a", 1, 1000);
+    CHECK_EQUAL(rig.broker->spilled_messages(), 0);
+    disk::fail_every_nth_spill = 0;
+    rig.subscribe("c");
+    rig.expect_deliveries("c", 1, 1000);
+    rig.expect_empty_store();
+}
+
+inline void transient_bodies_are_spilled_although_a_socket_has_a_copy() {
+    TransientRig rig;
+    rig.release_percent = 0;
+    rig.restart();
+    std::vector<std::pair<std::uint64_t, Body>> in_socket;
+    const Connection hung = rig.connect("a", 40, [&](std::uint64_t sequence, const Body& body) { in_socket.emplace_back(sequence, body); });
+    rig.send_and_wait("a", 1, 40);
+    rig.run([] {});
+    CHECK_EQUAL(in_socket.size(), 40);
+    for (const auto& message : in_socket) hung.on_sent(message.first);
+    wait_until([&] { return rig.broker->spilled_messages() == 40; });
+    hung.ack(in_socket.front().first);
+    hung.close();
+    rig.subscribe("a");
+    rig.expect_deliveries("a", 2, 40);
+    rig.expect_empty_store();
+}
+
+inline void transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it() {
+    TransientRig rig;
+    disk::fail_every_nth_spill = 1;
+    const int confirmed = rig.send_until_paused("c", 1000);
+    std::promise<Outcome> expired;
+    rig.run([&] { rig.broker->queues().expire(rig.id("c"), 0, UINT64_MAX, [&](Outcome outcome) { expired.set_value(outcome); }); });
+    CHECK(expired.get_future().get() == Outcome::stored);
+    const std::uint64_t spilled = rig.broker->spilled_messages();
+    disk::fail_every_nth_spill = 0;
+    wait_until([&] { return rig.broker->spilled_messages() > spilled; });
+    rig.subscribe("c");
+    rig.expect_deliveries("c", confirmed + 1, 1000);
+    rig.expect_empty_store();
+}
+
+inline void transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_write() {
+    TransientRig rig;
+    disk::fail_every_nth_spill = 1;
+    rig.send_until_paused("a", 1000);
+    rig.remove_queue("a");
+    wait_until([&] { return rig.stored + rig.rejected == 1000; });
+    disk::fail_every_nth_spill = 0;
+    rig.send("a", 1, 200); // reuses the queue's number
+    rig.subscribe("a");
+    rig.expect_deliveries("a", 1, 200);
+    rig.expect_empty_store();
+}
+
+inline void transient_spill_that_is_stuck_is_reported_as_a_stalled_write() {
+    TransientRig rig;
+    disk::free_bytes = 100'000; // enough for the durable store's log, but not to create the other
+    rig.send_until_paused("a", 1000);
+    CHECK(rig.has_logged("cannot create"));
+    const auto stall = [&] { return rig.broker->stalls().longest()[1]; };
+    wait_until([&] { return stall().duration >= 1s; });
+    CHECK(stall().queue == "a");
+    disk::free_bytes = INT64_MAX;
+    rig.wait_for_stored(1000);
+    wait_until([&] { return stall().duration == 0s; });
+    CHECK_EQUAL(rig.failures, 0);
+}
+
+inline void transient_messages_wait_until_their_sequence_numbers_are_reserved() {
+    TransientRig rig;
+    disk::flushes_hang = true;
+    rig.subscribe("a");
+    rig.send("a", 1, 10);
+    wait_until([&] { return rig.broker->stalls().longest()[1].duration >= 1s; });
+    CHECK_EQUAL(rig.stored, 0);
+    disk::flushes_hang = false;
+    rig.expect_deliveries("a", 1, 10);
+}
+
+inline void transient_id_filters_a_resend_but_not_a_durable_message_or_after_a_restart() {
+    TransientRig rig;
+    rig.subscribe("a");
+    rig.send_and_wait("a", 1, 3);
+    rig.send_and_wait("a", 1, 4);
+    rig.expect_deliveries("a", 1, 4);
+    rig.send_and_wait("a", 1, 1, 1);
+    rig.expect_deliveries("a", 1, 1);
+
+    rig.send_and_wait("b", 1, 300, 300);
+    rig.restart();
+    rig.send_and_wait("b", 1, 300, 300);
+    rig.subscribe("b");
+    std::vector<int> expected{300};
+    for (int number = 1; number < 300; ++number) expected.push_back(number);
+    CHECK(rig.take_deliveries("b", 300) == expected);
+    rig.expect_empty_store();
+}
+
+inline void transient_rows_of_a_crashed_broker_are_discarded() {
+    TransientRig crashed;
+    crashed.send_and_wait("a", 1, 500, 100);
+    Rig rig;
+    rig.stop();
+    rig.copy_database_of(crashed);
+    std::filesystem::copy(crashed.file.path() + ".spill", rig.file.path() + ".spill");
+    rig.restart();
+    CHECK(!std::filesystem::exists(rig.file.path() + ".spill"));
+    CHECK_EQUAL(rig.broker->disk_quota().bytes(), 5 * disk_size_of(order(100)));
+    rig.subscribe("a");
+    CHECK(rig.take_deliveries("a", 5) == (std::vector<int>{100, 200, 300, 400, 500}));
+    rig.expect_empty_store();
+}
+
+inline std::vector<Test> transient_tests() {
+    return {
+        TEST(transient_messages_cost_no_writes_while_consumers_keep_up),
+        TEST(transient_messages_are_confirmed_behind_a_hung_write_but_do_not_overtake_it),
+        TEST(transient_backlog_of_ten_limits_keeps_its_order_among_durable_messages),
+        TEST(transient_consumers_continue_while_all_inserts_fail_and_neighbours_are_stuck),
+        TEST(transient_backlog_is_bounded_and_readable_while_inserts_fail),
+        TEST(transient_bodies_are_spilled_although_a_socket_has_a_copy),
+        TEST(transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it),
+        TEST(transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_write),
+        TEST(transient_spill_that_is_stuck_is_reported_as_a_stalled_write),
+        TEST(transient_messages_wait_until_their_sequence_numbers_are_reserved),
+        TEST(transient_id_filters_a_resend_but_not_a_durable_message_or_after_a_restart),
+        TEST(transient_rows_of_a_crashed_broker_are_discarded),
+    };
+}
+
+#endif
