@@ -1,8 +1,8 @@
-# `make` lists the targets. Everything is built in target/.
+# `make` lists the common targets, and `make help` all of them. Everything is built in target/.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
-.DEFAULT_GOAL := help
+.DEFAULT_GOAL := common-targets
 .NOTPARALLEL:
 MAKEFLAGS += --no-print-directory
 
@@ -17,11 +17,11 @@ cargo_test := test --locked --quiet --config 'target."cfg(all())".runner=["$(wit
 optimized := CARGO_PROFILE_TEST_OPT_LEVEL=2 CARGO_PROFILE_TEST_LTO=false CARGO_INCREMENTAL=0
 has_nightly = $(shell rustup run nightly rustc --version >/dev/null 2>&1 && echo yes)
 
-# $(call cmake,SOURCE FOLDER,BUILD FOLDER,MORE FLAGS): configures and builds C++ programs against the library.
+# $(call cmake,SOURCE FOLDER,BUILD FOLDER,MORE FLAGS,PROGRAMS): configures and builds C++ programs against the library, by default all.
 define cmake
 mkdir -p $(target)/$(2)
 cmake -S $(1) -B $(target)/$(2) $(cmake_flags) $(3) >$(target)/$(2).log || { cat $(target)/$(2).log; exit 1; }
-cmake --build $(target)/$(2) $(jobs) -- --quiet
+cmake --build $(target)/$(2) $(jobs) $(if $(4),--target $(4)) -- --quiet
 endef
 
 ##@ Start here
@@ -70,12 +70,12 @@ build-stomp-broker: ## Build the example STOMP broker: target/stomp/release/stom
 	@scripts/install-deps.sh
 	@cargo build --locked --quiet $(stomp_broker)
 
-examples: ## Build the STOMP broker, and the programs of docs/examples in target/examples
+examples: ## Build the STOMP broker, and the other examples in target/examples
 	@scripts/install-deps.sh cpp java
 	@echo "Building the library, the STOMP broker and the jar, which takes a few minutes"
 	@$(MAKE) build build-stomp-broker
 	@scripts/build-java.sh package -DskipTests --projects queuecore
-	@scripts/build-examples.sh docs/examples/*.{c,cpp,rs,java}
+	@scripts/build-examples.sh examples/*.{c,cpp,rs,java}
 
 docs: ## Build the API reference for C, C++, Rust and Java: target/docs/index.html
 	@scripts/build-docs.sh
@@ -224,7 +224,7 @@ fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 
 test-all: export RELEASES := all
 test-all: export LINT := all
-test-all: nightly lint examples test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow test-install
+test-all: nightly lint examples build-benches test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow test-install
 test-all: test-crashes test-loom-long test-mutants test-random test-tsan test-miri fuzz check-activemq ## Run the linters and all tests except test-wine and test-dist (several hours on 2 cores)
 
 test-crashes: build ## Simulate 1,000 power losses per reference broker (SEEDS), and kill the C++ one 100 times (KILLS)
@@ -282,15 +282,22 @@ nightly:
 	@[[ -n "$(has_nightly)" ]] || { echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
 
 ##@ Benchmarks (results are written to target/bench)
-.PHONY: bench bench-history bench-usage bench-cursor bench-paging bench-owning bench-read-pool bench-fan-out bench-broker bench-stomp bench-blazingmq bench-java
+# $(call build_benches,PROGRAMS)
+build_benches = $(call cmake,benches,benches,,$(1))
+benches := $(target)/benches
+.PHONY: build-benches bench bench-history bench-usage bench-cursor bench-paging bench-owning bench-read-pool bench-fan-out bench-broker bench-stomp bench-blazingmq bench-java
 bench: bench-history bench-usage bench-cursor bench-paging bench-owning bench-read-pool bench-fan-out bench-blazingmq ## Run all benchmarks except bench-broker, bench-stomp and bench-java (20 minutes)
+
+build-benches: build bench-deps ## Build all C++ benchmarks without running them
+	@cargo build --release --locked --quiet --example hashbrown_history
+	@$(call build_benches)
 
 bench-history: build bench-deps ## Compare the deduplication history with BlazingMQ's map, std, Boost and hashbrown
 	@benches/history/run.sh
 
 bench-usage: build bench-deps ## Compare the memory tracker with an atomic counter and a lock (e.g. THREADS=1,8,32,64)
-	@$(call cmake,benches/usage,bench-build/usage)
-	@cd $(target)/bench-build/usage && { ./per-message && ./core-states shared && ./core-states-static static && \
+	@$(call build_benches,per-message core-states core-states-static many-cpus two-threads waiters)
+	@cd $(benches) && { ./per-message && ./core-states shared && ./core-states-static static && \
 		./many-cpus && ./two-threads 717 && ./two-threads 7170 && ./two-threads --placement && \
 		printf '\nWithout rseq:' && GLIBC_TUNABLES=glibc.pthread.rseq=0 ./two-threads 717 && ./waiters && echo; } | \
 		tee $(target)/bench/usage.txt
@@ -299,40 +306,39 @@ bench-usage: build bench-deps ## Compare the memory tracker with an atomic count
 	@cargo bench --locked --quiet --package queuecore-usage-calls
 
 bench-cursor: build bench-deps ## Compare paging with single reads and the proposed fix; measure read-ahead and stall detection
-	@$(call cmake,benches/cursor,bench-build/cursor)
-	@$(target)/bench-build/cursor/bench-cursor $(target)/bench/cursor.json
-	@$(call cmake,benches/monitoring,bench-build/monitoring)
-	@$(target)/bench-build/monitoring/bench-stall-watch | tee $(target)/bench/stall-watch.txt
+	@$(call build_benches,bench-cursor bench-stall-watch)
+	@$(benches)/bench-cursor $(target)/bench/cursor.json
+	@$(benches)/bench-stall-watch | tee $(target)/bench/stall-watch.txt
 
 bench-paging: build bench-deps ## Count the store reads of both paging policies and of two hand-written pagers (3 minutes)
 	@scripts/test-loads.sh paging | tee $(target)/bench/paging.txt
 
 bench-owning: build bench-deps ## Compare the owning group with freeing bodies manually; measure a shared group on two threads
 	@scripts/install-deps.sh python valgrind
-	@$(call cmake,benches/owning,bench-build/owning)
+	@$(call build_benches,owning-hosts owning-threads)
 	@cargo build --release --locked --quiet --example owning_hosts
-	@benches/owning/run.py $(target)/bench-build/owning/owning-hosts $(target)/release/examples/owning_hosts \
-		$(target)/bench-build/owning/owning-threads | tee $(target)/bench/owning.txt
+	@benches/owning/run.py $(benches)/owning-hosts $(target)/release/examples/owning_hosts \
+		$(benches)/owning-threads | tee $(target)/bench/owning.txt
 
 bench-read-pool: build bench-deps ## Measure read pool throughput after a restart with many backlogs, and after store outages
-	@$(call cmake,benches/owning,bench-build/owning)
-	@$(target)/bench-build/owning/read-pool | tee $(target)/bench/read-pool.txt
+	@$(call build_benches,read-pool)
+	@$(benches)/read-pool | tee $(target)/bench/read-pool.txt
 
 bench-fan-out: build bench-deps ## Compare the fan-out recipe with paging whole bodies and with a hand-written pager
-	@$(call cmake,benches/fan_out,bench-build/fan-out)
-	@$(target)/bench-build/fan-out/bench-fan-out | tee $(target)/bench/fan-out.txt
+	@$(call build_benches,bench-fan-out)
+	@$(benches)/bench-fan-out | tee $(target)/bench/fan-out.txt
 
-bench-broker: build bench-deps ## Measure the C++ reference broker end to end (35 minutes; options: ROUNDS, WORKLOAD)
-	@$(call cmake,benches/broker,bench-build/broker)
-	@$(target)/bench-build/broker/bench-broker "$(WORKLOAD)" | tee $(target)/bench/broker.txt
+bench-broker: build bench-deps ## Measure the C++ reference broker end to end (40 minutes; options: ROUNDS, WORKLOAD)
+	@$(call build_benches,bench-broker)
+	@$(benches)/bench-broker "$(WORKLOAD)" | tee $(target)/bench/broker.txt
 
 bench-stomp: build-stomp-broker ## Compare the example STOMP broker with ActiveMQ (8 minutes; options: ROUNDS, WORKLOAD)
 	@scripts/install-deps.sh java
 	@benches/stomp/run.sh $(target)/stomp/release/stomp-broker
 
 bench-blazingmq: build bench-deps ## Compare the BlazingMQ drop-in with our reimplementation of the original
-	@$(call cmake,benches/blazingmq,bench-build/blazingmq)
-	@$(target)/bench-build/blazingmq/bench-blazingmq $(target)/bench/blazingmq.json
+	@$(call build_benches,bench-blazingmq)
+	@$(benches)/bench-blazingmq $(target)/bench/blazingmq.json
 
 bench-java: ## Measure the Java tracker and complete ActiveMQ brokers (options: ROWS, THREADS, JDK)
 	@scripts/install-deps.sh java
@@ -361,6 +367,11 @@ lint: build ## Check formatting, doc comments and the generated header, and run 
 fmt: ## Format the Rust code
 	@cargo fmt --all
 
-.PHONY: help
+common := demo demo-stomp build install examples docs test test-slow lint fmt bench clean
+.PHONY: help common-targets
+common-targets:
+	@for name in $(common); do $(MAKE) help | grep -- "^  make $$name "; done
+	@printf '\n`make help` lists all targets.\n'
+
 help:
 	@awk 'BEGIN { FS = ":.*## " } /^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile

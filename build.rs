@@ -63,7 +63,8 @@ mod header {
             let mut text = Vec::new();
             // One by one, so that the functions of a part follow its types.
             let config = cbindgen::Config::from_file("cbindgen.toml")?;
-            let source = format!("src/ffi/{part}.rs");
+            let file = format!("src/ffi/{part}.rs");
+            let source = if std::fs::exists(&file)? { file } else { format!("src/ffi/{part}/mod.rs") };
             cbindgen::Builder::new().with_config(config).with_src(source).generate()?.write(&mut text);
             // cbindgen writes `struct` and `enum` wherever one is used. The typedefs make that unnecessary.
             let text = String::from_utf8(text)?

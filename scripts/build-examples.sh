@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# build-examples.sh SOURCE...: builds programs of docs/examples for `make examples`, which builds their libraries first.
+# build-examples.sh SOURCE...: builds programs in examples/ for `make examples`, which builds their libraries first.
 # usage.cpp becomes target/examples/usage-cpp. Java classes go to the same directory, along with a copy of the jar.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -18,4 +18,4 @@ for source in "$@"; do
         compile_example "$source" "$programs/${name/./-}" -O2
     fi
 done
-echo "The programs are in $programs. docs/examples/README.md says what each one shows."
+echo "The programs are in $programs. examples/README.md says what each one shows."

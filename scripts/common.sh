@@ -90,13 +90,13 @@ page_script() {
 # new_project FOLDER: writes a CMake project that knows nothing of this repository. Its last lines come from standard input.
 new_project() {
     mkdir -p "$1"
-    cp docs/examples/history.cpp "$1/broker.cpp"
+    cp examples/history.cpp "$1/broker.cpp"
     printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' 'project(broker CXX)' \
         'add_executable(broker broker.cpp)' "$(cat)" >"$1/CMakeLists.txt"
 }
 
 # run_broker COMMAND...: the program of such a project must print what its source says.
-run_broker() { "$with_timeout" "$@" | diff <(sed -n 's|^// prints: ||p' docs/examples/history.cpp) -; }
+run_broker() { "$with_timeout" "$@" | diff <(sed -n 's|^// prints: ||p' examples/history.cpp) -; }
 
 # build_and_run FOLDER [CMAKE OPTION...]
 build_and_run() {
@@ -110,7 +110,7 @@ build_and_run() {
 check_static_library() {
     "${CROSS_COMPILE:-}gcc" -shared -Wl,--no-undefined,--whole-archive "$1" -Wl,--no-whole-archive -lpthread -ldl -lm -o "$1.plugin"
     diff <(c_functions) <(exports "$1.plugin")
-    "${CROSS_COMPILE:-}gcc" -Iinclude docs/examples/usage.c "$1.plugin" -pthread -o "$1.program"
+    "${CROSS_COMPILE:-}gcc" -Iinclude examples/usage.c "$1.plugin" -pthread -o "$1.program"
     rm "$1.plugin" "$1.program"
 }
 

@@ -73,7 +73,9 @@ if (($# == 0)); then
     [[ ${LINT:-all} == all ]] || { echo "LINT is \"$LINT\", but its only value is all" >&2 && exit 2; }
     read -r _ latest < <(releases | tail -n 1)
     scripts/has-commit.sh "$latest"
-    list=$(files_since $baseline A)
+    # The examples were in docs/ then.
+    moved=$(git ls-tree -r --name-only $baseline docs/examples | sed 's|^docs/||')
+    list=$(files_since $baseline A | grep --invert-match --line-regexp --fixed-strings "$moved")
     mapfile -t reported_files <<<"$list"
     if [[ ${LINT:-} != all ]] && git diff --quiet "$latest" -- .clang-tidy; then
         # javac is quick, and a change to one Java class can cause a warning in another.

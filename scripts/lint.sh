@@ -9,13 +9,6 @@ echo "clippy" && cargo clippy --workspace --all-targets --features async --locke
 echo "clippy for loom" &&
     RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
         cargo clippy --lib --profile test --locked --quiet -- -D warnings
-echo "Rust programs in docs/"
-for source in docs/examples/*.rs; do
-    [[ -e $source ]] || continue
-    rustfmt --edition 2024 --check "$source"
-    clippy-driver --edition 2024 -D warnings --emit metadata --out-dir "$target/lint" "$source" \
-        --extern queuecore="$target/release/libqueuecore.rlib" -L dependency="$(rust_dependencies)"
-done
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
 echo "shell scripts" && shellcheck -x scripts/*.sh benches/{.,history,stomp}/*.sh .ci/run
 if command -v actionlint >/dev/null; then
@@ -27,7 +20,7 @@ echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" benches/owning/run.py scripts/{count_java_tests,run_suites}.py tests/monitoring/judge.py
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" scripts/api-reference/*.py scripts/{check_docs,follow_tutorial}.py
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" examples/stomp-broker/{.,tests}/*.py \
-    docs/examples/store/*.py tests/examples/stores/*.py
+    examples/store/*.py tests/examples/stores/*.py
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

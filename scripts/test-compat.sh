@@ -139,8 +139,11 @@ check_abi() {
         target=$target with_timeout=$with_timeout xargs -0 -n 1 -P "$(nproc)" bash -c 'build_and_run_test "$@"' - $level
 }
 
+# Releases up to 0.2.8 have their examples in docs/.
+examples_directory() { if [[ -d docs/examples ]]; then echo docs/examples; else echo examples; fi; }
+
 # So do the programs of its manual.
-check_examples() { CARGO_TARGET_DIR=$target quietly "$with_timeout" scripts/test-docs.sh docs/examples/*.{c,cpp}; }
+check_examples() { CARGO_TARGET_DIR=$target quietly "$with_timeout" scripts/test-docs.sh "$(examples_directory)"/*.{c,cpp}; }
 
 # So does its demo.
 check_demo() {
@@ -159,7 +162,7 @@ is_repeated_source() {
 # sources_to_compile FIND_TEST...: prints the matching sources that are no repeats, separated by NUL.
 sources_to_compile() {
     local source
-    find tests docs/examples cpp-example benches "$@" | while read -r source; do
+    find tests "$(examples_directory)" cpp-example benches "$@" | while read -r source; do
         is_repeated_source "$source" || printf '%s\0' "$source"
     done
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test-docs.sh [PROGRAM...]: builds and runs programs in docs/examples, all by default, and compares the pages with them.
+# test-docs.sh [PROGRAM...]: builds and runs programs in examples/, all by default, and compares the pages with them.
 # The default includes tests/examples, which runs the example brokers through failures, and docs/getting-started.md.
 #
 # A program's expected output is in its last comments, after "prints:".
@@ -47,23 +47,23 @@ prints_expected() {
 # Compiling every example a second time would take too long, so this tries one per language.
 examples_run_as_the_index_says() {
     local language
-    scripts/build-examples.sh docs/examples/usage.{c,cpp,rs} docs/examples/Usage.java || return
+    scripts/build-examples.sh examples/usage.{c,cpp,rs} examples/Usage.java || return
     for language in c cpp rs; do
-        prints_expected docs/examples/usage.$language "$with_timeout" "$target/examples/usage-$language" || return
+        prints_expected examples/usage.$language "$with_timeout" "$target/examples/usage-$language" || return
     done
-    prints_expected docs/examples/Usage.java "$with_timeout" java -cp "$target/examples/queuecore.jar:$target/examples" Usage
+    prints_expected examples/Usage.java "$with_timeout" java -cp "$target/examples/queuecore.jar:$target/examples" Usage
 }
 
 is_each_example_in_the_index() {
     local source status=0
-    for source in docs/examples/*.{c,cpp,rs,java}; do
-        grep -qF "](${source##*/})" docs/examples/README.md || { echo "docs/examples/README.md does not list $source" && status=1; }
+    for source in examples/*.{c,cpp,rs,java}; do
+        grep -qF "](${source##*/})" examples/README.md || { echo "examples/README.md does not list $source" && status=1; }
     done
     return $status
 }
 
 if (($# == 0)); then
-    set -- docs/examples/*.{c,cpp,rs,java} tests/examples/*.cpp
+    set -- examples/*.{c,cpp,rs,java} tests/examples/*.cpp
     for language in C++ C Rust Java; do
         check "getting started in $language" "$with_timeout" python3 -B scripts/follow_tutorial.py "$language"
     done

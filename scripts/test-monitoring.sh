@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Checks the text of docs/examples/prometheus.cpp and the rules of docs/examples/alerts.yml with promtool. Needs `make build`.
+# Checks the text of examples/prometheus.cpp and the rules of examples/alerts.yml with promtool. Needs `make build`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 work=$target/monitoring
-rules=docs/examples/alerts.yml
+rules=examples/alerts.yml
 mkdir -p "$work"
 export PATH=$PATH:$work/usr/bin
 
@@ -28,7 +28,7 @@ run() {
     LD_LIBRARY_PATH=$target/release "$with_timeout" "$program"
 }
 
-run docs/examples/prometheus.cpp >"$work/metrics.txt"
+run examples/prometheus.cpp >"$work/metrics.txt"
 promtool check metrics <"$work/metrics.txt"
 pass "the exporter's text is valid, and follows the conventions for names"
 
@@ -37,7 +37,7 @@ promtool check metrics <"$work/labels.txt"
 pass "distinct names get distinct and valid labels"
 
 quietly promtool check rules "$rules"
-quietly promtool check config docs/examples/scrape.yml
+quietly promtool check config examples/scrape.yml
 grep -oP 'queuecore_\w+' "$rules" | while read -r metric; do
     grep --quiet "^$metric{" "$work/metrics.txt" || { echo "The exporter has no $metric" >&2 && exit 1; }
 done

@@ -43,6 +43,6 @@ declare -A path_options=([class]="--class-path" [module]="--add-modules org.queu
 for path in class module; do
     access=$(grep -oP "^\| the $path path \| .\K[-\w=.]+" docs/usage.md)
     # shellcheck disable=SC2086 # several options
-    scripts/with-timeout.sh "$newest/bin/java" "$access" ${path_options[$path]} java/queuecore/target/classes docs/examples/Usage.java 2>&1 |
-        diff <(sed -n 's|^// prints: ||p' docs/examples/Usage.java) -
+    scripts/with-timeout.sh "$newest/bin/java" "$access" ${path_options[$path]} java/queuecore/target/classes examples/Usage.java 2>&1 |
+        diff <(sed -n 's|^// prints: ||p' examples/Usage.java) -
 done

@@ -18,7 +18,7 @@ if is_outdated "$DISK_LIBRARY" $sources/disk.c; then
 fi
 if [[ ! -v CPP_BROKER ]]; then
     export CPP_BROKER=$programs/cpp-broker
-    if is_outdated "$CPP_BROKER" $sources/stomp_adapter.cpp docs/examples include; then
+    if is_outdated "$CPP_BROKER" $sources/stomp_adapter.cpp examples/{broker,store,prometheus,event_loop.hpp} include; then
         compile_example $sources/stomp_adapter.cpp "$CPP_BROKER" -Werror
     fi
 fi

@@ -2,7 +2,7 @@
 // spins for each message, and has a prefetch of 32.
 #include "slow_store.hpp"
 
-#include "../../docs/examples/event_loop.hpp"
+#include "../../examples/event_loop.hpp"
 #include "samples.hpp"
 #include "stores.hpp"
 #include <queuecore/owning.hpp>

@@ -3,7 +3,7 @@
 #ifndef QUEUECORE_BENCHES_FAN_OUT_BY_HAND_HPP
 #define QUEUECORE_BENCHES_FAN_OUT_BY_HAND_HPP
 
-#include "../../docs/examples/fan_out/broker.hpp"
+#include "../../examples/fan_out/broker.hpp"
 
 #include <list>
 

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=${CARGO_TARGET_DIR:-$PWD/target}
 cargo build --release --locked --quiet --lib --example hashbrown_history
-cmake -S benches/history -B "$target/bench-history" -DCMAKE_BUILD_TYPE=Release -Dqueuecore_DIR="$PWD/cmake" \
+cmake -S benches -B "$target/benches" -DCMAKE_BUILD_TYPE=Release -Dqueuecore_DIR="$PWD/cmake" \
     -DQUEUECORE_TARGET_DIR="$target" >/dev/null
-cmake --build "$target/bench-history" -- --quiet
-exec "$target/bench-history/bench-history" "$target/bench/history.json" "$@"
+cmake --build "$target/benches" --target bench-history -- --quiet
+exec "$target/benches/bench-history" "$target/bench/history.json" "$@"

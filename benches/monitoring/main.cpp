@@ -1,5 +1,5 @@
 // How long the exporter's search for stalls pauses a dispatcher, against one pass over all queues. Each queue has a read that hangs.
-#include "../../docs/examples/prometheus/stall_watch.hpp"
+#include "../../examples/prometheus/stall_watch.hpp"
 #include "../cursor/samples.hpp"
 #include <queuecore.hpp>
 

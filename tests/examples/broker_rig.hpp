@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_RIG_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_RIG_HPP
 
-#include "../../docs/examples/broker/broker.hpp"
+#include "../../examples/broker/broker.hpp"
 #include "unsent_bodies.hpp"
 
 struct Rig : Fixture {

@@ -1,4 +1,4 @@
-// The reference broker of docs/examples/broker under failures. Link with -lsqlite3.
+// The reference broker of examples/broker under failures. Link with -lsqlite3.
 #include "broker_confirms.hpp"
 #include "broker_consumers.hpp"
 #include "broker_deduplication.hpp"

@@ -1,4 +1,4 @@
-// The timer of docs/examples/event_loop.hpp.
+// The timer of examples/event_loop.hpp.
 //
 // Before glibc 2.30, std::condition_variable converts every deadline to wall-clock time. This program selects that code
 // in libstdc++, and reads a wall clock that is an hour ahead of the kernel's, as if the clock had been set back at the
@@ -6,7 +6,7 @@
 #include <cstddef> // defines the macro
 #undef _GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT
 
-#include "../../docs/examples/event_loop.hpp"
+#include "../../examples/event_loop.hpp"
 #include "runner.hpp"
 
 #include <ctime>

@@ -1,5 +1,5 @@
-// The broker of docs/examples/fan_out with subscriber churn and a corrupt or locked store. Link with -lsqlite3.
-#include "../../docs/examples/fan_out/broker.hpp"
+// The broker of examples/fan_out with subscriber churn and a corrupt or locked store. Link with -lsqlite3.
+#include "../../examples/fan_out/broker.hpp"
 #include "../fan_out/heap.hpp"
 #include "runner.hpp"
 

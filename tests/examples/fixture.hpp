@@ -2,10 +2,10 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_FIXTURE_HPP
 #define QUEUECORE_TESTS_EXAMPLES_FIXTURE_HPP
 
-#include "../../docs/examples/event_loop.hpp"
-#include "../../docs/examples/store/message_store.hpp"
-#include "../../docs/examples/store/temporary_file.hpp"
-#include "../../docs/examples/store/writer.hpp"
+#include "../../examples/event_loop.hpp"
+#include "../../examples/store/message_store.hpp"
+#include "../../examples/store/temporary_file.hpp"
+#include "../../examples/store/writer.hpp"
 #include "disk.hpp"
 #include "runner.hpp"
 

@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_PUBLISH_LOCK_HPP
 #define QUEUECORE_TESTS_EXAMPLES_PUBLISH_LOCK_HPP
 
-#include "../../docs/examples/fan_out/publish_lock.hpp"
+#include "../../examples/fan_out/publish_lock.hpp"
 #include "fixture.hpp"
 #include <queuecore/shared_group.hpp>
 

@@ -1,5 +1,5 @@
-// The server of docs/examples/threads.cpp under failures, and the fan-out recipe's publish lock. Link with -lsqlite3.
-#include "../../docs/examples/threads/server.hpp"
+// The server of examples/threads.cpp under failures, and the fan-out recipe's publish lock. Link with -lsqlite3.
+#include "../../examples/threads/server.hpp"
 #include "publish_lock.hpp"
 #include "unsent_bodies.hpp"
 

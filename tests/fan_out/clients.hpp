@@ -1,8 +1,8 @@
-// Clients for the broker of docs/examples/fan_out, and for its rivals in the benchmark. A step is one round trip, and one tick.
+// Clients for the broker of examples/fan_out, and for its rivals in the benchmark. A step is one round trip, and one tick.
 #ifndef QUEUECORE_TESTS_FAN_OUT_CLIENTS_HPP
 #define QUEUECORE_TESTS_FAN_OUT_CLIENTS_HPP
 
-#include "../../docs/examples/fan_out/broker.hpp"
+#include "../../examples/fan_out/broker.hpp"
 #include "../check.h"
 #include "../harness/simulated_clock.hpp"
 #include "../harness/units.hpp"

@@ -1,4 +1,4 @@
-// fan_out FIRST_SEED COUNT: the broker of docs/examples/fan_out with clients of each kind, outages and restarts. Each message must
+// fan_out FIRST_SEED COUNT: the broker of examples/fan_out with clients of each kind, outages and restarts. Each message must
 // arrive, each body must be deleted, and real memory must stay within the guarantee.
 #include "../fan_out/clients.hpp"
 #include "../harness/dice.hpp"

@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_LOADS_SOCKETS_HPP
 #define QUEUECORE_TESTS_LOADS_SOCKETS_HPP
 
-#include "../../docs/examples/broker/body_release.hpp"
+#include "../../examples/broker/body_release.hpp"
 #include "broker.hpp"
 
 // Starts a socket write, and runs the event when it has completed.

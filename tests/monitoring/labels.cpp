@@ -1,5 +1,5 @@
 // Checks that distinct names get distinct labels, and prints a series for each name, for promtool to parse.
-#include "../../docs/examples/prometheus/exporter.hpp"
+#include "../../examples/prometheus/exporter.hpp"
 #include "../check.h"
 
 #include <iostream>

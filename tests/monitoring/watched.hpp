@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_MONITORING_WATCHED_HPP
 #define QUEUECORE_TESTS_MONITORING_WATCHED_HPP
 
-#include "../../docs/examples/prometheus/exporter.hpp"
+#include "../../examples/prometheus/exporter.hpp"
 #include "../loads/case.hpp"
 
 using namespace example;

@@ -1,6 +1,6 @@
 // Seeded brokers with shared groups: publishers, sockets, a disk and a loop are threads of their own. The model of a queue is the
 // sequence that its consumer gets next. Runs without faults have no tick, so a lost wake-up hangs them.
-#include "../../docs/examples/event_loop.hpp"
+#include "../../examples/event_loop.hpp"
 #include "../harness/dice.hpp"
 #include "../owning/host.hpp"
 #include <queuecore/shared_group.hpp>

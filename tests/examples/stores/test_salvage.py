@@ -1,4 +1,4 @@
-"""Damages the files of both brokers, runs docs/examples/store/salvage.py, and starts the broker on the result."""
+"""Damages the files of both brokers, runs examples/store/salvage.py, and starts the broker on the result."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from typing import Any
 from brokers import KINDS, StoreBroker, StoreTest
 from client import KIB, TIMEOUT, Closed, Frame, number_of
 
-TOOL = Path(__file__).resolve().parents[3] / "docs/examples/store/salvage.py"
+TOOL = Path(__file__).resolve().parents[3] / "examples/store/salvage.py"
 PAGE = 16 * KIB
 ORDERS, LARGE = "/queue/orders", "/queue/large"
 SIZES = {ORDERS: 1000, LARGE: 60_000}  # A large message has three overflow pages.

@@ -1,3 +1,5 @@
+//! Pages 10,000 messages through 100 KB of memory.
+
 use queuecore::Heap;
 use queuecore::owning::{Group, MESSAGE_OVERHEAD_BYTES, Page, PagingPolicy, QueueOptions, Store, Write};
 use queuecore::usage::{Options, Usage};

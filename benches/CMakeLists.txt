@@ -1,0 +1,39 @@
+# All C++ benchmarks. Each `make bench-*` target builds only the programs that it runs.
+cmake_minimum_required(VERSION 3.16)
+project(queuecore-benches CXX)
+
+set(CMAKE_CXX_STANDARD 17)
+add_compile_options(-Wall -Wextra -Werror)
+find_package(queuecore REQUIRED)
+link_libraries(queuecore::queuecore Threads::Threads)
+
+add_executable(bench-history history/main.cpp)
+# Cargo builds this library: cargo build --release --example hashbrown_history
+target_link_libraries(bench-history PRIVATE ${QUEUECORE_TARGET_DIR}/release/examples/libhashbrown_history.a)
+add_executable(bench-blazingmq blazingmq/main.cpp)
+target_include_directories(bench-blazingmq PRIVATE ../bindings/blazingmq ../tests/blazingmq/bde)
+
+add_executable(many-cpus ../tests/cpp/many_cpus_test.cpp)
+add_executable(two-threads usage/two_threads.cpp)
+add_executable(waiters usage/waiters.cpp)
+add_library(atomic-library SHARED usage/atomic_library.cpp)
+add_executable(per-message usage/per_message.cpp)
+target_link_libraries(per-message PRIVATE atomic-library)
+add_executable(core-states usage/core_states.cpp)
+add_executable(core-states-static usage/core_states.cpp)
+set_property(TARGET core-states-static PROPERTY LINK_LIBRARIES queuecore::static Threads::Threads)
+
+add_executable(bench-stall-watch monitoring/main.cpp)
+add_executable(owning-hosts owning/hosts.cpp)
+add_executable(owning-threads owning/threads.cpp)
+add_executable(read-pool owning/read_pool.cpp)
+
+# Only the programs below need SQLite, so a machine without it can still build the others.
+find_package(SQLite3)
+if(SQLite3_FOUND)
+  link_libraries(SQLite::SQLite3)
+endif()
+add_executable(bench-cursor cursor/full_broker.cpp cursor/main.cpp cursor/scaling.cpp cursor/slow_store.cpp
+               cursor/stores.cpp ../cpp-example/cursor/database.cpp ../cpp-example/progress.cpp)
+add_executable(bench-fan-out fan_out/main.cpp)
+add_executable(bench-broker broker/main.cpp)

@@ -1,0 +1,52 @@
+//! Needed only by brokers that call `push_reserved`.
+//!
+//! A producer has already reserved the memory of such a message, so `push.rs` may cache it even though a tracker is over
+//! its caching threshold. These functions gather the facts for that decision, and for reviewing it at the commit.
+
+use super::policy::Demand;
+use super::policy::caching::{self, Write};
+use super::{Cursor, Store};
+use crate::usage::Usage;
+
+impl<S: Store> Cursor<S> {
+    /// Beyond the thresholds, a message has the bytes of producers. It must not keep them until the next poll.
+    fn demand_beyond_thresholds(&self) -> Demand {
+        Demand { has_consumers: self.consumers.are_pulling(), ..self.demand() }
+    }
+
+    #[inline(never)]
+    pub(super) fn may_exceed_thresholds(&self, write: Write) -> bool {
+        if !caching::allows_another_range(self.backlog.range_count()) {
+            return false;
+        }
+        let undelivered =
+            self.backlog.max_messages() + (self.cache.ready_count() + self.cache.evicted_count()) as u64;
+        caching::may_exceed_thresholds(
+            &self.options,
+            &self.demand_beyond_thresholds(),
+            write,
+            undelivered,
+            self.uncommitted.count() as u64,
+        )
+    }
+
+    #[inline(never)]
+    pub(super) fn keeps_committed(&self, sequence: u64) -> bool {
+        let uncommitted_bytes = self.uncommitted.cached_bytes();
+        let committed_bytes = |usage: &Usage| usage.used().saturating_sub(uncommitted_bytes);
+
+        // Consumers are not behind if this is their next message. Nor does it count against them what they cannot have yet.
+        let mut queue = self.demand_beyond_thresholds();
+        if self.cache.first_ready() == sequence {
+            queue.cached_bytes = 0;
+        } else {
+            queue.cached_bytes = queue.cached_bytes.saturating_sub(uncommitted_bytes);
+        }
+
+        let own = self.account.usage();
+        caching::queue_keeps_committed(&self.options, committed_bytes(own), own.limit(), &queue)
+            && self.account.parents().all(|(usage, parent)| {
+                caching::parent_keeps_committed(parent, committed_bytes(usage), &queue)
+            })
+    }
+}

@@ -1,0 +1,276 @@
+//! The C functions that deliver messages and settle them.
+
+use super::{QueueStore, change, qc_group, qc_queue_id};
+use crate::cursor::{Exit, Message};
+use crate::error::Error;
+use crate::ffi::arguments::{Output, array};
+use crate::ffi::common::qc_status;
+use crate::ffi::cursor::{message_writer, qc_message};
+use crate::ffi::object::call;
+use crate::group::Group;
+use std::ffi::c_int;
+use std::mem::MaybeUninit;
+
+/// Delivers up to max of the queue's next messages, in sequence order.
+///
+/// Pass the consumers' credit as max. The messages are written to out, which must have room for max of them, and their
+/// number to *count. count must not be NULL, and out may be NULL only if max is 0, in which case the call just sets
+/// *count to 0. The delivered messages are in flight, and their bodies are yours until you requeue them, put them back
+/// or release them. After a pull with credit, the queue counts as having consumers until qc_group_consumers_left().
+///
+/// A pull reads from the store only if the next message is not cached, or to read ahead, and never waits for memory or
+/// for a background read. It can therefore deliver fewer messages than the queue has, or none. qc_group_next_ready()
+/// returns the queue when another pull may deliver more.
+///
+/// A failed pull delivers nothing and loses no message. The queue becomes ready for a retry within two ticks, or later
+/// if more than 1,024 queues are due at once. The call fails with:
+///
+/// - QC_ERR_STORE if a read failed or returned an invalid page, in this call or earlier in the background.
+/// - QC_ERR_FULL if the queue has hard_limit, and its next message is larger than a parent's limit.
+/// - QC_ERR_STOPPED if the pull would have to wait for memory at a tracker that is stopped.
+/// - QC_ERR_NO_MEMORY if an allocation fails.
+///
+/// It may run qc_store.fetch of this queue, qc_store.discard of any queue to make room for the page, and tracker
+/// callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_pull(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    max: usize,
+    out: *mut qc_message,
+    count: *mut usize,
+) -> qc_status {
+    let pull = |group: &mut Group<QueueStore>, queue| {
+        // SAFETY: as the caller promises.
+        let (count, write) = unsafe { (Output::new("count", count)?, message_writer(out, max)?) };
+        Ok(count.write(group.pull(queue, max, write)?))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, pull) }
+}
+
+/// Completes a background read, for which qc_store.fetch has returned QC_FETCH_STARTED.
+///
+/// If code is 0, messages holds the count messages that were read, which must follow the rules of qc_store.fetch; it
+/// may be NULL if count is 0. The array remains yours, but the group takes over the bodies, and discards at once those
+/// that it cannot use, such as all bodies of an invalid page. Any other code reports a failed read: messages and count
+/// are ignored, and you free whatever you had loaded.
+///
+/// Every background read requires this call, even after qc_group_clear(), unless its queue was removed. A failed read
+/// or an invalid page does not make this call fail: the next pull that needs the page returns QC_ERR_STORE.
+///
+/// Fails with QC_ERR_MISUSE if the queue has no read in progress or was removed. The bodies then remain yours.
+///
+/// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
+/// for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_fetched(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    code: c_int,
+    messages: *const qc_message,
+    count: usize,
+) -> qc_status {
+    let finish = |group: &mut Group<QueueStore>, queue| match code {
+        // SAFETY: as the caller promises.
+        0 => group.fetched(queue, Ok(unsafe { array("messages", messages.cast::<Message>(), count)? })),
+        _ => group.fetched(queue, Err(code)),
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, finish) }
+}
+
+/// Acknowledges a message in flight, and releases its bytes from the trackers.
+///
+/// Free its body, unless qc_group_release_body() has already discarded that, and delete the message from the store. To
+/// get the message's qc_message.user back, use qc_group_settle() instead. Messages may be acknowledged in any order,
+/// and an acknowledgement is not cumulative.
+///
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight.
+///
+/// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, sequence: u64) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { take_in_flight(group, queue, sequence, None, Exit::Acknowledged) }
+}
+
+/// Does the work of `qc_group_ack`, `qc_group_take`, `qc_group_settle` and `qc_group_remove_in_flight`. If each called the group
+/// itself, the compiler would not inline that.
+///
+/// # Safety
+/// See `call_alone`.
+#[inline(never)]
+unsafe extern "C" fn take_in_flight(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+    user: Option<&mut MaybeUninit<u64>>,
+    exit: Exit,
+) -> qc_status {
+    let ack = |group: &mut Group<QueueStore>, queue| {
+        let message = group.take_in_flight(queue, sequence, exit)?;
+        if let Some(user) = user {
+            user.write(message.user);
+        }
+        Ok(())
+    };
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, ack) }
+}
+
+/// `take_in_flight` for the functions that require `user`.
+///
+/// # Safety
+/// See `call_alone`. `user` is NULL or valid.
+#[inline(always)]
+pub(super) unsafe fn take_user(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+    user: *mut u64,
+    exit: Exit,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    match unsafe { user.cast::<MaybeUninit<u64>>().as_mut() } {
+        None => call(|| Err(Error::Misuse("user", "is NULL"))),
+        // SAFETY: as above.
+        user => unsafe { take_in_flight(group, queue, sequence, user, exit) },
+    }
+}
+
+/// Acknowledges a message in flight as qc_group_ack() does, and writes its qc_message.user to *user, so that you need
+/// no map to find the body.
+///
+/// Free that body, and delete the message from the store. user must not be NULL.
+///
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight. Fails with QC_ERR_MISUSE if its body was released; the
+/// message then stays in flight, so use qc_group_settle() if you release bodies.
+///
+/// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_take(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+    user: *mut u64,
+) -> qc_status {
+    // SAFETY: the header requires each pointer to be valid or NULL, and the group not to be in use by another thread.
+    unsafe { take_user(group, queue, sequence, user, Exit::Taken) }
+}
+
+/// Acknowledges a message in flight as qc_group_ack() does, and writes its qc_message.user to *user, or 0 if its body
+/// was released.
+///
+/// Free the body unless *user is 0, and delete the message from the store. user must not be NULL. If you release
+/// bodies, use this call instead of qc_group_take(), and give no body a qc_message.user of 0.
+///
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight.
+///
+/// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_settle(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+    user: *mut u64,
+) -> qc_status {
+    // SAFETY: the header requires each pointer to be valid or NULL, and the group not to be in use by another thread.
+    unsafe { take_user(group, queue, sequence, user, Exit::Acknowledged) }
+}
+
+/// Frees the body of a message in flight, so that a slow or hung consumer holds almost no memory.
+///
+/// Call it when the socket write has completed, if qc_usage_is_under_pressure() is true for the queue's tracker at
+/// 50 %. The body goes to qc_store.discard during the call, and the message counts at most QC_MESSAGE_OVERHEAD_BYTES
+/// from then on. A second call does nothing. The message stays in flight, and must stay in the store until
+/// qc_group_ack() or qc_group_settle(): if it is requeued or put back, it is read again, in order and with its
+/// redelivery count.
+///
+/// Such a read can also span messages that are cached or in flight, whose second copies then go to `discard`. So give
+/// each row that you fetch its own body or reference, and free it by its `user`, not by its sequence number.
+///
+/// If the message has been redelivered in the meantime, this releases the body of the new delivery. A socket write that
+/// uses the body in place therefore needs its own reference to it.
+///
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight, which is normal when a socket write completes late.
+/// Unlike the other functions, it also returns QC_ERR_NOT_FOUND if the queue was removed or belongs to another group.
+/// Only the ID 0, which no queue ever has, is QC_ERR_MISUSE.
+///
+/// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
+/// for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_release_body(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
+    unsafe { change(group, queue, |group, queue| group.release_body(queue, sequence)) }
+}
+
+/// Returns a message in flight to its original position in the queue, and increments its redelivery count.
+///
+/// Use it for a negative acknowledgement or a timeout. The body belongs to the group again, so do not free it. If the
+/// body was released, the message is read from the store again.
+///
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight.
+///
+/// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_requeue(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.requeue(queue, sequence)) }
+}
+
+/// Returns all of the queue's messages in flight to their original positions, and increments their redelivery counts.
+///
+/// Their bodies belong to the group again, so calling this before qc_group_remove_queue() makes qc_store.discard free
+/// them too. Unlike after qc_group_consumers_left(), the queue still counts as having consumers.
+///
+/// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_requeue_all(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, Group::requeue_all) }
+}
+
+/// Returns a message in flight to its original position in the queue, without counting a redelivery.
+///
+/// Use it for a message that you have pulled but that no consumer has seen. The body belongs to the group again, so do
+/// not free it. If the body was released, the message is read from the store again.
+///
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight.
+///
+/// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_put_back(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.put_back(queue, sequence)) }
+}
+
+/// Reports that the queue's last consumer has left, and requeues all its messages in flight.
+///
+/// As with qc_group_requeue(), their redelivery counts rise and their bodies belong to the group again, so do not free
+/// them. The queue usually returns what it has borrowed from the reserve pool beyond half of its fair share, and its
+/// cache is among the first to be evicted. qc_group_next_ready() does not return the queue until after the next pull.
+///
+/// For consumers that poll, call it at the end of each poll, once the messages are acknowledged and if the queue has no
+/// other consumer. If that poll began within 1,000 ticks of the previous departure, the group expects another one, and
+/// treats the queue as having consumers for 1,000 more ticks, so that it keeps its quota.
+///
+/// It may run qc_store.discard of any queue, and tracker callbacks. Only the group's thread may call it; see qc_group
+/// for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_consumers_left(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, Group::consumers_left) }
+}

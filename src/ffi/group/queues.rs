@@ -1,0 +1,239 @@
+//! The C functions that add, configure, remove and list the queues of a group.
+
+use super::{QueueStore, change, qc_group, qc_queue_id, write_queue};
+use crate::error::Error;
+use crate::ffi::arguments::{Growing, Output, end_of, options};
+use crate::ffi::common::{qc_allocator, qc_status};
+use crate::ffi::cursor::{qc_cursor_options, qc_store};
+use crate::ffi::object::{call_alone, create, read_alone};
+use crate::ffi::usage::{Handle, qc_usage};
+use crate::group::{Group, PagingPolicy, QueueOptions};
+use std::ffi::{c_int, c_void};
+
+/// The options of qc_group_add_queue(). Zero-initialise the struct, because 0 selects the default of each field. The
+/// defaults suit most queues, and only the memory limit can be changed later.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct qc_queue_options {
+    /// The size of this struct in bytes. In C, set it to sizeof(qc_queue_options); the C++ classes set it for you.
+    pub struct_size: usize,
+    /// The queue's own memory limit in bytes, up to 2^56. It covers cached and in-flight messages, and bytes that
+    /// producers reserve on the queue's tracker. The default of 0 means that only the parents' limits apply. To change
+    /// it later, call qc_usage_set_limit() on the queue's tracker.
+    pub limit_bytes: u64,
+    /// The high-water mark, as a percentage of limit_bytes from 1 to 100; 0 selects the default of 70. At this mark,
+    /// the queue stops caching and reading until consumers acknowledge messages. It has no effect on a queue without a
+    /// limit.
+    pub high_percent: u32,
+    /// The maximum number of messages in one store read; 0 selects the default of 200, and values above 65,536 are
+    /// capped. Under memory pressure or after a failed read, the group may ask for fewer.
+    pub page_messages: u32,
+    /// The maximum size of one store read in bytes; 0 selects the default of 1 MiB, and values above 2^40 are capped.
+    /// Under memory pressure, the group may ask for less. A read always has room for one message, whatever its size.
+    pub page_bytes: u64,
+    /// If nonzero, the queue reads only as many messages as a pull asks for, which rules out read-ahead. By default, it
+    /// reads whole pages.
+    pub lazy_dispatch: u32,
+    /// If nonzero, every new message goes to the backlog instead of the cache, which suits queues that are consumed
+    /// much later. By default, new messages are cached while there is room.
+    pub bypass_cache: u32,
+    /// If nonzero, the queue waits for memory instead of taking a parent tracker beyond 110 % of its limit. This is a
+    /// flag, not a size. By default, a queue with nothing in flight may always load one message, so that it cannot
+    /// starve.
+    ///
+    /// The bound holds only if every queue sets this option, and stalled consumers can then block other queues. Unlike
+    /// a bare cursor, the queue need not be pulled when it becomes ready, because qc_group_tick() releases memory that
+    /// was reserved for a pull that never came.
+    pub hard_limit: u64,
+}
+
+// SAFETY: `repr(C)`, the size first, and all fields may be 0.
+unsafe impl Growing for qc_queue_options {
+    const END: usize = end_of!(hard_limit);
+}
+const _: () = qc_queue_options::HAS_NO_PADDING_AT_END;
+
+impl From<qc_queue_options> for QueueOptions {
+    fn from(given: qc_queue_options) -> QueueOptions {
+        let cursor = qc_cursor_options {
+            struct_size: 0,
+            high_percent: given.high_percent,
+            page_messages: given.page_messages,
+            page_bytes: given.page_bytes,
+            lazy_dispatch: given.lazy_dispatch,
+            bypass_cache: given.bypass_cache,
+            allocator: qc_allocator { alloc: None, free: None, ctx: std::ptr::null_mut() },
+            hard_limit: given.hard_limit,
+        };
+        QueueOptions::default()
+            .with_limit(given.limit_bytes)
+            .with_cursor_options(cursor.into())
+            .with_hard_limit(given.hard_limit != 0)
+    }
+}
+
+/// Adds an empty queue without consumers, and writes its ID to *queue, which must not be NULL.
+///
+/// The group copies store, whose ctx must stay valid until the queue is removed. Let ctx point to your own state for
+/// the queue, because qc_group_next_ready() returns it. options may be NULL for the defaults. If the store already has
+/// messages, call qc_group_open() next.
+///
+/// *usage receives the queue's new memory tracker; usage may be NULL if you do not need it. Any thread may use that
+/// tracker, for example to reserve bytes for qc_group_push_reserved() or to change the queue's limit. Call
+/// qc_usage_destroy() when you are done with it, before or after you remove the queue.
+///
+/// Fails with QC_ERR_INVALID if limit_bytes exceeds 2^56, high_percent exceeds 100, or the queue's tracker would be
+/// more than 1,000 levels deep. Fails with QC_ERR_MISUSE if store or its fetch is NULL, with QC_ERR_FULL if the group
+/// already has 2^24 queues, and with QC_ERR_NO_MEMORY if an allocation fails.
+///
+/// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_add_queue(
+    group: *mut qc_group,
+    store: *const qc_store,
+    options: *const qc_queue_options,
+    queue: *mut qc_queue_id,
+    usage: *mut *mut qc_usage,
+) -> qc_status {
+    let add = |group: &mut Group<QueueStore>| {
+        // SAFETY: as the caller promises.
+        let (store, given, queue, usage) = unsafe {
+            (
+                self::options(store)?,
+                self::options(options)?,
+                Output::new("queue", queue)?,
+                Output::new("usage", usage).ok(),
+            )
+        };
+        store.check()?;
+        let id = group.add_queue(QueueStore(store), given.into())?;
+        if let Some(usage) = usage {
+            let tracker = group.usage(id)?.clone();
+            let heap = tracker.heap().clone();
+            usage.write(create(Handle(tracker), &heap).inspect_err(|_| _ = group.remove_queue(id))?);
+        }
+        Ok(queue.write(id.to_bits()))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { call_alone("group", group, add) }
+}
+
+/// Turns read-ahead on for a queue if `on` is nonzero, and off otherwise. It is off by default.
+///
+/// With read-ahead, a pull that leaves less than a page in the cache starts the next read if there is memory to spare,
+/// so that consumers do not pause for it. This helps with a slow store that returns QC_FETCH_STARTED. If such a read
+/// fails, the cached messages are delivered first, and the next pull that has to read returns the error.
+///
+/// Fails with QC_ERR_INVALID if you turn it on for a queue that has lazy_dispatch.
+///
+/// It runs no callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_set_read_ahead(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    on: c_int,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.set_read_ahead(queue, on != 0)) }
+}
+
+/// Limits how many store reads the group has in progress at once. The default of 0 means no limit.
+///
+/// Choose about four times the number of connections that the store has for reading. You can change the limit at any
+/// time, and reads in progress are not affected.
+///
+/// Without a limit, thousands of backlogs reserve memory for reads that only wait for a connection, and pages shrink.
+/// With one, further queues wait in FIFO order without reserving a page, and qc_group_next_ready() starts each read
+/// when its turn comes. That call may therefore run qc_store.fetch of any queue, even if its consumers have left.
+/// Meanwhile, the queue's last_wait is QC_WAIT_COMMIT, as during a read, but its pending_read is 0.
+///
+/// Every read must complete, if only by a timeout, or it keeps its slot. Retries of failed reads neither wait nor
+/// count, so the limit does not replace a connection pool. Stores that can hang independently belong in separate
+/// groups.
+///
+/// Fails with QC_ERR_NO_MEMORY if an allocation fails, and then leaves the limit unchanged.
+///
+/// It runs no callbacks except your allocator. Only the group's thread may call it; see qc_group for that rule and the
+/// common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_set_max_reads(group: *mut qc_group, max_reads: u64) -> qc_status {
+    // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
+    unsafe { call_alone("group", group, |group| group.set_max_reads(max_reads)) }
+}
+
+/// The default policy of qc_group_set_policy(): every queue gets the same quota, whether its consumers are fast, slow or
+/// hung.
+pub const QC_POLICY_EQUAL_QUOTAS: c_int = 0;
+/// The recommended policy: a queue's quota grows with the square root of its recent acknowledgements, and a page may
+/// use four quotas while there is memory to spare. Busy queues keep large pages beside thousands of slow or hung
+/// consumers. In exchange, more rows are evicted before their delivery and read again.
+pub const QC_POLICY_WEIGHTED_QUOTAS: c_int = 1;
+
+/// Chooses how the group divides memory among its queues when memory is short. Call it before you add the first queue.
+///
+/// We recommend QC_POLICY_WEIGHTED_QUOTAS, which usually needs far fewer store reads under memory pressure than the
+/// default, and has the same guarantees. Groups with different policies may share a tracker, but choose the same one
+/// for all of them if you can: to protect the queues with equal quotas, weighted pages are then limited to one quota.
+///
+/// Fails with QC_ERR_INVALID if `policy` is not one of the QC_POLICY_ constants of the running library, and with
+/// QC_ERR_MISUSE if it differs from the current one and a queue was ever added to the group. The policy is then
+/// unchanged.
+///
+/// It runs no callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_set_policy(group: *mut qc_group, policy: c_int) -> qc_status {
+    let policy = match policy {
+        QC_POLICY_EQUAL_QUOTAS => Ok(PagingPolicy::EqualQuotas),
+        QC_POLICY_WEIGHTED_QUOTAS => Ok(PagingPolicy::WeightedQuotas),
+        _ => {
+            let expected = "QC_POLICY_EQUAL_QUOTAS (0) or QC_POLICY_WEIGHTED_QUOTAS (1)";
+            Err(Error::Invalid { argument: "policy", value: policy.into(), expected })
+        }
+    };
+    // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
+    unsafe { call_alone("group", group, |group| group.set_policy(policy?)) }
+}
+
+/// Removes a queue from the group, without deleting any message from the store.
+///
+/// Cached bodies go to qc_store.discard, even if their writes are uncommitted. The bodies in flight remain yours,
+/// although the trackers stop counting them. So does the result of a read in progress: free it instead of calling
+/// qc_group_fetched(). The queue's tracker is stopped and loses its listener, so reservations that wait there, now or
+/// later, fail with QC_ERR_STOPPED. If qc_group_add_queue() has returned that tracker, you still have to destroy it.
+///
+/// The call blocks until callbacks that other threads are running for the queue have returned, which can include the
+/// wake-up callback. Afterwards, you may free the store's ctx.
+///
+/// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
+/// for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_remove_queue(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, Group::remove_queue) }
+}
+
+/// Returns the group's queues one per call, in no particular order.
+///
+/// Set *position to 0 before the first call, and each call advances it. *queue receives the next queue's ID, or 0 at
+/// the end, and *ctx the ctx of its store, or NULL at the end. ctx may be NULL, but position and queue must not be. You
+/// may make other calls in between, even to add or remove queues: a queue that exists throughout is returned exactly
+/// once.
+///
+/// It runs no callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_list_queues(
+    group: *mut qc_group,
+    position: *mut u64,
+    queue: *mut qc_queue_id,
+    ctx: *mut *mut c_void,
+) -> qc_status {
+    let next = |group: &Group<QueueStore>| {
+        // SAFETY: as the caller promises.
+        let (position, queue, ctx) =
+            unsafe { (position.as_mut(), Output::new("queue", queue)?, ctx.as_mut()) };
+        let position = position.ok_or(Error::Misuse("position", "is NULL"))?;
+        Ok(write_queue(group, group.next_queue(position), queue, ctx))
+    };
+    // SAFETY: as the caller promises.
+    unsafe { read_alone("group", group, next) }
+}

@@ -1,0 +1,71 @@
+//! The C functions for expiry and purging.
+
+use super::consumers::take_user;
+use super::{change, qc_group, qc_queue_id};
+use crate::cursor::Exit;
+use crate::ffi::common::qc_status;
+use crate::group::Group;
+
+/// Removes a message from the queue after you have deleted it from the store, for example because it has expired.
+///
+/// The row of a committed message must be deleted first. The queue keeps no record of such removals, so a later read
+/// would deliver the message, even if it is cached now.
+///
+/// The message may be cached, in the backlog or in flight, and an unknown sequence number is not an error. A cached
+/// body goes to qc_store.discard, even if its write is uncommitted; that write still requires qc_group_committed() or
+/// qc_group_aborted(). An uncommitted message is withdrawn as if it had been aborted, so only its row may be deleted
+/// later. A body in flight remains yours: free it when the consumer is done, because qc_group_ack() will no longer find
+/// the message.
+///
+/// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
+/// for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_remove_message(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.remove_message(queue, sequence)) }
+}
+
+/// Removes a message in flight without counting an acknowledgement, and writes its qc_message.user to *user, or 0 if
+/// its body was released.
+///
+/// Use it instead of qc_group_settle() when you delete a message in flight, so that expiry does not make a hung
+/// consumer look healthy in the statistics. The body remains yours to free. user must not be NULL.
+///
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight; qc_group_remove_message() removes a message in any
+/// state.
+///
+/// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_remove_in_flight(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+    user: *mut u64,
+) -> qc_status {
+    // SAFETY: the header requires each pointer to be valid or NULL, and the group not to be in use by another thread.
+    unsafe { take_user(group, queue, sequence, user, Exit::Removed) }
+}
+
+/// Purges a queue: removes all messages that are neither in flight nor uncommitted, and discards their cached bodies.
+///
+/// Call it before you delete from the store, or it would also hide the messages that were committed during that delete.
+/// Note the last committed sequence number and the messages that are in flight or uncommitted, call this, delete only
+/// the other rows up to that number, and then confirm the purge. The noted messages survive, so reads must still find
+/// their rows. A background read in progress still requires qc_group_fetched(), which discards its page.
+///
+/// The queue never delivers a purged message, however long its row stays in the store, unless the broker restarts or
+/// recreates the queue. It remembers those behind an uncommitted write like a run of aborted messages. Until their rows
+/// are deleted, a read can still deliver them if that allocation fails, which is not an error, or if you remove
+/// committed messages while the queue has 4,096 runs with higher sequence numbers.
+///
+/// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
+/// for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, Group::clear) }
+}
