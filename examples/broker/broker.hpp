@@ -45,6 +45,7 @@ class Broker {
     qc_group_stats group_stats() const { return core_.group.stats(); }
     qc_delivery_stats delivery_stats() const { return core_.group.delivery_stats(); }
     qc_history_stats history_stats() const { return deduplication_.stats(); }
+    qc_history_stats transient_history_stats() const { return transient_ids_.stats(); }
     owning::ReadPool::Stats pool_stats() const { return core_.pool.stats(); }
     const queuecore::Usage& write_budget() const { return core_.write_budget; }
     const queuecore::Usage& disk_quota() const { return core_.disk.for_producers; }
@@ -56,7 +57,8 @@ class Broker {
     Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options, const Recovered& state)
         : core_{store, options, [this](EventLoop::Task event) { post(std::move(event)); },
                 owning::Group<Body, Queue>(memory), Writer(writer_callbacks())},
-          deduplication_(store, state.secret), transients_(core_, memory, stalls_, writer_callbacks()),
+          deduplication_(store, state.secret), transient_ids_(store.limits, state.secret),
+          transients_(core_, memory, stalls_, writer_callbacks()),
           queues_(core_, producers_, consumers_, transients_, stalls_, memory.limit()) {
         // [policy]
         core_.group.set_policy(queuecore::PagingPolicy::weighted_quotas); // before the first queue is added
@@ -73,6 +75,8 @@ class Broker {
         // The library would take a limit of 0 to mean unlimited.
         require(options.write_budget > 0 && options.disk_quota > 0, "write_budget and disk_quota must be positive");
         require(options.max_pending_deletes > 0, "max_pending_deletes must be positive");
+        require(options.reserved_sequences > 0 && options.reserved_sequences <= 1ULL << 32,
+                "reserved_sequences must be from 1 to 2^32");
         require(store.limits.max_ids > 0, "max_ids must be positive");
         require(options.release_percent >= 0 && options.release_percent <= 100, "release_percent must be from 0 to 100");
         // Producers can exceed their quota by one message, which must not use up the headroom.
@@ -91,7 +95,8 @@ class Broker {
             core_.group.tick();
             consumers_.on_timer();
             deduplication_.on_timer();
-            transients_.on_timer(); // for transient messages
+            transient_ids_.on_timer(); // for transient messages
+            transients_.on_timer();    // for transient messages
             stalls_.tick(core_.group);
             dispatch();
         });
@@ -134,10 +139,10 @@ class Broker {
 
     EventLoop loop_; // first, because the other members post to it until they are destroyed
     Core core_;
-    Deduplication deduplication_;
+    Deduplication deduplication_, transient_ids_;
     StallWatch stalls_;
     Transients transients_;
-    Producers producers_{core_, deduplication_, transients_};
+    Producers producers_{core_, deduplication_, transients_, transient_ids_};
     Consumers consumers_{core_, transients_};
     Queues queues_;
     bool will_dispatch_ = false;

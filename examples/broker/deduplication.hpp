@@ -21,6 +21,9 @@ class Deduplication {
     }
     // [restore]
 
+    /// For transient messages, whose IDs are never saved.
+    Deduplication(const StoreLimits& limits, const qc_key& secret) : secret_(secret), history_(history_for(limits)) {}
+
     // [key]
     /// A message without an ID has no key, and is never a duplicate.
     std::optional<qc_key> key_of(const Queue& queue, const std::string& id) {
@@ -30,14 +33,6 @@ class Deduplication {
         return queuecore::key_from_bytes(buffer_, secret_);
     }
     // [key]
-
-    /// Transient messages have keys of their own, or one could stand in for a durable message and then be lost. These
-    /// keys are never saved, so a resend after a restart is accepted.
-    std::optional<qc_key> transient_key_of(const Queue& queue, const std::string& id) {
-        std::optional<qc_key> key = key_of(queue, id);
-        if (key) key->bytes[0] ^= 1; // as unlikely to collide as any other value of a keyed hash
-        return key;
-    }
 
     // [check]
     Original original_of(const std::optional<qc_key>& key) const {

@@ -11,7 +11,8 @@
 namespace example {
 
 struct Options {
-    /// The bytes of unfinished writes, in addition to the memory limit. Transient messages can use 1.5 times as much again.
+    /// The bytes of unfinished writes, in addition to the memory limit.
+    /// Transient messages that wait for a write have a separate allowance of 1.5 times this.
     std::uint64_t write_budget = 4 << 20;
     /// Producers wait while this many bytes of messages are stored. The rest of the store's capacity() is headroom for
     /// consumers that publish, and must have room for two of the largest messages.
@@ -31,6 +32,9 @@ struct Options {
     std::function<void(const std::string& reason)> on_failure{};
     /// A consumer gets no further message while more than this many bytes wait for its socket.
     std::uint64_t max_unsent_bytes = 256 << 10;
+    /// How many sequence numbers are reserved in advance for transient messages. Half of them must last through the
+    /// longest store outage. A restart skips the unused ones, so with the default, the store lasts two million restarts.
+    std::uint64_t reserved_sequences = 1 << 24;
 };
 
 } // namespace example

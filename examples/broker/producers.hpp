@@ -20,8 +20,8 @@ using ProducerId = std::uint64_t;
 
 class Producers {
   public:
-    Producers(Core& core, Deduplication& deduplication, Transients& transients)
-        : core_(core), deduplication_(deduplication), transients_(transients) {}
+    Producers(Core& core, Deduplication& deduplication, Transients& transients, Deduplication& transient_ids)
+        : core_(core), deduplication_(deduplication), transients_(transients), transient_ids_(transient_ids) {}
 
     /// Registers a connection. `resume` runs as an event of its own when the connection may publish again.
     /// Returns 0 if the broker has stopped; publishes then get the outcome `unknown`.
@@ -55,8 +55,7 @@ class Producers {
             return false;
         }
         const auto queue = core_.find(queue_id);
-        if (queue && !is_transient) publish.key = deduplication_.key_of(*queue, publish.body->id);
-        if (queue && is_transient) publish.key = deduplication_.transient_key_of(*queue, publish.body->id);
+        if (queue) publish.key = ids_of(publish).key_of(*queue, publish.body->id);
         if (!queue || disk_size_of(publish.body) > core_.store.limits.max_message_bytes) {
             // The original may have been stored before the limit was lowered.
             decide(publish, original_of(publish) == Original::stored ? Outcome::stored : Outcome::rejected);
@@ -64,7 +63,7 @@ class Producers {
         if (held.size() == 1 && advance(id, producer->second)) return true;
         // The wait could outlast the deduplication window.
         if (original_of(publish) == Original::stored) decide(publish, Outcome::stored);
-        else if (publish.key) publish.is_copy_stored = deduplication_.watch(*publish.key);
+        else if (publish.key) publish.is_copy_stored = ids_of(publish).watch(*publish.key);
         return false;
     }
 
@@ -122,9 +121,13 @@ class Producers {
         publish.is_copy_stored = nullptr;
     }
 
+    // With a shared history, a transient message could stand in for a durable one and then be lost, and a burst of them
+    // could push out the durable IDs.
+    Deduplication& ids_of(const Publish& publish) const { return publish.is_transient ? transient_ids_ : deduplication_; }
+
     Original original_of(const Publish& publish) const {
         if (publish.is_copy_stored && *publish.is_copy_stored) return Original::stored;
-        return deduplication_.original_of(publish.key);
+        return ids_of(publish).original_of(publish.key);
     }
 
     void drop_held(Producer& producer) {
@@ -180,7 +183,7 @@ class Producers {
         next.disk.detach();
         next.disk_mirror.detach();
         transients_.push(queue, next.body);
-        if (next.key) deduplication_.end_write(*next.key, deduplication_.begin_write(*next.key), Outcome::stored);
+        if (next.key) transient_ids_.end_write(*next.key, transient_ids_.begin_write(*next.key), Outcome::stored);
         decide(next, Outcome::stored);
         return true;
     }
@@ -268,6 +271,7 @@ class Producers {
     Core& core_;
     Deduplication& deduplication_;
     Transients& transients_;
+    Deduplication& transient_ids_;
     std::map<ProducerId, Producer> producers_;
     ProducerId last_id_ = 0;
 };

@@ -138,10 +138,12 @@ class Queues {
     // Sweeps both stores at once, since either may be full, and confirms when the second has finished.
     void remove_ranges(const std::shared_ptr<Queue>& queue, std::vector<Sweeper::Range> ranges, const Confirm& confirm) {
         queue->removals += 1;
-        const auto on_done = [this, queue, confirm, other = std::make_shared<std::optional<Outcome>>()](Outcome outcome) {
-            if (!std::exchange(*other, other->value_or(outcome))) return;
+        const auto outcomes = std::make_shared<std::vector<Outcome>>();
+        const auto on_done = [this, queue, confirm, outcomes](Outcome outcome) {
+            outcomes->push_back(outcome);
+            if (outcomes->size() < 2) return;
             queue->removals -= 1;
-            core_.answer(confirm, outcome == Outcome::stored ? **other : outcome);
+            core_.answer(confirm, outcome == Outcome::stored ? outcomes->front() : outcome);
         };
         transients_.remove(*queue, ranges, on_done);
         for (Sweeper::Range& range : ranges) range.last = std::min(range.last, queue->last_committed);

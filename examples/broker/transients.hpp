@@ -1,5 +1,5 @@
 // Keeps transient messages in memory, and writes them out only when memory runs short. If all of your messages are
-// durable, skip this file and the lines elsewhere that are marked "for transient messages".
+// durable, you can skip this file. The guide's excerpts leave out the lines that call it.
 //
 // The group may drop a cached body at any time, and expects to find the message in the store afterwards. So a queue's
 // store consists of three parts here: its durable rows, its spilled rows, and a map of its unwritten messages. Every
@@ -10,9 +10,9 @@
 //    queries, so it cannot miss a message that is written in between.
 // 2. A message that is acknowledged or removed during its write leaves a tombstone in the map, which hides the row from
 //    reads until it has been deleted. That delete follows the write, because the writer's lanes could reorder the two.
-// 3. Every body in the map is counted. If the group declined it at the push, it counts in `declined_bytes_`, which
-//    pauses producers. If the group evicted or released it, the memory tracker keeps counting it, or reads would reuse
-//    memory that is not free yet.
+// 3. Every body in the map is counted. A message is *declined* if there was no room to cache it at its push, and then
+//    counts in `declined_bytes_`, which pauses producers. If the group evicts or releases a cached body, the memory
+//    tracker keeps counting it, or reads would reuse memory that is not free yet.
 // 4. The writer holds at most half a write budget plus one message. The other writes can still be cancelled.
 // 5. A sequence number is used only after the durable store has reserved it, so a restart continues above it.
 #ifndef EXAMPLE_BROKER_TRANSIENTS_HPP
@@ -48,6 +48,7 @@ class Transients {
         State& state = *state_of(queue);
         reserve_sequences();
         if (queue.last_sequence < reserved_ && has_room(state)) return 0;
+        submit_due_writes();
         state.waiters.emplace(++last_wait_, retry);
         return last_wait_;
     }
@@ -63,13 +64,18 @@ class Transients {
         const std::uint64_t sequence = ++queue.last_sequence;
         core_.last_sequence = std::max(core_.last_sequence, sequence);
         Unwritten& message = state->unwritten.emplace_hint(state->unwritten.end(), sequence, Unwritten{body})->second;
+        // Even at the limit, the group caches messages for waiting consumers in its reserve pool of 10 %. It would reuse
+        // that pool after every release, although the bodies are still here, so treat these as declined.
+        if (evicted_memory_.is_under_pressure(90)) {
+            core_.group.push(queue.id, sequence, memory_for(body), body);
+            return schedule(state, sequence);
+        }
         // The deleter of the group's pointer reports an eviction or a release. It must not call the group.
         Body watched(body.get(), [this, weak = std::weak_ptr(state), sequence, body](const Message* /*unused*/) {
             if (const auto alive = weak.lock()) schedule(alive, sequence);
         });
         core_.group.push(queue.id, sequence, memory_for(body), std::move(watched));
-        if (message.stage == Stage::cached) message.is_declined = false;
-        else submit_due_writes();
+        message.is_declined = message.stage != Stage::cached; // the deleter has run inside the push
     }
 
     // ---- Consumers
@@ -140,8 +146,6 @@ class Transients {
     using Clock = std::chrono::steady_clock;
     /// Under memory pressure, even a healthy queue releases every body. Most of those are acknowledged within this time.
     static constexpr std::chrono::milliseconds write_delay{100};
-    /// A restart skips this many sequence numbers at most, so the store's 45 bits last for two million restarts.
-    static constexpr std::uint64_t sequences_ahead = 1 << 24;
 
     struct State;
     struct Write {
@@ -150,6 +154,7 @@ class Transients {
         Clock::time_point since; // when it joined its list
     };
     using Writes = std::list<Write>;
+    using Times = std::deque<Clock::time_point>;
 
     enum class Stage : std::uint8_t { cached, scheduled, submitted };
     struct Unwritten {
@@ -198,10 +203,12 @@ class Transients {
 
     // Starts early enough that only the first transient message after a restart has to wait.
     void reserve_sequences() {
-        if (requested_ > core_.last_sequence + sequences_ahead / 2 || core_.is_stopping) return;
-        if (requested_ == reserved_) reserving_since_ = now_;
-        requested_ = core_.last_sequence + sequences_ahead;
+        const std::uint64_t ahead = core_.options.reserved_sequences;
+        if (requested_ > core_.last_sequence + ahead / 2 || core_.is_stopping) return;
+        requested_ = core_.last_sequence + ahead;
+        reservations_.push_back(now_);
         core_.writer.submit(ReserveSequences{requested_}, [this](const ReserveSequences& done, Outcome outcome) {
+            reservations_.pop_front();
             if (outcome != Outcome::stored) return;
             reserved_ = done.last;
             for (const auto& state : states_) wake(*state.second);
@@ -211,13 +218,15 @@ class Transients {
     // The group takes these messages for committed, so its own statistics show no stuck write.
     Stall stall() const {
         const auto age = [this](Clock::time_point since) { return std::chrono::floor<std::chrono::seconds>(now_ - since); };
-        if (!submitted_.empty()) return {submitted_.front().state->name, age(submitted_.front().since)};
-        return requested_ != reserved_ ? Stall{"(sequence numbers)", age(reserving_since_)} : Stall{};
+        const auto age_of_first = [&](const Times& times) { return age(times.empty() ? now_ : times.front()); };
+        const auto spill = age(oldest_of(submitted_)), other = std::max(age_of_first(reservations_), age_of_first(deletes_));
+        if (submitted_.empty() || spill < other) return {"(transient messages)", other};
+        return {submitted_.front().state->name, spill};
     }
 
     // ---- Writing
 
-    // Runs when the group destroys its pointer to a message.
+    // For a message whose body the group does not count, or no longer.
     void schedule(const std::shared_ptr<State>& state, std::uint64_t sequence) {
         const auto found = state->unwritten.find(sequence);
         if (found == state->unwritten.end()) return; // it was acknowledged or removed
@@ -298,8 +307,10 @@ class Transients {
     void delete_row(What row, OnDeleted on_deleted) {
         if (core_.is_stopping) return;
         core_.pending_deletes += 1;
+        deletes_.push_back(now_);
         writer_.submit(std::move(row), [this, on_deleted](const What& done, Outcome outcome) {
             core_.pending_deletes -= 1;
+            deletes_.pop_front();
             if (outcome != Outcome::stored) return;
             core_.disk.release(done.disk_bytes);
             on_deleted();
@@ -382,7 +393,8 @@ class Transients {
     Writes declined_, evicted_, submitted_; // oldest first; the evicted ones include released bodies
     std::uint64_t declined_bytes_ = 0, submitted_bytes_ = 0, last_wait_ = 0;
     std::uint64_t requested_ = 0, reserved_ = 0; // sequence numbers
-    Clock::time_point now_ = Clock::now(), reserving_since_{};
+    Times reservations_, deletes_;               // when the unfinished ones were submitted
+    Clock::time_point now_ = Clock::now();
     std::atomic<std::uint64_t> spilled_{0};
 };
 

@@ -51,6 +51,12 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
         }
     }
 
+    /// Rewrites the database without its free pages, and truncates the file.
+    void compact() {
+        run("VACUUM");
+        checkpoints_.run_now();
+    }
+
   private:
     // SQLite would let all users read a new database. It gives the log and its index the database's permissions.
     static const std::string& create_if_missing(const std::string& path) {

@@ -108,7 +108,7 @@ class MessageStore {
 
     void load_keys(const KeyLog::Restore& restore) { keys_.load(restore); }
 
-    /// Applies a batch in one transaction. Override this and read() to measure the store.
+    /// Applies a batch in one transaction. Override this, read() and scan() to measure the store.
     virtual void commit(Batch& batch) {
         for (Change& change : batch) {
             if (change.ticket == 0) change.ticket = ++last_ticket_;
@@ -137,9 +137,10 @@ class MessageStore {
         // [read]
     }
 
-    /// Like read(), but for a caller that merges several sources. `on_message` returns whether it wants another one.
+    /// Replaces read() for a queue that has had transient messages. `on_message` returns whether it wants another one.
     using OnMessage = std::function<bool(std::uint64_t sequence, const Body&)>;
-    void scan(std::size_t worker, QueueNumber queue, std::uint64_t first, std::uint64_t last, const OnMessage& on_message) {
+    virtual void scan(std::size_t worker, QueueNumber queue, std::uint64_t first, std::uint64_t last,
+                      const OnMessage& on_message) {
         const auto on_row = [&](const Sqlite::Row& row) {
             return on_message(sequence_of(row.number(0)), make_body(row.bytes(1), row.bytes(2)));
         };
@@ -149,6 +150,12 @@ class MessageStore {
 
     /// Cancels a worker's read. Any thread may call it.
     void interrupt(std::size_t worker) { sqlite3_interrupt(readers_[worker].handle()); }
+
+    /// Returns the space of a past backlog to the file system, if no message is left. Call it between commits.
+    void shrink_if_empty() {
+        const bool is_large = used_bytes(file_) > 4ULL * allocation_chunk_bytes;
+        if (is_large && file_.number("SELECT EXISTS (SELECT 1 FROM messages)") == 0) file_.compact();
+    }
 
     /// The absolute path of the database.
     std::string path() const { return sqlite3_db_filename(file_.handle(), "main"); }

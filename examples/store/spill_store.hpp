@@ -1,7 +1,8 @@
 // A second database, for the transient messages that do not fit in memory. Needed only by broker/transients.hpp.
 //
 // Keeping these rows out of the durable store leaves its format and its backups unchanged. It also lets a restart discard
-// them by deleting a directory, which needs neither a scan nor free disk space.
+// them by deleting files, which needs neither a scan nor free disk space. Commits are flushed all the same, because a
+// failed write would otherwise go unnoticed, and return corrupt messages later.
 #ifndef EXAMPLE_STORE_SPILL_STORE_HPP
 #define EXAMPLE_STORE_SPILL_STORE_HPP
 
@@ -11,8 +12,8 @@
 
 namespace example {
 
-/// It has the limits of the durable store, whose lock also protects this directory. The first commit creates the files,
-/// and their contents last only as long as this object.
+/// It has the limits of the durable store, whose lock also protects these files. The first commit creates them, and they
+/// last only as long as this object. Their directory may be a link or a mount point.
 class SpillStore {
   public:
     explicit SpillStore(const MessageStore& durable) : directory_(durable.path() + ".spill"), limits_(durable.limits) {
@@ -22,13 +23,16 @@ class SpillStore {
 
     void commit(Batch& batch) {
         if (!store_) create();
-        store_->commit(batch);
+        explain_corruption([&] {
+            store_->commit(batch);
+            store_->shrink_if_empty(); // or durable messages could never use that part of the disk again
+        });
     }
 
     /// Call it only after a commit has succeeded.
     void scan(std::size_t worker, QueueNumber queue, std::uint64_t first, std::uint64_t last,
               const MessageStore::OnMessage& on_message) {
-        store_->scan(worker, queue, first, last, on_message);
+        explain_corruption([&] { store_->scan(worker, queue, first, last, on_message); });
     }
 
     /// Any thread may call it.
@@ -37,25 +41,45 @@ class SpillStore {
     }
 
   private:
+    std::string path() const { return directory_ + "/transient-messages.db"; }
+
     // SQLite reports a full disk or a lack of file descriptors as a permanent error if it cannot open a file.
     void create() {
         try {
-            std::filesystem::remove_all(directory_);
+            delete_files();
             std::filesystem::create_directory(directory_);
-            store_.emplace(directory_ + "/messages.db", limits_);
+            store_.emplace(path(), limits_);
             is_open_ = true;
         } catch (const std::runtime_error& error) {
             discard();
-            throw TemporaryError("cannot create " + directory_ + ": " + error.what());
+            throw TemporaryError("cannot create " + path() + ": " + error.what());
         }
     }
 
     // A failure only wastes space, because create() never opens old files.
     void discard() {
         store_.reset();
-        std::error_code error;
-        std::filesystem::remove_all(directory_, error);
-        if (error) log_error(("deleting " + directory_).c_str(), error.message().c_str());
+        try {
+            delete_files();
+        } catch (const std::filesystem::filesystem_error& error) {
+            log_error("deleting the transient messages", error.what());
+        }
+    }
+
+    void delete_files() const {
+        for (const char* suffix : {"", "-wal", "-shm", "-journal", ".lock", ".reserve"}) std::filesystem::remove(path() + suffix);
+    }
+
+    // The usual advice would make an operator salvage the durable store, which is healthy.
+    void explain_corruption(const std::function<void()>& work) const {
+        try {
+            work();
+        } catch (const DatabaseError& error) {
+            const std::string reason = error.what();
+            const std::size_t advice = reason.find(salvage_advice);
+            if (advice == std::string::npos) throw;
+            throw DatabaseError(path() + ": " + reason.substr(0, advice) + "; restart the broker, which discards that file");
+        }
     }
 
     const std::string directory_;

@@ -19,6 +19,7 @@ class ModelRun {
         rig_.release_percent = static_cast<int>(pick(2) * 50);
         rig_.max_unsent_bytes = pick(3) * 2000;
         rig_.max_pending_deletes = 1 + pick(30);
+        rig_.options.reserved_sequences = 1 << pick(12);
         rig_.fail_inserts("true", "io_error(31)");
         for (int life = 0; life < 2; ++life) {
             restart();

@@ -124,9 +124,10 @@ struct Rig : Fixture {
         CHECK_EQUAL(count_spilled_rows(), 0);
     }
     std::uint64_t count_spilled_rows() const {
-        return broker->spilled_messages() == 0 ? 0 : number("SELECT count(*) FROM messages", ".spill/messages.db");
+        return broker->spilled_messages() == 0 ? 0 : number("SELECT count(*) FROM messages", spill_suffix);
     }
 
+    static constexpr const char* spill_suffix = ".spill/transient-messages.db";
     Options options;
     Broker* broker = nullptr; // stays valid for callbacks while the broker is being destroyed
     ConsumerId last_consumer = 0;

@@ -125,6 +125,7 @@ inline void transient_backlog_is_bounded_and_readable_while_inserts_fail() {
 
     rig.subscribe("a");
     rig.expect_deliveries("a", 1, 1000);
+    CHECK_AT_MOST(rig.bytes_alive(), rig.memory_bound(2)); // although acknowledgements cannot cancel submitted writes
     CHECK_EQUAL(rig.broker->spilled_messages(), 0);
     disk::fail_every_nth_spill = 0;
     rig.subscribe("c");
@@ -148,6 +149,98 @@ inline void transient_bodies_are_spilled_although_a_socket_has_a_copy() {
     rig.subscribe("a");
     rig.expect_deliveries("a", 2, 40);
     rig.expect_empty_store();
+}
+
+inline void transient_bodies_that_are_released_but_not_acknowledged_stay_within_the_bound() {
+    TransientRig rig;
+    rig.memory.set_limit(1 << 20); // so that the group admits thousands of released messages
+    disk::fail_every_nth_spill = 1;
+    rig.run([&] {
+        rig.add_consumer("a", 5000, [&](ConsumerId id, const auto& message) { rig.broker->consumers().on_sent(id, message.sequence); });
+    });
+    rig.send_until_paused("a", 5000);
+    CHECK_AT_MOST(rig.bytes_alive(), rig.memory_bound(1));
+    CHECK_AT_MOST(rig.memory.bytes(), rig.memory.limit() * 11 / 10);
+}
+
+inline void transient_bodies_that_are_acknowledged_soon_after_their_release_are_not_written() {
+    TransientRig rig;
+    rig.release_percent = 0;
+    rig.restart();
+    std::vector<std::uint64_t> delivered;
+    const Connection client = rig.connect("a", 1, [&](std::uint64_t sequence, const Body&) { delivered.push_back(sequence); });
+    rig.send_and_wait("a", 1, 20);
+    int late = 0; // a busy machine can delay an acknowledgement beyond the 100 ms
+    for (std::size_t i = 0; i < 20; ++i) {
+        std::uint64_t sequence = 0;
+        rig.run([&] { sequence = delivered.at(i); });
+        const auto start = std::chrono::steady_clock::now();
+        client.on_sent(sequence);
+        std::this_thread::sleep_for(15ms);
+        client.ack(sequence);
+        late += std::chrono::steady_clock::now() - start > 50ms ? 1 : 0;
+    }
+    CHECK_AT_MOST(rig.broker->spilled_messages(), 2 * late);
+}
+
+inline void transient_message_that_the_store_rejects_is_still_delivered() {
+    TransientRig rig;
+    rig.send_and_wait("a", 1, 200);
+    disk::max_row_bytes = 500;
+    rig.send("a", 201, 400);
+    rig.wait_for_log("too big");
+    rig.subscribe("a");
+    rig.expect_deliveries("a", 1, 400);
+}
+
+inline void transient_backlog_returns_its_disk_space_once_it_is_consumed() {
+    TransientRig rig;
+    rig.memory.set_limit(1 << 20);
+    rig.write_budget = 1 << 20;
+    rig.restart();
+    rig.send_and_wait("a", 1, 8000);
+    wait_until([&] { return rig.number("PRAGMA page_count", Rig::spill_suffix) > 5 * 64; }); // 5 MiB
+    rig.subscribe("a");
+    rig.expect_deliveries("a", 1, 8000);
+    rig.expect_empty_store();
+    CHECK_AT_MOST(std::filesystem::file_size(rig.file.path() + Rig::spill_suffix), 1 << 20);
+    rig.send("a", 8001, 10'000);
+    rig.expect_deliveries("a", 8001, 10'000);
+}
+
+inline void transient_purge_that_a_shutdown_interrupts_is_answered_as_unknown() {
+    TransientRig rig;
+    rig.send_and_wait("a", 1, 1000);
+    rig.stored = 0;
+    disk::flush_micros = 200'000; // the purge takes six commits
+    rig.purge("a", rig.count_outcome());
+    rig.stop();
+    CHECK_EQUAL(rig.unknown, 1);
+}
+
+inline void transient_deletes_that_are_stuck_are_reported_as_a_stalled_write() {
+    TransientRig rig;
+    rig.release_percent = 0;
+    rig.restart();
+    std::atomic<std::uint64_t> sequence{0};
+    const Connection client = rig.connect("a", 1, [&](std::uint64_t delivered, const Body&) { sequence = delivered; });
+    rig.send("a", 1, 1);
+    wait_until([&] { return sequence != 0; });
+    client.on_sent(sequence);
+    wait_until([&] { return rig.broker->spilled_messages() == 1; });
+    disk::flushes_hang = true;
+    client.ack(sequence);
+    wait_until([&] { return rig.broker->stalls().longest()[1].duration >= 1s; });
+}
+
+inline void transient_ids_do_not_push_out_durable_ones() {
+    TransientRig rig;
+    rig.limits.max_ids = 50;
+    rig.restart();
+    rig.send_and_wait("a", 1, 1, 1);
+    rig.send_and_wait("b", 1, 200);
+    rig.send_and_wait("a", 1, 1, 1);
+    CHECK_EQUAL(rig.count_rows(), 1);
 }
 
 inline void transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it() {
@@ -228,9 +321,12 @@ inline void transient_rows_of_a_crashed_broker_are_discarded() {
     Rig rig;
     rig.stop();
     rig.copy_database_of(crashed);
-    std::filesystem::copy(crashed.file.path() + ".spill", rig.file.path() + ".spill");
+    const std::string other_disk = rig.file.path() + ".other";
+    std::filesystem::copy(crashed.file.path() + ".spill", other_disk);
+    std::filesystem::create_directory(other_disk + "/lost+found");
+    std::filesystem::create_directory_symlink(other_disk, rig.file.path() + ".spill");
     rig.restart();
-    CHECK(!std::filesystem::exists(rig.file.path() + ".spill"));
+    CHECK_EQUAL(std::distance(std::filesystem::directory_iterator(rig.file.path() + ".spill"), {}), 1);
     CHECK_EQUAL(rig.broker->disk_quota().bytes(), 5 * disk_size_of(order(100)));
     rig.subscribe("a");
     CHECK(rig.take_deliveries("a", 5) == (std::vector<int>{100, 200, 300, 400, 500}));
@@ -245,6 +341,13 @@ inline std::vector<Test> transient_tests() {
         TEST(transient_consumers_continue_while_all_inserts_fail_and_neighbours_are_stuck),
         TEST(transient_backlog_is_bounded_and_readable_while_inserts_fail),
         TEST(transient_bodies_are_spilled_although_a_socket_has_a_copy),
+        TEST(transient_bodies_that_are_released_but_not_acknowledged_stay_within_the_bound),
+        TEST(transient_bodies_that_are_acknowledged_soon_after_their_release_are_not_written),
+        TEST(transient_message_that_the_store_rejects_is_still_delivered),
+        TEST(transient_backlog_returns_its_disk_space_once_it_is_consumed),
+        TEST(transient_purge_that_a_shutdown_interrupts_is_answered_as_unknown),
+        TEST(transient_deletes_that_are_stuck_are_reported_as_a_stalled_write),
+        TEST(transient_ids_do_not_push_out_durable_ones),
         TEST(transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it),
         TEST(transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_write),
         TEST(transient_spill_that_is_stuck_is_reported_as_a_stalled_write),

@@ -68,7 +68,7 @@ class Transients(unittest.TestCase):
     def test_a_crash_leaves_only_durable_messages_and_reuses_no_number(self) -> None:
         for seed in range(max(2, int(os.environ.get("SEEDS", 0)) // 10)):
             with self.subTest(seed=seed), contextlib.closing(Run(seed)) as run:
-                spill = run.broker.data / "queues.db.spill"
+                spill = run.broker.data / "queues.db.spill" / "transient-messages.db"
                 run.broker.start()
                 run.use_live_queue()
                 run.build_backlog_and_crash()
