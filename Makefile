@@ -39,13 +39,15 @@ test: ## Run the quick Rust, C and C++ tests
 	@scripts/install-deps.sh python cpp
 	@scripts/run_suites.py test-crate + test-cpp
 
-# The suites before and after the + run in parallel. Those that write to java/*/target or target/debug belong in the first lane.
+# Each + starts a lane, and the lanes run in parallel. The third has the suites that mostly wait for timers or the disk.
+# Those that write to java/*/target or target/debug belong in the first lane.
 test-slow: ## Run the remaining CI tests
 	@scripts/install-deps.sh python cpp demo java docs bench valgrind compat install sqlite stomp-tests
 	@$(MAKE) build
 	@LIBRARY_BUILT_IN=$(target) scripts/run_suites.py \
-		test-java-default test-java-newest test-docs test-compat test-rust-examples test-trace test-loom-sample test-summary + \
-		test-demo test-monitoring test-sanitizers $(if $(has_nightly),test-asan,skip-asan) test-install-sample test-group-sample test-loads-sample test-crashes-sample
+		test-java-default test-java-newest test-docs test-compat test-trace test-summary + \
+		test-demo test-monitoring test-sanitizers $(if $(has_nightly),test-asan-sample,skip-asan) test-install-sample test-group-sample test-loads-sample + \
+		test-loom-sample test-rust-examples test-crashes-sample
 
 ##@ Build
 .PHONY: build build-demo build-stomp-broker examples docs header install clean deps
@@ -214,7 +216,7 @@ test-install-sample: build ## Run CI's subset of test-install: `make install` an
 	@scripts/test-install.sh --installed-only
 
 ##@ Long-running tests
-.PHONY: test-all test-crashes test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq test-wine nightly skip-asan
+.PHONY: test-all test-crashes test-loom-long test-mutants test-random test-tsan test-asan test-asan-sample test-miri fuzz check-activemq test-wine nightly skip-asan
 host = $(shell rustc -vV | sed -n 's/^host: //p')
 test-asan: export RUSTFLAGS := -Zsanitizer=address
 test-asan: export CARGO_PROFILE_RELEASE_OPT_LEVEL := 1
@@ -225,7 +227,7 @@ fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
 test-all: export RELEASES := all
 test-all: export LINT := all
 test-all: nightly lint examples build-benches test test-slow test-group test-loads test-loom test-portable test-platforms test-java-slow test-install
-test-all: test-crashes test-loom-long test-mutants test-random test-tsan test-miri fuzz check-activemq ## Run the linters and all tests except test-wine and test-dist (several hours on 2 cores)
+test-all: test-crashes test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq ## Run the linters and all tests except test-wine and test-dist (several hours on 2 cores)
 
 test-crashes: build ## Simulate 1,000 power losses per reference broker (SEEDS), and kill the C++ one 100 times (KILLS)
 	@SEEDS=$${SEEDS:-1000} TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} $(MAKE) test-crashes-sample
@@ -252,10 +254,13 @@ test-asan: nightly ## Test the history, paging, and the C and C++ APIs under Add
 	@scripts/link-soname.sh $(target)/asan/$(host)/release
 	@# The skipped test measures the memory of the process.
 	@$(fixed_addresses) cargo +nightly $(cargo_test) $(asan) \
-		--test history --test history_field_cases --test cursor --test owning -- --skip drained_memory_goes_back
+		$(addprefix --test ,$(or $(ASAN_TESTS),history history_field_cases cursor owning)) -- --skip drained_memory_goes_back
 	@# This relinks the programs of test-sanitizers, if it has compiled them already.
 	@$(call cmake,tests,asan-hosts,$(asan_flags) -DQUEUECORE_TARGET_DIR=$(target)/asan/$(host))
 	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure --stop-on-failure $(jobs)
+
+test-asan-sample: ## Run CI's subset of test-asan, without the Rust tests of bare cursors
+	@ASAN_TESTS="history history_field_cases owning" $(MAKE) test-asan
 
 skip-asan:
 	@echo "SKIPPED: test-asan, which requires a nightly toolchain: rustup toolchain install nightly"

@@ -82,6 +82,10 @@ mod header {
         let header = std::fs::read_to_string("src/ffi/queuecore.h.in")?
             .replace("@VERSION@", &format!("({major} << 16 | {minor} << 8 | {patch})"))
             .replace("@PARTS@", &parts);
-        Ok(std::fs::write("include/queuecore.h", header)?)
+        // A new timestamp alone would make CMake recompile every C and C++ program.
+        if !std::fs::read_to_string("include/queuecore.h").is_ok_and(|old| old == header) {
+            std::fs::write("include/queuecore.h", header)?;
+        }
+        Ok(())
     }
 }

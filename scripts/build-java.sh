@@ -9,7 +9,7 @@ target=${CARGO_TARGET_DIR:-$PWD/target}
 native=${NATIVE_DIR:-$target/java/native}
 if [[ -z ${NATIVE_DIR:-} ]]; then
     # In a folder of its own, since it contains the library without the C functions.
-    cargo rustc --release --locked --quiet -p queuecore-jni --target-dir "$target/jni" -- -C strip=symbols
+    CARGO_PROFILE_RELEASE_DEBUG=false cargo rustc --release --locked --quiet -p queuecore-jni --target-dir "$target/jni" -- -C strip=symbols
     install -D "$target/jni/release/libqueuecore_jni.so" "$native/linux-$(uname -m)/libqueuecore_jni.so"
 fi
 install -D -m 644 LICENSE "$native/../notices/LICENSE"

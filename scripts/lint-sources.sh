@@ -3,7 +3,8 @@
 # Paths start at the top of the repository. Files that already existed in 0.2.0 are only checked if they are named.
 #
 # clang-tidy takes several seconds per file. So by default, it checks the files that have changed since the latest release, at which
-# all files passed. With LINT=all, or if .clang-tidy has changed, it checks the unchanged ones too.
+# all files passed, and checks a header as part of a source that includes it. With LINT=all, or if .clang-tidy has changed, it checks
+# every file by itself, so that the static analyzer also visits the functions of a header that no source reaches.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -39,6 +40,14 @@ tidy() {
         { echo "$output" && return 1; }
 }
 export -f tidy
+
+# without_included_headers LIST: leaves out the headers that a C or C++ source in the list includes.
+without_included_headers() {
+    local included
+    included=$({ grep -E '\.(c|cpp)$' <<<"$1" || true; } | xargs --no-run-if-empty gcc -MM -MG -nostdinc -Iinclude |
+        { grep -oP '\S+\.h(pp)?(?!\S)' || true; } | xargs --no-run-if-empty realpath --canonicalize-missing --relative-to=.)
+    grep --invert-match --line-regexp --fixed-strings "$included" <<<"$1"
+}
 
 lint_native() {
     local headers names=("$@" "${reported_files[@]}")
@@ -81,6 +90,7 @@ if (($# == 0)); then
         # javac is quick, and a change to one Java class can cause a warning in another.
         changed=$(files_since "$latest" AM && git ls-files '*.java')
         list=$(grep --line-regexp --fixed-strings "$changed" <<<"$list")
+        list=$(without_included_headers "$list")
     fi
     mapfile -t files <<<"$list"
 fi

@@ -4,8 +4,9 @@
 #
 #   waits groups                    need no release
 #   calls                           compares today's C++ methods with those of all releases at once
-#   abi layout                      run for every release
-#   brokers headers api rust java   run for the latest release
+#   abi                             runs for every release
+#   layout brokers headers          run for the latest release,
+#   api rust java                   and so do these
 #   examples demo                   run only if they are named, or with RELEASES
 #
 # So that CI does not grow with each release, the default run leaves out the slow Java scenarios, and older releases run only the main
@@ -315,7 +316,7 @@ is_due() {
     case $1 in
         waits | groups | calls) false ;;
         abi) true ;;
-        layout) [[ $release != 0.2.[0-4] ]] ;; # their Usage and Reservation were smaller
+        layout) is_checked_in_full && [[ $release != 0.2.[0-4] ]] ;; # their Usage and Reservation were smaller
         *) is_checked_in_full ;;
     esac
 }

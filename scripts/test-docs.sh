@@ -29,8 +29,8 @@ check() {
 }
 
 build_and_run() {
-    local source=$1 program=$programs/${1##*/}.out flags=(-O1 -g1 -fsanitize=address -Werror)
-    if [[ $source == tests/* ]]; then flags+=(-O0); fi # compiling takes longer than running them
+    # Optimizing these programs would take longer than running them.
+    local source=$1 program=$programs/${1##*/}.out flags=(-O0 -g1 -fsanitize=address -Werror)
     if [[ $source == *.java ]]; then
         "$with_timeout" java -cp "java/queuecore/target/queuecore-$version.jar" "$source"
     else
@@ -62,6 +62,14 @@ is_each_example_in_the_index() {
     return $status
 }
 
+is_each_test_directory_in_the_manual() {
+    local directory status=0
+    for directory in tests/*/; do
+        grep -q "^| [^|]*\`$(basename "$directory")\`" docs/testing.md || { echo "docs/testing.md does not list $directory" && status=1; }
+    done
+    return $status
+}
+
 if (($# == 0)); then
     set -- examples/*.{c,cpp,rs,java} tests/examples/*.cpp
     for language in C++ C Rust Java; do
@@ -69,6 +77,7 @@ if (($# == 0)); then
     done
     check "the programs of make examples" examples_run_as_the_index_says
     check "the index of the examples" is_each_example_in_the_index
+    check "the table of test directories" is_each_test_directory_in_the_manual
 fi
 for source in "$@"; do
     check "$source" prints_expected "$source" build_and_run "$source"

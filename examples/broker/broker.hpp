@@ -134,7 +134,6 @@ class Broker {
         core_.is_stopping = true;
         producers_.stop(); // waiting messages get Outcome::unknown
         queues_.stop();    // and so do unfinished purges
-        transients_.stop();
     }
 
     EventLoop loop_; // first, because the other members post to it until they are destroyed

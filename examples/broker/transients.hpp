@@ -138,8 +138,7 @@ class Transients {
         stalls_.report_write(stall());
     }
 
-    /// Call it when the broker stops accepting, and later stop_writer() on another thread.
-    void stop() { sweeper_.submit_slices(); }
+    /// Waits for the submitted changes. Call it on another thread, once the broker has stopped accepting.
     void stop_writer() { writer_.stop(); }
 
   private:
@@ -246,7 +245,7 @@ class Transients {
         const std::uint64_t budget = core_.options.write_budget;
         while (submitted_bytes_ <= budget / 2 && !core_.is_stopping) {
             Writes& oldest = oldest_of(evicted_) < oldest_of(declined_) ? evicted_ : declined_;
-            if (now_ - oldest_of(oldest) >= write_delay) submit_first(oldest);
+            if (!oldest.empty() && now_ - oldest_of(oldest) >= write_delay) submit_first(oldest);
             else if (!declined_.empty() && declined_bytes_ >= budget) submit_first(declined_);
             else return;
         }
