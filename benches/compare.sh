@@ -14,6 +14,7 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
   group          instructions of a cached message in a group. Without COMMIT: against a bare cursor
   weighted       the same with weighted quotas, against the equal quotas of COMMIT
   full-broker    instructions per message in the demo's cursor scenario, at limits of 16 and 160 MiB; with --quick, only 16
+  broker         instructions per durable message in the C++ reference broker, including SQLite; COMMIT from 0.2.8 on
   history        instructions for each message of a history
   history-times  nanoseconds of messages and of the slowest inserts, in three alternating rounds,
                  with 20 million keys; with --quick, 1 million
@@ -29,7 +30,7 @@ for word in "$@"; do
     if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
 done
 what=${words[0]:-}
-[[ $what =~ ^(cursor|group|weighted|full-broker|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+[[ $what =~ ^(cursor|group|weighted|full-broker|broker|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
 commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
 if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
     echo "$commit is no commit of this clone." >&2
@@ -52,7 +53,7 @@ build_both() {
     build "$@"
 }
 
-# These five print a name and a figure on each line, with a tab between them.
+# These six print a name and a figure on each line, with a tab between them.
 count_instructions() {
     valgrind --quiet --tool=callgrind --combine-dumps=yes --callgrind-out-file="$program.out" "$program"
     awk -F ': |\t' '/Client Request/ { row = $(NF - 1); steps = $NF }
@@ -77,6 +78,11 @@ count_at_full_broker() {
         done
         ((${#quick[@]} == 0)) || break
     done
+}
+count_in_broker() {
+    local messages
+    messages=$(valgrind --quiet --tool=callgrind --callgrind-out-file="$program.out" "$program")
+    awk -v messages="$messages" '/^summary/ { print "1 KiB, durable\t" $2 / messages }' "$program.out"
 }
 time_history() { "$program" "$program.json" --alone "${quick[@]}" | awk '$3 == "ns" { print $1 "\t" $2 }'; }
 
@@ -159,6 +165,15 @@ case $what in
         unit='instructions per message'
         build_both benches/instructions/full_broker.cpp cpp-example/{cursor/database,progress}.cpp -O3 -DNDEBUG -pthread -lsqlite3
         compare count_at_full_broker
+        ;;
+    broker)
+        unit='instructions per message' old_program=$program-before
+        sources=$(sources_of "$commit")
+        cp benches/instructions/broker.cpp "$sources/benches/instructions"
+        [[ ! -d $sources/docs/examples ]] || sed -i 's|\.\./examples/|../docs/examples/|' "$sources/benches/instructions/broker.cpp"
+        headers=$sources/include program=$old_program build "$sources/benches/instructions/broker.cpp" -pthread -lsqlite3
+        build benches/instructions/broker.cpp -pthread -lsqlite3
+        compare count_in_broker
         ;;
     history)
         # Its shortest row would otherwise include the loader's work.

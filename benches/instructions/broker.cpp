@@ -1,0 +1,38 @@
+// Passes durable messages of 1 KiB through the reference broker, and prints their number. `benches/compare.sh broker`
+// counts its instructions, also with the broker of an earlier commit. Link with -lsqlite3.
+#include "../../examples/broker/broker.hpp"
+#include "../../examples/store/temporary_file.hpp"
+
+namespace example {} // 0.2.8 has none
+using namespace example;
+
+int main() {
+    constexpr int rounds = 100, per_round = 1000;
+    const TemporaryFile file;
+    MessageStore store(file.path());
+    ProducerId producer = 0;
+    ConsumerId consumer = 0;
+    qc_queue_id queue = 0;
+    int received = 0;
+    std::vector<std::promise<void>> is_round_done(rounds);
+    Broker broker(store, queuecore::Usage(640 << 20));
+    broker.post([&] {
+        queue = broker.queues().open("orders");
+        producer = broker.producers().add([] {});
+        consumer = broker.consumers().subscribe(queue, 100, [&](const owning::Delivery<Body>& message) {
+            broker.consumers().on_sent(consumer, message.sequence);
+            broker.consumers().acknowledge(consumer, message.sequence);
+            if (++received % per_round == 0) is_round_done[received / per_round - 1].set_value();
+        });
+    });
+    for (std::promise<void>& is_done : is_round_done) {
+        const std::future<void> round = is_done.get_future();
+        broker.post([&] {
+            for (int i = 0; i < per_round; ++i) {
+                broker.producers().publish(producer, queue, make_body("", std::string(1024, 'x')), [](Outcome) {});
+            }
+        });
+        round.wait();
+    }
+    std::printf("%d\n", rounds * per_round);
+}
