@@ -32,8 +32,9 @@ struct Options {
     std::function<void(const std::string& reason)> on_failure{};
     /// A consumer gets no further message while more than this many bytes wait for its socket.
     std::uint64_t max_unsent_bytes = 256 << 10;
-    /// How many sequence numbers are reserved in advance for transient messages. Half of them must last through the
-    /// longest store outage. A restart skips the unused ones, so with the default, the store lasts two million restarts.
+    /// How many sequence numbers are reserved in advance for transient messages. Half of them must outlast the
+    /// slowest commit or outage, counting durable messages too, or transient producers pause. A restart skips the unused
+    /// ones: the store's numbers last for two million restarts with the default, but only 8,192 with the maximum, 2^32.
     std::uint64_t reserved_sequences = 1 << 24;
 };
 

@@ -10,9 +10,9 @@
 //    queries, so it cannot miss a message that is written in between.
 // 2. A message that is acknowledged or removed during its write leaves a tombstone in the map, which hides the row from
 //    reads until it has been deleted. That delete follows the write, because the writer's lanes could reorder the two.
-// 3. Every body in the map is counted. A message is *declined* if there was no room to cache it at its push, and then
-//    counts in `declined_bytes_`, which pauses producers. If the group evicts or releases a cached body, the memory
-//    tracker keeps counting it, or reads would reuse memory that is not free yet.
+// 3. Every body in the map is counted. A message is *declined* if its push does not cache it, or finds the memory
+//    90 % full. It then counts in `declined_bytes_`, which pauses producers. If the group evicts or releases any other
+//    body, the memory tracker keeps counting it, or reads would reuse memory that is not free yet.
 // 4. The writer holds at most half a write budget plus one message. The other writes can still be cancelled.
 // 5. A sequence number is used only after the durable store has reserved it, so a restart continues above it.
 #ifndef EXAMPLE_BROKER_TRANSIENTS_HPP

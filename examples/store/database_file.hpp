@@ -51,8 +51,9 @@ class DatabaseFile : LockFile, LogReserve, public Sqlite {
         }
     }
 
-    /// Rewrites the database without its free pages, and truncates the file.
+    /// Rewrites the database without its free pages, and truncates the file. It gives up if a read takes seconds.
     void compact() {
+        if (!checkpoints_.run_now()) return; // on a full disk, VACUUM needs the space of the old log
         run("VACUUM");
         checkpoints_.run_now();
     }

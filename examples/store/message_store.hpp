@@ -25,6 +25,7 @@ struct StoreLimits {
     /// How long a message ID is remembered. It must exceed the longest write outage plus a producer's retry delay.
     std::chrono::seconds id_window{300};
     /// The most IDs that are remembered, at 31 bytes of memory each. Beyond that, the window becomes shorter.
+    /// Transient messages have a second history of the same size.
     std::uint64_t max_ids = 3'000'000;
     /// Brokers reject a larger message, as measured by disk_size_of(). SQLite's limit is usually a billion bytes.
     /// Lowering this or the next limit does not affect what is already stored.
@@ -153,7 +154,7 @@ class MessageStore {
 
     /// Returns the space of a past backlog to the file system, if no message is left. Call it between commits.
     void shrink_if_empty() {
-        const bool is_large = used_bytes(file_) > 4ULL * allocation_chunk_bytes;
+        const bool is_large = SqliteFile::database_of(file_).size() > 4ULL * allocation_chunk_bytes;
         if (is_large && file_.number("SELECT EXISTS (SELECT 1 FROM messages)") == 0) file_.compact();
     }
 

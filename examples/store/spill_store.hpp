@@ -13,7 +13,7 @@
 namespace example {
 
 /// It has the limits of the durable store, whose lock also protects these files. The first commit creates them, and they
-/// last only as long as this object. Their directory may be a link or a mount point.
+/// last only as long as this object. Their directory may be a link or a mount point, but serves only one store.
 class SpillStore {
   public:
     explicit SpillStore(const MessageStore& durable) : directory_(durable.path() + ".spill"), limits_(durable.limits) {
@@ -25,7 +25,7 @@ class SpillStore {
         if (!store_) create();
         explain_corruption([&] {
             store_->commit(batch);
-            store_->shrink_if_empty(); // or durable messages could never use that part of the disk again
+            shrink_if_empty();
         });
     }
 
@@ -53,6 +53,15 @@ class SpillStore {
         } catch (const std::runtime_error& error) {
             discard();
             throw TemporaryError("cannot create " + path() + ": " + error.what());
+        }
+    }
+
+    // Otherwise, durable messages could never use that part of the disk again. The next commit retries a failure.
+    void shrink_if_empty() {
+        try {
+            store_->shrink_if_empty();
+        } catch (const TemporaryError& error) {
+            log_error(("shrinking " + path()).c_str(), error.what());
         }
     }
 

@@ -208,6 +208,29 @@ inline void transient_backlog_returns_its_disk_space_once_it_is_consumed() {
     rig.expect_deliveries("a", 8001, 10'000);
 }
 
+// Some of these sizes leave room in the log for the last delete, but not for shrinking the file afterwards.
+inline void transient_rows_are_deleted_and_their_space_returned_on_a_full_disk() {
+    Fixture fixture;
+    for (const int free_bytes : {150'000, 180'000, 210'000}) {
+        disk::free_bytes = INT64_MAX;
+        SpillStore spill(*fixture.store);
+        Batch inserts, deletes;
+        for (std::uint64_t sequence = 1; sequence <= 60; ++sequence) {
+            const Body body = order(1, 100'000);
+            inserts.push_back({Insert{1, sequence, body, std::nullopt}, nullptr});
+            deletes.push_back({Erase{1, sequence, disk_size_of(body)}, nullptr});
+        }
+        spill.commit(inserts);
+        disk::free_bytes = free_bytes;
+        try {
+            spill.commit(deletes);
+        } catch (const TemporaryError&) {
+            spill.commit(deletes); // the retry reuses the log
+        }
+        CHECK_AT_MOST(std::filesystem::file_size(fixture.file.path() + Rig::spill_suffix), 1 << 20);
+    }
+}
+
 inline void transient_purge_that_a_shutdown_interrupts_is_answered_as_unknown() {
     TransientRig rig;
     rig.send_and_wait("a", 1, 1000);
@@ -241,6 +264,7 @@ inline void transient_ids_do_not_push_out_durable_ones() {
     rig.send_and_wait("b", 1, 200);
     rig.send_and_wait("a", 1, 1, 1);
     CHECK_EQUAL(rig.count_rows(), 1);
+    CHECK_EQUAL(rig.broker->transient_history_stats().forgotten_early, 150);
 }
 
 inline void transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it() {
@@ -345,6 +369,7 @@ inline std::vector<Test> transient_tests() {
         TEST(transient_bodies_that_are_acknowledged_soon_after_their_release_are_not_written),
         TEST(transient_message_that_the_store_rejects_is_still_delivered),
         TEST(transient_backlog_returns_its_disk_space_once_it_is_consumed),
+        TEST(transient_rows_are_deleted_and_their_space_returned_on_a_full_disk),
         TEST(transient_purge_that_a_shutdown_interrupts_is_answered_as_unknown),
         TEST(transient_deletes_that_are_stuck_are_reported_as_a_stalled_write),
         TEST(transient_ids_do_not_push_out_durable_ones),
