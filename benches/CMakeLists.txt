@@ -28,6 +28,10 @@ add_executable(owning-hosts owning/hosts.cpp)
 add_executable(owning-threads owning/threads.cpp)
 add_executable(read-pool owning/read_pool.cpp)
 
+# compare.sh links these itself, against two versions of the library. Compiling them here finds a broken include.
+file(GLOB counted instructions/*.cpp)
+add_library(compared OBJECT ${counted} history/instructions.cpp usage/message_rate.cpp)
+
 # Only the programs below need SQLite, so a machine without it can still build the others.
 find_package(SQLite3)
 if(SQLite3_FOUND)

@@ -3,7 +3,7 @@
 # --alone: only the time, the pauses and the memory of the largest history, without other maps.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-target=${CARGO_TARGET_DIR:-$PWD/target}
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 cargo build --release --locked --quiet --lib --example hashbrown_history
 cmake -S benches -B "$target/benches" -DCMAKE_BUILD_TYPE=Release -Dqueuecore_DIR="$PWD/cmake" \
     -DQUEUECORE_TARGET_DIR="$target" >/dev/null
