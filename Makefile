@@ -333,7 +333,7 @@ bench-fan-out: build bench-deps ## Compare the fan-out recipe with paging whole 
 	@$(call build_benches,bench-fan-out)
 	@$(benches)/bench-fan-out | tee $(target)/bench/fan-out.txt
 
-bench-broker: build bench-deps ## Measure the C++ reference broker end to end (40 minutes; options: ROUNDS, WORKLOAD)
+bench-broker: build bench-deps ## Measure the C++ reference broker end to end (45 minutes; options: ROUNDS, WORKLOAD)
 	@$(call build_benches,bench-broker)
 	@$(benches)/bench-broker "$(WORKLOAD)" | tee $(target)/bench/broker.txt
 

@@ -41,7 +41,7 @@ class Transients {
 
     // ---- Producers
 
-    /// Returns 0 if the queue can take a message now. Otherwise, `retry` runs once as an event when that may have
+    /// Returns 0 if the queue can take a message now. Otherwise, `retry` runs once on the loop when that may have
     /// changed, and the result identifies the wait.
     template <typename Retry>
     std::uint64_t admit(Queue& queue, const Retry& retry) {
@@ -53,7 +53,7 @@ class Transients {
         return last_wait_;
     }
 
-    /// `retry` can still run if it has already been posted.
+    /// `retry` can still run if its queue has been deleted.
     void cancel_wait(qc_queue_id queue, std::uint64_t wait) {
         if (const auto state = find(queue)) state->waiters.erase(wait);
     }
@@ -94,9 +94,9 @@ class Transients {
     }
 
     void acknowledge(const Queue& queue, std::uint64_t sequence, std::uint64_t disk_bytes) {
-        State& state = *states_.at(queue.id);
-        const auto found = state.unwritten.find(sequence);
-        const bool has_row = found == state.unwritten.end();
+        const std::shared_ptr<State>& state = states_.at(queue.id);
+        const auto found = state->unwritten.find(sequence);
+        const bool has_row = found == state->unwritten.end();
         if (!has_row) forget(state, found);
         if (core_.group.ack(queue.id, sequence) != owning::Settled::done || !has_row) return; // it may have expired
         if (queue.removals == 0) delete_row(Erase{queue.number, sequence, disk_bytes}, [] {});
@@ -113,7 +113,7 @@ class Transients {
         for (const auto [first, last] : ranges) {
             for (auto next = state->unwritten.lower_bound(first); next != state->unwritten.end() && next->first <= last;) {
                 const std::uint64_t sequence = next->first;
-                forget(*state, next++);
+                forget(state, next++);
                 if (core_.group.contains(queue.id)) core_.group.remove_message(queue.id, sequence);
             }
         }
@@ -125,7 +125,7 @@ class Transients {
     /// above these sequence numbers.
     void after_deletion(const Queue& queue) {
         remove(queue, {{queue.first_sequence, queue.last_sequence}}, [](Outcome) {});
-        if (const auto removed = states_.extract(queue.id)) wake(*removed.mapped());
+        if (const auto removed = states_.extract(queue.id)) wake(removed.mapped());
     }
 
     // ---- The broker
@@ -170,7 +170,7 @@ class Transients {
         std::string name;
         Map unwritten{};
         std::size_t declined = 0; // the messages in `declined_bytes_`
-        bool has_spilled = false;
+        bool has_spilled = false, will_wake = false;
         std::map<std::uint64_t, EventLoop::Task> waiters{}; // oldest first
     };
 
@@ -196,8 +196,18 @@ class Transients {
     // A queue may always have one declined message, so that a neighbour's stuck backlog cannot stop it.
     bool has_room(const State& state) const { return state.declined == 0 || declined_bytes_ < core_.options.write_budget; }
 
-    void wake(State& state) {
-        for (auto& waiter : std::exchange(state.waiters, {})) core_.post(std::move(waiter.second));
+    // Retries the oldest waiters only while there is room, so that a commit costs no more with 100,000 producers.
+    void wake(const std::shared_ptr<State>& state) {
+        if (state->waiters.empty() || std::exchange(state->will_wake, true)) return;
+        core_.post([this, state] { retry_waiters(*state); });
+    }
+
+    void retry_waiters(State& state) {
+        state.will_wake = false;
+        const std::uint64_t last = last_wait_; // a retry can wait again, for sequence numbers
+        while (has_room(state) && !state.waiters.empty() && state.waiters.begin()->first <= last) {
+            state.waiters.extract(state.waiters.begin()).mapped()();
+        }
     }
 
     // Starts early enough that only the first transient message after a restart has to wait.
@@ -210,11 +220,11 @@ class Transients {
             reservations_.pop_front();
             if (outcome != Outcome::stored) return;
             reserved_ = done.last;
-            for (const auto& state : states_) wake(*state.second);
+            for (const auto& state : states_) wake(state.second);
         });
     }
 
-    // The group takes these messages for committed, so its own statistics show no stuck write.
+    // The group considers transient messages committed, so its own statistics show no stuck write.
     Stall stall() const {
         const auto age = [this](Clock::time_point since) { return std::chrono::floor<std::chrono::seconds>(now_ - since); };
         const auto age_of_first = [&](const Times& times) { return age(times.empty() ? now_ : times.front()); };
@@ -225,7 +235,7 @@ class Transients {
 
     // ---- Writing
 
-    // For a message whose body the group does not count, or no longer.
+    // Schedules the write of a declined, evicted or released message, and starts counting its body.
     void schedule(const std::shared_ptr<State>& state, std::uint64_t sequence) {
         const auto found = state->unwritten.find(sequence);
         if (found == state->unwritten.end()) return; // it was acknowledged or removed
@@ -275,31 +285,31 @@ class Transients {
             else core_.disk.release(row.max_bytes);
         } else if (outcome == Outcome::stored) {
             state->has_spilled = true;
-            stop_counting(*state, found->second);
+            stop_counting(state, found->second);
             state->unwritten.erase(found);
         } else { // it was confirmed, so it stays deliverable
-            stop_counting(*state, found->second);
+            stop_counting(state, found->second);
             schedule(state, insert.sequence);
         }
         submit_due_writes();
     }
 
     // For a message that is acknowledged or removed.
-    void forget(State& state, Map::iterator place) {
+    void forget(const std::shared_ptr<State>& state, Map::iterator place) {
         Unwritten& message = place->second;
         if (!message.body) return;
         if (message.stage != Stage::cached) stop_counting(state, message);
         if (message.stage == Stage::submitted) return message.body.reset();
         if (message.stage == Stage::scheduled) list_of(message).erase(message.write);
         core_.disk.release(disk_size_of(message.body));
-        state.unwritten.erase(place);
+        state->unwritten.erase(place);
     }
 
-    void stop_counting(State& state, const Unwritten& message) {
+    void stop_counting(const std::shared_ptr<State>& state, const Unwritten& message) {
         if (!message.is_declined) return evicted_memory_.decrease(memory_for(message.body));
         declined_bytes_ -= memory_for(message.body);
-        state.declined -= 1;
-        if (has_room(state)) wake(state);
+        state->declined -= 1;
+        if (has_room(*state)) wake(state);
     }
 
     template <typename What, typename OnDeleted>
@@ -366,7 +376,7 @@ class Transients {
 
     void read(Queue& queue, owning::Page<Body>& page) {
         const State& state = *states_.at(queue.id);
-        // Once the copies could fill the page alone, it cannot reach any later entry.
+        // Stop copying once the copies alone would fill the page.
         Merge::Copies copies;
         std::uint64_t messages = 0, bytes = 0;
         for (auto next = state.unwritten.lower_bound(page.first()); next != state.unwritten.end(); ++next) {

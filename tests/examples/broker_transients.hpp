@@ -5,6 +5,7 @@
 #include "broker_rig.hpp"
 
 #include <list>
+#include <numeric>
 
 // Its memory limit holds about 90 orders.
 struct TransientRig : Rig {
@@ -295,6 +296,26 @@ inline void transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_writ
     rig.expect_empty_store();
 }
 
+inline void transient_producers_that_are_paused_resume_in_their_order() {
+    TransientRig rig;
+    disk::fail_every_nth_spill = 1;
+    rig.send_until_paused("stuck", 1000);
+    rig.memory.increase(rig.memory.limit()); // so that each message has to wait for the one before it
+    rig.run([&] {
+        for (int number = 1; number <= 200; ++number) {
+            const ProducerId producer = rig.broker->producers().add([] {});
+            rig.broker->producers().publish(producer, rig.id("a"), order(number), {}, Durability::transient);
+            if (number > 100 && number <= 150) rig.broker->producers().remove(producer);
+        }
+    });
+    rig.subscribe("a");
+    std::vector<int> expected(150);
+    std::iota(expected.begin(), expected.begin() + 100, 1);
+    std::iota(expected.begin() + 100, expected.end(), 151);
+    CHECK(rig.take_deliveries("a", 150) == expected);
+    rig.memory.decrease(rig.memory.limit());
+}
+
 inline void transient_spill_that_is_stuck_is_reported_as_a_stalled_write() {
     TransientRig rig;
     disk::free_bytes = 100'000; // enough for the durable store's log, but not to create the other
@@ -375,6 +396,7 @@ inline std::vector<Test> transient_tests() {
         TEST(transient_ids_do_not_push_out_durable_ones),
         TEST(transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it),
         TEST(transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_write),
+        TEST(transient_producers_that_are_paused_resume_in_their_order),
         TEST(transient_spill_that_is_stuck_is_reported_as_a_stalled_write),
         TEST(transient_messages_wait_until_their_sequence_numbers_are_reserved),
         TEST(transient_id_filters_a_resend_but_not_a_durable_message_or_after_a_restart),

@@ -1,4 +1,4 @@
-// Clients for the broker of examples/fan_out, and for its rivals in the benchmark. A step is one round trip, and one tick.
+// Clients for the broker of examples/fan_out, and for its baselines in the benchmark. A step is one round trip, and one tick.
 #ifndef QUEUECORE_TESTS_FAN_OUT_CLIENTS_HPP
 #define QUEUECORE_TESTS_FAN_OUT_CLIENTS_HPP
 

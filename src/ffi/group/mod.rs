@@ -93,8 +93,8 @@ pub(super) unsafe fn for_any_thread<'a>(group: *const qc_group) -> Result<&'a Fo
     unsafe { published("group", group) }?.get().ok_or(Error::Internal)
 }
 
-/// A type of its own, so that the compiler makes the cursor's code anew for groups. With two callers it would inline less, and a
-/// message would take a tenth more instructions, also with a bare cursor.
+/// A separate type, so that the compiler instantiates the cursor's code again for groups. Shared code would be inlined
+/// less, and each message would cost a tenth more instructions, even with a bare cursor.
 pub(super) struct QueueStore(qc_store);
 
 impl Store for QueueStore {
