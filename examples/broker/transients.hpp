@@ -170,8 +170,9 @@ class Transients {
         std::string name;
         Map unwritten{};
         std::size_t declined = 0; // the messages in `declined_bytes_`
-        bool has_spilled = false, will_wake = false;
+        bool has_spilled = false;
         std::map<std::uint64_t, EventLoop::Task> waiters{}; // oldest first
+        std::uint64_t wake_through = 0; // the last waiter to retry, or 0 if no retry is posted
     };
 
     // Includes the map's entry, the deleter and the scheduled write. The difference from size_of() also identifies a
@@ -196,18 +197,23 @@ class Transients {
     // A queue may always have one declined message, so that a neighbour's stuck backlog cannot stop it.
     bool has_room(const State& state) const { return state.declined == 0 || declined_bytes_ < core_.options.write_budget; }
 
-    // Retries the oldest waiters only while there is room, so that a commit costs no more with 100,000 producers.
     void wake(const std::shared_ptr<State>& state) {
-        if (state->waiters.empty() || std::exchange(state->will_wake, true)) return;
-        core_.post([this, state] { retry_waiters(*state); });
+        if (!state->waiters.empty() && std::exchange(state->wake_through, last_wait_) == 0) post_retry(state);
     }
 
-    void retry_waiters(State& state) {
-        state.will_wake = false;
-        const std::uint64_t last = last_wait_; // a retry can wait again, for sequence numbers
-        while (has_room(state) && !state.waiters.empty() && state.waiters.begin()->first <= last) {
-            state.waiters.extract(state.waiters.begin()).mapped()();
-        }
+    // Retries one waiter per event, so that consumers are served in between. It stops when there is no room, or each
+    // commit would retry every waiting producer.
+    void post_retry(const std::shared_ptr<State>& state) {
+        core_.post([this, state] {
+            const auto oldest = state->waiters.begin();
+            const bool is_due = oldest != state->waiters.end() && oldest->first <= state->wake_through;
+            if (!is_due || !has_room(*state) || core_.is_stopping) {
+                state->wake_through = 0;
+                return;
+            }
+            state->waiters.extract(oldest).mapped()();
+            post_retry(state);
+        });
     }
 
     // Starts early enough that only the first transient message after a restart has to wait.

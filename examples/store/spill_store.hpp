@@ -56,7 +56,8 @@ class SpillStore {
         }
     }
 
-    // Otherwise, durable messages could never use that part of the disk again. The next commit retries a failure.
+    // Otherwise, durable messages could never use that part of the disk again.
+    // A failure is retried when a later commit leaves the store empty.
     void shrink_if_empty() {
         try {
             store_->shrink_if_empty();

@@ -316,6 +316,19 @@ inline void transient_producers_that_are_paused_resume_in_their_order() {
     rig.memory.decrease(rig.memory.limit());
 }
 
+inline void transient_producers_that_resume_together_do_not_outrun_their_consumer() {
+    TransientRig rig;
+    rig.subscribe("a");
+    rig.run([&] { // all of them wait for the first sequence numbers
+        for (int number = 1; number <= 1000; ++number) {
+            const ProducerId producer = rig.broker->producers().add([] {});
+            rig.broker->producers().publish(producer, rig.id("a"), order(number), {}, Durability::transient);
+        }
+    });
+    rig.expect_deliveries("a", 1, 1000);
+    CHECK_EQUAL(rig.broker->group_stats().loaded, 0);
+}
+
 inline void transient_spill_that_is_stuck_is_reported_as_a_stalled_write() {
     TransientRig rig;
     disk::free_bytes = 100'000; // enough for the durable store's log, but not to create the other
@@ -397,6 +410,7 @@ inline std::vector<Test> transient_tests() {
         TEST(transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it),
         TEST(transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_write),
         TEST(transient_producers_that_are_paused_resume_in_their_order),
+        TEST(transient_producers_that_resume_together_do_not_outrun_their_consumer),
         TEST(transient_spill_that_is_stuck_is_reported_as_a_stalled_write),
         TEST(transient_messages_wait_until_their_sequence_numbers_are_reserved),
         TEST(transient_id_filters_a_resend_but_not_a_durable_message_or_after_a_restart),
