@@ -45,7 +45,7 @@ impl Consumers {
     /// Whether consumers are pulling or between two polls. This is what "has consumers" means in most rules.
     /// A group's eviction ends it too, until the next pull, although the group still expects them.
     #[inline]
-    pub fn are_expected(&self) -> bool {
+    pub fn are_pulling_or_between_polls(&self) -> bool {
         matches!(self.state, State::Active | State::BetweenPolls | State::Returning)
     }
 
@@ -80,7 +80,7 @@ impl Consumers {
     }
 
     /// The host wants this queue's memory. Until the next pull, new messages must not fill it again.
-    pub fn note_eviction_by_host(&mut self) {
+    pub fn note_external_eviction(&mut self) {
         self.state = match self.state {
             State::Paused | State::Active => State::Paused,
             State::Left | State::BetweenPolls | State::Returning => State::Left,

@@ -27,7 +27,7 @@ impl LentShares {
     }
 
     /// The group has evicted them, since another queue needed the pool.
-    pub fn note_recall(&mut self) {
+    pub fn note_reclaim(&mut self) {
         self.max_page_bytes = 0;
     }
 }

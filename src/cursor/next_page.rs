@@ -37,7 +37,7 @@ impl<S: Store> Cursor<S> {
             max_range_bytes: range.sequences().min(range.max_messages).saturating_mul(message_bytes),
             follows_end: self.reader.has_reached_end(),
             follows_setback: self.reader.has_failed()
-                || self.reader.most_messages() < self.options.page_messages
+                || self.reader.max_retry_messages() < self.options.page_messages
                 || self.reader.refused().is_some(),
             range,
             max_bytes,
@@ -51,18 +51,18 @@ impl<S: Store> Cursor<S> {
     pub(crate) fn read_if_free(&mut self, page: &NextPage, spare_bytes: u64) {
         self.call(Notify::IfReady, |cursor| {
             let usage = cursor.account.usage();
-            let is_reserved = usage.is_below(cursor.fill.watermark(&cursor.options))
+            let is_reserved = usage.is_below(cursor.fill.full_from_percent(&cursor.options))
                 && page.bytes <= reading::queue_free_bytes(usage.used(), usage.limit(), true)
                 && cursor.account.try_reserve(Source::Free, lending::free_page_goal(page.bytes));
             if !is_reserved {
                 return;
             }
             let max_messages = page.messages.min(page.range.sequences()) as usize;
-            let fetches_before = cursor.reader.totals().fetches;
+            let reads_before = cursor.reader.totals().reads;
             let read = cursor.new_read(page.range, max_messages, page.max_bytes).ahead(spare_bytes);
             // If an allocation has failed before the store was asked, there was no read.
             if let Err(error) = cursor.ask_store(read, cursor.account.reserved())
-                && cursor.reader.totals().fetches > fetches_before
+                && cursor.reader.totals().reads > reads_before
             {
                 cursor.reader.keep_failure(error);
             }

@@ -54,13 +54,13 @@ impl<S: Store> Cursor<S> {
         self.reader.queued = QueuedRead::OnTurn;
     }
 
-    /// Does what the pull of `wanted` messages would have done if its gate had been open, but delivers nothing. A pull that
+    /// Does what the pull of `credit` messages would have done if its gate had been open, but delivers nothing. A pull that
     /// still waits is woken up if it can go on now, and otherwise waits for the read or for memory.
-    pub(crate) fn read_on_turn(&mut self, wanted: usize) {
+    pub(crate) fn read_on_turn(&mut self, credit: usize) {
         self.call(Notify::IfReady, |cursor| {
             (cursor.reader.queued, cursor.reader.gate) = (QueuedRead::None, ReadGate::Open);
             // The broker cannot tell whose store has panicked, so it would not know to pull at this queue again.
-            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| cursor.load_next(wanted))) {
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| cursor.load_next(credit))) {
                 cursor.end_wait();
                 resume_unwind(panic);
             }
@@ -72,12 +72,12 @@ impl<S: Store> Cursor<S> {
 
     /// Reads until the cache has the next message, or the queue has to wait. It reads once even if consumers have returned
     /// that message meanwhile, or a consumer that always returns one would lose every turn.
-    fn load_next(&mut self, wanted: usize) {
+    fn load_next(&mut self, credit: usize) {
         loop {
-            let fetches_before = self.reader.totals().fetches;
-            match self.load(wanted) {
+            let reads_before = self.reader.totals().reads;
+            match self.load(credit) {
                 Ok(Step::Made) if !self.has_next() => {}
-                Err(error) if self.reader.totals().fetches > fetches_before => {
+                Err(error) if self.reader.totals().reads > reads_before => {
                     return self.reader.keep_failure(error);
                 }
                 // There may be no memory to keep an error from before the store was asked, so the next pull has to run into it.
@@ -104,7 +104,7 @@ impl<S: Store> Cursor<S> {
             return false;
         }
         self.waiter.end_all_requests(&mut self.account);
-        self.give_up_reserved();
+        self.release_or_abandon_reserved();
         self.reader.queued = QueuedRead::InLine;
         true
     }

@@ -20,7 +20,7 @@ impl<S: Store> Cursor<S> {
             return false;
         }
         let undelivered =
-            self.backlog.max_messages() + (self.cache.ready_count() + self.cache.evicted_count()) as u64;
+            self.backlog.max_messages() + (self.cache.cached_count() + self.cache.evicted_count()) as u64;
         caching::may_exceed_thresholds(
             &self.options,
             &self.demand_beyond_thresholds(),
@@ -37,7 +37,7 @@ impl<S: Store> Cursor<S> {
 
         // Consumers are not behind if this is their next message. Nor does it count against them what they cannot have yet.
         let mut queue = self.demand_beyond_thresholds();
-        if self.cache.first_ready() == sequence {
+        if self.cache.first_cached() == sequence {
             queue.cached_bytes = 0;
         } else {
             queue.cached_bytes = queue.cached_bytes.saturating_sub(uncommitted_bytes);

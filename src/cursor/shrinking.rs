@@ -67,7 +67,7 @@ pub(super) fn leave_fifo_half(account: &mut Account) {
         return;
     }
     let before = account.debt_out_of_turn();
-    account.move_debt_out_of_turn(account.lowest_of_pools(|pool| lending::left_for_idle_queues(pool, 0)));
+    account.move_debt_out_of_turn(account.lowest_of_pools(|pool| lending::pool_bytes_left_to_keep(pool, 0)));
     if account.debt_out_of_turn() > before {
         account.window = Window::Stalled;
     }

@@ -47,15 +47,15 @@ impl<S: Store> Cursor<S> {
     /// Returns the statistics.
     #[inline]
     pub fn stats(&self) -> Stats {
-        let reads = self.reader.totals();
+        let totals = self.reader.totals();
         Stats {
-            in_memory: self.cache.ready_count() as u64,
+            in_memory: self.cache.cached_count() as u64,
             held: self.cache.in_flight_count() as u64,
             bytes: self.account.charged_bytes(),
             not_kept: self.backlog.not_cached(),
-            loaded: reads.loaded,
-            fetches: reads.fetches,
-            failed_fetches: reads.failed_fetches,
+            loaded: totals.loaded,
+            fetches: totals.reads,
+            failed_fetches: totals.failed_reads,
         }
     }
 

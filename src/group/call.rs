@@ -29,7 +29,7 @@ pub struct Checks {
 impl<S: Store> Group<S> {
     #[inline(always)]
     pub(super) fn call<T>(&mut self, evictions: Evictions, work: impl FnOnce(&mut Self) -> T) -> T {
-        self.disarm_signal();
+        self.disarm_wake_up();
         if !cfg!(debug_assertions) {
             return work(self);
         }
@@ -57,9 +57,9 @@ impl<S: Store> Group<S> {
             |group| {
                 let queue = group.queues.get_mut(id)?;
                 let result = work(&mut queue.cursor)?;
-                queue.forget_overhang();
+                queue.clear_eviction_leftover();
                 queue.post_if_ready(&group.inbox);
-                group.ledger.update(queue);
+                group.index.update(queue);
                 Ok(result)
             },
         )
@@ -67,7 +67,7 @@ impl<S: Store> Group<S> {
 
     /// The first step of each call that can post to the inbox. The thread is awake, so it needs no signal.
     #[inline(always)]
-    pub(crate) fn disarm_signal(&mut self) {
+    pub(crate) fn disarm_wake_up(&mut self) {
         if self.inbox.is_armed() {
             self.inbox.disarm();
             if take(&mut self.has_future) {
@@ -83,25 +83,25 @@ impl<S: Store> Group<S> {
         self.checks.next_slot = end;
         if end == slots {
             self.checks.next_slot = 0;
-            self.ledger.check_invariants(self.queues.iter());
-            self.read_line.check_invariants(self.queues.iter(), self.ledger.counters());
+            self.index.check_invariants(self.queues.iter());
+            self.read_line.check_invariants(self.queues.iter(), self.index.counters());
         }
     }
 
     /// The numbers are those of the list in `mod.rs`.
     fn check_queue(&self, queue: &Queue<S>) {
-        let (slot, entered, actual) = (queue.id.slot(), queue.standing.roles, queue.roles());
+        let (slot, recorded, actual) = (queue.id.slot(), queue.entry.roles, queue.roles());
         let is_running = |deadline| self.timer.is_running(deadline, slot);
         let has_reminder =
             |reminder| is_running(Deadline::Reminder) && self.timer.reminders(slot).contains(reminder);
         // 1
-        if queue.standing.rank != Rank::UNLISTED || !has_reminder(Reminder::PassedOver) {
-            assert_eq!(queue.standing.rank, queue.rank(), "the ledger has the rank");
+        if queue.entry.rank != Rank::UNLISTED || !has_reminder(Reminder::Relist) {
+            assert_eq!(queue.entry.rank, queue.rank(), "the index has the rank");
         }
-        assert_eq!(entered.claim, actual.claim, "the ledger counts each claim");
-        assert_eq!(entered.is_waiting, actual.is_waiting, "the ledger counts each queue that waits");
-        if actual.is_idle_debtor && !queue.cursor.has_uncommitted() {
-            assert!(entered.is_idle_debtor, "an idle debtor is not listed");
+        assert_eq!(recorded.claim, actual.claim, "the index counts each claim");
+        assert_eq!(recorded.is_waiting, actual.is_waiting, "the index counts each queue that waits");
+        if actual.borrows_without_consumers && !queue.cursor.has_uncommitted() {
+            assert!(recorded.borrows_without_consumers, "a borrower without consumers is not listed");
         }
         // 2
         match queue.report {
@@ -109,18 +109,22 @@ impl<S: Store> Group<S> {
             Report::WhenNotEmpty => assert!(!queue.has_undelivered(), "a ready queue is not posted"),
             Report::AfterFailure => assert!(has_reminder(Reminder::FailedPull), "a failed pull is forgotten"),
         }
-        assert!(!queue.is_posted || self.inbox.has_ready(slot), "a post is lost");
+        assert!(!queue.is_posted || self.inbox.has_ready(slot), "a ready event is lost");
         // 5
         assert!(
             queue.grant_handed_out_at.is_none() || has_reminder(Reminder::UnusedGrant),
             "a grant is forgotten"
         );
         assert_eq!(
-            is_running(Deadline::Absence),
+            is_running(Deadline::PollTimeout),
             queue.consumers.are_between_polls(),
-            "an absence has a deadline"
+            "a queue between polls has a deadline"
         );
-        assert_eq!(is_running(Deadline::Quiet), !queue.is_quiet, "a queue that is not quiet has a deadline");
-        assert_eq!(queue.cursor.is_resting(), queue.should_rest(), "the parents know who rests");
+        assert_eq!(is_running(Deadline::Idle), !queue.is_idle, "a queue that is not idle has a deadline");
+        assert_eq!(
+            queue.cursor.lends_share(),
+            queue.should_lend_share(),
+            "the parents know who lends a share"
+        );
     }
 }

@@ -43,7 +43,7 @@ impl<S: Store> Group<S> {
     ) -> Result<usize> {
         // With the same type, the usual pull would share its code with this one, and no longer be inlined.
         let deliver: &mut dyn FnMut(Message) = &mut deliver;
-        let is_repeated = self.queues.get(queue).is_ok_and(|queue| queue.has_open_pull());
+        let is_repeated = self.queues.get(queue).is_ok_and(|queue| queue.has_waiting_pull());
         self.call_beside_futures(
             |group| group.pull_messages(queue, max, deliver),
             |pulled| is_repeated && *pulled == Ok(0),
@@ -60,8 +60,10 @@ impl<S: Store> Group<S> {
         let mut wake = WakeOnDrop(Some(self.inbox.clone()));
         let stats_before = self.detailed_stats();
         let result = self.call(Evictions::Allowed, work);
-        let is_idle = has_found_nothing(&result) && self.detailed_stats() == stats_before;
-        if is_idle && self.inbox.has_futures() && self.inbox.arm_if_empty(self.ledger.caches().highest_rank())
+        let has_done_nothing = has_found_nothing(&result) && self.detailed_stats() == stats_before;
+        if has_done_nothing
+            && self.inbox.has_futures()
+            && self.inbox.arm_if_empty(self.index.caches().highest_rank())
         {
             (self.has_future, wake.0) = (true, None);
         }

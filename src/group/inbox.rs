@@ -20,7 +20,7 @@ use std::mem::{replace, take};
 
 /// One thing to look at.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Post {
+pub enum Event {
     /// A parent of the group may be short of bytes.
     Shortage,
     /// A reservation or a notice has begun to wait at the tracker of this queue, or a reservation was refused there.
@@ -30,7 +30,7 @@ pub enum Post {
 }
 
 /// Each post is there once at most.
-struct Posts {
+struct Events {
     has_shortage: bool,
     /// A parent has refused a reservation since the last tick. This is no post, and wakes nobody.
     has_refusal: bool,
@@ -42,9 +42,9 @@ struct Posts {
     policy: PagingPolicy,
 }
 
-impl Posts {
-    fn new(heap: &Heap) -> Posts {
-        Posts {
+impl Events {
+    fn new(heap: &Heap) -> Events {
+        Events {
             has_shortage: false,
             has_refusal: false,
             requests: Lists::new(heap),
@@ -60,34 +60,34 @@ impl Posts {
 }
 
 pub struct Inbox {
-    posts: Mutex<Posts>,
-    signal: Shared<Notifier>,
+    events: Mutex<Events>,
+    wake_up: Shared<Notifier>,
 }
 
 /// The side of any thread.
 impl Inbox {
-    pub fn post(&self, post: Post) {
-        let mut posts = sync::lock(&self.posts);
-        match post {
-            Post::Shortage => posts.has_shortage = true,
-            Post::Request(slot) => posts.requests.push(0, slot),
-            Post::Ready(slot) => posts.ready.push(0, slot),
+    pub fn post(&self, event: Event) {
+        let mut events = sync::lock(&self.events);
+        match event {
+            Event::Shortage => events.has_shortage = true,
+            Event::Request(slot) => events.requests.push(0, slot),
+            Event::Ready(slot) => events.ready.push(0, slot),
         }
-        let is_armed = self.signal.is_waiting();
-        drop(posts);
+        let is_armed = self.wake_up.is_waiting();
+        drop(events);
         if is_armed {
-            self.signal.notify();
+            self.wake_up.notify();
         }
     }
 
     /// Gives the signal if it is armed, for work that is not in the inbox. The caller has published that work, and the group's thread
     /// looks for it after it has armed the signal. Without the lock, each thread could miss the other's write.
     pub fn wake(&self) {
-        let posts = sync::lock(&self.posts);
-        let is_armed = self.signal.is_waiting();
-        drop(posts);
+        let events = sync::lock(&self.events);
+        let is_armed = self.wake_up.is_waiting();
+        drop(events);
         if is_armed {
-            self.signal.notify();
+            self.wake_up.notify();
         }
     }
 
@@ -97,19 +97,19 @@ impl Inbox {
         if parent.limit() == 0 {
             return;
         }
-        let mut posts = sync::lock(&self.posts);
-        posts.has_shortage = true;
-        posts.has_refusal |= cause == Cause::Refusal;
-        let can_help = self.signal.is_waiting()
-            && exceeds_quota(posts.highest_rank, weights::base_quota(posts.policy, parent));
-        drop(posts);
+        let mut events = sync::lock(&self.events);
+        events.has_shortage = true;
+        events.has_refusal |= cause == Cause::Refusal;
+        let can_help = self.wake_up.is_waiting()
+            && exceeds_quota(events.highest_rank, weights::base_quota(events.policy, parent));
+        drop(events);
         if can_help
             && (cause != Cause::Request
                 || !parent.is_below(EVICTION_PERCENT)
                 || parent.shortage_of_oldest().is_some()
-                || parent.notice().is_some())
+                || parent.low_watermark().is_some())
         {
-            self.post(Post::Shortage);
+            self.post(Event::Shortage);
         }
     }
 }
@@ -118,82 +118,82 @@ impl Inbox {
 impl Inbox {
     /// The inbox itself is not in the host's heap: other threads may have it when the group and its allocator are gone.
     pub fn new(heap: &Heap) -> Result<Shared<Inbox>> {
-        let signal = Shared::new(Notifier::default(), &Heap::default())?;
-        Shared::new(Inbox { posts: Mutex::new(Posts::new(heap)), signal }, &Heap::default())
+        let wake_up = Shared::new(Notifier::default(), &Heap::default())?;
+        Shared::new(Inbox { events: Mutex::new(Events::new(heap)), wake_up }, &Heap::default())
     }
 
     /// Makes room for at least so many slots.
     pub fn grow(&self, slots: usize, heap: &Heap) -> Result<()> {
-        if slots <= sync::lock(&self.posts).ready.slots() {
+        if slots <= sync::lock(&self.events).ready.slots() {
             return Ok(());
         }
-        let mut larger = Posts::new(heap);
+        let mut larger = Events::new(heap);
         larger.requests.grow(slots.next_power_of_two())?;
         larger.ready.grow(slots.next_power_of_two())?;
 
-        let mut posts = sync::lock(&self.posts);
-        larger.has_shortage = posts.has_shortage;
-        larger.has_refusal = posts.has_refusal;
-        larger.policy = posts.policy;
-        larger.requests.copy_from(&posts.requests);
-        larger.ready.copy_from(&posts.ready);
-        let _dropped_after_the_lock = replace(&mut *posts, larger);
-        drop(posts);
+        let mut events = sync::lock(&self.events);
+        larger.has_shortage = events.has_shortage;
+        larger.has_refusal = events.has_refusal;
+        larger.policy = events.policy;
+        larger.requests.copy_from(&events.requests);
+        larger.ready.copy_from(&events.ready);
+        let _dropped_after_the_lock = replace(&mut *events, larger);
+        drop(events);
         Ok(())
     }
 
     pub fn set_policy(&self, policy: PagingPolicy) {
-        sync::lock(&self.posts).policy = policy;
+        sync::lock(&self.events).policy = policy;
     }
 
     /// Returns whether a parent has refused a reservation since the last call.
     pub fn take_refusal(&self) -> bool {
-        take(&mut sync::lock(&self.posts).has_refusal)
+        take(&mut sync::lock(&self.events).has_refusal)
     }
 
     /// Returns the next post, or else arms the signal. Ready queues come last, unless `prefers_ready`.
     #[inline(always)]
-    pub fn take_or_arm(&self, highest_rank: Rank, prefers_ready: bool) -> Option<Post> {
-        let mut posts = sync::lock(&self.posts);
-        if !prefers_ready || posts.ready.first(0).is_none() {
-            if take(&mut posts.has_shortage) {
-                return Some(Post::Shortage);
+    pub fn take_or_arm(&self, highest_rank: Rank, prefers_ready: bool) -> Option<Event> {
+        let mut events = sync::lock(&self.events);
+        if !prefers_ready || events.ready.first(0).is_none() {
+            if take(&mut events.has_shortage) {
+                return Some(Event::Shortage);
             }
-            if let Some(slot) = posts.requests.pop(0) {
-                return Some(Post::Request(slot));
+            if let Some(slot) = events.requests.pop(0) {
+                return Some(Event::Request(slot));
             }
         }
-        let ready = posts.ready.pop(0).map(Post::Ready);
+        let ready = events.ready.pop(0).map(Event::Ready);
         if ready.is_none() {
-            posts.highest_rank = highest_rank;
-            self.signal.set_waiting(true);
+            events.highest_rank = highest_rank;
+            self.wake_up.set_waiting(true);
         }
         ready
     }
 
     /// Returns false if there is a post, and then leaves the signal as it is.
     pub fn arm_if_empty(&self, highest_rank: Rank) -> bool {
-        let mut posts = sync::lock(&self.posts);
-        if posts.is_empty() {
-            posts.highest_rank = highest_rank;
-            self.signal.set_waiting(true);
+        let mut events = sync::lock(&self.events);
+        if events.is_empty() {
+            events.highest_rank = highest_rank;
+            self.wake_up.set_waiting(true);
         }
-        posts.is_empty()
+        events.is_empty()
     }
 
     pub fn has_futures(&self) -> bool {
-        self.signal.has_futures()
+        self.wake_up.has_futures()
     }
 
     /// Completes when there is a post, or at `complete_futures`.
     pub fn future(&self, highest_rank: Rank) -> impl Future<Output = ()> + Send + use<> {
-        let mut posts = sync::lock(&self.posts);
-        posts.highest_rank = highest_rank;
-        self.signal.set_waiting(true);
-        drop(posts);
+        let mut events = sync::lock(&self.events);
+        events.highest_rank = highest_rank;
+        self.wake_up.set_waiting(true);
+        drop(events);
         // The future first. A thread that posts before it exists finds nobody to wake.
-        let future = self.signal.future();
-        if !sync::lock(&self.posts).is_empty() {
+        let future = self.wake_up.future();
+        if !sync::lock(&self.events).is_empty() {
             self.disarm();
             self.complete_futures();
         }
@@ -202,41 +202,41 @@ impl Inbox {
 
     #[inline]
     pub fn is_armed(&self) -> bool {
-        self.signal.is_waiting()
+        self.wake_up.is_waiting()
     }
 
     pub fn disarm(&self) {
-        self.signal.set_waiting(false);
+        self.wake_up.set_waiting(false);
     }
 
     pub fn complete_futures(&self) {
-        self.signal.complete_futures();
+        self.wake_up.complete_futures();
     }
 
     /// Waits until a running call of the old one has returned, except from inside it.
-    pub fn set_signal(&self, signal: Option<Callback>) {
-        self.signal.set_callback(signal);
+    pub fn set_wake_up_callback(&self, wake_up: Option<Callback>) {
+        self.wake_up.set_callback(wake_up);
     }
 
     pub fn has_ready(&self, slot: Slot) -> bool {
-        sync::lock(&self.posts).ready.contains(slot)
+        sync::lock(&self.events).ready.contains(slot)
     }
 
     /// The consumers of a queue have left.
     pub fn remove_ready(&self, slot: Slot) {
-        sync::lock(&self.posts).ready.remove(slot);
+        sync::lock(&self.events).ready.remove(slot);
     }
 
     /// A queue is removed.
     pub fn remove_all(&self, slot: Slot) {
-        let mut posts = sync::lock(&self.posts);
-        posts.requests.remove(slot);
-        posts.ready.remove(slot);
+        let mut events = sync::lock(&self.events);
+        events.requests.remove(slot);
+        events.ready.remove(slot);
     }
 
     /// The group is dropped. Frees what is in the host's heap.
     pub fn close(&self) {
         self.complete_futures();
-        let _dropped_after_the_lock = replace(&mut *sync::lock(&self.posts), Posts::new(&Heap::default()));
+        let _dropped_after_the_lock = replace(&mut *sync::lock(&self.events), Events::new(&Heap::default()));
     }
 }

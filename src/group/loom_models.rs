@@ -4,7 +4,7 @@
 #![allow(clippy::expect_used, reason = "these are tests")]
 
 use super::caches::Rank;
-use super::inbox::{Inbox, Post};
+use super::inbox::{Event, Inbox};
 use super::stats::Counters;
 use super::{Group, QueueId, QueueOptions};
 use crate::cursor::{self, Fetch, Message, ReadTotals, Store};
@@ -16,27 +16,27 @@ use loom::sync::{Arc, Mutex};
 use loom::thread;
 use std::task::{Context, Wake, Waker};
 
-fn inbox_with_signal(signal: impl Fn() + Send + Sync + 'static) -> Shared<Inbox> {
+fn inbox_with_wake_up(wake_up: impl Fn() + Send + Sync + 'static) -> Shared<Inbox> {
     let inbox = Inbox::new(&Heap::default()).expect("memory");
     inbox.grow(2, &Heap::default()).expect("memory");
-    inbox.set_signal(Some(cursor::callback(signal, &Heap::default()).expect("memory")));
+    inbox.set_wake_up_callback(Some(cursor::callback(wake_up, &Heap::default()).expect("memory")));
     inbox
 }
 
 fn counted_inbox() -> (Shared<Inbox>, Arc<AtomicUsize>) {
-    let signals = Arc::new(AtomicUsize::new(0));
-    let counter = signals.clone();
-    (inbox_with_signal(move || _ = counter.fetch_add(1, SeqCst)), signals)
+    let wake_ups = Arc::new(AtomicUsize::new(0));
+    let counter = wake_ups.clone();
+    (inbox_with_wake_up(move || _ = counter.fetch_add(1, SeqCst)), wake_ups)
 }
 
 /// For a group with a cache that it can evict.
-fn next_post(inbox: &Inbox) -> Option<Post> {
+fn next_post(inbox: &Inbox) -> Option<Event> {
     inbox.take_or_arm(Rank::without_consumers(70), false)
 }
 
-fn post_on_another_thread(inbox: &Shared<Inbox>, post: Post) -> thread::JoinHandle<()> {
+fn post_on_another_thread(inbox: &Shared<Inbox>, event: Event) -> thread::JoinHandle<()> {
     let inbox = inbox.clone();
-    thread::spawn(move || inbox.post(post))
+    thread::spawn(move || inbox.post(event))
 }
 
 struct Empty;
@@ -75,22 +75,22 @@ fn push(group: &mut Group<Empty>, queue: QueueId, sequence: u64, size_bytes: u32
     group.push(queue, Message { sequence, size_bytes, ..Message::default() }, false).expect("memory")
 }
 
-fn count_signals(group: &mut Group<Empty>) -> Arc<AtomicUsize> {
-    let signals = Arc::new(AtomicUsize::new(0));
-    let counter = signals.clone();
+fn count_wake_ups(group: &mut Group<Empty>) -> Arc<AtomicUsize> {
+    let wake_ups = Arc::new(AtomicUsize::new(0));
+    let counter = wake_ups.clone();
     group.on_signal(move || _ = counter.fetch_add(1, SeqCst)).expect("memory");
-    signals
+    wake_ups
 }
 
 #[test]
-fn a_thread_that_falls_asleep_finds_a_post_or_gets_one_signal() {
+fn a_thread_that_falls_asleep_finds_an_event_or_gets_one_wake_up() {
     loom::model(|| {
-        let (inbox, signals) = counted_inbox();
-        let threads = [Post::Ready(0), Post::Request(1)].map(|post| post_on_another_thread(&inbox, post));
+        let (inbox, wake_ups) = counted_inbox();
+        let threads = [Event::Ready(0), Event::Request(1)].map(|event| post_on_another_thread(&inbox, event));
         let taken = std::iter::from_fn(|| next_post(&inbox)).count();
         threads.into_iter().for_each(|thread| thread.join().expect("no panic"));
-        assert!(signals.load(SeqCst) == 1 || taken == 2);
-        assert!(signals.load(SeqCst) <= 1);
+        assert!(wake_ups.load(SeqCst) == 1 || taken == 2);
+        assert!(wake_ups.load(SeqCst) <= 1);
     });
 }
 
@@ -98,10 +98,10 @@ fn a_thread_that_falls_asleep_finds_a_post_or_gets_one_signal() {
 fn no_post_is_lost_while_the_inbox_grows() {
     loom::model(|| {
         let (inbox, _) = counted_inbox();
-        let thread = post_on_another_thread(&inbox, Post::Ready(1));
+        let thread = post_on_another_thread(&inbox, Event::Ready(1));
         inbox.grow(5, &Heap::default()).expect("memory");
         thread.join().expect("no panic");
-        assert_eq!(next_post(&inbox), Some(Post::Ready(1)));
+        assert_eq!(next_post(&inbox), Some(Event::Ready(1)));
     });
 }
 
@@ -117,7 +117,7 @@ fn a_future_sees_a_post_or_is_woken() {
 
     loom::model(|| {
         let inbox = Inbox::new(&Heap::default()).expect("memory");
-        let thread = post_on_another_thread(&inbox, Post::Shortage);
+        let thread = post_on_another_thread(&inbox, Event::Shortage);
         let task = std::sync::Arc::new(Task(AtomicUsize::new(0)));
         let mut future = std::pin::pin!(inbox.future(Rank::UNLISTED));
         let poll = future.as_mut().poll(&mut Context::from_waker(&Waker::from(task.clone())));
@@ -129,21 +129,21 @@ fn a_future_sees_a_post_or_is_woken() {
 /// Each signal takes the lock that its group's thread holds during calls, and loom reports any deadlock. Each pull
 /// posts to the other group from its consumer, and then to its own group because a message is left.
 #[test]
-fn two_groups_that_signal_each_other_under_their_locks_do_not_deadlock() {
+fn two_groups_that_wake_each_other_under_their_locks_do_not_deadlock() {
     group_model(3, || {
         let [first, second] = [(); 2].map(|()| {
             let (mut group, queue) = group_with_queue(&tracker(0, None));
             (1..=2).for_each(|sequence| assert!(push(&mut group, queue, sequence, 1)));
             let lock = Arc::new(Mutex::new(()));
-            let for_signal = lock.clone();
-            group.on_signal(move || drop(for_signal.lock())).expect("memory");
+            let for_wake_up = lock.clone();
+            group.on_signal(move || drop(for_wake_up.lock())).expect("memory");
             assert_eq!(group.next_ready(), None);
             (lock, group, queue)
         });
         let pull = |(lock, mut group, queue): (Arc<Mutex<()>>, Group<Empty>, QueueId),
                     other: Shared<Inbox>| {
             let _held = lock.lock();
-            assert_eq!(group.pull(queue, 1, |_| other.post(Post::Shortage)), Ok(1));
+            assert_eq!(group.pull(queue, 1, |_| other.post(Event::Shortage)), Ok(1));
             assert!(group.inbox().has_ready(queue.slot()), "the pull must post to its own group");
             group
         };
@@ -168,8 +168,8 @@ fn a_shared_group_leaves_no_work_without_a_poll_to_come() {
                 assert_eq!(group.pull(queue, 1, |_| {}), Ok(0));
             }
             let is_poll_due = Arc::new(AtomicBool::new(true));
-            let (for_signal, for_calls) = (is_poll_due.clone(), is_poll_due.clone());
-            group.on_signal(move || _ = for_signal.swap(true, SeqCst)).expect("memory");
+            let (for_wake_up, for_calls) = (is_poll_due.clone(), is_poll_due.clone());
+            group.on_signal(move || _ = for_wake_up.swap(true, SeqCst)).expect("memory");
             let inbox = group.inbox().clone();
             let group = Arc::new(Mutex::new(group));
             let with = move |work: &dyn Fn(&mut Group<Empty>)| {
@@ -183,7 +183,7 @@ fn a_shared_group_leaves_no_work_without_a_poll_to_come() {
             };
             let of_caller = with.clone();
             let caller = spawn(move || of_caller(&|group| group.requeue_all(queue).expect("a queue")));
-            let poster = post_on_another_thread(&inbox, Post::Ready(queue.slot()));
+            let poster = post_on_another_thread(&inbox, Event::Ready(queue.slot()));
             with(&|_| _ = is_poll_due.swap(false, SeqCst));
             caller.join().expect("no panic");
             poster.join().expect("no panic");
@@ -199,14 +199,14 @@ fn a_reservation_that_waits_reaches_a_group_while_another_one_leaves() {
         let leaving = Group::<Empty>::new(broker.clone(), &Heap::default()).expect("memory");
         let (mut staying, queue) = group_with_queue(&broker);
         assert!(push(&mut staying, queue, 1, 60));
-        let signals = count_signals(&mut staying);
+        let wake_ups = count_wake_ups(&mut staying);
         assert_eq!(staying.next_ready(), None);
 
         let thread = spawn(move || drop(leaving));
         let ticket = broker.reserve_async(50, |_| {}).expect("memory");
         thread.join().expect("no panic");
         assert!(ticket.is_some());
-        assert_eq!(signals.load(SeqCst), 1);
+        assert_eq!(wake_ups.load(SeqCst), 1);
         assert_eq!(staying.next_ready(), None);
         assert_eq!(broker.bytes(), 50, "the reservation has replaced the cache");
     });
@@ -218,7 +218,7 @@ fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
     group_model(2, || {
         let broker = tracker(100, None);
         let (mut group, queue) = group_with_queue(&broker);
-        let signals = count_signals(&mut group);
+        let wake_ups = count_wake_ups(&mut group);
         group.tick();
         assert_eq!(group.next_ready(), None);
         assert!(!group.may_have_shortage, "only a post may make the group look for the reservation");
@@ -228,7 +228,7 @@ fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
         push(&mut group, queue, 1, 60);
         assert_eq!(group.next_ready(), None);
         producer.join().expect("no panic");
-        if signals.load(SeqCst) > 0 {
+        if wake_ups.load(SeqCst) > 0 {
             assert_eq!(group.next_ready(), None);
         }
         assert_eq!(broker.bytes(), 50, "the reservation has replaced the cache");
@@ -237,7 +237,7 @@ fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
 
 /// One thread makes a request at a full tenant, while another frees the tenant. The signal takes the locks of both trackers.
 #[test]
-fn a_request_that_moves_to_the_broker_signals_its_group_under_no_lock() {
+fn a_request_that_moves_to_the_broker_wakes_its_group_under_no_lock() {
     let mut model = loom::model::Builder::new();
     model.preemption_bound.get_or_insert(1);
     model.max_branches = 10_000;
@@ -273,7 +273,7 @@ fn a_scraper_sees_no_result_without_its_read() {
         let scraper = thread::spawn(move || of_scraper.detailed_stats());
         counters.count_reads(
             ReadTotals::default(),
-            ReadTotals { fetches: 2, failed_fetches: 1, loaded: 200, has_caught_up: false },
+            ReadTotals { reads: 2, failed_reads: 1, loaded: 200, has_caught_up: false },
         );
         let seen = scraper.join().expect("no panic");
         if seen.fetches == 0 {

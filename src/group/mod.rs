@@ -55,7 +55,7 @@
 // 3. If the broker were still at 85 %, and no cache of this group exceeded its quota, the broker would call its watchers, once. The
 //    other group's `Inbox` would get a post, and signal its thread. That one evicts when its host asks for the next ready queue.
 // 4. The cursor reads its quota of 20 KiB, the larger of the base quota and the window, and delivers that page.
-// 5. The queue has more messages, so it is posted as ready. The `Ledger` enters its new rank, and that it is a reader.
+// 5. The queue has more messages, so it is posted as ready. The `QueueIndex` enters its new rank, and that it is a reader.
 //
 // `eviction/producers.rs` follows a producer through its wait.
 //
@@ -110,7 +110,7 @@
 // | `eviction/`              | who yields memory to whom                                              |
 // | `queue/`, `slots.rs`     | one queue: its consumers, its standing, how it yields; all queues by ID |
 // | `parent.rs`              | one tracker above the queues                                           |
-// | `ledger.rs`, `caches.rs` | sums over all queues; their order for evictions                        |
+// | `index.rs`, `caches.rs` | sums over all queues; their order for evictions                        |
 // | `inbox.rs`               | all that other threads change, and the signal                          |
 // | `futures.rs`             | the calls that wake no task                                            |
 // | `stats.rs`               | the statistics, which other threads read                               |
@@ -124,7 +124,7 @@ mod dispatch;
 mod eviction;
 mod futures;
 mod inbox;
-mod ledger;
+mod index;
 mod lists;
 #[cfg(all(test, loom))]
 mod loom_models;
@@ -143,9 +143,9 @@ mod tests;
 mod timer;
 mod weights;
 
-pub(crate) use inbox::Inbox;
 #[cfg(all(test, loom))]
-pub(crate) use inbox::Post;
+pub(crate) use inbox::Event;
+pub(crate) use inbox::Inbox;
 pub use options::QueueOptions;
 pub use policy::PagingPolicy;
 pub use slots::QueueId;
@@ -160,7 +160,7 @@ use crate::usage::{Usage, Watch};
 use allocator_api2::boxed::Box;
 use allocator_api2::vec::Vec;
 use call::{Checks, Evictions};
-use ledger::Ledger;
+use index::QueueIndex;
 use parent::Parent;
 use queue::Queue;
 use read_ahead::Pause;
@@ -246,9 +246,9 @@ use weights::Weight;
 /// ```
 pub struct Group<S: Store> {
     queues: Slots<Queue<S>>,
-    ledger: Ledger,
+    index: QueueIndex,
     inbox: Shared<Inbox>,
-    /// `ready` has made a future that `disarm_signal` has to complete.
+    /// `ready` has made a future that `disarm_wake_up` has to complete.
     has_future: bool,
     /// From the group's tracker up to the root.
     parents: Vec<Parent, Heap>,
@@ -289,7 +289,7 @@ impl<S: Store> Group<S> {
         let group = Group {
             queues: Slots::new(heap),
             short_pages: parent.short_pages(),
-            ledger: Ledger::new(parent, heap)?,
+            index: QueueIndex::new(parent, heap)?,
             inbox,
             has_future: false,
             parents,
@@ -324,14 +324,14 @@ impl<S: Store> Group<S> {
             let id = group.queues.prepare_insert()?;
             let slots = group.queues.count();
             group.inbox.grow(slots, &group.heap)?;
-            group.ledger.grow(slots)?;
+            group.index.grow(slots)?;
             group.timer.grow(slots)?;
             group.read_line.grow(slots)?;
             let mut queue = Queue::new(
                 id,
                 store,
                 options,
-                group.ledger.parent(),
+                group.index.parent(),
                 &group.inbox,
                 group.timer.now(),
                 &group.heap,
@@ -339,8 +339,8 @@ impl<S: Store> Group<S> {
             queue.weight = Weight::new(group.policy);
             group.queues.insert(id, Box::try_new_in(queue, group.heap.clone()).map_err(|_| Error::NoMemory)?);
             group.has_added_queue = true;
-            group.ledger.add();
-            group.timer.start(Deadline::Quiet, id.slot());
+            group.index.add();
+            group.timer.start(Deadline::Idle, id.slot());
             Ok(id)
         })
     }
@@ -382,9 +382,9 @@ impl<S: Store> Group<S> {
     pub fn remove_queue(&mut self, queue: QueueId) -> Result<()> {
         self.call(Evictions::Forbidden, |group| {
             let mut removed = group.queues.remove(queue)?;
-            group.ledger.remove(&mut removed);
+            group.index.remove(&mut removed);
             group.timer.forget(queue.slot());
-            group.read_line.forget(&removed, group.ledger.counters());
+            group.read_line.forget(&removed, group.index.counters());
             removed.stop_producers();
             drop(removed);
             group.inbox.remove_all(queue.slot());
@@ -450,7 +450,7 @@ impl<S: Store> Group<S> {
     /// threading rules.
     #[inline]
     pub fn stats(&self) -> Stats {
-        self.ledger.counters().stats()
+        self.index.counters().stats()
     }
 
     /// Returns the same as [`stats`](Group::stats), plus the totals of the group's reads, ticks and deliveries.
@@ -458,14 +458,14 @@ impl<S: Store> Group<S> {
     /// To read them while another thread uses the group, use a [`Monitor`]. It runs no callbacks; see [`Group`] for the
     /// threading rules.
     pub fn detailed_stats(&self) -> DetailedGroupStats {
-        self.ledger.counters().detailed_stats()
+        self.index.counters().detailed_stats()
     }
 
     /// Returns a handle through which any thread can read the group's statistics, even during a call of the group.
     ///
     /// It runs no callbacks; see [`Group`] for the threading rules.
     pub fn monitor(&self) -> Monitor {
-        Monitor(self.ledger.counters().clone())
+        Monitor(self.index.counters().clone())
     }
 
     /// Returns one queue's statistics: its cached and in-flight messages, its backlog, its reads, and what its last
@@ -546,7 +546,7 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::NoMemory`] if an allocation fails. The previous callback then stays in place.
     pub fn on_signal(&mut self, signal: impl Fn() + Send + Sync + 'static) -> Result<()> {
-        self.set_signal(Some(cursor::callback(signal, &self.heap)?));
+        self.set_wake_up_callback(Some(cursor::callback(signal, &self.heap)?));
         Ok(())
     }
 
@@ -562,9 +562,9 @@ impl<S: Store> Group<S> {
     /// change. See [`Group`] for the threading rules.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         self.has_future = true;
-        let future = self.inbox.future(self.ledger.caches().highest_rank());
+        let future = self.inbox.future(self.index.caches().highest_rank());
         if self.read_line.is_turn_due() {
-            self.disarm_signal();
+            self.disarm_wake_up();
         }
         future
     }
@@ -641,13 +641,13 @@ impl<S: Store> Group<S> {
         self.call(Evictions::Allowed, |group| {
             let left = group.queues.get_mut(queue)?;
             let requeued = left.note_departure(group.timer.now());
-            group.ledger.counters().requeued.add(requeued);
+            group.index.counters().requeued.add(requeued);
             if left.consumers.are_between_polls() {
-                group.timer.start(Deadline::Absence, queue.slot());
+                group.timer.start(Deadline::PollTimeout, queue.slot());
             }
             left.is_posted = false;
             group.inbox.remove_ready(queue.slot());
-            group.ledger.update(left);
+            group.index.update(left);
             group.evict_above_threshold();
             Ok(())
         })
@@ -677,9 +677,9 @@ impl<S: Store> Group<S> {
         }
     }
 
-    pub(crate) fn set_signal(&mut self, signal: Option<cursor::Callback>) {
-        self.inbox.set_signal(signal);
-        self.disarm_signal();
+    pub(crate) fn set_wake_up_callback(&mut self, callback: Option<cursor::Callback>) {
+        self.inbox.set_wake_up_callback(callback);
+        self.disarm_wake_up();
     }
 }
 
@@ -692,7 +692,7 @@ impl<S: Store> std::fmt::Debug for Group<S> {
 impl<S: Store> Drop for Group<S> {
     fn drop(&mut self) {
         self.count_policy(false);
-        self.set_signal(None);
+        self.set_wake_up_callback(None);
         // All first. Otherwise the bytes of one queue would be granted to the producers of the next.
         self.queues.iter().for_each(Queue::stop_producers);
         self.queues.clear();

@@ -1,17 +1,17 @@
 //! The tracker of a group, or one above it, with what the group remembers of shortages there.
 
-use super::rules::{Backoff, EVICTION_PERCENT, Patience, QUOTA_PERCENT};
+use super::rules::{Backoff, CatchUpPeriod, EVICTION_PERCENT, QUOTA_PERCENT};
 use super::{PagingPolicy, weights};
 use crate::memory::Shared;
-use crate::usage::{OwnOffer, Usage, Watch};
+use crate::usage::{GroupOffer, Usage, Watch};
 
 pub struct Parent {
-    pub offer: OwnOffer,
+    pub offer: GroupOffer,
     pub watch: Watch,
     /// Some reservation still lacked bytes here after the evictions of the last tick.
     pub was_short: bool,
     pub backoff: Backoff,
-    pub patience: Patience,
+    pub catch_up_period: CatchUpPeriod,
     /// Until this tick, quotas apply even while the parent is calm.
     pub quotas_until: u64,
 }
@@ -19,11 +19,11 @@ pub struct Parent {
 impl Parent {
     pub fn new(watch: Watch) -> Parent {
         Parent {
-            offer: OwnOffer::new(&watch),
+            offer: GroupOffer::new(&watch),
             watch,
             was_short: false,
             backoff: Backoff::default(),
-            patience: Patience::default(),
+            catch_up_period: CatchUpPeriod::default(),
             quotas_until: 0,
         }
     }
@@ -38,18 +38,18 @@ impl Parent {
         self.usage().limit()
     }
 
-    pub fn is_calm(&self) -> bool {
+    pub fn is_below_quota_threshold(&self) -> bool {
         self.usage().is_below(QUOTA_PERCENT)
     }
 
     #[inline]
-    pub fn is_above_threshold(&self) -> bool {
+    pub fn is_above_eviction_threshold(&self) -> bool {
         !self.usage().is_below(EVICTION_PERCENT)
     }
 
     /// Whether its quotas limit pages now. Evictions for producers go by them at any usage.
     pub fn limits_pages(&self, now: u64) -> bool {
-        !self.is_calm() || now < self.quotas_until && self.limit() > 0
+        !self.is_below_quota_threshold() || now < self.quotas_until && self.limit() > 0
     }
 
     pub fn base_quota(&self, policy: PagingPolicy) -> u64 {

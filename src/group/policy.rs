@@ -58,7 +58,7 @@ impl<S: Store> Group<S> {
     /// Adds this group to its parents' counts of groups with equal quotas if it is one, or takes it out again.
     pub(super) fn count_policy(&self, is_added: bool) {
         if self.policy == PagingPolicy::EqualQuotas {
-            self.ledger.parent().count_equal_group(is_added);
+            self.index.parent().count_equal_group(is_added);
         }
     }
 }

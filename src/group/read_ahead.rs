@@ -12,7 +12,7 @@
 
 use super::lists::Slot;
 use super::queue::Queue;
-use super::rules::{EVICTION_PERCENT, NO_QUOTA, QUIET_TICKS};
+use super::rules::{EVICTION_PERCENT, IDLE_TICKS, NO_QUOTA};
 use super::weights::{self, Weight};
 use super::{Group, PagingPolicy};
 use crate::cursor::{NextPage, Store};
@@ -49,7 +49,7 @@ fn max_cache_bytes(level: &Usage, policy: PagingPolicy, weight: Weight) -> u64 {
 /// Whether a reservation or a notice lacks bytes at a tracker. A cache that never runs empty could keep it
 /// waiting for ever. One that waits at another queue's limit gains nothing here, and does not count.
 fn is_awaited(level: &Watch) -> bool {
-    level.has_refusal_or_shortage() || level.usage().notice().is_some()
+    level.has_refusal_or_shortage() || level.usage().low_watermark().is_some()
 }
 
 /// A time without read-ahead. One follows each shortage of a producer: if that does not wait, but tries again, it
@@ -61,27 +61,27 @@ pub struct Pause {
 
 impl Pause {
     pub fn starting_at(now: u64) -> Pause {
-        Pause { end: now + QUIET_TICKS }
+        Pause { end: now + IDLE_TICKS }
     }
 }
 
 impl<S: Store> Queue<S> {
     /// Whether the cache may have a second page that its consumers will never use. Then it keeps neither a window
     /// nor a quota from a notice, or that page could pause a producer for good.
-    pub fn has_read_ahead_in_vain(&self) -> bool {
-        self.has_read_ahead && self.is_quiet && !self.is_next_message_awaited()
+    pub fn has_unused_read_ahead(&self) -> bool {
+        self.has_read_ahead && self.is_idle && !self.is_next_message_awaited()
     }
 
     /// Follows an eviction. Very slow consumers and rare polls would otherwise lose a page after each pull.
     pub fn pause_if_read_ahead_was_wasted(&mut self) {
-        if self.has_read_ahead_in_vain() {
+        if self.has_unused_read_ahead() {
             self.read_ahead_pause = Pause::starting_at(self.used_at);
         }
     }
 
     /// Comes before a use of the queue. A pause starts over unless its consumers have worked through it.
-    pub fn renew_pause_if_quiet(&mut self, now: u64) {
-        if self.is_quiet && !self.has_open_pull() && self.used_at < self.read_ahead_pause.end {
+    pub fn renew_pause_if_idle(&mut self, now: u64) {
+        if self.is_idle && !self.has_waiting_pull() && self.used_at < self.read_ahead_pause.end {
             self.read_ahead_pause = Pause::starting_at(now);
         }
     }
@@ -128,8 +128,8 @@ impl<S: Store> Group<S> {
             let before = queue.read_state();
             queue.cursor.read_if_free(&page, max_bytes - bytes_before_pull);
             queue.has_read_ahead |= queue.has_read_since(before);
-            self.read_line.count_reads(queue, before, self.ledger.counters());
-            self.ledger.update(queue);
+            self.read_line.count_reads(queue, before, self.index.counters());
+            self.index.update(queue);
         }
     }
 }

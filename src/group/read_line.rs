@@ -34,7 +34,7 @@
 use super::Group;
 use super::lists::{Lists, Slot, grow_to};
 use super::queue::Queue;
-use super::rules::MAX_VISITS;
+use super::rules::MAX_STEPS_PER_CALL;
 use super::stats::Counters;
 use crate::cursor::{ReadGate, ReadTotals, Store, Wait};
 use crate::error::Result;
@@ -56,19 +56,19 @@ pub struct ReadLine {
 #[derive(Clone, Copy)]
 pub struct ReadState {
     totals: ReadTotals,
-    has_slot: bool,
+    has_read_slot: bool,
 }
 
 impl<S: Store> Queue<S> {
     /// Whether the store has been asked since then.
     #[inline]
     pub fn has_read_since(&self, before: ReadState) -> bool {
-        self.cursor.read_totals().fetches > before.totals.fetches
+        self.cursor.read_totals().reads > before.totals.reads
     }
 
     #[inline]
     pub fn read_state(&self) -> ReadState {
-        ReadState { totals: self.cursor.read_totals(), has_slot: self.cursor.is_reading_first_attempt() }
+        ReadState { totals: self.cursor.read_totals(), has_read_slot: self.cursor.is_reading_first_attempt() }
     }
 }
 
@@ -97,20 +97,20 @@ impl ReadLine {
     }
 
     #[inline]
-    fn has_free_slot(&self) -> bool {
+    fn has_free_read_slot(&self) -> bool {
         !self.has_limit() || self.running < self.max_reads
     }
 
     /// Whether a read may start without waiting in line.
     #[inline]
     pub fn is_open(&self) -> bool {
-        self.is_empty() && self.has_free_slot()
+        self.is_empty() && self.has_free_read_slot()
     }
 
     /// Whether `next_ready` has a read to start.
     #[inline]
     pub fn is_turn_due(&self) -> bool {
-        !self.is_empty() && self.has_free_slot()
+        !self.is_empty() && self.has_free_read_slot()
     }
 
     /// Decides whether the pull that is about to begin at this queue may start a read.
@@ -141,7 +141,7 @@ impl ReadLine {
     #[inline]
     pub fn count_reads<S: Store>(&mut self, queue: &Queue<S>, before: ReadState, counters: &Counters) {
         let after = queue.read_state();
-        self.running = self.running + u64::from(after.has_slot) - u64::from(before.has_slot);
+        self.running = self.running + u64::from(after.has_read_slot) - u64::from(before.has_read_slot);
         counters.count_reads(before.totals, after.totals);
     }
 
@@ -154,7 +154,7 @@ impl ReadLine {
 
     /// Returns the queue whose turn it is, and its credit.
     fn take_turn(&mut self, counters: &Counters) -> Option<(Slot, usize)> {
-        if !self.has_free_slot() {
+        if !self.has_free_read_slot() {
             return None;
         }
         let slot = self.queues.pop(0)?;
@@ -210,8 +210,8 @@ impl<S: Store> Group<S> {
     /// Gives the free slots to the first queues in line.
     #[inline(never)]
     pub(super) fn start_queued_reads(&mut self) {
-        for _ in 0..MAX_VISITS {
-            let Some((slot, credit)) = self.read_line.take_turn(self.ledger.counters()) else { return };
+        for _ in 0..MAX_STEPS_PER_CALL {
+            let Some((slot, credit)) = self.read_line.take_turn(self.index.counters()) else { return };
             self.start_queued_read(slot, credit);
             // A store that answers at once takes no slot. Its pages must be delivered before they fill the broker.
             if self.inbox.has_ready(slot) {
@@ -222,14 +222,14 @@ impl<S: Store> Group<S> {
 
     fn start_queued_read(&mut self, slot: Slot, credit: usize) {
         let Some(queue) = self.queues.at(slot) else { return };
-        queue.note_use(&mut self.timer, &mut self.ledger);
+        queue.note_use(&mut self.timer, &mut self.index);
         queue.cursor.begin_turn();
         self.size_page(slot, credit);
 
         let Some(queue) = self.queues.at(slot) else { return };
         let before = queue.read_state();
         queue.read_on_turn(credit);
-        self.read_line.count_reads(queue, before, self.ledger.counters());
-        self.ledger.update(queue);
+        self.read_line.count_reads(queue, before, self.index.counters());
+        self.index.update(queue);
     }
 }

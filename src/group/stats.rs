@@ -144,10 +144,10 @@ pub(super) struct Counters {
     pub put_back: Counter,
     evicted: Counter,
     evicted_bytes: Counter,
-    fetches: Counter,
-    failed_fetches: Counter,
+    reads: Counter,
+    failed_reads: Counter,
     loaded: Counter,
-    catch_up_fetches: Counter,
+    catch_up_reads: Counter,
     catch_up_loaded: Counter,
 }
 
@@ -162,11 +162,11 @@ impl Counters {
     #[inline]
     pub fn count_reads(&self, before: ReadTotals, after: ReadTotals) {
         // First, for invariant 2.
-        self.fetches.add(after.fetches - before.fetches);
-        self.failed_fetches.add(after.failed_fetches - before.failed_fetches);
+        self.reads.add(after.reads - before.reads);
+        self.failed_reads.add(after.failed_reads - before.failed_reads);
         self.loaded.add(after.loaded - before.loaded);
         if after.has_caught_up && !before.has_caught_up {
-            self.catch_up_fetches.add(after.fetches - after.failed_fetches);
+            self.catch_up_reads.add(after.reads - after.failed_reads);
             self.catch_up_loaded.add(after.loaded);
         }
     }
@@ -191,18 +191,18 @@ impl Counters {
 
     pub fn detailed_stats(&self) -> DetailedGroupStats {
         // First, so that they never exceed the totals that include them.
-        let (catch_up_loaded, catch_up_fetches) = (self.catch_up_loaded.get(), self.catch_up_fetches.get());
-        let (failed_fetches, loaded) = (self.failed_fetches.get(), self.loaded.get());
+        let (catch_up_loaded, catch_up_reads) = (self.catch_up_loaded.get(), self.catch_up_reads.get());
+        let (failed_reads, loaded) = (self.failed_reads.get(), self.loaded.get());
         // After those, for invariant 2.
-        let fetches = self.fetches.get();
+        let reads = self.reads.get();
         DetailedGroupStats {
             totals: self.stats(),
-            fetches,
-            failed_fetches,
+            fetches: reads,
+            failed_fetches: failed_reads,
             loaded,
             ticks: self.ticks.get(),
             deliveries: self.deliveries(),
-            catch_up_fetches,
+            catch_up_fetches: catch_up_reads,
             catch_up_loaded,
             queued_reads: self.queued_reads.get(),
         }

@@ -1,7 +1,7 @@
 //! A group's clock, which counts the host's ticks, and the queues that it has to look at again later.
 
 use super::lists::{Lists, Slot, grow_to};
-use super::rules::{POLLING_TICKS, QUIET_TICKS, TWO_TICKS};
+use super::rules::{IDLE_TICKS, POLLING_TICKS, TWO_TICKS};
 use crate::error::Result;
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
@@ -14,7 +14,7 @@ pub enum Reminder {
     /// Bytes are reserved for its pull: give them back if that has not come.
     UnusedGrant,
     /// The ledger has passed it over: enter it again, since it may be inactive by now.
-    PassedOver,
+    Relist,
     /// A reservation lacks bytes at its own limit: evict within its quota if it is inactive.
     OwnLimit,
 }
@@ -35,21 +35,22 @@ pub enum Deadline {
     /// The queue has one [`Reminder`] or more.
     Reminder,
     /// A notice waits at the queue's own tracker.
-    Notice,
+    LowWatermark,
     /// The queue becomes quiet.
-    Quiet,
+    Idle,
     /// The queue stops expecting its consumers.
-    Absence,
+    PollTimeout,
 }
 
 impl Deadline {
-    pub const ALL: [Deadline; 4] = [Deadline::Reminder, Deadline::Absence, Deadline::Quiet, Deadline::Notice];
+    pub const ALL: [Deadline; 4] =
+        [Deadline::Reminder, Deadline::PollTimeout, Deadline::Idle, Deadline::LowWatermark];
 
     fn ticks(self) -> u64 {
         match self {
-            Deadline::Reminder | Deadline::Notice => TWO_TICKS,
-            Deadline::Quiet => QUIET_TICKS,
-            Deadline::Absence => POLLING_TICKS,
+            Deadline::Reminder | Deadline::LowWatermark => TWO_TICKS,
+            Deadline::Idle => IDLE_TICKS,
+            Deadline::PollTimeout => POLLING_TICKS,
         }
     }
 }

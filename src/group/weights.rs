@@ -29,7 +29,7 @@
 
 use super::PagingPolicy;
 use super::parent::Parent;
-use super::rules::{self, QUIET_TICKS};
+use super::rules::{self, IDLE_TICKS};
 use crate::usage::{Claims, Usage};
 use std::num::{NonZeroU8, NonZeroU64};
 
@@ -45,7 +45,7 @@ pub struct Weight {
     value: Option<NonZeroU8>,
     /// The queue's total of consumed messages at the last update. It may wrap around.
     consumed: u32,
-    /// The moving average of the messages consumed per `QUIET_TICKS`, times `RATE_SCALE`.
+    /// The moving average of the messages consumed per `IDLE_TICKS`, times `RATE_SCALE`.
     rate: u32,
 }
 
@@ -61,7 +61,7 @@ impl Weight {
 
     /// Returns the weight `ticks` after the last update, when the queue has `consumed` so many messages in all.
     ///
-    /// The old rate counts as a measurement over `QUIET_TICKS`, and is averaged with the new one. A steady consumer
+    /// The old rate counts as a measurement over `IDLE_TICKS`, and is averaged with the new one. A steady consumer
     /// therefore gets the same rate whether it pulls in every tick or once a minute, and no tick has to visit the queue.
     pub fn after(self, ticks: u64, consumed: u64) -> Weight {
         if self.value.is_none() {
@@ -69,12 +69,12 @@ impl Weight {
         }
         let consumed = consumed as u32;
         let new_messages = u64::from(consumed.wrapping_sub(self.consumed));
-        let rate = (u64::from(self.rate) + new_messages * RATE_SCALE) * QUIET_TICKS / (QUIET_TICKS + ticks);
+        let rate = (u64::from(self.rate) + new_messages * RATE_SCALE) * IDLE_TICKS / (IDLE_TICKS + ticks);
         let root = (rate / RATE_SCALE).isqrt().try_into().unwrap_or(u8::MAX);
         Weight { value: NonZeroU8::new(root.max(1)), consumed, rate: rate.try_into().unwrap_or(u32::MAX) }
     }
 
-    /// Returns the weight of a queue that has not been used for `QUIET_TICKS`. Only a use updates the rate, so a consumer
+    /// Returns the weight of a queue that has not been used for `IDLE_TICKS`. Only a use updates the rate, so a consumer
     /// that hangs at full speed would otherwise keep its weight indefinitely.
     pub fn while_idle(self) -> Weight {
         Weight { value: self.value.and(Some(NonZeroU8::MIN)), ..self }
@@ -139,7 +139,7 @@ impl PageRule {
         let is_shared_with_equal = |parent: &Parent| parent.limit() > 0 && parent.usage().has_equal_group();
         if policy == PagingPolicy::EqualQuotas || parents.iter().any(is_shared_with_equal) {
             PageRule::Equal
-        } else if parents.iter().any(Parent::is_above_threshold) {
+        } else if parents.iter().any(Parent::is_above_eviction_threshold) {
             PageRule::Evicting
         } else {
             PageRule::Large

@@ -110,7 +110,7 @@ fn an_idle_pull_hides_no_post_from_a_task_that_sleeps() {
     model(|| {
         an_idle_pull_hides_no_work(|group| {
             let inbox = group.raw.inbox().clone();
-            thread::spawn(move || inbox.post(crate::group::Post::Shortage))
+            thread::spawn(move || inbox.post(crate::group::Event::Shortage))
         });
     });
 }

@@ -493,7 +493,7 @@ impl<S: Store> Group<S> {
     /// this thread armed the signal has woken nobody.
     fn complete_futures_for_pages(&mut self) {
         if self.mailbox.has_results() {
-            self.raw.disarm_signal();
+            self.raw.disarm_wake_up();
         }
     }
 
@@ -568,7 +568,7 @@ impl<S: Store> std::fmt::Debug for Group<S> {
 
 impl<S: Store> Drop for Group<S> {
     fn drop(&mut self) {
-        self.raw.set_signal(None);
+        self.raw.set_wake_up_callback(None);
         self.raw.reclaim_before_drop();
         self.mailbox.close();
     }

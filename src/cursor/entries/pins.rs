@@ -5,7 +5,7 @@
 //! The index has `UNPINNED` for the last chunk, and for each chunk with a ready item that is not pinned. It may have it for others,
 //! until a search has passed them. So neither a push nor a pull has to change it.
 
-use super::State::Ready;
+use super::State::Cached;
 use super::chunk_index::UNPINNED;
 use super::{Chunk, END, Entries, Message};
 
@@ -16,7 +16,7 @@ impl Entries {
         end: u64,
         mut must_pin: impl FnMut(u64) -> bool,
     ) -> Option<Message> {
-        if self.len(Ready) == 0 {
+        if self.len(Cached) == 0 {
             return None;
         }
         let last_chunk = self.chunks.len() - 1;
@@ -41,7 +41,7 @@ impl Entries {
     /// Does nothing unless the item is ready and pinned.
     #[inline(never)]
     pub fn unpin(&mut self, sequence: u64) {
-        if let Some((at, place)) = self.find(sequence, Ready) {
+        if let Some((at, place)) = self.find(sequence, Cached) {
             self.chunks[at].pinned &= !(1 << place);
             self.index.set(at, UNPINNED, true);
         }
@@ -52,7 +52,7 @@ impl Chunk {
     /// A bit for each ready item that is not pinned.
     #[inline]
     pub(super) fn unpinned(&self) -> u64 {
-        self.bits[Ready as usize] & !self.pinned
+        self.bits[Cached as usize] & !self.pinned
     }
 }
 
@@ -81,12 +81,12 @@ mod tests {
                 sequence != committed
             });
             assert_eq!(found.map(|message| message.sequence), Some(committed));
-            entries.set_state(committed, Ready, Evicted);
+            entries.set_state(committed, Cached, Evicted);
         }
         assert!((1..MESSAGES).contains(&skipped), "{skipped} were skipped");
 
         // The searches have passed this chunk, and a read brings one of its messages back.
-        entries.set_state(MESSAGES / 2, Evicted, Ready);
+        entries.set_state(MESSAGES / 2, Evicted, Cached);
         assert_eq!(entries.last_unpinned_before(END, |_| false).map(|it| it.sequence), Some(MESSAGES / 2));
     }
 }

@@ -3,9 +3,9 @@
 //!
 //! # Invariant
 //! The mark shares its bit with the pin of a ready message. Only uncommitted messages are pinned, and those are never
-//! delivered, so the bit is clear when a message enters the state `InFlight`. `take_back` clears it again.
+//! delivered, so the bit is clear when a message enters the state `InFlight`. `return_to_queue` clears it again.
 
-use super::State::{self, Evicted, InFlight, Ready};
+use super::State::{self, Cached, Evicted, InFlight};
 use super::{Chunk, END, Entries, Message};
 
 /// About one page. It bounds the rows that a reread fetches only to discard them.
@@ -50,10 +50,10 @@ impl Entries {
 
     /// Makes an item in flight ready, or evicted if it is marked. Also returns its new state.
     #[inline(always)]
-    pub fn take_back(&mut self, sequence: u64) -> Option<(&mut Message, State)> {
+    pub fn return_to_queue(&mut self, sequence: u64) -> Option<(&mut Message, State)> {
         let (at, place) = self.find(sequence, InFlight)?;
         if !self.chunks[at].is_released(place) {
-            return Some((self.move_item(at, place, InFlight, Ready), Ready));
+            return Some((self.move_item(at, place, InFlight, Cached), Cached));
         }
         self.chunks[at].pinned ^= 1 << place;
         Some((self.move_item(at, place, InFlight, Evicted), Evicted))

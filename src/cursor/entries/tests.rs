@@ -10,7 +10,7 @@ fn message(sequence: u64) -> Message {
 #[test]
 fn does_what_two_sorted_sets_do() {
     let (mut entries, mut random) = (Entries::new(&Heap::default()), 7_u64);
-    let (mut ready, mut held) = (BTreeSet::new(), BTreeSet::new());
+    let (mut cached, mut held) = (BTreeSet::new(), BTreeSet::new());
     // The last item that was pushed, and a gap before it that pages fill.
     let (mut last, mut gap) = (0, 0..0);
     for step in 0..400_000 {
@@ -23,8 +23,8 @@ fn does_what_two_sorted_sets_do() {
             0 => {
                 let at = number % (last + 1);
                 assert_eq!(
-                    entries.first_from(at, Ready),
-                    ready.range(at..).next().map_or(u64::MAX, |item| *item)
+                    entries.first_from(at, Cached),
+                    cached.range(at..).next().map_or(u64::MAX, |item| *item)
                 );
                 assert_eq!(
                     entries.last_before(at, InFlight),
@@ -33,50 +33,53 @@ fn does_what_two_sorted_sets_do() {
             }
             // Consumers hold everything before a gap.
             1..20 if gap.is_empty() => {
-                held.append(&mut ready);
+                held.append(&mut cached);
                 while entries.take(u64::MAX).is_some() {}
                 gap = last + 1..last + 1 + number % 300;
                 last = gap.end;
                 entries.reserve(gap.end - 1).expect("memory");
                 entries.push(message(last));
-                ready.insert(last);
+                cached.insert(last);
             }
-            20..40 if ready.first().is_none_or(|first| *first >= gap.end) => {
+            20..40 if cached.first().is_none_or(|first| *first >= gap.end) => {
                 let page: std::vec::Vec<_> = gap.by_ref().take(100).map(message).collect();
                 entries.insert_page(&page).expect("memory");
-                ready.extend(page.iter().map(|item| item.sequence));
+                cached.extend(page.iter().map(|item| item.sequence));
             }
             40..500 if is_growing => {
                 last += 1 + number % 8 / 7;
                 entries.reserve(if gap.is_empty() { 0 } else { gap.end - 1 }).expect("memory");
                 entries.push(message(last));
-                ready.insert(last);
+                cached.insert(last);
             }
             40..700 => {
                 let end = if gap.is_empty() { u64::MAX } else { gap.start };
-                let first = ready.first().copied().filter(|first| *first < end);
-                held.extend(first.and_then(|first| ready.take(&first)));
+                let first = cached.first().copied().filter(|first| *first < end);
+                held.extend(first.and_then(|first| cached.take(&first)));
                 assert_eq!(entries.take(end), first.map(message));
             }
             700..720 => {
                 let item = held.take(&pick(&held));
-                ready.extend(item);
-                assert_eq!(entries.set_state(item.unwrap_or(0), InFlight, Ready).copied(), item.map(message));
+                cached.extend(item);
+                assert_eq!(
+                    entries.set_state(item.unwrap_or(0), InFlight, Cached).copied(),
+                    item.map(message)
+                );
             }
             720..730 => {
-                let item = pick(&ready);
+                let item = pick(&cached);
                 assert_eq!(entries.remove(item, InFlight), None);
-                assert_eq!(entries.remove(item, Ready), ready.take(&item).map(message));
+                assert_eq!(entries.remove(item, Cached), cached.take(&item).map(message));
             }
             _ => {
                 let item = pick(&held);
-                assert_eq!(entries.remove(item, Ready), None);
+                assert_eq!(entries.remove(item, Cached), None);
                 assert_eq!(entries.remove(item, InFlight), held.take(&item).map(message));
             }
         }
-        assert_eq!(entries.front().map(|item| &item.sequence), ready.first());
-        assert_eq!(entries.contains(number % (last + 1), Ready), ready.contains(&(number % (last + 1))));
-        assert_eq!((entries.len(Ready), entries.len(InFlight)), (ready.len(), held.len()));
+        assert_eq!(entries.front().map(|item| &item.sequence), cached.first());
+        assert_eq!(entries.contains(number % (last + 1), Cached), cached.contains(&(number % (last + 1))));
+        assert_eq!((entries.len(Cached), entries.len(InFlight)), (cached.len(), held.len()));
     }
 }
 

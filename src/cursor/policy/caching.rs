@@ -141,8 +141,8 @@ pub fn may_exceed_thresholds(
     if options.bypass_cache || undelivered > MESSAGES_PER_UNCOMMITTED_WRITE * uncommitted {
         return false;
     }
-    let has_idle_consumer = queue.has_consumers && queue.held_bytes == 0;
-    write == Write::Uncommitted || has_idle_consumer
+    let has_waiting_consumer = queue.has_consumers && queue.held_bytes == 0;
+    write == Write::Uncommitted || has_waiting_consumer
 }
 
 /// Whether such a message stays after its commit, as far as the queue's own limit (0: none) goes. `committed_bytes` is the

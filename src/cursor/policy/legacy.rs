@@ -6,7 +6,7 @@ use super::{Demand, Parent, bytes_below};
 const WHOLE_PAGES_PERCENT: u32 = 90;
 const UNKNOWN_SIZE_PERCENT: u32 = 98;
 const LEAST_READ_DIVISOR: u64 = 8;
-const LEAST_READ_CAP_DIVISOR: u64 = 100;
+const MIN_READ_CAP_DIVISOR: u64 = 100;
 
 impl Parent {
     /// For a broker with its own cursors: how many bytes a queue may read into the free memory, if `usage` bytes are in
@@ -15,7 +15,7 @@ impl Parent {
         let free_below = |percent| bytes_below(usage, self.limit, percent);
         let worthwhile =
             (queue.held_bytes / LEAST_READ_DIVISOR).min(queue.page_bytes).max(queue.message_bytes);
-        let least = worthwhile.min(self.limit / LEAST_READ_CAP_DIVISOR).max(1);
+        let least = worthwhile.min(self.limit / MIN_READ_CAP_DIVISOR).max(1);
         if free_below(100) < least {
             return 0;
         }

@@ -8,7 +8,7 @@
 //! | bound | where | applies |
 //! |---|---|---|
 //! | the range | `Cursor::next_range` | it ends at the next message in memory (up to a page later if the queue releases bodies), and before the oldest uncommitted write |
-//! | messages: a part of the last page | [`most_messages_after`] | after a failed read |
+//! | messages: a part of the last page | [`next_max_retry_messages`] | after a failed read |
 //! | messages: what the pull asks for | [`plan_page`] | with `lazy_dispatch`, and while a parent is nearly full and no size is known, as after a restart |
 //! | bytes: `page_bytes` | [`plan_page`] | always |
 //! | bytes: a multiple of the expected size | [`plan_page`] | it matters only if the messages have grown |
@@ -20,8 +20,8 @@
 //! bytes meanwhile; the statistic `loaded` counts only what is left.
 
 use super::thresholds::{
-    FILLED_BY_PRODUCERS_PERCENT, FIRST_PAGE_PERCENT, LOW_WATERMARK_DIVISOR, PAGE_HEADROOM_FACTOR,
-    QUEUE_OVERDRAFT_PERCENT, RETRY_PAGE_DIVISOR,
+    FILLED_BY_PRODUCERS_PERCENT, FIRST_PAGE_PERCENT, PAGE_HEADROOM_FACTOR, QUEUE_OVERDRAFT_PERCENT,
+    RESUME_GAP_DIVISOR, RETRY_PAGE_DIVISOR,
 };
 use super::{Demand, Options, bytes_below, percent_to_fit};
 use crate::cursor::Message;
@@ -37,17 +37,17 @@ pub enum Fill {
 impl Fill {
     /// The percentage of the queue's limit from which it is full now.
     #[inline]
-    pub fn watermark(self, options: &Options) -> u32 {
+    pub fn full_from_percent(self, options: &Options) -> u32 {
         match self {
             Fill::NotFull => options.high_percent,
-            Fill::Full => options.high_percent - options.high_percent / LOW_WATERMARK_DIVISOR,
+            Fill::Full => options.high_percent - options.high_percent / RESUME_GAP_DIVISOR,
         }
     }
 
     /// The next state. `is_below` compares the queue's usage with a percentage.
     #[inline(always)]
     pub fn next(self, options: &Options, is_below: impl FnOnce(u32) -> bool) -> Fill {
-        if is_below(self.watermark(options)) { Fill::NotFull } else { Fill::Full }
+        if is_below(self.full_from_percent(options)) { Fill::NotFull } else { Fill::Full }
     }
 }
 
@@ -92,7 +92,7 @@ pub fn may_start(
     limit: u64,
     is_below: impl Fn(u32) -> bool,
 ) -> (Start, Fill) {
-    let mut resume_percent = Fill::Full.watermark(options);
+    let mut resume_percent = Fill::Full.full_from_percent(options);
     if let Some(fits_below) = need.refused_bytes.and_then(|bytes| percent_to_fit(bytes, limit)) {
         resume_percent = resume_percent.min(fits_below);
         if !is_below(fits_below) && need.can_free_bytes() {
@@ -110,12 +110,12 @@ pub fn may_start(
 #[derive(Clone, Copy, Debug)]
 pub struct PageFacts {
     /// How many messages the pull asks for.
-    pub wanted_messages: u64,
+    pub credit: u64,
     /// The sequences of the range, and how many messages it has at most.
     pub range_sequences: u64,
     pub range_max_messages: u64,
-    /// See [`most_messages_after`].
-    pub most_messages: usize,
+    /// See [`next_max_retry_messages`].
+    pub max_retry_messages: usize,
     /// The largest of the messages that were seen lately. `None`: none was read, evicted or left to the store yet.
     pub largest_bytes: Option<u64>,
     /// See [`queue_free_bytes`].
@@ -140,23 +140,23 @@ pub fn plan_page(
 ) -> PagePlan {
     let prefetches =
         !options.lazy_dispatch && (facts.largest_bytes.is_some() || are_parents_below(FIRST_PAGE_PERCENT));
-    let mut messages = facts.range_sequences.min(options.page_messages.min(facts.most_messages) as u64);
+    let mut messages = facts.range_sequences.min(options.page_messages.min(facts.max_retry_messages) as u64);
     if !prefetches {
-        messages = messages.min(facts.wanted_messages);
+        messages = messages.min(facts.credit);
     }
 
     let mut max_bytes = options.page_bytes.min(facts.queue_free_bytes);
     if let Some(largest) = facts.largest_bytes {
         let expected_messages = messages.min(facts.range_max_messages);
         max_bytes = max_bytes.min(largest.saturating_mul(PAGE_HEADROOM_FACTOR * expected_messages));
-    } else if facts.is_in_group && facts.most_messages < options.page_messages {
+    } else if facts.is_in_group && facts.max_retry_messages < options.page_messages {
         // Otherwise the retries at a store that times out would fill the broker with empty pages.
         let message_bytes = options.page_bytes.div_ceil(options.page_messages as u64);
-        max_bytes = max_bytes.min(message_bytes * facts.most_messages as u64);
+        max_bytes = max_bytes.min(message_bytes * facts.max_retry_messages as u64);
     }
 
     let wanted_bytes = match facts.largest_bytes {
-        Some(largest) => Some(largest.saturating_mul(facts.wanted_messages)),
+        Some(largest) => Some(largest.saturating_mul(facts.credit)),
         None if prefetches => None,
         None => Some(u64::MAX),
     };
@@ -177,7 +177,7 @@ pub enum Outcome {
 }
 
 /// The most messages for the next read, if that bound was `most` for the last one.
-pub fn most_messages_after(most: usize, outcome: Outcome) -> usize {
+pub fn next_max_retry_messages(most: usize, outcome: Outcome) -> usize {
     match outcome {
         Outcome::Loaded { .. } => most.saturating_mul(RETRY_PAGE_DIVISOR),
         Outcome::Failed { asked_messages } => (asked_messages / RETRY_PAGE_DIVISOR).max(1),

@@ -6,7 +6,7 @@
 
 /// A full queue goes on only when it is this part of its high watermark below it. Without the distance, a queue whose usage
 /// stays at the watermark would read one message after each acknowledgement.
-pub const LOW_WATERMARK_DIVISOR: u32 = 8;
+pub const RESUME_GAP_DIVISOR: u32 = 8;
 
 /// From here on, a queue with nothing to acknowledge or evict counts as filled by its producers: what is left below its
 /// limit would give only tiny pages.
@@ -70,7 +70,7 @@ pub const WORTHWHILE_READ_DIVISOR: u64 = 8;
 
 /// No queue insists on more than this part of a parent's limit for a message whose size it does not know, or for a
 /// worthwhile read. It is the distance from [`FREE_START_PERCENT`] to [`FREE_END_PERCENT`], so it fits whenever a read may start.
-pub const LEAST_READ_CAP_DIVISOR: u64 = 100;
+pub const MIN_READ_CAP_DIVISOR: u64 = 100;
 
 /// The bounds of the options. The cursor allocates a place for each message of a page, and sums of pages must not overflow.
 pub const MAX_PAGE_MESSAGES: usize = 1 << 16;
@@ -100,10 +100,10 @@ pub const OUT_OF_TURN_DIVISOR: u64 = 2;
 
 /// A page out of turn gets its part of the unused pool as if one in so many queues read at once. Pages then shrink as the
 /// pool runs out.
-pub const QUEUES_PER_READER: u64 = 2;
+pub const QUEUES_PER_CONCURRENT_READ: u64 = 2;
 
 /// That counts at least so many readers, so that no page takes all that is left.
-pub const FEWEST_READERS: u64 = 2;
+pub const MIN_CONCURRENT_READS: u64 = 2;
 
 /// With a hard limit, each read reserves a page to guard against a large message. Such reservations can fill the pool, which
 /// makes each borrowed page tiny. So a page may always use this part of what is reserved for it.
@@ -115,8 +115,8 @@ pub const LENT_PAGE_GROWTH_FACTOR: u64 = 2;
 
 /// When its consumers have left, a queue keeps borrowed messages up to this part of a fair share. Consumers that come for one
 /// message at a time would otherwise cause a read for each.
-pub const IDLE_SHARE_DIVISOR: u64 = 2;
+pub const KEPT_SHARE_DIVISOR: u64 = 2;
 
 /// It keeps nothing beyond this percentage of the pool, counting all that is borrowed out of turn. With the FIFO half, that
 /// leaves a tenth of the pool for the reservation of a read.
-pub const IDLE_POOL_PERCENT: u32 = 40;
+pub const KEPT_POOL_PERCENT: u32 = 40;

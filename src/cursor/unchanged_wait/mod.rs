@@ -29,7 +29,7 @@ impl<S: Store> Cursor<S> {
 
     #[inline(never)]
     fn would_repeat_requests(&self) -> bool {
-        let Some(requests) = self.waiter.unanswered_requests() else { return false };
+        let Some(requests) = self.waiter.pending_requests() else { return false };
         let Some(parent) = self.account.strictest_parent() else { return false };
         lending::keeps_goals(parent, &self.demand(), requests.pool.goal())
             && shrinking::may_ask_for_turn(&self.account, parent)

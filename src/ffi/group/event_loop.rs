@@ -78,7 +78,7 @@ pub unsafe extern "C" fn qc_group_on_signal(
     let set = |group: &mut Group<QueueStore>| match signal {
         // SAFETY: as the host promises.
         Some(signal) => group.on_signal(unsafe { closure(signal, ctx) }),
-        None => Ok(group.set_signal(None)),
+        None => Ok(group.set_wake_up_callback(None)),
     };
     // SAFETY: as the caller promises.
     unsafe { call_alone("group", group, set) }

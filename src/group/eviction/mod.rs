@@ -14,14 +14,14 @@
 //! Messages in flight and uncommitted writes always stay. With several levels of parents, the strictest counts.
 //! Consumers that have come back within 1,000 ticks *poll*, and their queue has consumers between their polls too.
 
-mod notices;
+mod low_watermarks;
 mod own_limit;
 mod pool;
 mod producers;
 
 use super::Group;
 use super::parent::Parent;
-use super::rules::{self, MAX_VISITS, NO_QUOTA};
+use super::rules::{self, MAX_STEPS_PER_CALL, NO_QUOTA};
 use crate::cursor::{Evicted, Store};
 
 impl<S: Store> Group<S> {
@@ -34,7 +34,8 @@ impl<S: Store> Group<S> {
     /// Evicts until each parent is below the threshold, or no cache exceeds its quota.
     #[inline(always)]
     pub(super) fn evict_above_threshold(&mut self) {
-        if self.ledger.caches().has_any_beyond_window() && self.parents.iter().any(Parent::is_above_threshold)
+        if self.index.caches().has_any_beyond_window()
+            && self.parents.iter().any(Parent::is_above_eviction_threshold)
         {
             self.evict_down_to_threshold();
         }
@@ -42,8 +43,8 @@ impl<S: Store> Group<S> {
 
     #[inline(never)]
     fn evict_down_to_threshold(&mut self) {
-        for _ in 0..MAX_VISITS {
-            let Some(parent) = self.parents.iter().find(|parent| parent.is_above_threshold()) else {
+        for _ in 0..MAX_STEPS_PER_CALL {
+            let Some(parent) = self.parents.iter().find(|parent| parent.is_above_eviction_threshold()) else {
                 return self.parents.iter().for_each(|parent| parent.usage().announce_threshold(false));
             };
             if self.evict_beyond_quota(self.base_quota(), rules::eviction_step(parent.limit())).is_none() {
@@ -55,20 +56,20 @@ impl<S: Store> Group<S> {
     /// Tells the other groups of each parent that is still above the threshold after this one's evictions.
     pub(super) fn ask_other_groups(&self) {
         for parent in &self.parents {
-            parent.usage().announce_threshold(parent.is_above_threshold());
+            parent.usage().announce_threshold(parent.is_above_eviction_threshold());
         }
     }
 
     /// Evicts about `bytes` at the queue with the highest rank. `None`: no cache exceeds its quota.
     fn evict_beyond_quota(&mut self, base_quota: u64, bytes: u64) -> Option<Evicted> {
-        if !rules::exceeds_quota(self.ledger.caches().highest_rank(), base_quota) {
+        if !rules::exceeds_quota(self.index.caches().highest_rank(), base_quota) {
             return None;
         }
-        let queue = self.queues.at(self.ledger.caches().first()?)?;
+        let queue = self.queues.at(self.index.caches().first()?)?;
         let evicted = queue.evict_beyond_quota(queue.weight.quota(base_quota), bytes);
-        self.ledger.count_eviction(queue, evicted);
+        self.index.count_eviction(queue, evicted);
         debug_assert!(
-            evicted.messages > 0 || !rules::exceeds_quota(queue.standing.rank, base_quota),
+            evicted.messages > 0 || !rules::exceeds_quota(queue.entry.rank, base_quota),
             "invariant 3"
         );
         Some(evicted)

@@ -5,28 +5,29 @@ use crate::cursor::Store;
 use crate::group::Group;
 use crate::group::lists::Slot;
 use crate::group::read_ahead::Pause;
-use crate::group::rules::{self, Reach};
+use crate::group::rules::{self, EvictionScope};
 use crate::group::timer::{Deadline, Reminder};
 
 impl<S: Store> Group<S> {
-    pub(in crate::group) fn evict_for_own_reservations(&mut self, slot: Slot, reach: Reach) {
+    pub(in crate::group) fn evict_for_own_reservations(&mut self, slot: Slot, scope: EvictionScope) {
         let Some(queue) = self.queues.at(slot) else { return };
         if queue.reads_ahead && queue.watch().has_refusal_or_shortage() {
             queue.read_ahead_pause = Pause::starting_at(self.timer.now());
         }
         while let Some(shortage) = queue.watch().shortage_within(queue.cursor.evictable_bytes()) {
             let limit = queue.cursor.usage().limit();
-            let evicted = if reach == Reach::InactiveQueuesToo && queue.is_inactive(self.timer.now()) {
+            let evicted = if scope == EvictionScope::InactiveQueuesToo && queue.is_inactive(self.timer.now())
+            {
                 queue.evict_within_quota(rules::bytes_from_inactive(limit, shortage))
             } else {
                 queue.evict_beyond_quota(rules::base_quota(limit, 1), shortage.missing_bytes)
             };
-            self.ledger.count_eviction(queue, evicted);
+            self.index.count_eviction(queue, evicted);
             if evicted.bytes < shortage.missing_bytes {
                 break;
             }
         }
-        if reach == Reach::InactiveQueuesToo {
+        if scope == EvictionScope::InactiveQueuesToo {
             queue.watch().forget_refusals();
         }
         if queue.watch().has_request_or_refusal() {
@@ -34,25 +35,26 @@ impl<S: Store> Group<S> {
         }
     }
 
-    pub(in crate::group) fn evict_for_own_notices(&mut self, slot: Slot) {
+    pub(in crate::group) fn evict_for_own_low_watermarks(&mut self, slot: Slot) {
         let Some(queue) = self.queues.at(slot) else { return };
         loop {
-            let Some(notice) = queue.cursor.usage().notice() else { return };
-            let base_quota = rules::base_quota_for_own_notice(queue.cursor.usage().limit(), queue.is_quiet);
+            let Some(low_watermark) = queue.cursor.usage().low_watermark() else { return };
+            let base_quota =
+                rules::base_quota_for_own_low_watermark(queue.cursor.usage().limit(), queue.is_idle);
             let evictable_bytes = queue.cursor.evictable_bytes();
-            let evicted = if queue.has_read_ahead_in_vain() && evictable_bytes >= notice.missing_bytes {
-                queue.evict_within_quota(notice.missing_bytes)
-            } else if evictable_bytes.saturating_sub(queue.quota(base_quota)) >= notice.missing_bytes {
-                queue.evict_beyond_quota(base_quota, notice.missing_bytes)
+            let evicted = if queue.has_unused_read_ahead() && evictable_bytes >= low_watermark.missing_bytes {
+                queue.evict_within_quota(low_watermark.missing_bytes)
+            } else if evictable_bytes.saturating_sub(queue.quota(base_quota)) >= low_watermark.missing_bytes {
+                queue.evict_beyond_quota(base_quota, low_watermark.missing_bytes)
             } else {
                 break;
             };
-            queue.forget_overhang();
-            self.ledger.count_eviction(queue, evicted);
+            queue.clear_eviction_leftover();
+            self.index.count_eviction(queue, evicted);
             if evicted.messages == 0 {
                 break;
             }
         }
-        self.timer.start(Deadline::Notice, slot);
+        self.timer.start(Deadline::LowWatermark, slot);
     }
 }

@@ -16,7 +16,7 @@
 use crate::cursor::Store;
 use crate::group::Group;
 use crate::group::parent::Parent;
-use crate::group::rules::{self, Reach};
+use crate::group::rules::{self, EvictionScope};
 use crate::group::timer::Reminder;
 use crate::usage::Shortage;
 
@@ -37,7 +37,7 @@ enum Step {
     /// A queue with consumers has evicted, and will have to read again.
     Costly,
     BackingOff,
-    NothingInReach,
+    NothingInScope,
 }
 
 /// Which reservation the steps of one attempt were for. It keeps the parent's backoff up to date.
@@ -82,7 +82,7 @@ impl Progress {
 impl<S: Store> Group<S> {
     /// Whether any cache exceeds its quota at any parent.
     pub(in crate::group) fn has_cache_beyond_quota(&self) -> bool {
-        let rank = self.ledger.caches().highest_rank();
+        let rank = self.index.caches().highest_rank();
         self.parents
             .iter()
             .any(|parent| parent.limit() > 0 && rules::exceeds_quota(rank, parent.base_quota(self.policy)))
@@ -92,7 +92,8 @@ impl<S: Store> Group<S> {
     pub(in crate::group) fn evict_for_reservations(&mut self) {
         self.may_have_shortage = false;
         for level in 0..self.parents.len() {
-            self.may_have_shortage |= self.evict_at_parent(level, Reach::BeyondQuotas) != Attempt::AllFit;
+            self.may_have_shortage |=
+                self.evict_at_parent(level, EvictionScope::BeyondQuotas) != Attempt::AllFit;
         }
     }
 
@@ -100,10 +101,10 @@ impl<S: Store> Group<S> {
     pub(in crate::group) fn evict_for_reservations_in_tick(&mut self) {
         self.may_have_shortage = false;
         for level in 0..self.parents.len() {
-            let reach = Reach::in_tick(self.parents[level].was_short);
-            let attempt = self.evict_at_parent(level, reach);
+            let scope = EvictionScope::in_tick(self.parents[level].was_short);
+            let attempt = self.evict_at_parent(level, scope);
             let parent = &mut self.parents[level];
-            if reach == Reach::InactiveQueuesToo && attempt == Attempt::Exhausted {
+            if scope == EvictionScope::InactiveQueuesToo && attempt == Attempt::Exhausted {
                 parent.watch.forget_refusals();
             }
             parent.was_short = attempt != Attempt::AllFit && parent.watch.shortage().is_some();
@@ -111,17 +112,17 @@ impl<S: Store> Group<S> {
         }
     }
 
-    fn evict_at_parent(&mut self, level: usize, reach: Reach) -> Attempt {
+    fn evict_at_parent(&mut self, level: usize, scope: EvictionScope) -> Attempt {
         let mut progress = Progress::default();
-        for _ in 0..reach.max_steps() {
+        for _ in 0..scope.max_steps() {
             let Some(shortage) = progress.next_shortage(&mut self.parents[level]) else {
                 return Attempt::AllFit;
             };
-            match self.evict_step_for_reservation(level, shortage, reach) {
+            match self.evict_step_for_reservation(level, shortage, scope) {
                 Step::Free => {}
                 Step::Costly => progress.note_costly_step(),
                 Step::BackingOff => return Attempt::Postponed,
-                Step::NothingInReach => {
+                Step::NothingInScope => {
                     progress.give_up(&mut self.parents[level], shortage, self.timer.now());
                     return Attempt::Exhausted;
                 }
@@ -131,7 +132,7 @@ impl<S: Store> Group<S> {
     }
 
     /// Chooses who yields next, and evicts there.
-    fn evict_step_for_reservation(&mut self, level: usize, shortage: Shortage, reach: Reach) -> Step {
+    fn evict_step_for_reservation(&mut self, level: usize, shortage: Shortage, scope: EvictionScope) -> Step {
         let limit = self.parents[level].limit();
         let step = rules::eviction_step(limit);
         let bytes = shortage.missing_bytes.min(step);
@@ -144,7 +145,7 @@ impl<S: Store> Group<S> {
         match self.evict_beyond_quota(self.parents[level].base_quota(self.policy), bytes) {
             Some(evicted) if evicted.messages > 0 => Step::Costly,
             Some(_) => Step::Free,
-            None if reach == Reach::BeyondQuotas => Step::NothingInReach,
+            None if scope == EvictionScope::BeyondQuotas => Step::NothingInScope,
             None => self.evict_at_inactive_queues(rules::bytes_from_inactive(limit, shortage).min(step)),
         }
     }
@@ -156,25 +157,25 @@ impl<S: Store> Group<S> {
     fn evict_at_inactive_queues(&mut self, bytes: u64) -> Step {
         let (mut freed, mut messages) = (0, 0);
         while freed < bytes
-            && let Some(queue) = self.ledger.caches().first().and_then(|slot| self.queues.at(slot))
+            && let Some(queue) = self.index.caches().first().and_then(|slot| self.queues.at(slot))
         {
             let freed_before = freed;
             // Borrowed bytes would go to the reserve pool, where no producer gets them.
             let borrowed = queue.cursor.borrowed_bytes();
             if queue.is_inactive(self.timer.now()) && queue.cursor.evictable_bytes() > borrowed {
-                let evicted = queue.yield_to_others(borrowed + bytes - freed);
-                self.ledger.count_eviction(queue, evicted);
+                let evicted = queue.evict_for_others(borrowed + bytes - freed);
+                self.index.count_eviction(queue, evicted);
                 freed += evicted.bytes + queue.cursor.borrowed_bytes() - borrowed;
                 messages += evicted.messages;
             }
             // Even an inactive queue may free nothing, while the cursor's count of evictable bytes is too low.
             if freed == freed_before {
-                self.ledger.pass_over_cache(queue);
-                self.timer.remind(Reminder::PassedOver, queue.id.slot());
+                self.index.unlist_cache(queue);
+                self.timer.remind(Reminder::Relist, queue.id.slot());
             }
         }
         match (freed, messages) {
-            (0, _) => Step::NothingInReach,
+            (0, _) => Step::NothingInScope,
             (_, 0) => Step::Free,
             _ => Step::Costly,
         }

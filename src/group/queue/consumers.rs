@@ -36,7 +36,7 @@ impl Consumers {
 
     /// This is what "has consumers" means in the rules.
     #[inline]
-    pub fn are_expected(&self) -> bool {
+    pub fn are_present_or_between_polls(&self) -> bool {
         matches!(self, Attached | Polling | BetweenPolls(_))
     }
 

@@ -69,7 +69,7 @@ struct Link {
 }
 
 impl Lender {
-    /// Gives bytes back without running a callback: if somebody waits for them, `return_abandoned` or a tick has to follow.
+    /// Gives bytes back without running a callback: if somebody waits for them, `release_abandoned` or a tick has to follow.
     /// Only a request that another thread makes at this moment can get its callback here.
     pub fn abandon(&self, reserved: Reservations) {
         for source in Source::ALL.into_iter().filter(|source| reserved[*source] > 0) {
@@ -85,9 +85,9 @@ impl Lender {
     }
 
     #[inline]
-    pub fn return_abandoned(&self) {
+    pub fn release_abandoned(&self) {
         if self.has_abandoned() {
-            self.give_back(self.take_abandoned());
+            self.release(self.take_abandoned());
         }
     }
 
@@ -100,21 +100,21 @@ impl Lender {
     }
 
     /// A cursor is dropped. It may be the last one with this parent, so the parent has to leave the list.
-    pub fn return_abandoned_for_good(&self) {
-        self.return_abandoned();
+    pub fn release_abandoned_before_drop(&self) {
+        self.release_abandoned();
         let Some(root) = self.root_above() else { return };
         let list = sync::lock(&root.abandoned().list);
         let is_listed = sync::lock(&self.abandoned().link).is_listed;
         drop(list);
         if is_listed {
             // To search for one tracker would take quadratic time when many are destroyed.
-            root.return_abandoned_below();
+            root.release_abandoned_below();
         }
     }
 
     /// Gives back the bytes of the trackers that are on this root's list now. Pulls on other threads may add more than this thread
     /// can serve, so those wait for the next call.
-    pub(in crate::usage) fn return_abandoned_below(&self) {
+    pub(in crate::usage) fn release_abandoned_below(&self) {
         let root = self.tracker(Source::Free);
         let joined_before = sync::lock(&self.abandoned().list).joined;
         loop {
@@ -137,7 +137,7 @@ impl Lender {
         !self.abandoned().bytes.map(|bytes| bytes.load(Relaxed)).is_empty()
     }
 
-    /// Like `return_abandoned`, but leaves the callbacks to the caller.
+    /// Like `release_abandoned`, but leaves the callbacks to the caller.
     fn subtract_abandoned(&self) -> Service {
         let (taken, mut service) = (self.take_abandoned(), Service::NotNeeded);
         for source in Source::ALL.into_iter().filter(|source| taken[*source] > 0) {

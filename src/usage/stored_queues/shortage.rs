@@ -16,7 +16,7 @@ use crate::memory::{Heap, Shared};
 use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
 use crate::usage::counter::percent::first_of;
 use crate::usage::tracker::Usage;
-use crate::usage::waiting::keys::{ADMIT, DROWSY, Keys, NO_PLACE, NOTICE};
+use crate::usage::waiting::keys::{ADMIT, DROWSY, Keys, LOW_WATERMARK, NO_PLACE};
 use crate::usage::waiting::{Asker, Goal, Request};
 use allocator_api2::boxed::Box;
 
@@ -31,10 +31,10 @@ pub(crate) enum Cause {
     Threshold,
 }
 
-type Look = Box<dyn Fn(&Usage, Cause) + Send + Sync, Heap>;
+type Callback = Box<dyn Fn(&Usage, Cause) + Send + Sync, Heap>;
 
 struct Watcher {
-    look: Look,
+    callback: Callback,
     refusals: Refusals,
     /// The largest reservation that the evictions of another group have made fit; 0: none.
     success_of_others: AtomicU64,
@@ -46,7 +46,7 @@ struct Watchers {
     /// All watchers have these. Only a size beyond them is passed on, so producers that poll a full tracker seldom take a lock here.
     known_refusals: Refusals,
     /// The sum of what all watchers offer.
-    offers: Mutex<Offer>,
+    offers: Mutex<EvictionOffer>,
 }
 
 /// What a tracker knows of the groups of cursors below it.
@@ -71,24 +71,24 @@ pub(crate) struct Shortage {
 
 /// A `notify_below` of the host that waits at a tracker.
 #[derive(Clone, Copy)]
-pub(crate) struct Notice {
+pub(crate) struct LowWatermark {
     pub ticket: u64,
     pub missing_bytes: u64,
 }
 
 /// What one group or all of them could evict for a notice.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
-pub(crate) struct Offer {
+pub(crate) struct EvictionOffer {
     /// The caches of queues without consumers.
-    pub idle_bytes: u64,
+    pub bytes_without_consumers: u64,
     /// What the caches of the other queues have beyond their windows.
-    pub busy_bytes: u64,
-    /// The part of `busy_bytes` at quiet queues.
-    pub quiet_bytes: u64,
+    pub bytes_with_consumers: u64,
+    /// The part of `bytes_with_consumers` at quiet queues.
+    pub idle_bytes: u64,
     /// The windows of those other queues.
     pub window_bytes: u64,
     /// The groups that no longer wait for consumers to use up their caches.
-    pub urgent_groups: u32,
+    pub groups_done_waiting: u32,
 }
 
 /// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it uses.
@@ -99,14 +99,17 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// Any thread may call `look`.
-    pub fn new(usage: &Shared<Usage>, look: impl Fn(&Usage, Cause) + Send + Sync + 'static) -> Result<Watch> {
+    /// Any thread may call `callback`.
+    pub fn new(
+        usage: &Shared<Usage>,
+        callback: impl Fn(&Usage, Cause) + Send + Sync + 'static,
+    ) -> Result<Watch> {
         // Not from the host's allocator, which may be gone when another thread drops the last pointer.
         let heap = Heap::default();
-        let look = Box::try_new_in(look, heap.clone()).map_err(|_| Error::NoMemory)?;
-        let look: Look = allocator_api2::unsize_box!(look);
+        let callback = Box::try_new_in(callback, heap.clone()).map_err(|_| Error::NoMemory)?;
+        let callback: Callback = allocator_api2::unsize_box!(callback);
         let watcher = Shared::new(
-            Watcher { look, refusals: Refusals::new(), success_of_others: AtomicU64::new(0) },
+            Watcher { callback, refusals: Refusals::new(), success_of_others: AtomicU64::new(0) },
             &heap,
         )?;
 
@@ -202,39 +205,41 @@ impl Drop for Watch {
 }
 
 /// One group's part of the offers at a tracker that it watches. Dropping it withdraws the offer.
-pub(crate) struct OwnOffer {
+pub(crate) struct GroupOffer {
     usage: Shared<Usage>,
-    offer: Offer,
+    offer: EvictionOffer,
 }
 
-impl OwnOffer {
-    pub fn new(watch: &Watch) -> OwnOffer {
-        OwnOffer { usage: watch.usage.clone(), offer: Offer::default() }
+impl GroupOffer {
+    pub fn new(watch: &Watch) -> GroupOffer {
+        GroupOffer { usage: watch.usage.clone(), offer: EvictionOffer::default() }
     }
 
     /// Replaces this group's offer, and returns the sum of all.
-    pub fn replace(&mut self, new: Offer) -> Offer {
+    pub fn replace(&mut self, new: EvictionOffer) -> EvictionOffer {
         let Some(watchers) = self.usage.groups.watchers.get() else { return new };
         let old = std::mem::replace(&mut self.offer, new);
         let mut sum = sync::lock(&watchers.offers);
-        *sum = Offer {
+        *sum = EvictionOffer {
+            bytes_without_consumers: sum.bytes_without_consumers - old.bytes_without_consumers
+                + new.bytes_without_consumers,
+            bytes_with_consumers: sum.bytes_with_consumers - old.bytes_with_consumers
+                + new.bytes_with_consumers,
             idle_bytes: sum.idle_bytes - old.idle_bytes + new.idle_bytes,
-            busy_bytes: sum.busy_bytes - old.busy_bytes + new.busy_bytes,
-            quiet_bytes: sum.quiet_bytes - old.quiet_bytes + new.quiet_bytes,
             window_bytes: sum.window_bytes - old.window_bytes + new.window_bytes,
-            urgent_groups: sum.urgent_groups - old.urgent_groups + new.urgent_groups,
+            groups_done_waiting: sum.groups_done_waiting - old.groups_done_waiting + new.groups_done_waiting,
         };
         *sum
     }
 
     pub fn withdraw(&mut self) {
-        if self.offer != Offer::default() {
-            self.replace(Offer::default());
+        if self.offer != EvictionOffer::default() {
+            self.replace(EvictionOffer::default());
         }
     }
 }
 
-impl Drop for OwnOffer {
+impl Drop for GroupOffer {
     fn drop(&mut self) {
         self.withdraw();
     }
@@ -256,14 +261,16 @@ impl Usage {
     pub(in crate::usage) fn concerns_watchers(&self, request: &Request) -> bool {
         self.groups.watchers.get().is_some()
             && match request.goal {
-                Goal::Below(percent) => request.asker == Asker::Host && self.bytes_above(percent as u32) > 0,
+                Goal::Below(percent) => {
+                    request.asker == Asker::Broker && self.bytes_above(percent as u32) > 0
+                }
                 goal => least_free_bytes(goal).is_some(),
             }
     }
 
     /// Tells the watchers that a request has begun to wait at this level.
     pub(in crate::usage) fn announce_request(&self) {
-        self.for_each_watcher(|watcher| (watcher.look)(self, Cause::Request));
+        self.for_each_watcher(|watcher| (watcher.callback)(self, Cause::Request));
     }
 
     /// A request no longer waits at this level. Its first attempt was refused, and groups must not evict for that a second time.
@@ -281,7 +288,7 @@ impl Usage {
         {
             self.for_each_watcher(|watcher| {
                 watcher.refusals.add(bytes);
-                (watcher.look)(self, Cause::Refusal);
+                (watcher.callback)(self, Cause::Refusal);
             });
         }
     }
@@ -305,7 +312,7 @@ impl Usage {
             && is_announced.swap(is_above, Relaxed) != is_above
             && is_above
         {
-            self.for_each_watcher(|watcher| (watcher.look)(self, Cause::Threshold));
+            self.for_each_watcher(|watcher| (watcher.callback)(self, Cause::Threshold));
         }
     }
 }
@@ -333,11 +340,11 @@ impl Usage {
     }
 
     /// The notice with the highest mark, among those that wait here. This takes the tracker's lock.
-    pub(crate) fn notice(&self) -> Option<Notice> {
+    pub(crate) fn low_watermark(&self) -> Option<LowWatermark> {
         let requests = &self.lock().waiters.requests;
-        let percent = Some(requests.merged()).filter(|keys| keys.has(NOTICE))?.below;
+        let percent = Some(requests.merged()).filter(|keys| keys.has(LOW_WATERMARK))?.below;
         let ticket = requests.oldest(|keys| keys.below >= percent)?.ticket;
-        Some(Notice { ticket, missing_bytes: self.bytes_above(percent as u32) })
+        Some(LowWatermark { ticket, missing_bytes: self.bytes_above(percent as u32) })
     }
 
     /// How many bytes have to be freed until the usage is below a percentage.

@@ -38,7 +38,7 @@ fn a_request_is_served_by_the_last_byte_that_it_needs() {
         usage.decrease(1).unwrap();
         assert!(is_served());
     }
-    let below = Pending::new(&usage, Goal::Below(50), Asker::Host, || {}).unwrap();
+    let below = Pending::new(&usage, Goal::Below(50), Asker::Broker, || {}).unwrap();
     usage.set_bytes(500).unwrap();
     assert!(!below.is_granted());
     usage.decrease(1).unwrap();
@@ -87,7 +87,7 @@ fn a_request_that_loses_its_room_below_a_mark_gives_back_the_levels_below() {
         let queue = played_tracker(0, Some(&broker));
         let ask = || {
             drop(
-                Pending::new(&queue, Goal::Page { bytes: 10, start: 90, end: 100 }, Asker::Host, || {})
+                Pending::new(&queue, Goal::Page { bytes: 10, start: 90, end: 100 }, Asker::Broker, || {})
                     .unwrap(),
             )
         };

@@ -50,7 +50,7 @@ pub(super) enum Answer {
 impl Shared<Usage> {
     /// Makes a request, and lets the thread sleep until it has ended or the time is over.
     pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
-        let request = self.submit(Request::new(self, goal, Asker::Host, None))?;
+        let request = self.submit(Request::new(self, goal, Asker::Broker, None))?;
         let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
         loop {
             if let Some(outcome) = request.sleep(deadline) {
@@ -84,7 +84,7 @@ impl Shared<Usage> {
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
         store_ticket: impl FnOnce(u64),
     ) -> Result<Option<u64>> {
-        let request = self.with_callback(goal, Asker::Host, move |outcome| callback(outcome.result()))?;
+        let request = self.with_callback(goal, Asker::Broker, move |outcome| callback(outcome.result()))?;
         match self.ask(request, store_ticket)? {
             (request, Answer::Later) => Ok(Some(request.ticket)),
             (_, Answer::Now(outcome)) => outcome.result().map(|()| None),
@@ -135,14 +135,14 @@ impl Shared<Usage> {
     /// Cancels the request of a callback. See [`cancel`](Self::cancel).
     pub(in crate::usage) fn cancel_request(&self, ticket: u64) -> Result<()> {
         let locked = self.lock();
-        let (ending, service) = match locked.waiters.get(ticket).filter(|it| it.asker == Asker::Host).cloned()
-        {
-            Some(request) => self.visit(locked, request, |request| request.end(Outcome::Cancelled)),
-            None => {
-                drop(locked);
-                (Ending::NotEnded, Service::Needed)
-            }
-        };
+        let (ending, service) =
+            match locked.waiters.get(ticket).filter(|it| it.asker == Asker::Broker).cloned() {
+                Some(request) => self.visit(locked, request, |request| request.end(Outcome::Cancelled)),
+                None => {
+                    drop(locked);
+                    (Ending::NotEnded, Service::Needed)
+                }
+            };
         self.serve(service);
         if ending != Ending::NotEnded {
             return Ok(());
@@ -188,7 +188,7 @@ impl Shared<Usage> {
         self.serve(service);
         self.end_all(Doom::NewLimit, |request| match request.asker {
             _ if request.ticket > changed_at => None,
-            Asker::Host | Asker::Future => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
+            Asker::Broker | Asker::Future => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
             Asker::Cursor { .. } => Some(Outcome::AskAgain),
         });
     }

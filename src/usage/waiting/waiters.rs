@@ -10,7 +10,9 @@
 
 use super::fairness::{Decision, Facts, Fairness, Now, Timing};
 use super::goal::Goal;
-use super::keys::{ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, NO_NEED, NO_PLACE, NOTICE, QUEUED, SLEEPER};
+use super::keys::{
+    ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, LOW_WATERMARK, NO_NEED, NO_PLACE, QUEUED, SLEEPER,
+};
 use super::request::{Asker, Request};
 use super::small_queues::Sender;
 use super::stuck::GracePeriod;
@@ -100,7 +102,7 @@ impl Waiters {
         match request.goal {
             Goal::Below(percent) => {
                 new.below = percent;
-                new.kinds |= if request.asker == Asker::Host { NOTICE } else { 0 };
+                new.kinds |= if request.asker == Asker::Broker { LOW_WATERMARK } else { 0 };
             }
             Goal::Page { .. } => new.need = request.goal.need(limit),
             Goal::Admit(_) => new.kinds |= ADMIT,

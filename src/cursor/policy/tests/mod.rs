@@ -46,7 +46,7 @@ fn cursors_add_at_most_a_tenth_to_a_full_broker() {
 
 /// `MAX_PAGE_MESSAGES`, `MAX_PAGE_BYTES`
 #[test]
-fn a_host_that_asks_for_endless_pages_gets_bounded_ones() {
+fn a_broker_that_asks_for_endless_pages_gets_bounded_ones() {
     let options =
         Options { page_messages: usize::MAX, page_bytes: u64::MAX, ..Options::default() }.check().unwrap();
     assert_eq!((options.page_messages, options.page_bytes), (65_536, 1 << 40));

@@ -9,10 +9,10 @@ use crate::cursor::{Fetch, Message};
 
 /// A pull of 10 messages from a long backlog, with messages of 100 bytes.
 const FACTS: PageFacts = PageFacts {
-    wanted_messages: 10,
+    credit: 10,
     range_sequences: 1_000_000,
     range_max_messages: 1_000_000,
-    most_messages: usize::MAX,
+    max_retry_messages: usize::MAX,
     largest_bytes: Some(100),
     queue_free_bytes: u64::MAX,
     is_in_group: false,
@@ -23,11 +23,11 @@ fn start(need: &Need, fill: Fill, usage_percent: u32) -> Start {
     may_start(&Options::default(), need, fill, 1_000, |percent| usage_percent < percent).0
 }
 
-/// `LOW_WATERMARK_DIVISOR`
+/// `RESUME_GAP_DIVISOR`
 #[test]
 fn a_full_queue_resumes_below_its_high_mark() {
-    assert_eq!([Fill::NotFull, Fill::Full].map(|fill| fill.watermark(&Options::default())), [70, 62]);
-    assert_eq!(Fill::Full.watermark(&Options { high_percent: 100, ..Options::default() }), 88);
+    assert_eq!([Fill::NotFull, Fill::Full].map(|fill| fill.full_from_percent(&Options::default())), [70, 62]);
+    assert_eq!(Fill::Full.full_from_percent(&Options { high_percent: 100, ..Options::default() }), 88);
     assert_eq!(start(&need(1), Fill::NotFull, 69), Start::Now);
     assert_eq!(start(&need(1), Fill::Full, 69), Start::WhenBelow { percent: 62 });
 }
@@ -75,9 +75,10 @@ fn a_page_stays_whole_if_its_messages_are_twice_as_large_as_the_last_ones() {
 /// `RETRY_PAGE_DIVISOR`
 #[test]
 fn a_few_failed_reads_find_an_unreadable_message_and_a_few_good_ones_restore_the_page() {
-    let after_failure = |asked_messages| most_messages_after(usize::MAX, Outcome::Failed { asked_messages });
+    let after_failure =
+        |asked_messages| next_max_retry_messages(usize::MAX, Outcome::Failed { asked_messages });
     assert_eq!([200, 50, 12, 3].map(after_failure), [50, 12, 3, 1]);
-    assert_eq!(most_messages_after(50, Outcome::Loaded { messages: 50 }), 200);
+    assert_eq!(next_max_retry_messages(50, Outcome::Loaded { messages: 50 }), 200);
 }
 
 /// `MAX_REMOVED_DURING_READ`
@@ -86,7 +87,7 @@ fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
     let is_stale_after = |removed: u64| {
         let mut reader = Reader::new();
         let end = Position { previous: 1 << 40, not_cached: 0 };
-        reader.begin_fetch(&Heap::default()).unwrap();
+        reader.begin_read(&Heap::default()).unwrap();
         reader.keep(Read::new(Fetch { first: 1, last: 1 << 40, max_bytes: 1 }, 1, end, &Heap::default()));
         (1..=removed).for_each(|sequence| reader.note_deleted(sequence));
         reader.take_read().unwrap().is_stale()
@@ -115,8 +116,8 @@ fn how_much_its_own_limit_lets_a_queue_read() {
 
 #[test]
 fn a_retry_in_a_group_reserves_no_whole_page_for_a_few_messages() {
-    let bytes = |is_in_group, most_messages| {
-        let facts = PageFacts { largest_bytes: None, most_messages, is_in_group, ..FACTS };
+    let bytes = |is_in_group, max_retry_messages| {
+        let facts = PageFacts { largest_bytes: None, max_retry_messages, is_in_group, ..FACTS };
         plan_page(&Options { page_bytes: 200_000, ..Options::default() }, &facts, |_| true).max_bytes
     };
     assert_eq!([1, 50, 200].map(|messages| bytes(true, messages)), [1_000, 50_000, 200_000]);

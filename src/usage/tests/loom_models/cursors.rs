@@ -47,7 +47,7 @@ fn abandoned_room_goes_back_once() {
         let mut room = Reservations::default();
         room[Source::Free] = 4;
         lender.abandon(room);
-        lender.return_abandoned();
+        lender.release_abandoned();
         other.join().unwrap();
         usage.check(6);
     });

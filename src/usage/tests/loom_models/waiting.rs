@@ -256,7 +256,7 @@ fn a_dropped_request_keeps_no_bytes() {
     model(2, || {
         let usage = tracker(10, None);
         usage.change(10);
-        let pending = Pending::new(&usage, Goal::Reserve(4), Asker::Host, || ()).unwrap();
+        let pending = Pending::new(&usage, Goal::Reserve(4), Asker::Broker, || ()).unwrap();
         let other = spawn(1, &usage, |usage| usage.change(-10));
         drop(pending);
         other.join().unwrap();
@@ -292,7 +292,7 @@ fn the_older_of_two_admits_is_granted() {
         let parent = tracker(10, None);
         let child = tracker(10, Some(&parent));
         child.change(10);
-        let ask = |usage| Pending::new(usage, Goal::Admit(10), Asker::Host, || ()).unwrap();
+        let ask = |usage| Pending::new(usage, Goal::Admit(10), Asker::Broker, || ()).unwrap();
         let (older, younger) = (ask(&parent), ask(&child));
         let other = spawn(1, &child, |child| child.change(-1));
         child.change(-1);

@@ -9,7 +9,7 @@ use crate::usage::Claims;
 
 /// The ledger's entry for a queue.
 #[derive(Default)]
-pub struct Standing {
+pub struct IndexEntry {
     pub rank: Rank,
     pub surplus: Surplus,
     pub roles: Roles,
@@ -21,13 +21,13 @@ pub enum Surplus {
     #[default]
     None,
     /// The queue expects no consumers.
-    Idle {
+    WithoutConsumers {
         bytes: u64,
     },
-    Busy {
+    WithConsumers {
         bytes: u64,
         window_bytes: u64,
-        is_quiet: bool,
+        is_idle: bool,
     },
 }
 
@@ -38,13 +38,13 @@ pub struct Roles {
     /// Its last pull waits for memory.
     pub is_waiting: bool,
     /// It expects no consumers, and has bytes of the reserve pool.
-    pub is_idle_debtor: bool,
+    pub borrows_without_consumers: bool,
     /// It may have bytes of the pool only because other queues rested.
     pub uses_lent_shares: bool,
 }
 
 impl Roles {
-    pub fn is_reader(self) -> bool {
+    pub fn is_draining_backlog(self) -> bool {
         matches!(self.claim, Claim::Backlog | Claim::InLine)
     }
 
@@ -63,9 +63,9 @@ impl<S: Store> Queue<S> {
     pub fn rank(&self) -> Rank {
         rules::rank(
             self.cursor.evictable_bytes(),
-            self.overhang_bytes,
+            self.eviction_leftover_bytes,
             self.window_bytes,
-            self.consumers.are_expected(),
+            self.has_consumers(),
             self.weight,
         )
     }
@@ -82,13 +82,13 @@ impl<S: Store> Queue<S> {
         match self
             .cursor
             .evictable_bytes()
-            .saturating_sub(staying + self.overhang_bytes + self.cursor.borrowed_bytes())
+            .saturating_sub(staying + self.eviction_leftover_bytes + self.cursor.borrowed_bytes())
         {
             0 => Surplus::None,
-            bytes if self.consumers.are_expected() => {
-                Surplus::Busy { bytes, window_bytes, is_quiet: self.is_quiet }
+            bytes if self.has_consumers() => {
+                Surplus::WithConsumers { bytes, window_bytes, is_idle: self.is_idle }
             }
-            bytes => Surplus::Idle { bytes },
+            bytes => Surplus::WithoutConsumers { bytes },
         }
     }
 
@@ -96,14 +96,14 @@ impl<S: Store> Queue<S> {
     pub fn roles(&self) -> Roles {
         Roles {
             claim: rules::claim(
-                self.consumers.are_expected(),
-                self.cursor.has_stored(),
+                self.has_consumers(),
+                self.cursor.has_backlog(),
                 self.cursor.has_queued_read(),
                 self.cursor.evictable_bytes(),
-                self.is_quiet,
+                self.is_idle,
             ),
             is_waiting: matches!(self.cursor.last_wait(), Some(Wait::Memory | Wait::Parent)),
-            is_idle_debtor: self.cursor.has_debt() && !self.consumers.are_expected(),
+            borrows_without_consumers: self.cursor.has_debt() && !self.has_consumers(),
             uses_lent_shares: self.cursor.uses_lent_shares(),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::Queue;
 use crate::cursor::{Directive, Evicted, Store};
-use crate::group::rules::{self, Activity, Remainder};
+use crate::group::rules::{self, Activity, KeptBytes};
 
 impl<S: Store> Queue<S> {
     /// Evicts about `bytes`, as far as they exceed the queue's quota.
@@ -11,75 +11,74 @@ impl<S: Store> Queue<S> {
         let evicted = self.cursor.evict_beyond(quota.max(self.owed_bytes()), bytes);
         if evicted.bytes < bytes {
             // Without this, the queue would keep its rank, and be asked again without end.
-            self.overhang_bytes = self.cursor.evictable_bytes().saturating_sub(quota);
+            self.eviction_leftover_bytes = self.cursor.evictable_bytes().saturating_sub(quota);
         }
         evicted
     }
 
     /// Evicts at least `bytes`, or else all that is committed.
     pub fn evict_within_quota(&mut self, bytes: u64) -> Evicted {
-        self.forget_overhang();
+        self.clear_eviction_leftover();
         self.cursor.evict_beyond(0, bytes)
     }
 
     /// Gives `bytes` back to the parents or their pools, whatever the quota. A message that consumers are owed gives up its bytes and
     /// stays as the queue's overdraft, unless the queue has a hard limit.
-    pub fn yield_to_others(&mut self, bytes: u64) -> Evicted {
+    pub fn evict_for_others(&mut self, bytes: u64) -> Evicted {
         if !self.consumers.are_owed_a_message() {
             return self.evict_within_quota(bytes);
         }
-        self.forget_overhang();
+        self.clear_eviction_leftover();
         self.cursor.evict_or_overdraw(bytes)
     }
 
     /// Evicts up to about `bytes` for a notice. A message that is in part within the window goes too, since the surplus counts on that.
     /// One that consumers wait for stays, or its read and the next notice could take turns without end.
-    pub fn yield_to_notice(&mut self, bytes: u64) -> Evicted {
-        let step = rules::step_for_notice(self.cursor.evictable_bytes(), self.window_bytes);
+    pub fn evict_for_low_watermark(&mut self, bytes: u64) -> Evicted {
+        let step = rules::step_for_low_watermark(self.cursor.evictable_bytes(), self.window_bytes);
         let evicted =
             self.cursor.evict_beyond(rules::owed_bytes(self.is_next_message_awaited()), bytes.min(step));
-        self.overhang_bytes = if evicted.messages == 0 { self.cursor.evictable_bytes() } else { 0 };
+        self.eviction_leftover_bytes = if evicted.messages == 0 { self.cursor.evictable_bytes() } else { 0 };
         evicted
     }
 
     fn activity(&self, now: u64) -> Activity {
         if self.is_inactive(now) {
-            Activity::Inactive { has_open_pull: self.has_open_pull() }
+            Activity::Inactive { has_waiting_pull: self.has_waiting_pull() }
         } else {
             Activity::Active
         }
     }
 
     /// Gives back the cached bytes that the queue could borrow only because others rested.
-    pub fn return_lent_shares(&mut self, now: u64) -> Evicted {
+    pub fn evict_lent_shares(&mut self, now: u64) -> Evicted {
         // The page that a poll has asked for waits for the next poll. It has nothing of the FIFO half.
         if self.consumers.are_owed_a_message() && self.consumers.are_between_polls() {
             return Evicted::default();
         }
-        let remainder = rules::remainder_after_recall(
+        let kept = rules::kept_after_reclaim(
             self.cursor.share_among_all(),
             self.window_bytes,
             self.cursor.in_flight_bytes(),
             self.activity(now),
         );
-        let (remainder, floor) = match remainder {
-            Remainder::AtLeast(bytes) => (bytes, bytes.max(1)),
-            Remainder::AtMost(bytes) => (bytes, self.owed_bytes()),
+        let (kept, floor) = match kept {
+            KeptBytes::AtLeast(bytes) => (bytes, bytes.max(1)),
+            KeptBytes::AtMost(bytes) => (bytes, self.owed_bytes()),
         };
-        let excess =
-            self.cursor.evictable_bytes().saturating_sub(remainder).min(self.cursor.borrowed_bytes());
+        let excess = self.cursor.evictable_bytes().saturating_sub(kept).min(self.cursor.borrowed_bytes());
         if excess == 0 || !self.cursor.has_debt() {
             return Evicted::default();
         }
-        self.forget_overhang();
+        self.clear_eviction_leftover();
         self.cursor.follow(Directive::SlowStart);
         self.cursor.evict_beyond(floor, excess)
     }
 
     /// The cache has changed, so the last eviction says nothing about it any more.
     #[inline]
-    pub fn forget_overhang(&mut self) {
-        self.overhang_bytes = 0;
+    pub fn clear_eviction_leftover(&mut self) {
+        self.eviction_leftover_bytes = 0;
     }
 
     fn owed_bytes(&self) -> u64 {

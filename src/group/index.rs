@@ -3,39 +3,39 @@
 
 use super::caches::{Caches, Rank};
 use super::lists::{Lists, Slot};
-use super::queue::{Queue, Roles, Standing, Surplus};
+use super::queue::{IndexEntry, Queue, Roles, Surplus};
 use super::stats::{Counters, Stats};
 use super::weights::Weight;
 use crate::cursor::{Evicted, Store};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
-use crate::usage::{Claims, Offer, Usage};
+use crate::usage::{Claims, EvictionOffer, Usage};
 use std::mem::replace;
 
-pub struct Ledger {
+pub struct QueueIndex {
     caches: Caches,
     with_lent_shares: Lists<1>,
-    idle_debtors: Lists<1>,
+    borrowers_without_consumers: Lists<1>,
     /// The quiet queues that have changed since the group last trimmed them.
     untrimmed: Lists<1>,
     counters: Shared<Counters>,
     /// The sum of all surpluses.
-    offer: Offer,
+    offer: EvictionOffer,
     /// The queues that claim a part of the quotas, and their weights.
     claims: Claims,
     /// It counts the claims of all groups below it, and so do its parents.
     parent: Shared<Usage>,
 }
 
-impl Ledger {
-    pub fn new(parent: Shared<Usage>, heap: &Heap) -> Result<Ledger> {
-        Ok(Ledger {
+impl QueueIndex {
+    pub fn new(parent: Shared<Usage>, heap: &Heap) -> Result<QueueIndex> {
+        Ok(QueueIndex {
             caches: Caches::new(heap),
             with_lent_shares: Lists::new(heap),
-            idle_debtors: Lists::new(heap),
+            borrowers_without_consumers: Lists::new(heap),
             untrimmed: Lists::new(heap),
             counters: Shared::new(Counters::default(), heap)?,
-            offer: Offer::default(),
+            offer: EvictionOffer::default(),
             claims: Claims::default(),
             parent,
         })
@@ -51,7 +51,7 @@ impl Ledger {
         &self.caches
     }
 
-    pub fn offer(&self) -> Offer {
+    pub fn offer(&self) -> EvictionOffer {
         self.offer
     }
 
@@ -59,8 +59,8 @@ impl Ledger {
         self.with_lent_shares.first(0)
     }
 
-    pub fn first_idle_debtor(&self) -> Option<Slot> {
-        self.idle_debtors.first(0)
+    pub fn first_borrower_without_consumers(&self) -> Option<Slot> {
+        self.borrowers_without_consumers.first(0)
     }
 
     pub fn untrimmed_count(&self) -> usize {
@@ -80,7 +80,7 @@ impl Ledger {
         self.caches.grow(slots)?;
         self.with_lent_shares.grow(slots)?;
         self.untrimmed.grow(slots)?;
-        self.idle_debtors.grow(slots)
+        self.borrowers_without_consumers.grow(slots)
     }
 
     pub fn add(&mut self) {
@@ -88,8 +88,8 @@ impl Ledger {
     }
 
     pub fn remove<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.pass_over_cache(queue);
-        self.enter_roles(queue, Roles::default());
+        self.unlist_cache(queue);
+        self.record_roles(queue, Roles::default());
         self.untrimmed.remove(queue.id.slot());
         self.counters.queues.subtract(1);
     }
@@ -97,38 +97,38 @@ impl Ledger {
     /// Brings a queue's entry up to date, and the parents' counts of claims and of resting queues.
     #[inline(always)]
     pub fn update<S: Store>(&mut self, queue: &mut Queue<S>) {
-        if queue.is_quiet {
-            self.update_quiet(queue);
+        if queue.is_idle {
+            self.update_idle(queue);
         }
         let rank = queue.rank();
-        if rank > Rank::WITHIN_WINDOW || queue.standing.rank > Rank::WITHIN_WINDOW {
+        if rank > Rank::WITHIN_WINDOW || queue.entry.rank > Rank::WITHIN_WINDOW {
             let surplus = queue.surplus();
-            self.enter_surplus(&mut queue.standing, surplus);
+            self.record_surplus(&mut queue.entry, surplus);
         }
-        if rank != queue.standing.rank {
-            self.caches.change(queue.id.slot(), replace(&mut queue.standing.rank, rank), rank);
+        if rank != queue.entry.rank {
+            self.caches.change(queue.id.slot(), replace(&mut queue.entry.rank, rank), rank);
         }
-        if queue.roles() != queue.standing.roles {
+        if queue.roles() != queue.entry.roles {
             self.update_roles(queue);
         }
     }
 
     #[cold]
     #[inline(never)]
-    fn update_quiet<S: Store>(&mut self, queue: &mut Queue<S>) {
-        queue.review_rest();
+    fn update_idle<S: Store>(&mut self, queue: &mut Queue<S>) {
+        queue.review_share_lending();
         self.untrimmed.push(0, queue.id.slot());
     }
 
     #[cold]
     #[inline(never)]
     fn update_roles<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.enter_roles(queue, queue.roles());
+        self.record_roles(queue, queue.roles());
     }
 
     /// Changes a queue's weight, and the parents' sums with it. An `update` must follow, because the rank depends on it.
     pub fn set_weight<S: Store>(&mut self, queue: &mut Queue<S>, weight: Weight) {
-        let roles = queue.standing.roles;
+        let roles = queue.entry.roles;
         self.replace_claims(roles.claims(replace(&mut queue.weight, weight)), roles.claims(weight));
     }
 
@@ -142,40 +142,37 @@ impl Ledger {
     }
 
     /// Takes a queue out of the order of evictions, until its next `update`.
-    pub fn pass_over_cache<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.enter_surplus(&mut queue.standing, Surplus::None);
-        self.caches.change(
-            queue.id.slot(),
-            replace(&mut queue.standing.rank, Rank::UNLISTED),
-            Rank::UNLISTED,
-        );
+    pub fn unlist_cache<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.record_surplus(&mut queue.entry, Surplus::None);
+        self.caches.change(queue.id.slot(), replace(&mut queue.entry.rank, Rank::UNLISTED), Rank::UNLISTED);
     }
 
     /// Takes a queue off the list of idle debtors, until its next `update`.
-    pub fn pass_over_idle_debtor<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.enter_roles(queue, Roles { is_idle_debtor: false, ..queue.standing.roles });
+    pub fn unlist_borrower<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.record_roles(queue, Roles { borrows_without_consumers: false, ..queue.entry.roles });
     }
 
     /// Takes a queue off the list of those with lent shares, until its next `update`.
-    pub fn pass_over_lent_shares<S: Store>(&mut self, queue: &mut Queue<S>) {
-        self.enter_roles(queue, Roles { uses_lent_shares: false, ..queue.standing.roles });
+    pub fn unlist_lent_shares<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.record_roles(queue, Roles { uses_lent_shares: false, ..queue.entry.roles });
     }
 
     #[inline(always)]
-    fn enter_surplus(&mut self, standing: &mut Standing, surplus: Surplus) {
-        subtract(&mut self.offer, replace(&mut standing.surplus, surplus));
+    fn record_surplus(&mut self, entry: &mut IndexEntry, surplus: Surplus) {
+        subtract(&mut self.offer, replace(&mut entry.surplus, surplus));
         add(&mut self.offer, surplus);
     }
 
-    fn enter_roles<S: Store>(&mut self, queue: &mut Queue<S>, new: Roles) {
-        let old = replace(&mut queue.standing.roles, new);
+    fn record_roles<S: Store>(&mut self, queue: &mut Queue<S>, new: Roles) {
+        let old = replace(&mut queue.entry.roles, new);
         self.replace_claims(old.claims(queue.weight), new.claims(queue.weight));
-        self.counters.reading.count_role(old.is_reader(), new.is_reader());
+        self.counters.reading.count_role(old.is_draining_backlog(), new.is_draining_backlog());
         self.counters.waiting.count_role(old.is_waiting, new.is_waiting);
         let slot = queue.id.slot();
-        for (list, is_listed) in
-            [(&mut self.idle_debtors, new.is_idle_debtor), (&mut self.with_lent_shares, new.uses_lent_shares)]
-        {
+        for (list, is_listed) in [
+            (&mut self.borrowers_without_consumers, new.borrows_without_consumers),
+            (&mut self.with_lent_shares, new.uses_lent_shares),
+        ] {
             if is_listed { list.push(0, slot) } else { list.remove(slot) }
         }
     }
@@ -190,17 +187,20 @@ impl Ledger {
     /// Checks that the sums and lists agree with the entries of all queues.
     pub fn check_invariants<'a, S: Store + 'a>(&self, queues: impl Iterator<Item = &'a Queue<S>>) {
         let mut stats = Stats { queues: 0, reading: 0, waiting: 0, ..self.counters.stats() };
-        let (mut offer, mut claims) = (Offer::default(), Claims::default());
+        let (mut offer, mut claims) = (EvictionOffer::default(), Claims::default());
         for queue in queues {
-            let (slot, standing) = (queue.id.slot(), &queue.standing);
+            let (slot, entry) = (queue.id.slot(), &queue.entry);
             stats.queues += 1;
-            claims = claims + standing.roles.claims(queue.weight);
-            stats.reading += u64::from(standing.roles.is_reader());
-            stats.waiting += u64::from(standing.roles.is_waiting);
-            add(&mut offer, standing.surplus);
-            assert!(standing.rank <= self.caches.highest_rank(), "a cache is missing from the order");
-            assert_eq!(self.idle_debtors.contains(slot), standing.roles.is_idle_debtor);
-            assert_eq!(self.with_lent_shares.contains(slot), standing.roles.uses_lent_shares);
+            claims = claims + entry.roles.claims(queue.weight);
+            stats.reading += u64::from(entry.roles.is_draining_backlog());
+            stats.waiting += u64::from(entry.roles.is_waiting);
+            add(&mut offer, entry.surplus);
+            assert!(entry.rank <= self.caches.highest_rank(), "a cache is missing from the order");
+            assert_eq!(
+                self.borrowers_without_consumers.contains(slot),
+                entry.roles.borrows_without_consumers
+            );
+            assert_eq!(self.with_lent_shares.contains(slot), entry.roles.uses_lent_shares);
         }
         assert_eq!(self.counters.stats(), stats);
         assert_eq!(self.offer, offer);
@@ -209,32 +209,32 @@ impl Ledger {
 }
 
 #[inline(always)]
-fn add(offer: &mut Offer, surplus: Surplus) {
+fn add(offer: &mut EvictionOffer, surplus: Surplus) {
     match surplus {
         Surplus::None => {}
-        Surplus::Idle { bytes } => offer.idle_bytes += bytes,
-        Surplus::Busy { bytes, window_bytes, is_quiet } => {
-            offer.busy_bytes += bytes;
-            offer.quiet_bytes += if is_quiet { bytes } else { 0 };
+        Surplus::WithoutConsumers { bytes } => offer.bytes_without_consumers += bytes,
+        Surplus::WithConsumers { bytes, window_bytes, is_idle } => {
+            offer.bytes_with_consumers += bytes;
+            offer.idle_bytes += if is_idle { bytes } else { 0 };
             offer.window_bytes += window_bytes;
         }
     }
 }
 
 #[inline(always)]
-fn subtract(offer: &mut Offer, surplus: Surplus) {
+fn subtract(offer: &mut EvictionOffer, surplus: Surplus) {
     match surplus {
         Surplus::None => {}
-        Surplus::Idle { bytes } => offer.idle_bytes -= bytes,
-        Surplus::Busy { bytes, window_bytes, is_quiet } => {
-            offer.busy_bytes -= bytes;
-            offer.quiet_bytes -= if is_quiet { bytes } else { 0 };
+        Surplus::WithoutConsumers { bytes } => offer.bytes_without_consumers -= bytes,
+        Surplus::WithConsumers { bytes, window_bytes, is_idle } => {
+            offer.bytes_with_consumers -= bytes;
+            offer.idle_bytes -= if is_idle { bytes } else { 0 };
             offer.window_bytes -= window_bytes;
         }
     }
 }
 
-impl Drop for Ledger {
+impl Drop for QueueIndex {
     fn drop(&mut self) {
         self.parent.replace_quota_claims(self.claims, Claims::default());
         self.counters.forget_queues();

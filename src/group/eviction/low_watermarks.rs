@@ -1,0 +1,59 @@
+//! Evictions for a host that waits in `notify_below` at a parent. It has paused its producers, and caches would keep the usage above
+//! its mark. Each group enters at that parent what it could evict, and evicts once all of these *offers* are enough together.
+
+use crate::cursor::{Evicted, Store};
+use crate::group::Group;
+use crate::group::rules::{self, LOW_WATERMARK_QUOTA_TICKS, MAX_STEPS_PER_CALL};
+use crate::usage::{EvictionOffer, LowWatermark};
+
+impl<S: Store> Group<S> {
+    pub(in crate::group) fn evict_for_low_watermarks(&mut self) {
+        for level in 0..self.parents.len() {
+            for _ in 0..MAX_STEPS_PER_CALL {
+                if self.evict_step_for_low_watermark(level).is_none() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Chooses who yields next, and evicts there. `None`: this group has nothing to do for the notices at that parent.
+    fn evict_step_for_low_watermark(&mut self, level: usize) -> Option<Evicted> {
+        let (low_watermark, all) = self.update_offer(level)?;
+        let limit = self.parents[level].limit();
+        if low_watermark.missing_bytes == 0 || !rules::can_reach_low_watermark(low_watermark, limit, all) {
+            return None;
+        }
+        let bytes = low_watermark.missing_bytes.min(rules::eviction_step(limit));
+        if let Some(evicted) = self.evict_without_consumers(bytes) {
+            return Some(evicted);
+        }
+        // The queues without consumers of other groups come first.
+        if all.bytes_without_consumers >= low_watermark.missing_bytes
+            || self.index.offer().bytes_with_consumers == 0
+        {
+            return None;
+        }
+        let queue = self.queues.at(self.index.caches().first()?)?;
+        let evicted = queue.evict_for_low_watermark(bytes);
+        self.index.count_eviction(queue, evicted);
+        self.parents[level].quotas_until = self.timer.now() + LOW_WATERMARK_QUOTA_TICKS;
+        Some(evicted)
+    }
+
+    /// Returns the notice that waits at a parent, and the sum of all groups' offers.
+    fn update_offer(&mut self, level: usize) -> Option<(LowWatermark, EvictionOffer)> {
+        let (parent, now) = (&mut self.parents[level], self.timer.now());
+        let Some(low_watermark) = parent.usage().low_watermark() else {
+            parent.offer.withdraw();
+            return None;
+        };
+        parent.catch_up_period =
+            parent.catch_up_period.updated(low_watermark, parent.is_below_quota_threshold(), now);
+        let own = EvictionOffer {
+            groups_done_waiting: parent.catch_up_period.is_over(now).into(),
+            ..self.index.offer()
+        };
+        Some((low_watermark, parent.offer.replace(own)))
+    }
+}
