@@ -1,11 +1,12 @@
-//! The messages that are only in the store, as ranges of sequences. The cursor has no entry for them, so a backlog of any length
-//! takes no memory.
+//! The messages that are only in the store, as ranges of sequence numbers.
 //!
-//! **The number of these messages is unknown.** Sequences may have gaps, and the host removes messages from its store without a
-//! change here. Each range has only an upper bound. And evicted messages that still have an entry in the cache are only in the
-//! store too, but are in no range.
+//! An entry per message would make memory grow with the backlog, which is what paging has to avoid. A range takes the
+//! same space at any length. The price is that **the number of messages is unknown:** sequence numbers may have gaps,
+//! and the broker deletes messages without changing the ranges, so each has only an upper bound. Evicted messages that
+//! still have an entry in `Cache` are in no range.
 //!
-//! There is usually one range, at the end of the queue. While writes or a read are open there can be others, between cached messages.
+//! There is usually one range, at the end of the queue. While writes or a read are in progress, there can be others
+//! between cached messages.
 
 use super::store::END;
 use crate::error::{Error, Result};
@@ -17,7 +18,7 @@ use allocator_api2::vec::Vec;
 pub(super) struct Range {
     pub first: u64,
     pub last: u64,
-    /// It has no more messages than these, and may have none.
+    /// An upper bound. The range may be empty.
     pub max_messages: u64,
 }
 
@@ -33,7 +34,8 @@ impl Range {
     }
 }
 
-/// A place between two messages of the queue. Sequences alone tell neither which message comes before it, nor how many follow.
+/// A place between two messages of the queue. Sequences alone tell neither which message comes before it, nor how many
+/// follow.
 #[derive(Clone, Copy)]
 pub(super) struct Position {
     /// The sequence of the message before it.
@@ -148,7 +150,7 @@ impl Backlog {
         Ok(())
     }
 
-    /// A new message does not stay in memory.
+    /// Appends a new message that is not cached.
     #[inline(never)]
     pub fn push(&mut self, sequence: u64) -> Result<()> {
         if self.has_newest()
@@ -164,14 +166,15 @@ impl Backlog {
         Ok(())
     }
 
-    /// A new message stays in memory. The next one that does not will begin a range of its own.
+    /// Records a new message that is cached. The next uncached one will begin a new range.
     #[inline]
     pub fn skip(&mut self, sequence: u64) {
         self.newest = sequence;
     }
 
-    /// Takes over the whole end of the queue: so many evicted messages from `first` on, and the ranges that begin after
-    /// `last_entry`, which is the last sequence that the cache has to keep. Returns the first sequence of the joined range.
+    /// Joins the end of the queue into one range: the evicted `messages` from `first` on, and the ranges that begin
+    /// after `last_entry`, which is the last sequence that the cache has to keep. Returns the first sequence of that
+    /// range.
     pub fn take_over_end(&mut self, first: u64, messages: u64, last_entry: u64) -> Result<u64> {
         let mut joined = Range { first, last: self.newest, max_messages: messages };
         let ranges = self.ranges_mut();
@@ -188,7 +191,7 @@ impl Backlog {
         Ok(joined.first)
     }
 
-    /// A read has brought all messages of the first range before `end`, and so many of them are cached now.
+    /// Advances the first range to `end`, after a read that has cached this many `messages`.
     pub fn remove_loaded(&mut self, end: u64, messages: usize) {
         let ranges = self.ranges_mut();
         let Some(range) = ranges.first_mut() else { return };
@@ -199,7 +202,7 @@ impl Backlog {
         }
     }
 
-    /// The host has deleted all messages before `end`. The bound of a range that stays in part is not lowered.
+    /// Removes everything before `end`. A range that remains in part keeps its upper bound.
     pub fn remove_before(&mut self, end: u64) {
         if self.ranges.is_empty() {
             return;

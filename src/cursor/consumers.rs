@@ -1,19 +1,24 @@
-//! What a cursor knows of its consumers. The host does not register them, so pulls and evictions have to tell.
+//! What a cursor knows about its consumers.
 //!
-//! | event | `Paused` | `Active` | `Left` | `BetweenPolls` | `Returning` |
+//! Caching is worthwhile only if somebody will take the messages soon, but the broker does not register its consumers.
+//! The cursor therefore infers their state from pulls and evictions. A group refines that with its clock
+//! (`group/queue/consumers.rs`).
+//!
+//! | Event | `Paused` | `Active` | `Left` | `BetweenPolls` | `Returning` |
 //! |---|---|---|---|---|---|
-//! | a pull asks for messages | `Active` | | `Returning` | `Returning` | |
-//! | a pull gets a message | | | | | `Active` |
-//! | a pull of 0, with nothing in flight | `Left` | `Left` | | `Left` | `Left` |
-//! | a pull of 0, with messages in flight | | `Paused` | `Paused` | | `Paused` |
+//! | A pull asks for messages | `Active` | | `Returning` | `Returning` | |
+//! | A pull gets a message | | | | | `Active` |
+//! | A pull of 0, with nothing in flight | `Left` | `Left` | | `Left` | `Left` |
+//! | A pull of 0, with messages in flight | | `Paused` | `Paused` | | `Paused` |
 //! | `evict` frees bytes | | `Paused` | | `Left` | `Left` |
-//! | the group expects another poll | | | `BetweenPolls` | | |
-//! | the group no longer does | | | | `Left` | |
+//! | The group expects another poll | | | `BetweenPolls` | | |
+//! | The group no longer does | | | | `Left` | |
 
 #[derive(Clone, Copy, PartialEq)]
 enum State {
-    /// Nobody has pulled yet, or nobody can take messages at the moment. New ones are cached only while the broker has plenty of
-    /// memory. The queue keeps all that it has borrowed, also after the last acknowledgement: only a pull of 0 *then* leads to `Left`.
+    /// Nobody has pulled yet, or nobody has credit. New messages are cached only while the broker has plenty of memory.
+    /// The queue keeps everything that it has borrowed, even after the last acknowledgement, until another pull of 0
+    /// leads to `Left`.
     Paused,
     Active,
     /// Like `Paused`, and the queue keeps few borrowed bytes, also of a page that arrives later.
@@ -26,8 +31,8 @@ enum State {
 
 pub(super) struct Consumers {
     state: State,
-    /// Messages up to this sequence were in memory when consumers left. No later departure evicts them, or a consumer that
-    /// comes and goes would have them read without end.
+    /// Messages up to this sequence were in memory when consumers left. No later departure evicts them, or a consumer
+    /// that comes and goes would cause endless rereads.
     last_offered_for_eviction: u64,
 }
 
@@ -42,8 +47,8 @@ impl Consumers {
         matches!(self.state, State::Active | State::Returning)
     }
 
-    /// Whether consumers are pulling or between two polls. This is what "has consumers" means in most rules.
-    /// A group's eviction ends it too, until the next pull, although the group still expects them.
+    /// This is what "has consumers" means in the cursor's rules. An eviction by the group also makes it false until the
+    /// next pull, although the group itself still counts the consumers.
     #[inline]
     pub fn are_pulling_or_between_polls(&self) -> bool {
         matches!(self.state, State::Active | State::BetweenPolls | State::Returning)
@@ -79,7 +84,7 @@ impl Consumers {
         self.state = if in_flight_bytes == 0 { State::Left } else { State::Paused };
     }
 
-    /// The host wants this queue's memory. Until the next pull, new messages must not fill it again.
+    /// The broker or the group has evicted, so new messages must not refill the cache before the next pull.
     pub fn note_external_eviction(&mut self) {
         self.state = match self.state {
             State::Paused | State::Active => State::Paused,

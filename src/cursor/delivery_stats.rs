@@ -29,7 +29,8 @@ pub(crate) enum Exit {
     Removed,
 }
 
-/// How a queue's deliveries have ended. Each delivery is either counted here or still in flight, so a pull need not count.
+/// How a queue's deliveries have ended. Each delivery is either counted here or still in flight, so a pull need not
+/// count.
 #[derive(Default)]
 pub(super) struct EndedDeliveries {
     acknowledged: u64,

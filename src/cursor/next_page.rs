@@ -1,4 +1,8 @@
-//! The steps of a read that no pull waits for. `group/read_ahead.rs` decides when there is one.
+//! The cursor's side of read-ahead, **needed only by brokers that turn it on.** `group/read_ahead.rs` decides when to
+//! read.
+//!
+//! No pull waits for such a page, so it uses only free bytes. If it borrowed or waited, it would compete with pages
+//! that consumers need now.
 
 use super::backlog::Range;
 use super::end_of_call::Notify;
@@ -13,18 +17,18 @@ pub(crate) struct NextPage {
     pub messages: u64,
     /// The likely size of a whole page. It has at least one message.
     pub bytes: u64,
-    /// The likely size of all that the read could reach, if the host has deleted none of it.
+    /// The likely size of all that the read could reach, if the broker has deleted none of it.
     pub max_range_bytes: u64,
     /// The last read has brought all that its range had.
     pub follows_end: bool,
-    /// A read has failed lately, or has brought a message that did not fit.
+    /// A recent read has failed, or has returned a message that did not fit.
     pub follows_setback: bool,
     range: Range,
     max_bytes: u64,
 }
 
 impl<S: Store> Cursor<S> {
-    /// Returns `None` if no read can start, or the size of the messages is unknown. `page_bytes` is the host's
+    /// Returns `None` if no read can start, or the size of the messages is unknown. `page_bytes` is the broker's
     /// option, which a quota may have replaced in the cursor.
     pub(crate) fn next_page(&self, page_bytes: u64) -> Option<NextPage> {
         let NextRange::Readable(range) = self.next_range() else { return None };

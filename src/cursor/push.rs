@@ -1,5 +1,7 @@
-//! How a new message enters the queue, from its push to its commit. This file gathers the facts for `policy/caching.rs`, and
-//! carries out its decisions.
+//! The steps of a push and of its commit. This file gathers the facts for `policy/caching.rs`, and carries out its
+//! decisions.
+//!
+//! A broker must be able to retry a failed push, so everything that can fail comes before the first visible change.
 
 use super::policy::Demand;
 use super::policy::caching::{self, Keep, Payment, Space, Write};
@@ -8,8 +10,7 @@ use super::{Cursor, Message, Store, borrowing};
 use crate::error::Result;
 
 impl<S: Store> Cursor<S> {
-    /// Adds a message to the cache or to the backlog. Returns whether it stays in memory. All that can fail comes before the
-    /// first change that a host could see.
+    /// Adds a message to the cache or to the backlog, and returns whether it is cached.
     #[inline(always)]
     pub(super) fn add(&mut self, message: Message, write: Write, payment: Payment) -> Result<bool> {
         let sequence = message.sequence;
@@ -48,7 +49,8 @@ impl<S: Store> Cursor<S> {
         Ok(stays)
     }
 
-    /// Ends a write. A message that stayed beyond the thresholds is evicted now, unless the committed bytes are within them.
+    /// Completes a write. A message that `push_reserved` has cached beyond the thresholds is evicted now, unless the
+    /// committed bytes are within them.
     #[inline(always)]
     pub(super) fn commit(&mut self, sequence: u64) -> Result<()> {
         self.uncommitted.finish(sequence)?;

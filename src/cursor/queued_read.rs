@@ -1,4 +1,8 @@
-//! The steps of a read that has to wait for its turn at the store. `group/read_line.rs` decides when that comes.
+//! The cursor's side of the read limit. `group/read_line.rs` explains the limit, and decides when a queue's turn at the
+//! store comes.
+//!
+//! The group closes the cursor's gate before a pull, which then queues its read instead of starting it. On its turn,
+//! the cursor reads without another pull, because a read slot that waited for a consumer could block all other queues.
 
 use super::end_of_call::Notify;
 use super::pull::Step;
@@ -11,8 +15,8 @@ pub(crate) enum ReadGate {
     Open,
     /// The pull queues its read, and reserves nothing.
     Closed,
-    /// The queue has been waiting for a parent's memory. The pull first completes that wait, and then queues its read with the
-    /// bytes that it was granted.
+    /// The queue has been waiting for a parent's memory. The pull first completes that wait, and then queues its read
+    /// with the bytes that it was granted.
     ClosedAfterGrant,
 }
 
@@ -24,7 +28,7 @@ pub(super) enum QueuedRead {
     OnTurn,
 }
 
-/// What a group needs.
+/// Methods for the group.
 impl<S: Store> Cursor<S> {
     /// Whether a read is in progress that is no retry of a failed one.
     #[inline]
@@ -54,8 +58,8 @@ impl<S: Store> Cursor<S> {
         self.reader.queued = QueuedRead::OnTurn;
     }
 
-    /// Does what the pull of `credit` messages would have done if its gate had been open, but delivers nothing. A pull that
-    /// still waits is woken up if it can go on now, and otherwise waits for the read or for memory.
+    /// Does what the pull of `credit` messages would have done if its gate had been open, but delivers nothing. A pull
+    /// that still waits is woken up if it can continue now, and otherwise waits for the read or for memory.
     pub(crate) fn read_on_turn(&mut self, credit: usize) {
         self.call(Notify::IfReady, |cursor| {
             (cursor.reader.queued, cursor.reader.gate) = (QueuedRead::None, ReadGate::Open);
@@ -70,8 +74,8 @@ impl<S: Store> Cursor<S> {
         });
     }
 
-    /// Reads until the cache has the next message, or the queue has to wait. It reads once even if consumers have returned
-    /// that message meanwhile, or a consumer that always returns one would lose every turn.
+    /// Reads until the cache has the next message, or the queue has to wait. It reads once even if consumers have
+    /// returned that message meanwhile, or a consumer that always returns one would lose every turn.
     fn load_next(&mut self, credit: usize) {
         loop {
             let reads_before = self.reader.totals().reads;
@@ -80,8 +84,9 @@ impl<S: Store> Cursor<S> {
                 Err(error) if self.reader.totals().reads > reads_before => {
                     return self.reader.keep_failure(error);
                 }
-                // There may be no memory to keep an error from before the store was asked, so the next pull has to run into it.
-                // That pull must pass the gate, or two such queues would rejoin the line behind each other indefinitely.
+                // There may be no memory to keep an error from before the store was asked, so the next pull has to run
+                // into it. That pull must pass the gate, or two such queues would rejoin the line behind each other
+                // indefinitely.
                 Err(_) => return self.reader.note_failed_turn(),
                 Ok(_) => return,
             }
@@ -96,8 +101,9 @@ impl<S: Store> Cursor<S> {
         self.reader.gate != ReadGate::Open && !self.reader.is_retry()
     }
 
-    /// Queues the read without reserving anything, unless the queue has to wait for memory first: at its own limit, where a
-    /// turn would be of no use, or because it has a place in a parent's line. Returns whether the read is queued.
+    /// Queues the read without reserving anything, unless the queue has to wait for memory first: at its own limit,
+    /// where a turn would be of no use, or because it has a place in a parent's line. Returns whether the read is
+    /// queued.
     #[cold]
     pub(super) fn try_queue_read_without_memory(&mut self) -> bool {
         if self.reader.gate == ReadGate::ClosedAfterGrant || !self.does_own_limit_allow_read() {
@@ -109,8 +115,8 @@ impl<S: Store> Cursor<S> {
         true
     }
 
-    /// Whether the reserved bytes belong to a read that is in progress or queued. Consumers that leave give up a grant, as they
-    /// do without a read limit.
+    /// Whether the reserved bytes belong to a read that is in progress or queued. Consumers that leave give up a grant,
+    /// as they do without a read limit.
     #[inline]
     pub(super) fn has_read_for_reserved(&self) -> bool {
         self.reader.is_reading() || self.reader.is_queued() && !self.consumers.have_left()

@@ -1,7 +1,8 @@
-//! Needed only by brokers that call `push_reserved`.
+//! **Needed only by brokers that call `push_reserved`.** The paging guide uses `push` with a write budget instead.
 //!
-//! A producer has already reserved the memory of such a message, so `push.rs` may cache it even though a tracker is over
-//! its caching threshold. These functions gather the facts for that decision, and for reviewing it at the commit.
+//! A producer has already reserved the memory of such a message, and holds it until the write completes, so dropping
+//! the message would cost a read and free nothing. `push.rs` may therefore cache it even though a tracker is over its
+//! threshold. These functions gather the facts for that decision, and for reviewing it at the commit.
 
 use super::policy::Demand;
 use super::policy::caching::{self, Write};
@@ -9,7 +10,7 @@ use super::{Cursor, Store};
 use crate::usage::Usage;
 
 impl<S: Store> Cursor<S> {
-    /// Beyond the thresholds, a message has the bytes of producers. It must not keep them until the next poll.
+    /// Beyond the thresholds, a message holds memory that producers need, so it must not wait for the next poll.
     fn demand_beyond_thresholds(&self) -> Demand {
         Demand { has_consumers: self.consumers.are_pulling(), ..self.demand() }
     }
@@ -35,7 +36,7 @@ impl<S: Store> Cursor<S> {
         let uncommitted_bytes = self.uncommitted.cached_bytes();
         let committed_bytes = |usage: &Usage| usage.used().saturating_sub(uncommitted_bytes);
 
-        // Consumers are not behind if this is their next message. Nor does it count against them what they cannot have yet.
+        // Consumers are not behind if this is their next message, and uncommitted messages do not count against them.
         let mut queue = self.demand_beyond_thresholds();
         if self.cache.first_cached() == sequence {
             queue.cached_bytes = 0;

@@ -1,11 +1,11 @@
-//! Shrinks a queue's prefetch window for a large reservation, and limits the harm if its consumers stall afterwards.
-//! `policy/large_requests.rs` explains why windows shrink.
+//! The steps of window shrinking. **Needed only by brokers whose producers `reserve` more than 5 % of a limit above a
+//! group.** `policy/large_requests.rs` explains why prefetch windows shrink for such a reservation.
 //!
-//! A shrunken window leaves the queue with debt and its consumers with unused credit. If they stall, either one would fill
-//! the FIFO half of the reserve pool, and the batches of other queues would hang long after the reservation has ended. So
-//! until its window is back in free bytes, such a queue moves its debt out of that half when it becomes quiet, and does not
-//! use that room to borrow again. A later acknowledgement shows that the consumers were only slow, and moves all of its
-//! debt into that half. Otherwise several slow queues would keep both halves of the pool full.
+//! A shrunken window leaves the queue with debt, and its consumers with unused credit. If they stall, either would fill
+//! the FIFO half, and other queues' batches would hang long after the reservation has ended. So until its window is
+//! back in free bytes, such a queue moves its debt out of that half when it becomes idle, and does not use that room to
+//! borrow again. A later acknowledgement shows that the consumers were only slow, and moves all of the debt back.
+//! Otherwise several slow queues would keep both halves of the pool full.
 
 use super::account::Account;
 use super::policy::{Demand, Parent, large_requests, lending};
@@ -16,7 +16,7 @@ pub(super) enum Window {
     Normal,
     /// It has made room for a large request, and is not back in free bytes yet.
     Shrunk,
-    /// The queue has since become quiet, and has moved debt out of the FIFO half.
+    /// The queue has since become idle, and has moved debt out of the FIFO half.
     Stalled,
 }
 
@@ -61,7 +61,7 @@ pub(super) fn note_free_page(account: &mut Account, queue: &Demand, page_bytes: 
     }
 }
 
-/// Moves the debt of a quiet queue out of the FIFO half, as far as the bound for all idle queues allows.
+/// Moves the debt of an idle queue out of the FIFO half, as far as `KEPT_POOL_PERCENT` allows.
 pub(super) fn leave_fifo_half(account: &mut Account) {
     if account.window == Window::Normal {
         return;

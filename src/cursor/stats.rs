@@ -1,4 +1,4 @@
-//! What a cursor tells an operator.
+//! A cursor's statistics.
 
 use super::store::END;
 use super::{Cursor, DeliveryStats, Store, Wait};
@@ -23,7 +23,7 @@ pub struct Stats {
     pub failed_fetches: u64,
 }
 
-/// The statistics, and why a queue stands still.
+/// The statistics, and what a stalled queue is waiting for.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct DetailedStats {
@@ -59,7 +59,7 @@ impl<S: Store> Cursor<S> {
         }
     }
 
-    /// Returns the statistics, and why the queue stands still.
+    /// Returns the statistics, and what the queue is waiting for.
     // Inlined, so that the C functions compute only the fields that they publish.
     #[inline(always)]
     pub fn detailed_stats(&self) -> DetailedStats {
@@ -103,8 +103,8 @@ impl<S: Store> Cursor<S> {
         }
     }
 
-    /// Rises whenever a statistic changes that is not in the [`Snapshot`], so that the others need not be copied after each call.
-    /// Each type counts its own changes. Debug builds of the C functions check that none is missed.
+    /// Rises whenever a statistic changes that is not in the [`Snapshot`], so that the others need not be copied after
+    /// each call. Each type counts its own changes. Debug builds of the C functions check that none is missed.
     #[inline(always)]
     pub(crate) fn paging_revision(&self) -> u64 {
         self.cache.revision() + self.backlog.revision() + self.reader.revision()

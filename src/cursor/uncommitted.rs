@@ -1,7 +1,7 @@
-//! The messages whose write to the store is still in progress. The public interface calls such a write *open*.
+//! The messages whose write to the store is still in progress.
 //!
-//! Each of these messages is also in the cache or in the backlog, unless the host has removed it. Nothing from the oldest one
-//! on is delivered or read. And none is evicted, since the store could not bring it back.
+//! Such a write can still fail, and a read would not find its row. So nothing from the oldest one on is delivered or
+//! read, and none is evicted. Each is also in the cache or in the backlog, unless the broker has removed it.
 
 use super::backlog::Position;
 use super::entries::{Entries, State::Cached as Pending};
@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::memory::{Heap, OnDemand};
 
 pub(super) struct Uncommitted {
-    /// All are `Pending`. A message that did not stay in memory has the size 0 here. `user` and `redeliveries` hold its [`Position`].
+    /// All are `Pending`. An uncached message has the size 0 here. `user` and `redeliveries` hold its [`Position`].
     writes: OnDemand<Entries>,
     /// The sum of those sizes.
     cached_bytes: u64,

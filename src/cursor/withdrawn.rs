@@ -115,7 +115,8 @@ impl Empty for Spans {
 }
 
 impl Spans {
-    /// Finds the first span that ends at or after a sequence number. If there is none, the place is past the last chunk.
+    /// Finds the first span that ends at or after a sequence number. If there is none, the place is past the last
+    /// chunk.
     fn first_reaching(&self, sequence: u64) -> Place {
         let ends_before = |span: &Span| span.last < sequence;
         let chunk = self.chunks.partition_point(|spans| spans.last().is_some_and(ends_before));

@@ -1,18 +1,21 @@
-//! The queues that have something to evict, in the order in which they give it up. Caches of about the same size share a *rank*, so
-//! it takes constant time to find the next one, and most calls leave a queue's rank as it is.
+//! Keeps the caches in eviction order.
+//!
+//! Sorting them by exact size would cost a reordering for every message. Caches of about the same size therefore share
+//! a rank, with one FIFO list per rank. Finding the next cache to evict takes constant time, and most calls leave a
+//! queue's rank unchanged.
 
 use super::lists::{Lists, Slot};
 use crate::error::Result;
 use crate::memory::Heap;
 
-/// The highest one is evicted first.
+/// The highest rank is evicted first.
 ///
-/// | rank | queues |
+/// | Rank | Queues |
 /// |---|---|
-/// | 192 to 255 | without consumers; one rank for each doubling of the cache |
-/// | 2 to 191 | with consumers, and a cache beyond their window; four ranks for each doubling |
-/// | 1 | with a cache within their window |
-/// | 0 | with nothing to evict, or passed over; they are on no list |
+/// | 192 to 255 | Without consumers, with one rank for each doubling of the cache |
+/// | 2 to 191 | With consumers and a cache larger than their prefetch window, with four ranks for each doubling |
+/// | 1 | With a cache that fits within their prefetch window |
+/// | 0 | With nothing to evict, or temporarily unlisted |
 #[derive(Clone, Copy, PartialEq, PartialOrd, Debug, Default)]
 pub struct Rank(u8);
 
@@ -26,7 +29,8 @@ impl Rank {
         Rank(Rank::LAST_WITH_CONSUMERS.0 + 1 + bytes.max(1).ilog2() as u8)
     }
 
-    /// A higher rank has more bytes. So a cache that outranks a quota is larger than that, and one that is a quarter larger does.
+    /// A cache whose rank is above that of a quota is larger than the quota. Conversely, a cache that is a quarter
+    /// larger always has a higher rank.
     #[inline]
     pub fn beyond_window(bytes: u64) -> Rank {
         let doublings = bytes.max(4).ilog2();
@@ -74,7 +78,7 @@ impl Caches {
         self.occupied != [0; RANKS / 64]
     }
 
-    /// The rank of the first cache to yield. It is `WITHIN_WINDOW` also if there is no cache at all.
+    /// Returns the rank of the next cache to evict, or `WITHIN_WINDOW` if there is none.
     pub fn highest_rank(&self) -> Rank {
         match self.occupied.iter().rposition(|bits| *bits != 0) {
             Some(word) => Rank((word as u32 * 64 + self.occupied[word].ilog2()) as u8),

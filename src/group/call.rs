@@ -1,4 +1,8 @@
-//! The one place where each call that changes a group begins and ends. In debug builds, it checks the invariants of `mod.rs`.
+//! The wrapper around every call that changes a group.
+//!
+//! A call that forgot to disarm the wake-up callback could invoke it from inside the group, and one that forgot to
+//! update the index would hide a cache from evictions. `call` does the first, and `change` both. Debug builds also
+//! check the invariants of `mod.rs` here.
 
 use super::Group;
 use super::caches::Rank;
@@ -9,7 +13,7 @@ use crate::cursor::{Cursor, Store};
 use crate::error::Result;
 use std::mem::take;
 
-/// A group with more slots has so many of them checked in each call, in turn. Otherwise debug builds would take quadratic time.
+/// Each call checks at most this many queues, in rotation. Otherwise debug builds would take quadratic time.
 const MAX_CHECKED_SLOTS: usize = 16;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -21,7 +25,7 @@ pub enum Evictions {
 /// What the checks of debug builds remember.
 #[derive(Default)]
 pub struct Checks {
-    /// A panic of the host leaves a call halfway, and this above 0. The invariants need not hold after that.
+    /// Stays above 0 if a panic in the broker's code interrupts a call. The invariants need not hold after that.
     unfinished_calls: u64,
     next_slot: usize,
 }
@@ -65,7 +69,7 @@ impl<S: Store> Group<S> {
         )
     }
 
-    /// The first step of each call that can post to the inbox. The thread is awake, so it needs no signal.
+    /// Must come first in every call that can post to the inbox. The calling thread is awake, so it needs no wake-up.
     #[inline(always)]
     pub(crate) fn disarm_wake_up(&mut self) {
         if self.inbox.is_armed() {

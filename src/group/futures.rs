@@ -1,11 +1,12 @@
-//! Lets the futures of `ready` sleep through a call that finds nothing to do.
+//! Keeps the futures of `ready` pending across a call that finds nothing to do.
 //!
-//! Each call disarms the signal, and so completes these futures. But an idle task calls `next_ready` or `pull`
-//! before it sleeps. If that woke the other tasks, two of them would wake each other without end.
+//! Every call disarms the wake-up callback, which normally completes these futures. But a task calls `next_ready` or
+//! `pull` before it sleeps, so two tasks without work would wake each other forever. A call that changes nothing
+//! therefore rearms the wake-up, and leaves the futures pending.
 //!
 //! # Invariant
-//! Between calls, a future is pending only while the signal is armed or on its way. During an idle call, a thread
-//! that posts finds the signal disarmed, and wakes nobody. So the call arms it again only if the inbox is empty.
+//! Between calls, a future is pending only while the wake-up is armed or is being delivered. A thread that posts an
+//! event during a call finds the wake-up disarmed, and wakes nobody, so the call rearms it only if the inbox is empty.
 
 use super::call::Evictions;
 use super::{Group, Inbox, QueueId};
@@ -13,7 +14,7 @@ use crate::cursor::{Message, Store};
 use crate::error::Result;
 use crate::memory::Shared;
 
-/// Completes the futures when it is dropped, also by a panic of the host, unless it is emptied first.
+/// Completes the futures when it is dropped, even during a panic, unless it was emptied first.
 struct WakeOnDrop(Option<Shared<Inbox>>);
 
 impl Drop for WakeOnDrop {
@@ -50,7 +51,7 @@ impl<S: Store> Group<S> {
         )
     }
 
-    /// The futures sleep on if the call has found nothing, and has neither read nor evicted.
+    /// The futures stay pending if the call finds nothing, and neither reads nor evicts.
     fn call_beside_futures<T>(
         &mut self,
         work: impl FnOnce(&mut Self) -> T,

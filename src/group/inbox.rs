@@ -1,11 +1,17 @@
-//! All that other threads may change: what the group has to look at, and the signal that wakes its thread.
+//! The only state of a group that other threads change: its pending events, and its wake-up callback.
+//!
+//! A group belongs to one thread, but any thread can free the memory that a queue waits for, or run short of memory.
+//! That thread posts an event here, and invokes the wake-up callback if the group's thread has *armed* it before going
+//! to sleep. The invariants rule out lost wake-ups and deadlocks.
 //!
 //! # Invariants
-//! 1. The signal is *armed* only under the lock, and stays so only if the inbox is empty then. So a thread that posts either comes before that,
-//!    and the group finds its post; or it comes after, and gives the signal, unless the group could not help.
-//! 2. Each call of the group that can post disarms the signal first. So none runs its own group's signal. Nor can the calls of two
-//!    groups wait for each other in their signals: a signal begins only while its group is in no call.
-//! 3. No code of the host runs under the lock, not even its allocator.
+//! 1. The callback is armed only under the lock, and stays armed only if the inbox is empty at that moment. So either
+//!    the group finds an event, or the posting thread finds the callback armed, and invokes it unless the group could
+//!    not help.
+//! 2. Every call of the group that can post an event disarms the callback first, so no call invokes its own group's
+//!    callback. Nor can two groups wait for each other in their callbacks, because a callback starts only while its
+//!    group is outside any call.
+//! 3. None of the broker's code runs under the lock, not even its allocator.
 
 use super::caches::Rank;
 use super::lists::{Lists, Slot};
@@ -18,25 +24,24 @@ use crate::sync::{self, Mutex};
 use crate::usage::{Cause, Usage};
 use std::mem::{replace, take};
 
-/// One thing to look at.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Event {
     /// A parent of the group may be short of bytes.
     Shortage,
-    /// A reservation or a notice has begun to wait at the tracker of this queue, or a reservation was refused there.
+    /// A request has begun to wait at this queue's own tracker, or a reservation was refused there.
     Request(Slot),
     /// A pull may return something.
     Ready(Slot),
 }
 
-/// Each post is there once at most.
+/// Holds each event at most once.
 struct Events {
     has_shortage: bool,
-    /// A parent has refused a reservation since the last tick. This is no post, and wakes nobody.
+    /// A parent has refused a reservation since the last tick. This is not an event, and wakes nobody.
     has_refusal: bool,
     requests: Lists<1>,
     ready: Lists<1>,
-    /// The highest rank of the group's caches when the signal was armed.
+    /// The highest rank of the group's caches when the callback was armed.
     highest_rank: Rank,
     /// The group's policy, which decides whether that rank exceeds a quota.
     policy: PagingPolicy,
@@ -64,7 +69,7 @@ pub struct Inbox {
     wake_up: Shared<Notifier>,
 }
 
-/// The side of any thread.
+/// Methods for any thread.
 impl Inbox {
     pub fn post(&self, event: Event) {
         let mut events = sync::lock(&self.events);
@@ -80,8 +85,8 @@ impl Inbox {
         }
     }
 
-    /// Gives the signal if it is armed, for work that is not in the inbox. The caller has published that work, and the group's thread
-    /// looks for it after it has armed the signal. Without the lock, each thread could miss the other's write.
+    /// Invokes the callback if it is armed, for work outside the inbox. The caller has published that work, and the
+    /// group's thread checks for it after arming. Without the lock, each thread could miss the other's write.
     pub fn wake(&self) {
         let events = sync::lock(&self.events);
         let is_armed = self.wake_up.is_waiting();
@@ -91,8 +96,8 @@ impl Inbox {
         }
     }
 
-    /// Posts a shortage. The signal follows only if this parent has one, and a cache exceeds its quota. A group that has nothing
-    /// to give sleeps on, and finds the post when its caches may have grown.
+    /// Posts a possible shortage, but wakes the group only if the parent really is short and a cache exceeds its quota.
+    /// A group with nothing to evict keeps sleeping, and finds the event later, when its caches may have grown.
     pub fn check_parent(&self, parent: &Usage, cause: Cause) {
         if parent.limit() == 0 {
             return;
@@ -114,15 +119,16 @@ impl Inbox {
     }
 }
 
-/// The side of the group's thread.
+/// Methods for the group's thread.
 impl Inbox {
-    /// The inbox itself is not in the host's heap: other threads may have it when the group and its allocator are gone.
+    /// The inbox is not allocated from the broker's heap, because other threads may hold it after the group and its
+    /// allocator are gone.
     pub fn new(heap: &Heap) -> Result<Shared<Inbox>> {
         let wake_up = Shared::new(Notifier::default(), &Heap::default())?;
         Shared::new(Inbox { events: Mutex::new(Events::new(heap)), wake_up }, &Heap::default())
     }
 
-    /// Makes room for at least so many slots.
+    /// Makes room for at least this many slots.
     pub fn grow(&self, slots: usize, heap: &Heap) -> Result<()> {
         if slots <= sync::lock(&self.events).ready.slots() {
             return Ok(());
@@ -151,7 +157,7 @@ impl Inbox {
         take(&mut sync::lock(&self.events).has_refusal)
     }
 
-    /// Returns the next post, or else arms the signal. Ready queues come last, unless `prefers_ready`.
+    /// Returns the next event, or else arms the callback. Ready queues come last, unless `prefers_ready`.
     #[inline(always)]
     pub fn take_or_arm(&self, highest_rank: Rank, prefers_ready: bool) -> Option<Event> {
         let mut events = sync::lock(&self.events);
@@ -171,7 +177,7 @@ impl Inbox {
         ready
     }
 
-    /// Returns false if there is a post, and then leaves the signal as it is.
+    /// Arms the callback and returns true, unless an event is pending.
     pub fn arm_if_empty(&self, highest_rank: Rank) -> bool {
         let mut events = sync::lock(&self.events);
         if events.is_empty() {
@@ -185,13 +191,13 @@ impl Inbox {
         self.wake_up.has_futures()
     }
 
-    /// Completes when there is a post, or at `complete_futures`.
+    /// Completes when an event is posted, or at `complete_futures`.
     pub fn future(&self, highest_rank: Rank) -> impl Future<Output = ()> + Send + use<> {
         let mut events = sync::lock(&self.events);
         events.highest_rank = highest_rank;
         self.wake_up.set_waiting(true);
         drop(events);
-        // The future first. A thread that posts before it exists finds nobody to wake.
+        // Create the future before checking again, because a thread that posts earlier finds nobody to wake.
         let future = self.wake_up.future();
         if !sync::lock(&self.events).is_empty() {
             self.disarm();
@@ -213,7 +219,7 @@ impl Inbox {
         self.wake_up.complete_futures();
     }
 
-    /// Waits until a running call of the old one has returned, except from inside it.
+    /// Blocks until a running call of the old callback has returned, unless called from inside it.
     pub fn set_wake_up_callback(&self, wake_up: Option<Callback>) {
         self.wake_up.set_callback(wake_up);
     }
@@ -234,7 +240,7 @@ impl Inbox {
         events.ready.remove(slot);
     }
 
-    /// The group is dropped. Frees what is in the host's heap.
+    /// Frees what was allocated from the broker's heap, when the group is dropped.
     pub fn close(&self) {
         self.complete_futures();
         let _dropped_after_the_lock = replace(&mut *sync::lock(&self.events), Events::new(&Heap::default()));

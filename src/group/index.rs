@@ -1,5 +1,10 @@
-//! What a group knows of all its queues together. Each call brings it up to date for the queue that it has changed, so that no call
-//! has to look at the others.
+//! Totals and lists over all queues of a group: the eviction order, the claims, the borrowers and the statistics.
+//!
+//! A group can have millions of queues, so no call may scan them. Instead, each call ends with `update` for the queue
+//! that it has changed, which compares the queue with its `IndexEntry` and applies the difference.
+//!
+//! An eviction that finds nothing to take from a listed queue *unlists* it until its next update, because it would
+//! otherwise pick the same queue forever.
 
 use super::caches::{Caches, Rank};
 use super::lists::{Lists, Slot};
@@ -16,14 +21,14 @@ pub struct QueueIndex {
     caches: Caches,
     with_lent_shares: Lists<1>,
     borrowers_without_consumers: Lists<1>,
-    /// The quiet queues that have changed since the group last trimmed them.
+    /// The idle queues that have changed since the group last freed their unused buffers.
     untrimmed: Lists<1>,
     counters: Shared<Counters>,
-    /// The sum of all surpluses.
+    /// The sum of the queues' surpluses, which only low-watermark notifications use.
     offer: EvictionOffer,
     /// The queues that claim a part of the quotas, and their weights.
     claims: Claims,
-    /// It counts the claims of all groups below it, and so do its parents.
+    /// The group's tracker. It and its ancestors count the claims of all groups below them.
     parent: Shared<Usage>,
 }
 
@@ -94,7 +99,7 @@ impl QueueIndex {
         self.counters.queues.subtract(1);
     }
 
-    /// Brings a queue's entry up to date, and the parents' counts of claims and of resting queues.
+    /// Updates a queue's entry, and the parents' counts of claims and of lent shares.
     #[inline(always)]
     pub fn update<S: Store>(&mut self, queue: &mut Queue<S>) {
         if queue.is_idle {
@@ -126,7 +131,8 @@ impl QueueIndex {
         self.record_roles(queue, queue.roles());
     }
 
-    /// Changes a queue's weight, and the parents' sums with it. An `update` must follow, because the rank depends on it.
+    /// Changes a queue's weight, and the parents' sums with it. An `update` must follow, because the rank depends on
+    /// it.
     pub fn set_weight<S: Store>(&mut self, queue: &mut Queue<S>, weight: Weight) {
         let roles = queue.entry.roles;
         self.replace_claims(roles.claims(replace(&mut queue.weight, weight)), roles.claims(weight));
@@ -147,7 +153,7 @@ impl QueueIndex {
         self.caches.change(queue.id.slot(), replace(&mut queue.entry.rank, Rank::UNLISTED), Rank::UNLISTED);
     }
 
-    /// Takes a queue off the list of idle debtors, until its next `update`.
+    /// Takes a queue off the list of borrowers without consumers, until its next `update`.
     pub fn unlist_borrower<S: Store>(&mut self, queue: &mut Queue<S>) {
         self.record_roles(queue, Roles { borrows_without_consumers: false, ..queue.entry.roles });
     }

@@ -126,7 +126,7 @@ fn a_future_sees_a_post_or_is_woken() {
     });
 }
 
-/// Each signal takes the lock that its group's thread holds during calls, and loom reports any deadlock. Each pull
+/// Each wake-up takes the lock that its group's thread holds during calls, and loom reports any deadlock. Each pull
 /// posts to the other group from its consumer, and then to its own group because a message is left.
 #[test]
 fn two_groups_that_wake_each_other_under_their_locks_do_not_deadlock() {
@@ -154,7 +154,7 @@ fn two_groups_that_wake_each_other_under_their_locks_do_not_deadlock() {
     });
 }
 
-/// The loop polls, while another thread calls the group and a third one posts. Without consumers, the post is stale.
+/// The loop polls, while another thread calls the group and a third one posts. Without consumers, the event is stale.
 ///
 /// Loom cannot run C++, so `with` imitates the locking and polling of `include/queuecore/shared_group.hpp` around a
 /// real group, with one turn per call. Keep the two in step. `tests/cpp/shared_group_test.cpp` and
@@ -221,7 +221,7 @@ fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
         let wake_ups = count_wake_ups(&mut group);
         group.tick();
         assert_eq!(group.next_ready(), None);
-        assert!(!group.may_have_shortage, "only a post may make the group look for the reservation");
+        assert!(!group.may_have_shortage, "only an event may make the group look for the reservation");
 
         let for_producer = broker.clone();
         let producer = spawn(move || for_producer.reserve_async(50, |_| {}).expect("memory"));
@@ -235,7 +235,8 @@ fn a_group_whose_cache_has_just_grown_learns_of_a_reservation_that_waits() {
     });
 }
 
-/// One thread makes a request at a full tenant, while another frees the tenant. The signal takes the locks of both trackers.
+/// One thread makes a request at a full tenant, while another frees the tenant. The wake-up takes the locks of both
+/// trackers.
 #[test]
 fn a_request_that_moves_to_the_broker_wakes_its_group_under_no_lock() {
     let mut model = loom::model::Builder::new();

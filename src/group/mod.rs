@@ -41,82 +41,63 @@
 //! low-watermark notification. The manual describes which caches are evicted and how far, and states the guarantees in
 //! full.
 
-// # For those who change it
-// A cursor cannot take memory back from another one. So the first queues would fill a broker with prefetched
-// pages, and the others read one message at a time. A group owns the cursors, and divides the memory:
-// - From 70 % of the broker's limit on, the queue's quota bounds its pages. `weights.rs` has the weighted policy.
-// - Queues that rest lend their fair shares of the reserve pool to the others.
-// - Cached messages are evicted for whoever needs their memory: `eviction/mod.rs` has the table.
+// # Design
+// A cursor cannot reclaim memory from another one, so the first queues would fill a broker with prefetched pages, and
+// leave the others to read one message at a time. A group therefore owns the cursors, and divides the memory among
+// them:
+// - From 70 % of the broker's limit, a queue's quota bounds its pages (`rules.rs`, `weights.rs`).
+// - Idle queues lend their fair shares of the reserve pool to the others.
+// - Cached messages are evicted for whoever needs their memory (`eviction/mod.rs`).
 //
-// ## One read at a full broker
-// The broker has 64 MiB, of which 86 % are in use, and two groups with 500 readers each. The base quota is 16 KiB.
-// 1. The host pulls 20 messages of 1 KiB at a queue whose cache is empty: `dispatch.rs`. Its window is 20 KiB.
-// 2. `eviction/mod.rs` asks `Caches` for the highest rank: a queue without consumers. That evicts 1 % of the limit.
-// 3. If the broker were still at 85 %, and no cache of this group exceeded its quota, the broker would call its watchers, once. The
-//    other group's `Inbox` would get a post, and signal its thread. That one evicts when its host asks for the next ready queue.
-// 4. The cursor reads its quota of 20 KiB, the larger of the base quota and the window, and delivers that page.
-// 5. The queue has more messages, so it is posted as ready. The `QueueIndex` enters its new rank, and that it is a reader.
+// `src/GLOSSARY.md` defines the terms.
 //
-// `eviction/producers.rs` follows a producer through its wait.
+// ## Example: one read at a full broker
+// The broker has 64 MiB, of which 86 % are in use, and two groups with 500 backlogs each, all with consumers. The base
+// quota is 64 MiB / 4 / 1,000 = 16 KiB.
+// 1. The broker pulls 20 messages of 1 KiB from a queue whose cache is empty (`dispatch.rs`). That makes the queue's
+//    prefetch window 20 KiB.
+// 2. Usage is above 85 %, so the group first evicts 1 % of the limit from the cache with the highest rank, which
+//    belongs to a queue without consumers.
+// 3. If usage were still at 85 %, and no cache of this group exceeded its quota, the broker's tracker would post one
+//    event to the other group's `Inbox` and wake its thread. That group would evict in its next `next_ready`.
+// 4. The queue's quota is 20 KiB, the larger of the base quota and its window. The cursor reads a page of that size,
+//    and delivers it.
+// 5. The queue has more messages, so it is posted as ready. The `QueueIndex` records its new rank and its claim.
 //
 // ## Invariants
-// Debug builds check them at the end of each call, in `call.rs`; the third one at its step.
-// 1. The ledger has each queue's actual rank, and knows whether it reads, waits, or is an idle debtor, unless it has passed the queue
-//    over. A queue that has lost its rank that way has a reminder, and an idle debtor that is not listed has an uncommitted write.
-// 2. After a pull with credit, and until its consumers leave, a queue that has a message to deliver or to read has been returned by
-//    `next_ready`, or is in the inbox, or will be posted: by its cursor's `on_ready`, or by its reminder. `read_line.rs`
-//    has the invariants for a queue that waits for its turn at the store.
-// 3. No step of an eviction is repeated without end: it evicts a message, raises the queue's overdraft, lowers its rank to that of its
-//    quota, or passes it over.
-// 4. The group evicts only before a read, and in `next_ready`, `tick` and `consumers_left`. So a body that `push` has kept is still
-//    there when the host writes it to its store next.
-// 5. Each state that ends with time has its deadline, and a queue rests exactly while the rule says so.
-//
-// ## Words
-// | word        | meaning                                                                                    |
-// |-------------|--------------------------------------------------------------------------------------------|
-// | present     | consumers, from their first pull until `consumers_left`                                    |
-// | expected    | consumers that are present, or between two polls                                           |
-// | stalled     | a consumer that does not acknowledge, or stops pulling without leaving; never a queue      |
-// | inactive    | a queue, from the second tick after its last pull or finished read on                      |
-// | quiet       | a queue, from the 100th such tick on                                                       |
-// | reader      | a queue that expects consumers, and has messages that are only in the store                |
-// | claim       | what each reader outside the read line has to the quotas, and each large cache in use      |
-// | window      | the bytes that a queue's consumers held and asked for at their last pull; 0 after a release |
-// | base quota  | a quarter of a parent's limit, divided by its claims; the whole quarter if there are none  |
-// | weight      | with weighted quotas, a factor for the base quota, which is divided by the mean weight     |
-// | quota       | the larger of the window and the weighted base quota; 0 for a queue without consumers      |
-// | rank        | a queue's place in the order of evictions                                                  |
-// | overhang    | what an eviction had to leave beyond the quota, since it takes only whole messages         |
-// | pass over   | to take a queue off a list of the ledger until its next update, since it cannot help now   |
-// | idle debtor | a queue that expects no consumers, and whose messages have bytes of the reserve pool       |
-// | recall      | the eviction of what queues could borrow only because others rested                        |
-// | trim        | to free the bookkeeping that a quiet queue does not use; no message leaves memory          |
-// | notice      | a `notify_below` of the host that waits                                                    |
-// | slot        | a queue's index in the group; a later queue may get the same                               |
-// | post        | an entry of the inbox                                                                      |
+// Debug builds check them at the end of each call (`call.rs`), and the third one at each eviction.
+// 1. The index agrees with every queue about its rank, its claim, whether it waits for memory, and whether it borrows
+//    without having consumers. The exception is a queue that an eviction has taken off a list because it could free
+//    nothing. If that was the eviction order, a reminder puts the queue back. If it was the list of borrowers, the
+//    queue has an uncommitted write, whose completion does.
+// 2. No ready queue is forgotten. From a pull with credit until its consumers leave, a queue with a message to deliver
+//    or to read has been returned by `next_ready`, or is in the inbox, or will be posted there by its cursor's wake-up
+//    callback or by a reminder. `read_line.rs` covers the queues that wait for their turn at the store.
+// 3. Evictions terminate. Each step evicts a message, increases the queue's overdraft, lowers its rank to that of its
+//    quota, or takes it off a list.
+// 4. The group evicts only before a read, and in `next_ready`, `tick` and `consumers_left`. A body that `push` has
+//    cached therefore still exists when the broker writes it to the store right afterwards.
+// 5. Every state that ends after some ticks has a running deadline, and a queue lends its fair share exactly while
+//    `rules::lends_share` says so.
 //
 // ## Files
-// | file                     | job                                                                    |
-// |--------------------------|------------------------------------------------------------------------|
-// | this file, `options.rs`  | the public interface                                                   |
-// | `messages.rs`            | its calls for the messages of one queue                                |
-// | `call.rs`                | the beginning and the end of each call                                 |
-// | `rules.rs`               | each rule as a pure function, and each number, with its reason         |
-// | `policy.rs`, `weights.rs` | the choice of a policy; the rule for weighted quotas, with its reasons |
-// | `read_ahead.rs`          | the rule for reads that no pull waits for, with its reasons            |
-// | `read_line.rs`           | the read limit, and why each queue gets its turn at the store          |
-// | `dispatch.rs`            | the steps of the host's loop, and the order of a tick's jobs           |
-// | `eviction/`              | who yields memory to whom                                              |
-// | `queue/`, `slots.rs`     | one queue: its consumers, its standing, how it yields; all queues by ID |
-// | `parent.rs`              | one tracker above the queues                                           |
-// | `index.rs`, `caches.rs` | sums over all queues; their order for evictions                        |
-// | `inbox.rs`               | all that other threads change, and the signal                          |
-// | `futures.rs`             | the calls that wake no task                                            |
-// | `stats.rs`               | the statistics, which other threads read                               |
-// | `timer.rs`, `lists.rs`   | ticks, deadlines and reminders; lists that need no allocation          |
-//
-// `make test-trace` fails if a change makes a difference that a host can see in one of its seeded brokers.
+// | File                      | Purpose                                                      |
+// |---------------------------|--------------------------------------------------------------|
+// | this file, `options.rs`   | The public interface                                         |
+// | `messages.rs`             | Its calls for the messages of one queue                      |
+// | `call.rs`                 | The beginning and the end of each call                       |
+// | `dispatch.rs`             | The steps of `pull`, `next_ready` and `tick`                 |
+// | `rules.rs`                | The rules and thresholds, with their reasons                 |
+// | `policy.rs`, `weights.rs` | The choice of a policy, and weighted quotas                  |
+// | `read_line.rs`            | The read limit                                               |
+// | `read_ahead.rs`           | Reads that no pull waits for                                 |
+// | `eviction/`               | Which caches are evicted, and for whom                       |
+// | `queue/`, `slots.rs`      | The state of one queue, and its lookup by ID                 |
+// | `parent.rs`               | The group's state for one parent                             |
+// | `index.rs`, `caches.rs`   | Totals and lists over all queues, and the eviction order     |
+// | `inbox.rs`, `futures.rs`  | Events from other threads, the wake-up callback, and futures |
+// | `stats.rs`                | The statistics                                               |
+// | `timer.rs`, `lists.rs`    | Deadlines and reminders, and lists that need no allocation   |
 
 mod caches;
 mod call;
@@ -248,19 +229,20 @@ pub struct Group<S: Store> {
     queues: Slots<Queue<S>>,
     index: QueueIndex,
     inbox: Shared<Inbox>,
-    /// `ready` has made a future that `disarm_wake_up` has to complete.
+    /// `ready` has created a future, which `disarm_wake_up` has to complete.
     has_future: bool,
     /// From the group's tracker up to the root.
     parents: Vec<Parent, Heap>,
-    /// A reservation may lack bytes at one of them. Only their locks would tell, so the group looks only while this is set.
+    /// A reservation may be short of bytes at a parent. Finding out takes the parents' locks, so the group checks only
+    /// while this is set.
     may_have_shortage: bool,
     /// How many short pages the parents' pools had counted at the last tick.
     short_pages: u64,
-    /// The pause after a shortage at a parent.
+    /// Suspends read-ahead after a producer was short of memory at a parent.
     read_ahead_pause: Pause,
     read_line: ReadLine,
     policy: PagingPolicy,
-    /// From then on, the policy cannot change.
+    /// The policy cannot change once this is set.
     has_added_queue: bool,
     timer: Timer,
     checks: Checks,
@@ -631,7 +613,7 @@ impl<S: Store> Group<S> {
     ///
     /// For consumers that poll, call it at the end of each poll, once the messages are acknowledged and if the queue
     /// has no other consumer. If that poll began within 1,000 ticks of the previous departure, the group expects
-    /// another one, and treats the queue as having consumers for 1,000 more ticks, so that it keeps its cache.
+    /// another one, and treats the queue as having consumers for 1,000 more ticks, so that it keeps its quota.
     ///
     /// It may run [`Store::discard`] of any queue and tracker callbacks; see [`Group`] for the threading rules.
     ///
@@ -654,7 +636,7 @@ impl<S: Store> Group<S> {
     }
 }
 
-/// What the C functions and the owning group need besides.
+/// Internal calls for the C functions and the owning group.
 impl<S: Store> Group<S> {
     pub(crate) fn inbox(&self) -> &Shared<Inbox> {
         &self.inbox
@@ -668,7 +650,7 @@ impl<S: Store> Group<S> {
         Some(id)
     }
 
-    /// Takes back all messages in flight, so that dropping the group discards their bodies too. No other call may follow.
+    /// Requeues all messages in flight, so that dropping the group discards their bodies too. No other call may follow.
     pub(crate) fn reclaim_before_drop(&mut self) {
         for slot in 0..self.queues.count() {
             if let Some(queue) = self.queues.at(slot as lists::Slot) {
@@ -693,7 +675,7 @@ impl<S: Store> Drop for Group<S> {
     fn drop(&mut self) {
         self.count_policy(false);
         self.set_wake_up_callback(None);
-        // All first. Otherwise the bytes of one queue would be granted to the producers of the next.
+        // Stop all producers first, or the bytes of one dropped queue would be granted to the producers of the next.
         self.queues.iter().for_each(Queue::stop_producers);
         self.queues.clear();
         self.inbox.close();

@@ -1,4 +1,7 @@
-//! The tracker of a group, or one above it, with what the group remembers of shortages there.
+//! A group's state for one of its parents.
+//!
+//! A tenant and the broker run short of memory independently, so the group keeps this state per parent. Otherwise a
+//! reservation that can never fit at one of them would delay the evictions for the other.
 
 use super::rules::{Backoff, CatchUpPeriod, EVICTION_PERCENT, QUOTA_PERCENT};
 use super::{PagingPolicy, weights};
@@ -12,7 +15,7 @@ pub struct Parent {
     pub was_short: bool,
     pub backoff: Backoff,
     pub catch_up_period: CatchUpPeriod,
-    /// Until this tick, quotas apply even while the parent is calm.
+    /// Until this tick, quotas apply even below `QUOTA_PERCENT`: see `rules::LOW_WATERMARK_QUOTA_TICKS`.
     pub quotas_until: u64,
 }
 
@@ -47,7 +50,7 @@ impl Parent {
         !self.usage().is_below(EVICTION_PERCENT)
     }
 
-    /// Whether its quotas limit pages now. Evictions for producers go by them at any usage.
+    /// Whether its quotas limit pages now. Evictions for reservations use them at any usage.
     pub fn limits_pages(&self, now: u64) -> bool {
         !self.is_below_quota_threshold() || now < self.quotas_until && self.limit() > 0
     }

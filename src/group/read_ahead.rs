@@ -1,4 +1,6 @@
-//! When a queue reads its next page before a pull needs it. The host turns this on for a slow store.
+//! Reads a queue's next page before a pull needs it. **Needed only by brokers that turn read-ahead on.**
+//!
+//! Without it, consumers pause for one store read per page, which limits their throughput with a slow store.
 //!
 //! ```text
 //!              in flight   cache                  backlog
@@ -6,9 +8,9 @@
 //! read-ahead    [ 1..32 ]  [ 33..200 ][ 201..400 ]  [ 401..9000 ]   so the store works while consumers do
 //! ```
 //!
-//! Nobody needs that page yet. So it is read whole and from spare memory, or not at all: the queue neither
-//! waits nor evicts for it, and each later pull asks again. `tests/loads/read_ahead.cpp` has a load for each
-//! condition in this file.
+//! Nobody needs that page yet, so it is read whole and into spare memory, or not at all. The queue neither waits nor
+//! evicts for it, and each later pull tries again. `tests/loads/read_ahead.cpp` has a workload for each condition in
+//! this file.
 
 use super::lists::Slot;
 use super::queue::Queue;
@@ -18,26 +20,26 @@ use super::{Group, PagingPolicy};
 use crate::cursor::{NextPage, Store};
 use crate::usage::{Usage, Watch};
 
-/// Read-ahead fills no cache beyond so many pages. Consumers that take what they pull stay below that anyway.
-/// Those that put most of it back would otherwise add a page with each pull.
+/// Read-ahead fills no cache beyond this many pages. Consumers that take what they pull stay below that anyway, but
+/// those that put most of it back would add a page with each pull.
 const MAX_PAGES: u64 = 3;
 
 /// Whether the queue itself has a use for the page.
 fn is_due(page: &NextPage, cached_messages: u64, cached_bytes: u64) -> bool {
     let runs_low = cached_messages < page.messages && cached_bytes < page.bytes;
-    // Near the tail of a queue, each few new messages would get a read of their own. With gaps in the
-    // sequences, only the last read tells that the tail is near.
+    // Near the tail of a queue, every few new messages would get a read of their own. If the sequence numbers have
+    // gaps, only the last read shows that the tail is near.
     let may_be_whole = page.max_range_bytes >= page.bytes && !page.follows_end;
-    // After a failure, pulls narrow their pages down to the unreadable message. A whole page would start that
-    // over. A message that has not fitted would be read again at each pull.
+    // After a failure, pulls shrink their pages to isolate the unreadable message, and a whole page would restart that
+    // search. A message that did not fit would be read again at each pull.
     runs_low && may_be_whole && !page.follows_setback
 }
 
 /// Returns the size up to which read-ahead may fill a cache below a tracker.
 ///
-/// The quota applies in a calm broker too. Otherwise the second pages of slow consumers would fill it, be evicted
-/// unused, and be read again. From the threshold of evictions on, the size is 0: they leave a quota alone, so
-/// second pages would keep the memory that they should free.
+/// The quota applies below 70 % too, or the second pages of slow consumers would fill the broker, be evicted unused,
+/// and be read again. From `EVICTION_PERCENT`, the size is 0: evictions spare a quota, so second pages would keep the
+/// memory that they should free.
 fn max_cache_bytes(level: &Usage, policy: PagingPolicy, weight: Weight) -> u64 {
     if level.limit() == 0 {
         return NO_QUOTA;
@@ -46,14 +48,14 @@ fn max_cache_bytes(level: &Usage, policy: PagingPolicy, weight: Weight) -> u64 {
     if level.is_below(EVICTION_PERCENT) { quota } else { 0 }
 }
 
-/// Whether a reservation or a notice lacks bytes at a tracker. A cache that never runs empty could keep it
-/// waiting for ever. One that waits at another queue's limit gains nothing here, and does not count.
+/// Whether a reservation or a low-watermark notification lacks bytes at a tracker. A cache that never runs empty could
+/// keep it waiting indefinitely. Requests at another queue's limit would gain nothing, and do not count.
 fn is_awaited(level: &Watch) -> bool {
     level.has_refusal_or_shortage() || level.usage().low_watermark().is_some()
 }
 
-/// A time without read-ahead. One follows each shortage of a producer: if that does not wait, but tries again, it
-/// would otherwise find the caches full each time.
+/// A period without read-ahead. One follows each time that a producer is short of memory, because a producer that
+/// retries instead of waiting would otherwise always find the caches full.
 #[derive(Clone, Copy, Default)]
 pub struct Pause {
     end: u64,
@@ -66,20 +68,21 @@ impl Pause {
 }
 
 impl<S: Store> Queue<S> {
-    /// Whether the cache may have a second page that its consumers will never use. Then it keeps neither a window
-    /// nor a quota from a notice, or that page could pause a producer for good.
+    /// Whether the cache may hold a second page that its consumers will never use. Neither a prefetch window nor a
+    /// quota then protects it from a low-watermark notification, or that page could pause a producer indefinitely.
     pub fn has_unused_read_ahead(&self) -> bool {
         self.has_read_ahead && self.is_idle && !self.is_next_message_awaited()
     }
 
-    /// Follows an eviction. Very slow consumers and rare polls would otherwise lose a page after each pull.
+    /// Call it after an eviction. Without the pause, very slow consumers and rare polls would lose a page after each
+    /// pull.
     pub fn pause_if_read_ahead_was_wasted(&mut self) {
         if self.has_unused_read_ahead() {
             self.read_ahead_pause = Pause::starting_at(self.used_at);
         }
     }
 
-    /// Comes before a use of the queue. A pause starts over unless its consumers have worked through it.
+    /// Call it before a use of the queue. A pause restarts unless the consumers stayed busy until it ended.
     pub fn renew_pause_if_idle(&mut self, now: u64) {
         if self.is_idle && !self.has_waiting_pull() && self.used_at < self.read_ahead_pause.end {
             self.read_ahead_pause = Pause::starting_at(now);
@@ -88,8 +91,8 @@ impl<S: Store> Queue<S> {
 }
 
 impl<S: Store> Group<S> {
-    /// Follows a tick's evictions for producers. The parents would not tell of each refusal: they forget one as
-    /// soon as any group finds that it would fit.
+    /// Call it after a tick's evictions for producers. It asks the inbox about refusals, because the parents forget one
+    /// as soon as any group finds that it would fit.
     pub(super) fn pause_read_ahead_for_producers(&mut self) {
         if self.inbox.take_refusal() || self.parents.iter().any(|parent| parent.was_short) {
             self.read_ahead_pause = Pause::starting_at(self.timer.now());

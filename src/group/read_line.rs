@@ -1,32 +1,33 @@
 //! The read limit, and the line in which queues wait for their turn at the store.
 //!
-//! A read reserves the memory for its page when it starts. If thousands of reads wait for a few database connections, their
-//! reservations fill the broker, and all later pages shrink. With a read limit, a pull that finds no free slot puts its queue
-//! in a FIFO line instead. To its consumers, a queue in line looks like one whose read is in progress. When its turn comes,
-//! `next_ready` sizes the page and starts the read.
+//! A read reserves the memory for its page when it starts. If thousands of reads wait for a few database connections,
+//! their reservations fill the broker, and all later pages shrink. With a read limit, a pull that finds no free *read
+//! slot* puts its queue in a FIFO line instead. To its consumers, a queue in line looks like one whose read is in
+//! progress. When its turn comes, `next_ready` sizes the page and starts the read.
 //!
-//! A queue that lacks memory on its turn leaves the slot to the next one, because hung consumers could otherwise occupy all
-//! slots. If it has to join the line again once a parent has granted it memory, it keeps that grant: the minimum for a read,
-//! not a page.
+//! A queue that lacks memory on its turn leaves the slot to the next one, because hung consumers could otherwise occupy
+//! all slots. If it has to join the line again once a parent has granted it memory, it keeps that grant: the minimum
+//! for a read, not a page.
 //!
 //! A retry of a failed read is outside the limit: it neither waits nor takes a slot. The store may hold it back for its
-//! backoff, so a few unreadable queues would otherwise delay all others. A read that could not even start on its turn has failed
-//! too, so the next pull reports the error instead of joining the line again.
+//! backoff, so a few unreadable queues would otherwise delay all others. A read that could not even start on its turn
+//! has failed too, so the next pull reports the error instead of joining the line again.
 //!
 //! # Invariants
-//! 1. `running` is the number of reads in progress, not counting retries. No such read starts while it has reached the limit.
-//! 2. A queue is in the line exactly while its cursor has a queued read. It then has no read in progress and no request for
-//!    memory. It has reserved nothing, except for such a grant.
+//! 1. `running` is the number of reads in progress, not counting retries. No such read starts while it has reached the
+//!    limit.
+//! 2. A queue is in the line exactly while its cursor has a queued read. It then has no read in progress and no request
+//!    for memory. It has reserved nothing, except for such a grant.
 //! 3. No read that takes a slot starts ahead of a queue in the line.
 //!
 //! # Why a waiting queue always gets its turn
 //! Suppose that every read ends, and that the broker keeps calling `next_ready`.
 //!
-//! - **Slots become free.** Only a read in progress holds one, and both ways in which a read ends, `fetched` and the removal
-//!   of its queue, free it. Lowering the limit only means that more reads have to end first.
-//! - **A free slot is used.** `next_ready` takes the first queue out of the line, and starts its read there and then. That
-//!   does not depend on the consumers, which may have left, lost their credit or stopped pulling. If the queue has been
-//!   purged, lacks memory, or its store answers at once, the slot stays free for the next queue.
+//! - **Slots become free.** Only a read in progress holds one, and both ways in which a read ends, `fetched` and the
+//!   removal of its queue, free it. Lowering the limit only means that more reads have to end first.
+//! - **A free slot is used.** `next_ready` takes the first queue out of the line, and starts its read there and then.
+//!   That does not depend on the consumers, which may have left, lost their credit or stopped pulling. If the queue has
+//!   been purged, lacks memory, or its store answers at once, the slot stays free for the next queue.
 //! - **Only finitely many turns come first.** Every queue joins at the back, and stays until its turn or its removal.
 //! - **Memory and turn coincide.** A queue that lacks memory on its turn waits for it as it would without a limit
 //!   (`cursor/borrowing.rs`). It keeps what a parent grants, so others cannot take that away before its next turn.
@@ -77,7 +78,8 @@ impl ReadLine {
         ReadLine { max_reads: 0, running: 0, queues: Lists::new(heap), credits: Vec::new_in(heap.clone()) }
     }
 
-    /// Makes room for at least so many queues, if they can have to wait. After a limit is lifted, they do until the line is empty.
+    /// Makes room for at least this many queues, if they can have to wait. After a limit is lifted, they do until the
+    /// line is empty.
     pub fn grow(&mut self, slots: usize) -> Result<()> {
         if self.has_limit() || !self.is_empty() { self.allocate(slots) } else { Ok(()) }
     }

@@ -1,4 +1,8 @@
-//! Finds a queue by its ID, and notices an ID that is not of this group, or not any more.
+//! Finds a queue by its ID.
+//!
+//! Writes and reads can complete after their queue was removed, and a plain index would then reach the queue that has
+//! reused the slot. An ID therefore combines the slot with a number that is unique in the process, and every lookup
+//! compares both.
 
 use super::lists::Slot;
 use crate::error::{Error, Result};
@@ -16,7 +20,8 @@ use std::ops::Range;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct QueueId(NonZeroU64);
 
-/// The lower bits of an ID are its slot. The others are from a counter of the process, which repeats only after 2^39 steps.
+/// The lower bits of an ID are its slot. The others are from a counter of the process, which repeats only after 2^39
+/// steps.
 const SLOT_BITS: u32 = 24;
 const MAX_QUEUES: usize = 1 << SLOT_BITS;
 
@@ -131,7 +136,7 @@ impl<T> Slots<T> {
     }
 }
 
-/// Not `NotFound`: callers expect that of an `ack`, and would overlook this.
+/// This is not `NotFound`, because callers expect that error from `ack`, and would overlook the mistake.
 #[cold]
 pub(crate) fn unknown_queue() -> Error {
     Error::Misuse("queue", "was removed, or is not of this group")

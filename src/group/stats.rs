@@ -1,9 +1,11 @@
-//! The statistics of a group, where any thread can read them.
+//! The statistics of a group, in atomic counters, so that a metrics exporter can read them even if the event loop
+//! hangs.
 //!
 //! # Invariants
-//! 1. Only the thread that uses the group writes. It does so where it counts, not after each call, which keeps a cached message cheap.
-//! 2. A thread that sees the failure or the messages of a read also sees the read. Otherwise a scraper that runs beside the dispatcher
-//!    could subtract more failures than there are reads, or divide messages by 0 reads.
+//! 1. Only the group's thread writes. It updates a counter where the event happens, instead of copying all of them
+//!    after each call, which keeps a cached message cheap.
+//! 2. A thread that sees the failure or the messages of a read also sees the read. Otherwise a scraper could subtract
+//!    more failures than there are reads, or divide by zero reads.
 //! 3. Likewise, a thread that sees the end of a delivery also sees the delivery.
 
 use crate::cursor::{DeliveryStats, Evicted, ReadTotals};

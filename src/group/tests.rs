@@ -65,7 +65,8 @@ fn caches_come_by_rank_and_then_by_age() {
     assert_eq!(order, [2, 4, 1, 3, 0]);
 }
 
-/// The oldest request can fit and still wait, as a thread does in its first 10 ms. It then hides what a newer one lacks.
+/// The oldest request can fit and still wait, as a thread does in its first 10 ms. It then hides what a newer one
+/// lacks.
 #[test]
 fn from_85_percent_on_a_request_wakes_the_group_although_no_shortage_shows() {
     for (percent, sleeps_on) in [(84, true), (85, false)] {

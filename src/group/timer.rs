@@ -1,4 +1,7 @@
-//! A group's clock, which counts the host's ticks, and the queues that it has to look at again later.
+//! The group's clock, which counts the broker's ticks, and the deadlines of its queues.
+//!
+//! A tick must not scan all queues to find those that are due. All deadlines of one kind have the same length, so one
+//! FIFO list per kind stays sorted, and a tick only checks the front of each.
 
 use super::lists::{Lists, Slot, grow_to};
 use super::rules::{IDLE_TICKS, POLLING_TICKS, TWO_TICKS};
@@ -6,14 +9,15 @@ use crate::error::Result;
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
 
-/// What the group has to do at a queue in two ticks. All reminders of a queue share one deadline, so a second one can come sooner.
+/// Something that the group has to do for a queue in two ticks. A queue's reminders share one deadline, so a second one
+/// can fire sooner.
 #[derive(Clone, Copy)]
 pub enum Reminder {
     /// Its pull has failed: make it ready again.
     FailedPull,
-    /// Bytes are reserved for its pull: give them back if that has not come.
+    /// Memory is reserved for its next pull: release it if that pull has not come.
     UnusedGrant,
-    /// The ledger has passed it over: enter it again, since it may be inactive by now.
+    /// An eviction has unlisted it: list it again, because it may be inactive by now.
     Relist,
     /// A reservation lacks bytes at its own limit: evict within its quota if it is inactive.
     OwnLimit,
@@ -34,11 +38,11 @@ impl Reminders {
 pub enum Deadline {
     /// The queue has one [`Reminder`] or more.
     Reminder,
-    /// A notice waits at the queue's own tracker.
+    /// A low-watermark notification is pending at the queue's own tracker.
     LowWatermark,
-    /// The queue becomes quiet.
+    /// The queue becomes idle.
     Idle,
-    /// The queue stops expecting its consumers.
+    /// The queue stops expecting another poll.
     PollTimeout,
 }
 
@@ -120,7 +124,7 @@ impl Timer {
     }
 }
 
-/// One tick at most for each slot. They must be added in rising order.
+/// At most one deadline per slot. They must be added in ascending order.
 struct Deadlines {
     order: Lists<1>,
     ticks: Vec<u64, Heap>,

@@ -1,7 +1,8 @@
 //! Weighted quotas, which divide memory by how fast each queue is consumed.
 //!
 //! With equal quotas, a queue whose consumer hangs keeps as much memory as one that delivers a thousand messages per
-//! second. Beside 2,000 such queues, the busy ones get pages of a few messages, and make seven times the necessary reads.
+//! second. Beside 2,000 such queues, the busy ones get pages of a few messages, and make seven times the necessary
+//! reads.
 //!
 //! # The rule
 //! A queue's *weight* is the square root of the messages that it has recently consumed per 100 ticks, from 1 to 255.
@@ -12,20 +13,22 @@
 //! page        = at most 4 quotas if there is memory to spare, and otherwise 1
 //! ```
 //!
-//! - **Why the square root.** A queue with rate `r` and pages of `p` messages makes `r / p` reads. For a given sum of all
-//!   `p`, the sum of those reads is lowest if `p` is proportional to the square root of `r`. The root also makes the
-//!   feedback stable: a queue that only its small pages hold back gains weight with each read, until it has caught up.
+//! - **Why the square root.** A queue with rate `r` and pages of `p` messages makes `r / p` reads. For a given sum of
+//!   all `p`, the sum of those reads is lowest if `p` is proportional to the square root of `r`. The root also makes
+//!   the feedback stable: a queue that only its small pages hold back gains weight with each read, until it has caught
+//!   up.
 //! - **Why consumed messages count,** and not deliveries. A hung consumer receives its whole prefetch window, but
 //!   acknowledges nothing. Messages that the broker removes in flight, for example as expired, use up a page too.
-//! - **Why the mean weight.** The weighted queues divide only the sum of their equal quotas, so a group with equal quotas
-//!   under the same tracker keeps its own.
+//! - **Why the mean weight.** The weighted queues divide only the sum of their equal quotas, so a group with equal
+//!   quotas under the same tracker keeps its own.
 //! - **Why four quotas, and why not always.** See [`PageRule`].
 //!
 //! # Why the guarantees still hold
-//! The policy decides how large pages and caches may be, and which cache is evicted first. However small a queue's weight,
-//! its page and its cache may have at least its window and one message (`rules::quota`). The rules for whether a pull may
-//! read, what it may borrow and when its turn comes are the same for every policy. Nor does a weight protect a cache from a
-//! waiting producer once its consumers have stopped pulling, because such a queue yields its quota too.
+//! The policy decides how large pages and caches may be, and which cache is evicted first. However small a queue's
+//! weight, its page and its cache may have at least its window and one message (`rules::quota`). The rules for whether
+//! a pull may read, what it may borrow and when its turn comes are the same for every policy. Nor does a weight protect
+//! a cache from a waiting producer once its consumers have stopped pulling, because the quota of an inactive queue is
+//! evicted too.
 
 use super::PagingPolicy;
 use super::parent::Parent;
@@ -59,10 +62,11 @@ impl Weight {
         Weight { value, consumed: 0, rate: 0 }
     }
 
-    /// Returns the weight `ticks` after the last update, when the queue has `consumed` so many messages in all.
+    /// Returns the weight `ticks` after the last update, when the queue has `consumed` this many messages in total.
     ///
     /// The old rate counts as a measurement over `IDLE_TICKS`, and is averaged with the new one. A steady consumer
-    /// therefore gets the same rate whether it pulls in every tick or once a minute, and no tick has to visit the queue.
+    /// therefore gets the same rate whether it pulls in every tick or once a minute, and no tick has to visit the
+    /// queue.
     pub fn after(self, ticks: u64, consumed: u64) -> Weight {
         if self.value.is_none() {
             return self;
@@ -74,8 +78,8 @@ impl Weight {
         Weight { value: NonZeroU8::new(root.max(1)), consumed, rate: rate.try_into().unwrap_or(u32::MAX) }
     }
 
-    /// Returns the weight of a queue that has not been used for `IDLE_TICKS`. Only a use updates the rate, so a consumer
-    /// that hangs at full speed would otherwise keep its weight indefinitely.
+    /// Returns the weight of a queue that has not been used for `IDLE_TICKS`. Only a use updates the rate, so a
+    /// consumer that hangs at full speed would otherwise keep its weight indefinitely.
     pub fn while_idle(self) -> Weight {
         Weight { value: self.value.and(Some(NonZeroU8::MIN)), ..self }
     }
@@ -118,18 +122,18 @@ pub enum PageRule {
     /// One quota, and released messages count in the window.
     ///
     /// A weighted queue follows this rule if it shares a limit with a group that has equal quotas. That group benefits
-    /// from the memory that quotas leave unused: it gets whole pages whenever the usage is below 70 %, and keeps them until
-    /// 85 %. Larger pages would cost it up to six times its reads. It counts even before it has a backlog or a queue,
-    /// because a hung consumer keeps the page that it has read earlier.
+    /// from the memory that quotas leave unused: it gets whole pages whenever the usage is below 70 %, and keeps them
+    /// until 85 %. Larger pages would cost it up to six times its reads. It counts even before it has a backlog or a
+    /// queue, because a hung consumer keeps the page that it has read earlier.
     Equal,
     /// One quota, because evictions have not brought the usage below their threshold.
     ///
-    /// They would cut a larger page back before its delivery, and the reservations of the reads would raise the usage to
-    /// where pages have to borrow. A restart without a read limit would take three times as long.
+    /// They would cut a larger page back before its delivery, and the reservations of the reads would raise the usage
+    /// to where pages have to borrow. A restart without a read limit would take three times as long.
     Evicting,
-    /// Four quotas. Quotas add up to a quarter of the limit, which leaves most of the memory to caches that nobody uses.
-    /// These pages add up to the whole limit. They fit if queues have most of that, because a cache that is being consumed
-    /// holds half a page on average.
+    /// Four quotas. Quotas add up to a quarter of the limit, which leaves most of the memory to caches that nobody
+    /// uses. These pages add up to the whole limit. They fit if queues have most of that, because a cache that is being
+    /// consumed holds half a page on average.
     Large,
 }
 

@@ -1,7 +1,7 @@
-//! Finds the next chunk that has an item in some state, without a look at those between. Otherwise a message that is
-//! requeued in front of a million that are in flight would cost a walk over all of them.
+//! Finds the next chunk that has an item in a given state, without visiting those in between. Otherwise a message that
+//! is requeued in front of a million in flight would cost a walk over all of them.
 //!
-//! There is a bit for each chunk and state, and above those a bit for each word that is not 0.
+//! It is a bitmap with two levels: one bit per chunk and state, and above those, one bit per nonzero word.
 
 use crate::error::Result;
 use crate::memory::{Heap, reserve};
@@ -9,14 +9,15 @@ use allocator_api2::vec::Vec;
 use std::slice::from_ref;
 
 pub(super) const STATES: usize = 3;
-/// The index treats this as one more state: ready, and not pinned.
+/// The index treats this as one more state: cached, and not pinned.
 pub(super) const UNPINNED: usize = STATES;
 
 /// One word for each state.
 type Words = [u64; STATES + 1];
 
 pub(super) struct ChunkIndex {
-    /// Stands in for `chunks[0]`, and has no bit in `words`. Most queues have no further chunks, and so allocate nothing here.
+    /// Stands in for `chunks[0]`, and has no bit in `words`. Most queues have no further chunks, and so allocate
+    /// nothing here.
     front: Words,
     chunks: Vec<Words, Heap>,
     words: Vec<Words, Heap>,
@@ -37,7 +38,7 @@ impl ChunkIndex {
         }
     }
 
-    /// Makes room for so many chunks in all.
+    /// Makes room for this many chunks in all.
     pub fn reserve(&mut self, chunks: usize) -> Result<()> {
         if chunks <= 64 {
             return Ok(());

@@ -1,16 +1,20 @@
-//! Lets evictions skip uncommitted messages. The first search that meets one *pins* it, and its commit unpins it. So each is looked
-//! at once, however many there are and in whichever order they are committed. A queue that never evicts pins nothing.
+//! Lets evictions skip uncommitted messages without checking them again and again, which would take quadratic time
+//! behind a large transaction.
+//!
+//! The first search that meets one *pins* it, and its commit unpins it. Each is therefore checked once, in whichever
+//! order they are committed. A queue that never evicts pins nothing.
 //!
 //! # Invariant
-//! The index has `UNPINNED` for the last chunk, and for each chunk with a ready item that is not pinned. It may have it for others,
-//! until a search has passed them. So neither a push nor a pull has to change it.
+//! The index has the `UNPINNED` bit for the last chunk, and for every chunk with a cached item that is not pinned.
+//! Other chunks may keep a stale bit until a search clears it, so neither a push nor a pull has to update it.
 
 use super::State::Cached;
 use super::chunk_index::UNPINNED;
 use super::{Chunk, END, Entries, Message};
 
 impl Entries {
-    /// The last ready item before `end` that is not pinned. On the way, this pins each item for whose sequence `must_pin` is true.
+    /// The last cached item before `end` that is not pinned. On the way, this pins each item for whose sequence
+    /// `must_pin` is true.
     pub fn last_unpinned_before(
         &mut self,
         end: u64,
@@ -38,7 +42,7 @@ impl Entries {
         }
     }
 
-    /// Does nothing unless the item is ready and pinned.
+    /// Does nothing unless the item is cached and pinned.
     #[inline(never)]
     pub fn unpin(&mut self, sequence: u64) {
         if let Some((at, place)) = self.find(sequence, Cached) {
@@ -49,7 +53,7 @@ impl Entries {
 }
 
 impl Chunk {
-    /// A bit for each ready item that is not pinned.
+    /// A bit for each cached item that is not pinned.
     #[inline]
     pub(super) fn unpinned(&self) -> u64 {
         self.bits[Cached as usize] & !self.pinned

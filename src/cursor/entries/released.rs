@@ -1,8 +1,8 @@
-//! Marks the messages in flight whose bodies were released. They keep the state `InFlight`, so that an acknowledgement finds
-//! them like any other, at no extra cost.
+//! Marks the messages in flight whose bodies were released. They keep the state `InFlight`, so that an acknowledgement
+//! finds them like any other, at no extra cost.
 //!
 //! # Invariant
-//! The mark shares its bit with the pin of a ready message. Only uncommitted messages are pinned, and those are never
+//! The mark shares its bit with the pin of a cached message. Only uncommitted messages are pinned, and those are never
 //! delivered, so the bit is clear when a message enters the state `InFlight`. `return_to_queue` clears it again.
 
 use super::State::{self, Cached, Evicted, InFlight};
@@ -30,9 +30,9 @@ impl Entries {
 
     /// A reread from `first` may include items of any state before the returned sequence.
     ///
-    /// Evictions take runs of messages, so a reread need not span others unless bodies were released. But released messages
-    /// alternate with kept ones near the broker's threshold, and with those of competing consumers. A returned window would
-    /// then take one read per message.
+    /// Evictions take runs of messages, so a reread need not span others unless bodies were released. But released
+    /// messages alternate with kept ones near the broker's threshold, and with those of competing consumers. A returned
+    /// window would then take one read per message.
     pub fn end_of_reread_span(&self, first: u64) -> u64 {
         if !self.has_released {
             return first;
@@ -48,7 +48,7 @@ impl Entries {
         END
     }
 
-    /// Makes an item in flight ready, or evicted if it is marked. Also returns its new state.
+    /// Makes an item in flight cached, or evicted if it is marked. Also returns its new state.
     #[inline(always)]
     pub fn return_to_queue(&mut self, sequence: u64) -> Option<(&mut Message, State)> {
         let (at, place) = self.find(sequence, InFlight)?;

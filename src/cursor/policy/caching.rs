@@ -1,10 +1,14 @@
-//! Does a new message stay in memory? If not, it joins the backlog, and is read from the store when its turn has come.
+//! Decides whether a new message is cached. If not, it joins the backlog, and is read from the store later.
 //!
-//! 1. The queue must [be caching](is_caching): above all, it is not full, and has no backlog or has caught up.
-//! 2. Each parent must be below its [threshold](parent_threshold) for this message. Otherwise a queue with consumers tries
-//!    to borrow, as far as `lending::lends_to_cache` allows.
-//! 3. A message that its producer has reserved [may stay](may_exceed_thresholds) although 1 or 2 says no. If its write is
-//!    uncommitted, the question comes again at the commit.
+//! Caching saves a store read, but if every queue cached until the limit, those without consumers would leave no memory
+//! for the others' pages. So there are three questions:
+//!
+//! 1. Is the queue [caching at all](is_caching)? Mainly, it must be below its high-water mark, and have no backlog or
+//!    have caught up with it.
+//! 2. Is every parent below its [threshold](parent_threshold), which is higher for consumers that keep up? If not, a
+//!    queue with consumers tries to borrow, as far as `lending::lends_to_cache` allows.
+//! 3. With `push_reserved` only: [may the message stay](may_exceed_thresholds) although the answer to 1 or 2 is no? If
+//!    its write is uncommitted, this is decided again at the commit.
 
 use super::reading::Fill;
 use super::thresholds::{
@@ -62,8 +66,8 @@ pub fn keep(space: Space, payment: Payment, has_consumers: bool, may_exceed: imp
     }
 }
 
-/// Question 1. An evicted entry stops the cache, since a read for it has to come first. `follows_backlog`: the queue's last message is
-/// in the backlog. `has_caught_up` costs more than the rest, so it is asked only if it matters.
+/// Question 1. An evicted entry stops the cache, since a read for it has to come first. `follows_backlog`: the queue's
+/// last message is in the backlog. `has_caught_up` costs more than the rest, so it is asked only if it matters.
 #[inline(always)]
 pub fn is_caching(
     options: &Options,
@@ -78,20 +82,21 @@ pub fn is_caching(
     !follows_backlog || has_caught_up()
 }
 
-/// Whether a message may be cached behind a backlog of so many ranges. The next one that is not cached begins another range.
+/// Whether a message may be cached behind a backlog of this many ranges. The next uncached message would begin another
+/// one.
 pub fn allows_another_range(ranges: usize) -> bool {
     ranges <= MAX_BACKLOG_RANGES
 }
 
-/// Whether a queue caches again although its last message is in the backlog. That needs a backlog of less than a page, which
-/// `is_only_delayed`: it is behind an uncommitted write, or the read in progress will bring all of it. A queue that always has
-/// such a write or read never has an empty backlog, and would never cache again.
+/// Whether a queue resumes caching although its last message is in the backlog. The backlog must be less than a page,
+/// and `is_only_delayed`: it is behind an uncommitted write, or the read in progress will fetch all of it. Without this
+/// rule, a busy queue that always has such a write or read would never cache again.
 pub fn has_caught_up(options: &Options, max_backlog_messages: u64, is_only_delayed: bool) -> bool {
     max_backlog_messages < options.page_messages as u64 && is_only_delayed
 }
 
-/// Whether the `later_messages` that a read could not have are only the tail of a busy queue. Behind a long transaction they can be a
-/// real backlog, and messages that are cached behind that would take the memory of its pages.
+/// Whether the `later_messages` that a read could not include are only the tail of a busy queue. Behind a long
+/// transaction they can be a real backlog, and caching behind that would take the memory that its pages need.
 pub fn is_only_tail(options: &Options, later_messages: u64, uncommitted: u64) -> bool {
     later_messages < options.page_messages as u64 + TAIL_MESSAGES_PER_WRITE * uncommitted
 }
@@ -120,7 +125,7 @@ pub(super) fn threshold_by_lag(parent: Parent, queue: &Demand, keeping_up: u32, 
         CACHE_ANY_PERCENT
     };
 
-    // A message above 1 % of the limit lowers the threshold by its whole percents. So none goes more than 1 % beyond it.
+    // A large message lowers the threshold by its size in whole percent, so that none overshoots it by more than 1 %.
     let hundredfold_size = queue.message_bytes.saturating_mul(100);
     if hundredfold_size <= parent.limit {
         return threshold;
@@ -129,8 +134,11 @@ pub(super) fn threshold_by_lag(parent: Parent, queue: &Demand, keeping_up: u32, 
     u64::from(threshold).saturating_sub(hundredfold_size / parent.limit) as u32
 }
 
-/// Whether a reserved message stays beyond the thresholds: an uncommitted one, since to drop it would free nothing, or one that
-/// an idle consumer takes at once. Neither stays behind many committed messages. `undelivered` includes the `uncommitted` ones.
+/// This function and those below it are needed only for `push_reserved`.
+///
+/// Whether a reserved message is cached beyond the thresholds. An uncommitted one is, because dropping it would free
+/// nothing, and so is one that a waiting consumer takes at once. Neither is cached behind many committed messages.
+/// `undelivered` includes the `uncommitted` ones.
 pub fn may_exceed_thresholds(
     options: &Options,
     queue: &Demand,
@@ -145,8 +153,8 @@ pub fn may_exceed_thresholds(
     write == Write::Uncommitted || has_waiting_consumer
 }
 
-/// Whether such a message stays after its commit, as far as the queue's own limit (0: none) goes. `committed_bytes` is the
-/// usage without the uncommitted writes.
+/// Whether such a message stays after its commit, as far as the queue's own limit (0: none) goes. `committed_bytes` is
+/// the usage without the uncommitted writes.
 pub fn queue_keeps_committed(options: &Options, committed_bytes: u64, limit: u64, queue: &Demand) -> bool {
     limit == 0 || bytes_below(committed_bytes, limit, options.high_percent) > 0 || is_at_most_behind(queue, 0)
 }
@@ -157,7 +165,7 @@ pub fn parent_keeps_committed(parent: Parent, committed_bytes: u64, queue: &Dema
     is_below_threshold || is_at_most_behind(queue, parent.share() / KEEPING_UP_DIVISOR)
 }
 
-/// Whether the queue has consumers, and these have at most so many bytes in flight and in the cache.
+/// Whether the queue has consumers, and at most `bytes` in flight and in its cache.
 fn is_at_most_behind(queue: &Demand, bytes: u64) -> bool {
     queue.has_consumers && queue.held_bytes + queue.cached_bytes <= bytes
 }

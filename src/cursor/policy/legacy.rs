@@ -1,5 +1,5 @@
-//! Released functions for brokers that keep their own cursors. Our cursor does not use them. Their results are frozen, so they
-//! have numbers of their own.
+//! Released functions for brokers that keep their own cursors. **Our cursor does not use them.** Their results are
+//! frozen, so they have their own thresholds.
 
 use super::{Demand, Parent, bytes_below};
 

@@ -1,18 +1,20 @@
 //! The rules that decide what is in memory. They know no store, no tracker and no clock.
 //!
-//! 1. Any queue caches new messages while the parent is below 70 %. One whose consumers are less than a page behind does so up
-//!    to 94 %. Pages may use free bytes up to 95 %.
-//! 2. Beyond that, a queue borrows from the *reserve pool*, a tenth of the limit: [`Parent::budget`]. Its *fair share* is the pool
-//!    divided by the number of queues: [`Parent::share`].
-//! 3. Half of the pool is handed out in FIFO order. To borrow without waiting in that line, a queue needs this much of the pool
-//!    unused: its bytes in flight × the number of queues / 2, plus one small read.
+//! 1. Any queue caches new messages while the parent is below 70 %. One whose consumers are less than a page behind
+//!    does so up to 94 %. Pages may use free bytes up to 95 %.
+//! 2. Beyond that, a queue borrows from the *reserve pool*, a tenth of the limit: [`Parent::budget`]. Its *fair share*
+//!    is the pool divided by the number of queues: [`Parent::share`].
+//! 3. Half of the pool is handed out in FIFO order. To borrow without waiting in that line, a queue needs this much of
+//!    the pool unused: its bytes in flight × the number of queues / 2, plus one small read.
 //! 4. A queue with nothing in flight always gets one message, unless it has a hard limit.
 //!
-//! `docs/policy.md` and `docs/at-the-limit.md` explain these rules, and the files of this module have the exact conditions.
+//! `docs/policy.md` and `docs/at-the-limit.md` explain these rules, and the files of this module have the exact
+//! conditions.
 //!
-//! A broker that keeps its own cursors, and in which borrowed bytes count against the limit, can use the public methods of
-//! [`Parent`]. Their thresholds are 70 % for any queue, 90 % for consumers that are less than a page or a fair share behind, and
-//! 98 % for those within half of a fair share. Our cursor uses these for messages that a producer has reserved.
+//! A broker that keeps its own cursors, and in which borrowed bytes count against the limit, can use the public methods
+//! of [`Parent`]. Their thresholds are 70 % for any queue, 90 % for consumers that are less than a page or a fair share
+//! behind, and 98 % for those within half of a fair share. Our cursor uses these for messages that a producer has
+//! reserved.
 //!
 //! ```
 //! use queuecore::cursor::policy::{Demand, Parent};
@@ -24,18 +26,19 @@
 //! assert_eq!((broker.cache_mark(&queue), broker.share()), (98, 10_000));
 //! ```
 
-// # For those who change it
-// Each rule is a pure function: it gets numbers, and returns a decision. The rest of the cursor carries that out.
+// # Design
+// Each rule is a pure function from numbers to a decision, so that it can be tested without a store or a tracker. The
+// rest of the cursor carries the decisions out. `src/GLOSSARY.md` defines the terms.
 //
-//   caching.rs          does a new message stay in memory, and does it stay after its commit?
-//   reading.rs          may a read start, how large is its page, and how much of it fits when it has arrived?
-//   lending.rs          what does a queue ask its parent for, and how much may it borrow?
-//   large_requests.rs   does an acknowledgement repay the pool, or free bytes for a producer?
-//   thresholds.rs       each number in these rules, with its reason
+//   caching.rs          whether a new message is cached
+//   reading.rs          whether a read may start, and how large its page is
+//   lending.rs          what a queue asks its parents for, and how much it may borrow
+//   thresholds.rs       every number in these rules, with its reason
+//   large_requests.rs   window shrinking, which most readers can skip
 //   legacy.rs           released functions that the cursor does not use
 //
-// This file has the public types. Their released names say *budget* for the reserve pool, *share* for the fair share, *held*
-// for in flight, and *mark* for a threshold.
+// This file has the public types. Their released names say *budget* for the reserve pool, *share* for the fair share,
+// *held* for in flight, and *mark* for a threshold.
 
 pub(super) mod caching;
 pub(super) mod large_requests;
@@ -54,11 +57,11 @@ use thresholds::{
 /// How a cursor uses memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// Memory takes new messages and pages until the queue's usage reaches this percentage of its limit.
+    /// The high-water mark: the queue caches and reads messages until its usage reaches this percentage of its limit.
     pub high_percent: u32,
-    /// The most messages of a page.
+    /// The maximum number of messages in a page.
     pub page_messages: usize,
-    /// The most bytes of a page. A page has at least one message, whatever its size.
+    /// The maximum size of a page in bytes. A page has at least one message, whatever its size.
     pub page_bytes: u64,
     /// Load only as many messages as a pull asks for.
     pub lazy_dispatch: bool,
@@ -104,8 +107,8 @@ impl Options {
 pub enum Wait {
     /// A new message. All others are in flight.
     Messages,
-    /// The store: the next message is not committed yet, or an asynchronous read has not finished. That includes a read that
-    /// waits for its turn at [the group's read limit](crate::group::Group::set_max_reads).
+    /// The store: the next message is not committed yet, or an asynchronous read has not finished. That includes a read
+    /// that waits for its turn at [the group's read limit](crate::group::Group::set_max_reads).
     Commit,
     /// The queue has reached its high-water mark, and is not yet below 7/8 of that. Or the next message does not fit.
     Memory,
@@ -189,7 +192,8 @@ fn bytes_below(usage: u64, limit: u64, percent: u32) -> u64 {
     u64::try_from(threshold).unwrap_or(u64::MAX).saturating_sub(usage)
 }
 
-/// The percentage of a limit below which so many bytes fit. `None`: there is no limit, or no usage is low enough.
+/// The percentage of a limit below which `bytes` still fit. Returns `None` if there is no limit, or no usage is low
+/// enough.
 fn percent_to_fit(bytes: u64, limit: u64) -> Option<u32> {
     if limit == 0 {
         return None;

@@ -1,23 +1,27 @@
-//! May a read start, how large is its page, and how much of it fits when it has arrived? This file has the options and the
-//! queue's own limit. What the parents allow is in `lending.rs`.
+//! Decides whether a read may start, how large its page is, and how much of it fits when it arrives.
 //!
-//! # Why a read has fewer messages than `page_messages`
-//! The store gets a range, a number of messages and a number of bytes, and the lowest bound wins. In the order in which
-//! `Cursor::start_read` applies them:
+//! Large pages amortize the cost of a read, but their memory is reserved before the store answers, so pages that are
+//! larger than necessary would block other queues. This file applies the queue's options and its own limit.
+//! `lending.rs` has what the parents allow.
 //!
-//! | bound | where | applies |
+//! # Why a page has fewer messages than `page_messages`
+//! The store gets a range, a maximum number of messages and a maximum number of bytes. The smallest bound wins, and
+//! `Cursor::start_read` applies them in this order:
+//!
+//! | Bound | Applies | Where |
 //! |---|---|---|
-//! | the range | `Cursor::next_range` | it ends at the next message in memory (up to a page later if the queue releases bodies), and before the oldest uncommitted write |
-//! | messages: a part of the last page | [`next_max_retry_messages`] | after a failed read |
-//! | messages: what the pull asks for | [`plan_page`] | with `lazy_dispatch`, and while a parent is nearly full and no size is known, as after a restart |
-//! | bytes: `page_bytes` | [`plan_page`] | always |
-//! | bytes: a multiple of the expected size | [`plan_page`] | it matters only if the messages have grown |
-//! | bytes: the same part of `page_bytes` as of `page_messages` | [`plan_page`] | in a group, after a failed read, while no size is known |
-//! | bytes: what the queue's limit leaves | [`queue_free_bytes`] | if the queue has a limit |
-//! | bytes: what the parents have free or lend | `lending::borrowed_page_bytes`, which has examples, then `lending::page_bytes` | if the page does not fit below `FREE_END_PERCENT` |
+//! | The next message that is in memory or uncommitted | Always. A queue that releases bodies may read up to a page past those in memory | `Cursor::next_range` |
+//! | A quarter of the previous page's messages | After a failed read | [`next_max_retry_messages`] |
+//! | The pull's credit | With `lazy_dispatch`, and from 90 % while the message size is unknown, as after a restart | [`plan_page`] |
+//! | The option `page_bytes` | Always | [`plan_page`] |
+//! | The quota, or four weighted quotas | In a group, from 70 %. The group lowers `page_bytes` to it beforehand | `Group::size_page` |
+//! | Twice the expected bytes | If messages have grown | [`plan_page`] |
+//! | `page_bytes`, reduced like the number of messages | In a group, after a failed read, while the message size is unknown | [`plan_page`] |
+//! | The free bytes within the queue's own limit | If it has one | [`queue_free_bytes`] |
+//! | What the parents have free or can lend | If the page does not fit below 95 % | `lending::borrowed_page_bytes`, which has examples |
 //!
-//! The store may return less than that. When the page has arrived, [`fit_page`] cuts it if producers have used the queue's
-//! bytes meanwhile; the statistic `loaded` counts only what is left.
+//! The store may return less. When the page arrives, [`fit_page`] cuts it if producers have used the queue's bytes
+//! meanwhile, and the statistic `loaded` counts only what is left.
 
 use super::thresholds::{
     FILLED_BY_PRODUCERS_PERCENT, FIRST_PAGE_PERCENT, PAGE_HEADROOM_FACTOR, QUEUE_OVERDRAFT_PERCENT,
@@ -26,11 +30,12 @@ use super::thresholds::{
 use super::{Demand, Options, bytes_below, percent_to_fit};
 use crate::cursor::Message;
 
-/// Where a queue's usage is, between its watermarks.
+/// Whether a queue is full, with hysteresis.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Fill {
     NotFull,
-    /// It has reached the high watermark, and has not been below the low one since. Or its next message does not fit.
+    /// It has reached its high-water mark, and has not fallen below 7/8 of that since. Or its next message does not
+    /// fit.
     Full,
 }
 
@@ -57,7 +62,7 @@ pub struct Need {
     pub queue: Demand,
     /// The size of the next message, if a read has brought it and it did not fit.
     pub refused_bytes: Option<u64>,
-    /// The smallest of the messages that were seen lately; 0: unknown.
+    /// The smallest of the messages that were seen recently; 0: unknown.
     pub smallest_bytes: u64,
     /// The cache has a committed message that is not in flight.
     pub can_evict: bool,
@@ -70,21 +75,22 @@ impl Need {
         self.queue.held_bytes > 0 || self.can_evict
     }
 
-    /// Whether the queue may load one message that no parent has bytes for. No acknowledgement of its own would free any.
+    /// Whether the queue may load one message that no parent has bytes for. No acknowledgement of its own would free
+    /// any.
     pub fn may_overdraw(&self) -> bool {
         self.queue.held_bytes == 0 && !self.has_hard_limit
     }
 }
 
-/// What the queue's own limit says to a read.
+/// Whether the queue's own limit allows a read.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Start {
     Now,
     WhenBelow { percent: u32 },
 }
 
-/// A full queue waits for its consumers, if they have anything in flight. So does a queue whose next message does not fit,
-/// if it can free bytes. `limit` and `is_below` are those of the queue's tracker. Also returns the next [`Fill`].
+/// A full queue waits for its consumers, if they have anything in flight. So does a queue whose next message does not
+/// fit, if it can free bytes. `limit` and `is_below` are those of the queue's tracker. Also returns the next [`Fill`].
 pub fn may_start(
     options: &Options,
     need: &Need,
@@ -116,7 +122,7 @@ pub struct PageFacts {
     pub range_max_messages: u64,
     /// See [`next_max_retry_messages`].
     pub max_retry_messages: usize,
-    /// The largest of the messages that were seen lately. `None`: none was read, evicted or left to the store yet.
+    /// The largest of the messages that were seen recently. `None`: none was read, evicted or left to the store yet.
     pub largest_bytes: Option<u64>,
     /// See [`queue_free_bytes`].
     pub queue_free_bytes: u64,
@@ -176,7 +182,7 @@ pub enum Outcome {
     Failed { asked_messages: usize },
 }
 
-/// The most messages for the next read, if that bound was `most` for the last one.
+/// The bound on the next read's messages, given the bound `most` for the last one.
 pub fn next_max_retry_messages(most: usize, outcome: Outcome) -> usize {
     match outcome {
         Outcome::Loaded { .. } => most.saturating_mul(RETRY_PAGE_DIVISOR),
@@ -203,9 +209,9 @@ impl From<Outcome> for LastRead {
     }
 }
 
-/// Whether a read shows that the size of the page was not at fault: a message that has failed on its own is readable again, or
-/// has been removed. The next page can then be whole, so an outage costs one short read instead of four. Only groups with a
-/// read limit apply this rule.
+/// Whether a read shows that the size of the page was not at fault: a message that has failed on its own is readable
+/// again, or has been removed. The next page can then be whole, so an outage costs one short read instead of four. Only
+/// groups with a read limit apply this rule.
 pub fn ends_outage(last_read: LastRead, outcome: Outcome) -> bool {
     last_read == LastRead::FailedAlone && matches!(outcome, Outcome::Loaded { .. })
 }
@@ -223,7 +229,8 @@ pub fn queue_free_bytes(usage: u64, limit: u64, can_free_bytes: bool) -> u64 {
     bytes_below(usage, limit, 100)
 }
 
-/// How many messages of a page come in although the parents have no bytes for it. `is_next`: consumers have nothing before it.
+/// How many messages of a page are accepted, as an overdraft, although the parents have no bytes for it. `is_next`
+/// means that no cached message comes before it.
 pub fn unpaid_messages(need: &Need, is_next: bool) -> usize {
     if is_next && need.may_overdraw() { 1 } else { 0 }
 }
@@ -235,8 +242,8 @@ pub struct Fit {
     pub bytes: u64,
 }
 
-/// The part of a page that the queue's own limit (0: none) lets in. The first message comes in at any size, unless a wait can
-/// make it fit.
+/// The part of a page that fits within the queue's own limit, which is 0 if it has none. The first message is accepted
+/// at any size, unless waiting could make it fit.
 pub fn fit_page(page: &[Message], usage: u64, limit: u64, can_free_bytes: bool) -> Fit {
     let free_bytes = queue_free_bytes(usage, limit, can_free_bytes);
     let mut fit = Fit::default();

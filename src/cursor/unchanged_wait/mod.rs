@@ -1,13 +1,15 @@
-//! A shortcut for a queue that waits for a turn at a full broker, where most acknowledgements and empty pulls would only
-//! recompute the three requests that the queue already has.
+//! A shortcut for a queue that waits for a turn at a full broker. It changes no decision, so you can skip it.
+//!
+//! Without it, most acknowledgements and empty pulls would recompute the three requests that the queue already has.
 //!
 //! # Invariants
-//! 1. The shortcut applies only if `Waiter::reserve_or_request` would keep every request, or if a tracker is about to answer
-//!    one. A new limit, a stop and any room in the FIFO half lead to an answer, and most calls of the cursor review the requests.
-//!    That leaves the bytes in flight, the number of queues, the prefetch window, and the usage of the queue and its parents,
-//!    which the shortcut checks on every call. A pull that races with an answer behaves as if it had come first.
-//! 2. No wake-up is lost. The shortcut leaves the wait armed, so any answer that it has not seen calls `on_ready`. After a
-//!    call of `on_ready` it no longer applies, because the next pull must arm a new wait.
+//! 1. The shortcut applies only if `Waiter::reserve_or_request` would keep every request, or if a tracker is about to
+//!    complete one. A new limit, a stop and any room in the FIFO half complete a request, and most calls of the cursor
+//!    review the requests. That leaves the bytes in flight, the number of queues, the prefetch window, and the usage of
+//!    the queue and its parents, which the shortcut checks on every call. A pull that races with an outcome behaves as
+//!    if it had come first.
+//! 2. No wake-up is lost. The shortcut leaves the wait armed, so any outcome that it has not seen invokes the wake-up
+//!    callback. After that, it no longer applies, because the next pull must arm a new wait.
 
 #[cfg(all(test, loom))]
 mod loom_models;
@@ -20,8 +22,8 @@ use crate::usage::Source;
 impl<S: Store> Cursor<S> {
     /// Whether the last pull still waits for a turn, and another one would leave that wait exactly as it is.
     ///
-    /// The caller must have changed nothing but the messages in flight, by removing one. The queue then still has to read,
-    /// and has neither a failure to report nor a message to evict.
+    /// The caller must have changed nothing but the messages in flight, by removing one. The queue then still has to
+    /// read, and has neither a failure to report nor a message to evict.
     #[inline(always)]
     pub(super) fn is_wait_unchanged(&self) -> bool {
         self.waiter.is_waiting() && self.would_repeat_requests()

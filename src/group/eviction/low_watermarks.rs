@@ -1,5 +1,13 @@
-//! Evictions for a host that waits in `notify_below` at a parent. It has paused its producers, and caches would keep the usage above
-//! its mark. Each group enters at that parent what it could evict, and evicts once all of these *offers* are enough together.
+//! **Needed only by brokers that call `notify_below` on a parent of their queues.** The paging guide uses a write
+//! budget instead.
+//!
+//! Such a broker pauses its producers until the usage falls below a low watermark, which caches could prevent
+//! indefinitely. But evicting for a watermark that is out of reach would only cause rereads. So in `next_ready` and
+//! `tick`, each group publishes an *offer* at the parent, the bytes that it could evict, and evicts only if all offers
+//! together are enough (`rules::can_reach_low_watermark`).
+//!
+//! Queues without consumers are evicted first. The largest caches of the others follow once the usage is at 70 % or has
+//! stopped falling (`rules::CatchUpPeriod`).
 
 use crate::cursor::{Evicted, Store};
 use crate::group::Group;
@@ -17,7 +25,7 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Chooses who yields next, and evicts there. `None`: this group has nothing to do for the notices at that parent.
+    /// Evicts from the next cache. Returns `None` if this group has nothing to do for the notifications at that parent.
     fn evict_step_for_low_watermark(&mut self, level: usize) -> Option<Evicted> {
         let (low_watermark, all) = self.update_offer(level)?;
         let limit = self.parents[level].limit();
@@ -41,7 +49,7 @@ impl<S: Store> Group<S> {
         Some(evicted)
     }
 
-    /// Returns the notice that waits at a parent, and the sum of all groups' offers.
+    /// Returns the notification that is pending at a parent, and the sum of all groups' offers.
     fn update_offer(&mut self, level: usize) -> Option<(LowWatermark, EvictionOffer)> {
         let (parent, now) = (&mut self.parents[level], self.timer.now());
         let Some(low_watermark) = parent.usage().low_watermark() else {

@@ -1,18 +1,33 @@
-//! How a group takes memory back. Each file serves one kind of need from this table. This one has the steps that
-//! they share, and the evictions from 85 % on. `group/mod.rs` defines the words.
+//! Decides which caches are evicted, and for whom.
 //!
-//! | who needs memory | when | who yields, in this order | what stays |
-//! |---|---|---|---|
-//! | the next reads, from 85 % on | before a read; `next_ready`, `tick`, `consumers_left` | queues without consumers; then the largest caches | quotas |
-//! | a producer that waits or was refused at a parent | `next_ready`, `tick` | queues without consumers; the largest caches beyond their quotas; from the second tick on, inactive queues | the quotas of the others. During a backoff, all caches for consumers |
-//! | a producer at a queue's own limit | `next_ready`, then every second tick | that queue, if its cache is enough | its quota, until it is inactive |
-//! | `notify_below` at a parent | `next_ready`, `tick` | if that can reach the mark: queues without consumers; then the largest caches, once the usage is at 70 % or has stopped falling | windows; and a quarter of the limit in all, unless the caches of quiet queues cover what is missing |
-//! | `notify_below` at a queue's own limit | `next_ready`, then every second tick | that queue, if that can reach the mark, and it has no consumers or is quiet | its quota |
-//! | a queue for which the reserve pool is used up | `tick` | queues without consumers that have borrowed, in FIFO order | what is not borrowed |
-//! | a queue that waits for the pool, or got a short page from it | `tick` | all queues that have used lent shares, or whose consumers have left | their own shares; their windows, until they are inactive |
+//! A cached message saves a store read, but its memory may be needed more urgently elsewhere. Without evictions, the
+//! caches of queues that nobody consumes would block producers and shrink other queues' pages indefinitely. Messages in
+//! flight and uncommitted writes are never evicted.
 //!
-//! Messages in flight and uncommitted writes always stay. With several levels of parents, the strictest counts.
-//! Consumers that have come back within 1,000 ticks *poll*, and their queue has consumers between their polls too.
+//! # The usual rule
+//! While any parent is at 85 % of its limit or above, the group evicts to make room for the next reads. It checks
+//! before every read, and in `next_ready`, `tick` and `consumers_left`. Each step takes up to about 1 % of the limit
+//! from the cache with the highest rank (`rules::rank`), newest messages first:
+//!
+//! 1. Queues without consumers come first, and keep nothing.
+//! 2. Then come the largest caches, relative to their weights if they have any. These keep their quotas.
+//!
+//! With several parents, the smallest quota applies. A queue whose consumers poll regularly counts as having consumers
+//! between the polls too (`queue/consumers.rs`).
+//!
+//! # Other reasons for an eviction
+//! These apply at any usage. A broker that follows the paging guide meets only the first, unless one message exceeds
+//! 5 % of a limit.
+//!
+//! | Who needs memory | Who is evicted | File |
+//! |---|---|---|
+//! | A queue that needs the reserve pool | Borrowers without consumers, and users of lent shares | `pool.rs` |
+//! | A reservation at a parent | The usual order, and then inactive queues | `producers.rs` |
+//! | A low-watermark notification at a parent | The usual order, down to the prefetch windows | `low_watermarks.rs` |
+//! | Either of those at a queue's own limit | That queue | `own_limit.rs` |
+//!
+//! A cursor also evicts its own messages, which the group does not count: when its consumers leave, and when later
+//! messages hold the memory that its next read needs (`cursor/pull.rs`), or after `push_reserved`.
 
 mod low_watermarks;
 mod own_limit;
@@ -25,13 +40,13 @@ use super::rules::{self, MAX_STEPS_PER_CALL, NO_QUOTA};
 use crate::cursor::{Evicted, Store};
 
 impl<S: Store> Group<S> {
-    /// The smallest base quota among the parents that limit pages now. `NO_QUOTA` if there is none.
+    /// Returns the smallest base quota among the parents that limit pages now, or `NO_QUOTA` if none does.
     pub(super) fn base_quota(&self) -> u64 {
         let limiting = self.parents.iter().filter(|parent| parent.limits_pages(self.timer.now()));
         limiting.map(|parent| parent.base_quota(self.policy)).min().unwrap_or(NO_QUOTA)
     }
 
-    /// Evicts until each parent is below the threshold, or no cache exceeds its quota.
+    /// Evicts until every parent is below `EVICTION_PERCENT`, or no cache exceeds its quota.
     #[inline(always)]
     pub(super) fn evict_above_threshold(&mut self) {
         if self.index.caches().has_any_beyond_window()
@@ -53,14 +68,14 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Tells the other groups of each parent that is still above the threshold after this one's evictions.
+    /// Asks the other groups to evict, at each parent that this group's evictions have left above the threshold.
     pub(super) fn ask_other_groups(&self) {
         for parent in &self.parents {
             parent.usage().announce_threshold(parent.is_above_eviction_threshold());
         }
     }
 
-    /// Evicts about `bytes` at the queue with the highest rank. `None`: no cache exceeds its quota.
+    /// Evicts about `bytes` from the queue with the highest rank. Returns `None` if no cache exceeds its quota.
     fn evict_beyond_quota(&mut self, base_quota: u64, bytes: u64) -> Option<Evicted> {
         if !rules::exceeds_quota(self.index.caches().highest_rank(), base_quota) {
             return None;
@@ -75,7 +90,7 @@ impl<S: Store> Group<S> {
         Some(evicted)
     }
 
-    /// Evicts about `bytes` at a queue without consumers. `None`: none of them has anything to evict.
+    /// Evicts about `bytes` from a queue without consumers. Returns `None` if none has anything to evict.
     fn evict_without_consumers(&mut self, bytes: u64) -> Option<Evicted> {
         self.evict_beyond_quota(NO_QUOTA, bytes)
     }

@@ -1,5 +1,12 @@
-//! Evictions for reservations and notices at the limit of one queue. Only that queue can help, so it skips those that lack more
-//! bytes than it can evict. A tick does not visit all queues, so the timer brings the group back for as long as any waits.
+//! **Needed only by brokers whose producers wait, or call `notify_below`, at a queue's own limit.**
+//!
+//! The queue's cache could keep such a request waiting indefinitely, and no other queue can help. So the queue evicts,
+//! but only if its cache can cover what is missing, because any other eviction would be wasted. For a reservation, it
+//! keeps its quota until it is inactive. For a notification, it evicts only if it is idle or has no consumers, and
+//! keeps its quota unless it has read ahead in vain.
+//!
+//! The first attempt is in `next_ready`. A tick does not visit all queues, so the timer repeats the attempt every
+//! second tick while a request waits.
 
 use crate::cursor::Store;
 use crate::group::Group;

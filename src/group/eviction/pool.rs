@@ -1,5 +1,8 @@
-//! Evictions for queues that need a reserve pool. They do not depend on the usage: a full tenant needs the broker's pool even while the
-//! broker is nearly empty.
+//! Evictions that return borrowed bytes to the reserve pool.
+//!
+//! Borrowed bytes normally return with acknowledgements, but a cache that nobody consumes would keep them indefinitely,
+//! and block the queues that need the pool. Each tick therefore reclaims them if a pool is short. This does not depend
+//! on the usage, because a full tenant needs the broker's pool even while the broker is nearly empty.
 
 use crate::cursor::Store;
 use crate::group::Group;
@@ -8,7 +11,7 @@ use crate::group::timer::Reminder;
 use std::mem::replace;
 
 impl<S: Store> Group<S> {
-    /// While a pool is used up, queues without consumers repay it: they might keep its bytes for ever.
+    /// While a pool is exhausted, queues without consumers evict what they have borrowed, in FIFO order.
     pub(in crate::group) fn repay_short_pools(&mut self) {
         for _ in 0..MAX_STEPS_PER_CALL {
             let borrower =
@@ -16,12 +19,14 @@ impl<S: Store> Group<S> {
             let Some(queue) = borrower.filter(|queue| queue.cursor.is_any_pool_short()) else { return };
             let evicted = queue.evict_for_others(queue.cursor.borrowed_bytes());
             self.index.count_eviction(queue, evicted);
-            // Any debt that is left is for uncommitted writes. The end of each lists the queue again.
+            // Any remaining debt is for uncommitted writes. The completion of each one lists the queue again.
             self.index.unlist_borrower(queue);
         }
     }
 
-    /// Takes lent shares back if any queue waits for a pool. One with nothing in flight never waits, so its short page counts too.
+    /// If any queue waits for a pool, evicts what was borrowed with lent shares, including what queues have kept after
+    /// their consumers left. `rules::kept_after_reclaim` says what stays. A queue with nothing in flight gets a short
+    /// page instead of waiting, so short pages trigger this too.
     pub(in crate::group) fn reclaim_lent_shares(&mut self) {
         let (parent, now) = (self.index.parent(), self.timer.now());
         let short_pages = parent.short_pages();

@@ -1,17 +1,20 @@
-//! Evictions for a reservation that waits at a parent, or was refused there. That can be far below 85 %: a reservation of 40 % does
-//! not fit beside a cache of 70 %.
+//! Evictions for a reservation that waits at a parent, or was refused there.
 //!
-//! # When a producer gets its bytes
-//! | call of the host | what yields |
+//! **A broker with a write budget needs this file only for the read of a message above 5 % of the limit,** which is a
+//! reservation too (`cursor/policy/lending.rs`). Otherwise, it serves producers that reserve at the memory tracker.
+//!
+//! A reservation can be blocked far below 85 %: one of 40 % does not fit beside caches of 70 %, and would wait
+//! indefinitely. The group therefore evicts for it, and widens the scope while it still does not fit:
+//!
+//! | Call | What is evicted |
 //! |---|---|
-//! | the next `next_ready`, and each later one | caches of queues without consumers, then what exceeds a quota |
-//! | the first tick | the same. It notes that bytes are still missing |
-//! | the second tick, and each later one | also the quotas of inactive queues: the highest rank first, and within it the queue that has had it longest |
+//! | Every `next_ready`, and the first tick | Caches of queues without consumers, and then whatever exceeds a quota |
+//! | Every tick from the second | Also the quotas of inactive queues: the highest rank first, and within a rank the oldest |
 //!
-//! That search passes over a queue that is still active. No eviction by rank sees that queue until its next pull or push, or
-//! until its reminder within two ticks. So a producer can wait a tick longer than the queue takes to become inactive.
+//! The search for inactive queues takes each active one out of the eviction order, until its next pull or push, or its
+//! reminder within two ticks. A producer can therefore wait one tick longer than a queue takes to become inactive.
 //!
-//! If queues with consumers have evicted and that was not enough, they yield nothing more during a backoff.
+//! If evicting from queues with consumers was not enough, they are spared for a while (`rules::Backoff`).
 
 use crate::cursor::Store;
 use crate::group::Group;
@@ -24,15 +27,15 @@ use crate::usage::Shortage;
 #[derive(PartialEq)]
 enum Attempt {
     AllFit,
-    /// Nothing more is within reach.
+    /// Nothing more can be evicted within the scope.
     Exhausted,
-    /// It has to go on later: there is a backoff, or the call has done enough.
+    /// It has to continue later, because of a backoff or the limit on steps per call.
     Postponed,
 }
 
 /// What one step of an attempt has done.
 enum Step {
-    /// It has got further, and no consumer has lost a cached message.
+    /// It has made progress, and no consumer has lost a cached message.
     Free,
     /// A queue with consumers has evicted, and will have to read again.
     Costly,
@@ -40,7 +43,7 @@ enum Step {
     NothingInScope,
 }
 
-/// Which reservation the steps of one attempt were for. It keeps the parent's backoff up to date.
+/// Remembers which reservation the steps of one attempt were for, in order to update the parent's backoff.
 #[derive(Default)]
 struct Progress {
     of_last_step: Option<Shortage>,
@@ -48,7 +51,7 @@ struct Progress {
 }
 
 impl Progress {
-    /// Returns the reservation for the next step. If that is another one, the last has come to fit.
+    /// Returns the reservation for the next step. If it differs from the previous one, that one fits now.
     fn next_shortage(&mut self, parent: &mut Parent) -> Option<Shortage> {
         let next = parent.watch.shortage();
         let fits_now = |last: &mut Shortage| next.is_none_or(|next| next.ticket != last.ticket);
@@ -71,7 +74,7 @@ impl Progress {
         self.of_last_costly_step = self.of_last_step;
     }
 
-    /// Begins a backoff if consumers have lost messages in vain.
+    /// Begins a backoff if queues with consumers were evicted to no effect.
     fn give_up(self, parent: &mut Parent, shortage: Shortage, now: u64) {
         if self.of_last_costly_step.is_some() {
             parent.backoff = parent.backoff.after_failure(shortage.bytes, now);
@@ -97,7 +100,7 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Evicts what reservations lack at each parent, also at inactive queues if the last tick has left a shortage there.
+    /// Like `evict_for_reservations`, but includes inactive queues at each parent where the last tick left a shortage.
     pub(in crate::group) fn evict_for_reservations_in_tick(&mut self) {
         self.may_have_shortage = false;
         for level in 0..self.parents.len() {
@@ -131,7 +134,7 @@ impl<S: Store> Group<S> {
         Attempt::Postponed
     }
 
-    /// Chooses who yields next, and evicts there.
+    /// Chooses the next cache, and evicts from it.
     fn evict_step_for_reservation(&mut self, level: usize, shortage: Shortage, scope: EvictionScope) -> Step {
         let limit = self.parents[level].limit();
         let step = rules::eviction_step(limit);
@@ -150,10 +153,11 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Frees `bytes` of the parents at inactive queues, or all that these have.
+    /// Frees `bytes` at the parents by evicting from inactive queues, or as much as those have.
     ///
-    /// It passes over any number of others, or busy queues could hide the inactive ones for ever. Each of them has had a call or a
-    /// reminder since it was last passed over, so this adds only a constant to the cost of those.
+    /// It unlists any number of active queues on the way, because they could otherwise hide the inactive ones
+    /// indefinitely. Each was relisted by a call or a reminder since the last search, so the amortized cost is
+    /// constant.
     fn evict_at_inactive_queues(&mut self, bytes: u64) -> Step {
         let (mut freed, mut messages) = (0, 0);
         while freed < bytes

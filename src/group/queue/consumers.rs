@@ -1,20 +1,23 @@
-//! Whether a queue has consumers. They arrive with a pull, and leave when the host says so.
+//! Tracks whether a queue has consumers. They arrive with a pull, and leave with `consumers_left`.
 //!
-//! | event | `NoneYet` | `Attached` | `Polling` | `BetweenPolls` | `Gone` |
+//! A polling consumer leaves after every poll. If its queue lost its cache each time, every poll would cost a store
+//! read. Consumers that have returned within `POLLING_TICKS` are therefore expected to return again, and their queue
+//! counts as having consumers between polls.
+//!
+//! | Event | `NoneYet` | `Attached` | `Polling` | `BetweenPolls` | `Gone` |
 //! |---|---|---|---|---|---|
-//! | a pull, within `POLLING_TICKS` of a departure | | | | `Polling` | `Polling` |
-//! | any other pull | `Attached` | | | `Attached` | `Attached` |
+//! | A pull within `POLLING_TICKS` of a departure | | | | `Polling` | `Polling` |
+//! | Any other pull | `Attached` | | | `Attached` | `Attached` |
 //! | `consumers_left` | | `Gone` | `BetweenPolls` | | |
-//! | `POLLING_TICKS` have passed since | | | | `Gone` | |
+//! | `POLLING_TICKS` pass after a departure | | | | `Gone` | |
 
 use crate::group::rules;
 
 #[derive(Clone, Copy)]
 pub enum Consumers {
     Attached,
-    /// Like `Attached`, after a short absence. So they will be expected back.
+    /// Attached again after a short absence.
     Polling,
-    /// They are not present, but expected.
     BetweenPolls(Departure),
     Gone(Departure),
     NoneYet,
@@ -24,7 +27,8 @@ use Consumers::*;
 #[derive(Clone, Copy)]
 pub struct Departure {
     pub tick: u64,
-    /// They have asked for a message, and left during its read or after its arrival, before a pull got it.
+    /// The consumers asked for a message, and left during its read or before a pull collected it. They are then *owed*
+    /// that message: see `rules::owed_bytes`.
     pub is_before_delivery: bool,
 }
 

@@ -1,4 +1,8 @@
-//! How one queue gives up memory. Each method evicts whole messages, the newest first. `eviction/` chooses the queue.
+//! Evicts from one queue, once `eviction/` has chosen it.
+//!
+//! Each method evicts whole messages, newest first, because the oldest are needed soonest. They differ in what they
+//! leave. Most keep a next message that consumers wait for, because it could otherwise be read and evicted forever
+//! without being delivered.
 
 use super::Queue;
 use crate::cursor::{Directive, Evicted, Store};
@@ -10,7 +14,7 @@ impl<S: Store> Queue<S> {
         let quota = self.quota(base_quota);
         let evicted = self.cursor.evict_beyond(quota.max(self.owed_bytes()), bytes);
         if evicted.bytes < bytes {
-            // Without this, the queue would keep its rank, and be asked again without end.
+            // Exclude what is left from the rank, or this queue would be chosen again forever.
             self.eviction_leftover_bytes = self.cursor.evictable_bytes().saturating_sub(quota);
         }
         evicted
@@ -22,8 +26,8 @@ impl<S: Store> Queue<S> {
         self.cursor.evict_beyond(0, bytes)
     }
 
-    /// Gives `bytes` back to the parents or their pools, whatever the quota. A message that consumers are owed gives up its bytes and
-    /// stays as the queue's overdraft, unless the queue has a hard limit.
+    /// Releases `bytes` at the parents or their pools, regardless of the quota. A message that consumers are owed
+    /// stays, as the queue's overdraft, unless the queue has a hard limit.
     pub fn evict_for_others(&mut self, bytes: u64) -> Evicted {
         if !self.consumers.are_owed_a_message() {
             return self.evict_within_quota(bytes);
@@ -32,8 +36,9 @@ impl<S: Store> Queue<S> {
         self.cursor.evict_or_overdraw(bytes)
     }
 
-    /// Evicts up to about `bytes` for a notice. A message that is in part within the window goes too, since the surplus counts on that.
-    /// One that consumers wait for stays, or its read and the next notice could take turns without end.
+    /// Evicts up to about `bytes` for a low-watermark notification. A message that is partly within the prefetch window
+    /// is evicted too, because `surplus` has counted on that. One that consumers wait for stays, or its read and the
+    /// next notification could alternate forever.
     pub fn evict_for_low_watermark(&mut self, bytes: u64) -> Evicted {
         let step = rules::step_for_low_watermark(self.cursor.evictable_bytes(), self.window_bytes);
         let evicted =
@@ -50,9 +55,10 @@ impl<S: Store> Queue<S> {
         }
     }
 
-    /// Gives back the cached bytes that the queue could borrow only because others rested.
+    /// Evicts what the queue could borrow only because others lent their shares.
     pub fn evict_lent_shares(&mut self, now: u64) -> Evicted {
-        // The page that a poll has asked for waits for the next poll. It has nothing of the FIFO half.
+        // The page that a poll has asked for stays for the next poll. It holds nothing of the FIFO half, so it delays
+        // no turn.
         if self.consumers.are_owed_a_message() && self.consumers.are_between_polls() {
             return Evicted::default();
         }

@@ -1,4 +1,7 @@
-//! What the ledger needs to know of one queue.
+//! Computes what the `QueueIndex` records about one queue.
+//!
+//! The queue keeps the values that were last recorded, so that an update can apply the difference. Without that copy,
+//! the index would have to recompute its totals from all queues.
 
 use super::Queue;
 use crate::cursor::{Store, Wait};
@@ -7,7 +10,6 @@ use crate::group::rules::{self, Claim};
 use crate::group::weights::Weight;
 use crate::usage::Claims;
 
-/// The ledger's entry for a queue.
 #[derive(Default)]
 pub struct IndexEntry {
     pub rank: Rank,
@@ -15,12 +17,11 @@ pub struct IndexEntry {
     pub roles: Roles,
 }
 
-/// What a cache beyond its window could free at the parents for a notice.
+/// The bytes beyond its prefetch window that a cache could free for a low-watermark notification.
 #[derive(Clone, Copy, Default)]
 pub enum Surplus {
     #[default]
     None,
-    /// The queue expects no consumers.
     WithoutConsumers {
         bytes: u64,
     },
@@ -31,15 +32,15 @@ pub enum Surplus {
     },
 }
 
-/// Where the ledger counts or lists a queue.
+/// The counts and lists of the index that include a queue.
 #[derive(Clone, Copy, PartialEq, Default)]
 pub struct Roles {
     pub claim: Claim,
     /// Its last pull waits for memory.
     pub is_waiting: bool,
-    /// It expects no consumers, and has bytes of the reserve pool.
+    /// It has no consumers, but holds bytes of the reserve pool.
     pub borrows_without_consumers: bool,
-    /// It may have bytes of the pool only because other queues rested.
+    /// It may hold bytes of the pool only because other queues lent their shares.
     pub uses_lent_shares: bool,
 }
 

@@ -1,14 +1,16 @@
-//! Reserved bytes that a pull no longer needs, and that others wait for.
+//! Reserved bytes that a pull no longer needs, and that other requests are waiting for.
 //!
-//! To give them back would run their callbacks, which a pull must not do without a hard limit. So the pull *abandons* them at
-//! the queue's parent. The next other call of a cursor with that parent gives them back, and so does a `tick` at any tracker
-//! with the same root. A tick only goes up, so the root has a list of the trackers below it that may have abandoned bytes.
+//! Releasing them would run those requests' callbacks, which could deadlock on a lock that the broker holds during
+//! pulls. Without a hard limit, a pull therefore *abandons* the bytes at the queue's parent. They are released by the
+//! next call other than a pull of any cursor with that parent, or by a `tick` at any tracker with the same root. A tick
+//! only travels upwards, so the root lists the trackers below it that may have abandoned bytes.
 //!
 //! # Invariants
-//! 1. A tracker with abandoned bytes is the root, or is on its list, or a thread is about to list it or to take the bytes.
-//! 2. A tracker is on the list only while one of its children has a cursor. So the list keeps nothing alive that the host has
-//!    destroyed, and a visit may begin under the lock of the list.
-//! 3. The lock of the list comes before that of a link. No other lock is held with them.
+//! 1. A tracker with abandoned bytes is the root or is on its list, or a thread is about to list it or to take the
+//!    bytes.
+//! 2. A tracker is on the list only while one of its children has a cursor. The list therefore keeps nothing alive that
+//!    the broker has destroyed, and a visit (`waiting/visit.rs`) may begin under the list's lock.
+//! 3. The list's lock is taken before that of a link. No other lock is held with them.
 
 use super::cursors::{Lender, PerSource, Reservations, Source};
 use crate::memory::Shared;
@@ -69,13 +71,14 @@ struct Link {
 }
 
 impl Lender {
-    /// Gives bytes back without running a callback: if somebody waits for them, `release_abandoned` or a tick has to follow.
-    /// Only a request that another thread makes at this moment can get its callback here.
+    /// Releases bytes without running a callback. If a request waits for them, `release_abandoned` or a tick has to
+    /// follow. Only a request that another thread makes at this very moment can get its callback here.
     pub fn abandon(&self, reserved: Reservations) {
         for source in Source::ALL.into_iter().filter(|source| reserved[*source] > 0) {
             let tracker = self.tracker(source);
             if tracker.path().any(|level| level.lock().waiters.has(QUEUED)) {
-                // The bytes first. Otherwise a tick on another thread could take this tracker off the list and miss them.
+                // The bytes first. Otherwise a tick on another thread could take this tracker off the list and miss
+                // them.
                 self.abandoned().bytes[source].fetch_add(reserved[source], Release);
                 self.join_list();
             } else {
@@ -91,7 +94,7 @@ impl Lender {
         }
     }
 
-    /// The abandoned bytes, which are the caller's now.
+    /// Transfers the abandoned bytes to the caller.
     pub fn take_abandoned(&self) -> Reservations {
         if !self.has_abandoned() {
             return Reservations::default();
@@ -112,8 +115,8 @@ impl Lender {
         }
     }
 
-    /// Gives back the bytes of the trackers that are on this root's list now. Pulls on other threads may add more than this thread
-    /// can serve, so those wait for the next call.
+    /// Releases the bytes of the trackers that are on this root's list now. Pulls on other threads may add more faster
+    /// than this thread can serve them, so those wait for the next call.
     pub(in crate::usage) fn release_abandoned_below(&self) {
         let root = self.tracker(Source::Free);
         let joined_before = sync::lock(&self.abandoned().list).joined;
@@ -123,7 +126,7 @@ impl Lender {
                 return;
             }
             let Some(first) = list.pop() else { return };
-            // The host knows nothing of this thread at that tracker, and may be destroying it.
+            // The broker knows nothing of this thread at that tracker, and may be destroying it.
             let visited = root.enter(Some(first.tracker(Source::Free)));
             drop(list);
             // Each level is served on the way up, whatever the subtraction reports.

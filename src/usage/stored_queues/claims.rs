@@ -1,9 +1,9 @@
-//! Counts the queues that divide a tracker's quotas, across all groups below it. `group/weights.rs` turns the counts into
-//! quotas.
+//! Counts the queues that divide a tracker's quotas, across all groups below it. If each group counted only its own,
+//! each would hand out a quarter of the limit. `group/weights.rs` turns the counts into quotas.
 //!
 //! # Invariants
-//! 1. The counts are the sum of what the groups below have added. A group subtracts only what it has added before, so no
-//!    count is ever negative. Adding a queue creates the counts of all its parents, before it can have a claim.
+//! 1. The counts are the sum of what the groups below have added. A group subtracts only what it has added before, so
+//!    no count is ever negative. Adding a queue creates the counts of all its parents, before it can have a claim.
 //! 2. The number of weighted queues and the sum of their weights share one atomic word. A thread that reads them while
 //!    other groups make changes therefore always gets a mean weight that was true at some moment.
 //!

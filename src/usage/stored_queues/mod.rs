@@ -1,12 +1,15 @@
-//! All that a tracker has only for stored queues. A reader of the counter can skip this folder.
+//! The parts of a tracker that only paging uses, apart from window shrinking in `waiting/stuck.rs`. Skip this directory
+//! if you only need memory limits.
 //!
-//! | file | job | used by |
+//! Queues on different threads share nothing but their trackers, so everything that they coordinate lives here.
+//!
+//! | File | Purpose | Used by |
 //! |---|---|---|
-//! | `cursors.rs` | the reserve pool, and the reservations of reads | cursors |
-//! | `abandoned.rs` | reserved bytes that a pull must not hand on itself | cursors |
-//! | `shortage.rs` | who lacks bytes, and how the groups learn of it | groups |
-//! | `claims.rs` | how many queues divide the quotas, and their weights | groups |
-//! | `refusals.rs` | the sizes of reservations that were refused | `shortage.rs` |
+//! | `cursors.rs` | The reserve pool, and the reservations of reads | Cursors |
+//! | `abandoned.rs` | Reserved bytes that a pull must not release itself | Cursors |
+//! | `shortage.rs` | Who lacks memory, and how the groups learn of it | Groups |
+//! | `claims.rs` | How many queues divide the quotas, and their weights | Groups |
+//! | `refusals.rs` | The sizes of reservations that were refused | `shortage.rs` |
 
 mod abandoned;
 pub(super) mod claims;

@@ -1,4 +1,5 @@
-//! What is left of reservations that a tracker has refused. `shortage.rs` says why two sizes are kept.
+//! Remembers the sizes of refused reservations, so that groups can evict for producers that do not wait. `shortage.rs`
+//! explains why it keeps two.
 
 use crate::sync::{AtomicI64, Ordering::*};
 
@@ -37,8 +38,8 @@ impl Refusals {
         _ = self.largest.compare_exchange(bytes, Refusals::NO_LARGEST, Relaxed, Relaxed);
     }
 
-    /// A group clears its watcher's, and then the tracker's. A producer's `add` that sees the second must see the first too, or its
-    /// size would be lost, and none like it be passed on again.
+    /// A group clears its watcher's sizes first, and then the tracker's. A producer's `add` that sees the second must
+    /// see the first too, or its size would be lost, and no similar one would be passed on again.
     pub fn clear(&self) {
         self.smallest.store(Refusals::NO_SMALLEST, Release);
         self.largest.store(Refusals::NO_LARGEST, Release);

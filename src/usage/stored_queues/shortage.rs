@@ -1,14 +1,20 @@
-//! How those who cache messages below a tracker learn that somebody else needs its bytes. A tracker cannot take bytes back, so it
-//! only tells its *watchers* to look at it.
+//! Tells the groups below a tracker that somebody needs memory.
 //!
-//! A reservation that waits is among the tracker's requests. Of one that was refused, nothing would be left. So each watcher keeps its
-//! size: until it fits, or until that watcher has done what it can. Of several it keeps the smallest and the largest. With one
-//! alone, a hopeless reservation would hide all others, or one that fits a moment later would.
+//! A tracker cannot reclaim bytes, so a producer could wait indefinitely behind caches. Each group therefore registers
+//! a *watcher*, which the tracker calls when a request begins to wait or is refused. The group then asks what is
+//! missing, and evicts.
+//!
+//! A waiting reservation is among the tracker's requests, but a refused one leaves no trace. So each watcher remembers
+//! its size, until it fits or that watcher has done what it can. Of several, it keeps the smallest and the largest.
+//! With only one size, either a hopeless reservation or one that fits a moment later would hide all others.
+//!
+//! `LowWatermark`, `EvictionOffer` and `GroupOffer` are needed only for low-watermark notifications.
 //!
 //! # Invariants
 //! 1. No lock is held while a watcher runs or is dropped.
-//! 2. A watcher keeps its place until it is removed. So a thread that visits them one by one misses none that was there before.
-//! 3. Each time that a request begins to wait at a level, the watchers of that level are called, and no others.
+//! 2. A watcher keeps its index until it is removed, so a thread that calls them one by one misses none that existed
+//!    when it began.
+//! 3. Whenever a request begins to wait at a level, the watchers of that level are called, and no others.
 
 use super::refusals::Refusals;
 use crate::error::{Error, Result};
@@ -23,7 +29,7 @@ use allocator_api2::boxed::Box;
 /// Why a watcher is called.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Cause {
-    /// A reservation or a notice has begun to wait at this level.
+    /// A reservation or a low-watermark notification has begun to wait at this level.
     Request,
     /// This level has refused one.
     Refusal,
@@ -43,7 +49,8 @@ struct Watcher {
 /// Most trackers never have any, and their requests take no lock here.
 struct Watchers {
     places: Mutex<Vec<Option<Shared<Watcher>>>>,
-    /// All watchers have these. Only a size beyond them is passed on, so producers that poll a full tracker seldom take a lock here.
+    /// All watchers have these. Only a size beyond them is passed on, so producers that poll a full tracker seldom take
+    /// a lock here.
     known_refusals: Refusals,
     /// The sum of what all watchers offer.
     offers: Mutex<EvictionOffer>,
@@ -69,29 +76,30 @@ pub(crate) struct Shortage {
     pub missing_bytes: u64,
 }
 
-/// A `notify_below` of the host that waits at a tracker.
+/// A pending low-watermark notification.
 #[derive(Clone, Copy)]
 pub(crate) struct LowWatermark {
     pub ticket: u64,
     pub missing_bytes: u64,
 }
 
-/// What one group or all of them could evict for a notice.
+/// What one group, or all of them, could evict for a low-watermark notification.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
 pub(crate) struct EvictionOffer {
     /// The caches of queues without consumers.
     pub bytes_without_consumers: u64,
     /// What the caches of the other queues have beyond their windows.
     pub bytes_with_consumers: u64,
-    /// The part of `bytes_with_consumers` at quiet queues.
+    /// The part of `bytes_with_consumers` at idle queues.
     pub idle_bytes: u64,
     /// The windows of those other queues.
     pub window_bytes: u64,
-    /// The groups that no longer wait for consumers to use up their caches.
+    /// The groups that have stopped waiting for consumers to drain their caches.
     pub groups_done_waiting: u32,
 }
 
-/// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it uses.
+/// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it
+/// uses.
 pub(crate) struct Watch {
     usage: Shared<Usage>,
     watcher: Shared<Watcher>,
@@ -104,7 +112,7 @@ impl Watch {
         usage: &Shared<Usage>,
         callback: impl Fn(&Usage, Cause) + Send + Sync + 'static,
     ) -> Result<Watch> {
-        // Not from the host's allocator, which may be gone when another thread drops the last pointer.
+        // Not from the broker's allocator, which may be gone when another thread drops the last pointer.
         let heap = Heap::default();
         let callback = Box::try_new_in(callback, heap.clone()).map_err(|_| Error::NoMemory)?;
         let callback: Callback = allocator_api2::unsize_box!(callback);
@@ -134,8 +142,8 @@ impl Watch {
         &self.usage
     }
 
-    /// The oldest reservation that waits here if that does not fit, or else a refused one that does not, the smaller one
-    /// first. This takes the tracker's lock.
+    /// The oldest reservation that waits here if that does not fit, or else a refused one that does not, the smaller
+    /// one first. This takes the tracker's lock.
     pub fn shortage(&self) -> Option<Shortage> {
         self.usage.shortage_of_oldest().or_else(|| self.shortage_of_refused())
     }
@@ -170,12 +178,14 @@ impl Watch {
         self.has_refusal() || self.usage.shortage_of_oldest().is_some()
     }
 
-    /// Whether any request waits for space, here or below, or this watcher has a refusal. This takes the tracker's lock.
+    /// Whether any request waits for space, here or below, or this watcher has a refusal. This takes the tracker's
+    /// lock.
     pub fn has_request_or_refusal(&self) -> bool {
         self.has_refusal() || self.usage.lock().waiters.waiting > 0
     }
 
-    /// Tells the other watchers that an eviction has made a reservation of `bytes` fit. Each of them may have done a part of the work.
+    /// Tells the other watchers that an eviction has made a reservation of `bytes` fit. Each of them may have done a
+    /// part of the work.
     pub fn share_success(&self, bytes: u64) {
         self.usage.for_each_watcher(|watcher| {
             if !std::ptr::eq(watcher, &*self.watcher) {
@@ -189,7 +199,7 @@ impl Watch {
         Some(self.watcher.success_of_others.swap(0, Relaxed)).filter(|bytes| *bytes > 0)
     }
 
-    /// A producer that has given up must not cause evictions for ever. One that tries again calls the watchers again.
+    /// A producer that has given up must not cause evictions indefinitely. One that retries calls the watchers again.
     pub fn forget_refusals(&self) {
         self.watcher.refusals.clear();
         self.usage.pass_on_next_refusal();
@@ -245,7 +255,7 @@ impl Drop for GroupOffer {
     }
 }
 
-/// Telling the watchers.
+/// Calling the watchers.
 impl Usage {
     fn for_each_watcher(&self, visit: impl Fn(&Watcher)) {
         let Some(watchers) = self.groups.watchers.get() else { return };
@@ -273,14 +283,15 @@ impl Usage {
         self.for_each_watcher(|watcher| (watcher.callback)(self, Cause::Request));
     }
 
-    /// A request no longer waits at this level. Its first attempt was refused, and groups must not evict for that a second time.
+    /// A request no longer waits at this level. Its first attempt was refused, and groups must not evict for that a
+    /// second time.
     pub(in crate::usage) fn forget_refusal_of(&self, goal: Goal) {
         if let Some(bytes) = least_free_bytes(goal) {
             self.forget_refusals_of(bytes);
         }
     }
 
-    /// This level has refused a reservation of the host.
+    /// This level has refused a reservation of the broker.
     pub(in crate::usage) fn note_refusal(&self, goal: Goal) {
         if let Some(watchers) = self.groups.watchers.get()
             && let Some(bytes) = least_free_bytes(goal).filter(|bytes| *bytes <= self.counter.limit())
@@ -304,8 +315,8 @@ impl Usage {
         }
     }
 
-    /// Calls the watchers once each time that a group finds this level newly above its threshold. To call them for each read would cost
-    /// as much as there are groups.
+    /// Calls the watchers once each time that a group finds this level newly above the eviction threshold. Calling them
+    /// for every read would cost time in proportion to the number of groups.
     pub(crate) fn announce_threshold(&self, is_above: bool) {
         let is_announced = &self.groups.is_announced;
         if is_announced.load(Relaxed) != is_above
@@ -317,15 +328,15 @@ impl Usage {
     }
 }
 
-/// What they find.
+/// Queries for the groups.
 impl Usage {
     /// What the oldest reservation that waits here lacks. This takes the tracker's lock.
     pub(crate) fn shortage_of_oldest(&self) -> Option<Shortage> {
         self.shortage_of_oldest_up_to(i64::MAX)
     }
 
-    /// Skips the reservations that need more than `max_need` free bytes. A thread that has just begun to sleep counts at any size,
-    /// since its keys overstate its need: see `DROWSY`.
+    /// Skips the reservations that need more than `max_need` free bytes. A thread that has just begun to sleep counts
+    /// at any size, since its keys overstate its need: see `DROWSY`.
     fn shortage_of_oldest_up_to(&self, max_need: i64) -> Option<Shortage> {
         let locked = self.lock();
         let oldest = locked.waiters.requests.oldest(|keys: &Keys| {
@@ -339,7 +350,7 @@ impl Usage {
         (missing > 0).then_some(Shortage { ticket, bytes: bytes as u64, missing_bytes: missing as u64 })
     }
 
-    /// The notice with the highest mark, among those that wait here. This takes the tracker's lock.
+    /// The pending notification with the highest watermark. This takes the tracker's lock.
     pub(crate) fn low_watermark(&self) -> Option<LowWatermark> {
         let requests = &self.lock().waiters.requests;
         let percent = Some(requests.merged()).filter(|keys| keys.has(LOW_WATERMARK))?.below;

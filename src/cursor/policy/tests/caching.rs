@@ -3,7 +3,7 @@
 use super::*;
 use crate::cursor::policy::caching::*;
 
-/// The threshold for a message of 10 bytes, if consumers are so many bytes behind.
+/// The threshold for a message of 10 bytes, if consumers are this many bytes behind.
 fn threshold(payment: Payment, cached_bytes: u64) -> u32 {
     parent_threshold(PARENT, &Demand { cached_bytes, message_bytes: 10, ..with_in_flight(0) }, payment)
 }

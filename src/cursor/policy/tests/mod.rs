@@ -1,5 +1,5 @@
-//! The rules, one by one. Each threshold has a test that names it, says what it is for, and fails when it changes. So the
-//! expected values are written out, not computed from the thresholds.
+//! The rules, one by one. Each threshold has a test that names it, says what it is for, and fails when it changes. So
+//! the expected values are written out, not computed from the thresholds.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 mod caching;
