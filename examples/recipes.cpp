@@ -98,12 +98,10 @@ void priorities() {
 
     std::size_t credit = 2;
     const auto dispatch = [&] {
-        // [priorities]
         for (Queue* level : {&high, &low}) {
             credit = broker.print(*level, credit); // pulls until it gets nothing; returns the unused credit
             if (credit == 0 || broker.group.queue_stats(level->id).last_wait != QC_WAIT_MESSAGES) break;
         }
-        // [priorities]
     };
     std::cout << "by priority:";
     dispatch();

@@ -2,12 +2,20 @@
 # test-compat.sh [CHECK...]: checks that the programs of the releases in tests/compat/releases.txt keep working. The checks
 # need `make build` and scripts/build-java.sh.
 #
-#   waits groups                    need no release
-#   calls                           compares today's C++ methods with those of all releases at once
-#   abi                             runs for every release
-#   layout brokers headers          run for the latest release,
-#   api rust java                   and so do these
-#   examples demo                   run only if they are named, or with RELEASES
+#   CHECK      verifies that                                                                      runs for
+#   waits      large requests starve no more than the manual says                                 no release
+#   groups     random brokers do no worse with groups than with bare cursors                      no release
+#   calls      an existing C++ method calls no newer C function, unless its class refuses older   all releases
+#              libraries when it is constructed
+#   abi        C and C++ tests built with old headers pass with the current library               all releases
+#   layout     C++ classes keep their size, and plugins and programs work across versions         the latest
+#   brokers    random brokers do no worse than with the old library; the exemptions are in        the latest
+#              tests/compat/compare_brokers.py
+#   headers    old C and C++ sources compile with the current headers                             the latest
+#   api        cargo-semver-checks and japicmp find no breaking change                            the latest
+#   rust java  old tests pass, except those that tests/compat lists as expecting an old bug       the latest
+#   examples   the old examples run with the current library                                      only if named,
+#   demo       the old demo does                                                                  or with RELEASES
 #
 # So that CI does not grow with each release, the default run leaves out the slow Java scenarios, and older releases run only the main
 # test of each C++ header. A check that uses today's headers or classes skips the tests that have not changed since the release, because

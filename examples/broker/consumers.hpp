@@ -64,7 +64,6 @@ class Consumers {
         if (consumer->credit != consumer->window->credit()) renew_credit(consumer);
     }
 
-    // [acknowledge]
     void acknowledge(ConsumerId id, std::uint64_t sequence) {
         const std::shared_ptr<Subscription> consumer = find(id);
         const bool is_transient = consumer && consumer->window->holds_transient(sequence); // for transient messages
@@ -88,7 +87,6 @@ class Consumers {
         const std::shared_ptr<Subscription> consumer = find(id);
         if (consumer && consumer->window->remove(sequence)) core_.group.requeue(renew_credit(consumer)->id, sequence);
     }
-    // [acknowledge]
 
     /// Use this instead of reject() if you take a message back while its write may still be queued, as after an
     /// acknowledgement timeout. That write counts as unsent until on_sent(), which you must call even if you cancel it.

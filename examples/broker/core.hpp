@@ -32,7 +32,6 @@ struct Core {
     MessageStore& store;
     const Options options;
     const std::function<void(EventLoop::Task)> post; ///< Any thread may call it.
-    // [members]
     owning::Group<Body, Queue> group;                    // its parent tracker limits cached and unacknowledged messages
     Writer writer;                                       // a thread that commits batches of changes
     queuecore::Usage write_budget{options.write_budget}; // limits unfinished writes; it has no parent
@@ -42,7 +41,6 @@ struct Core {
         store.interrupt(worker); // cancels an overdue query
         spill.interrupt(worker); // for transient messages
     }};
-    // [members]
     std::uint64_t last_sequence = 0; ///< The highest that any queue has ever used.
     std::size_t pending_deletes = 0; ///< Acknowledged messages that still have rows.
     bool is_stopping = false;        ///< Nothing more is submitted to the writer, or delivered.

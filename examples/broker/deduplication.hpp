@@ -13,18 +13,15 @@ class Deduplication {
   public:
     enum class Original { none, pending, stored };
 
-    // [restore]
     Deduplication(MessageStore& store, const qc_key& secret) : secret_(secret), history_(history_for(store.limits)) {
         store.load_keys([this](const std::vector<qc_record>& records, std::int64_t wall_clock) {
             history_.restore(records.data(), records.size(), wall_clock, Clock::now());
         });
     }
-    // [restore]
 
     /// For transient messages, whose IDs are never saved.
     Deduplication(const StoreLimits& limits, const qc_key& secret) : secret_(secret), history_(history_for(limits)) {}
 
-    // [key]
     /// A message without an ID has no key, and is never a duplicate.
     std::optional<qc_key> key_of(const Queue& queue, const std::string& id) {
         if (id.empty()) return std::nullopt;
@@ -32,7 +29,6 @@ class Deduplication {
         buffer_.assign(reinterpret_cast<const char*>(scope), sizeof scope).append(id);
         return queuecore::key_from_bytes(buffer_, secret_);
     }
-    // [key]
 
     // [check]
     Original original_of(const std::optional<qc_key>& key) const {

@@ -28,7 +28,6 @@ class Window {
     Window(qc_queue_id queue_id, std::size_t prefetch, std::uint64_t max_unsent_bytes)
         : queue(queue_id), prefetch_(prefetch), max_unsent_bytes_(max_unsent_bytes) {}
 
-    // [credit]
     /// Assumes that the next messages are as large as the last one, so check it again after each delivery.
     std::size_t credit() const {
         if (unsent_bytes_ > max_unsent_bytes_) return 0;
@@ -36,7 +35,6 @@ class Window {
         const std::size_t free_prefetch = prefetch_ - messages_.size();
         return fitting < free_prefetch ? fitting + 1 : free_prefetch;
     }
-    // [credit]
 
     bool has_unsent() const { return unsent_bytes_ > 0; }
 

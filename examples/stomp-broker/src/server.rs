@@ -78,7 +78,6 @@ impl Server {
         let due_signal = self.broker().due_signal();
         let mut timer = interval(Duration::from_millis(10));
         timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // [dispatch]
         loop {
             let ready = self.broker().serve_queues()?; // serves a few, and returns the group's `ready()` future
             tokio::select! {
@@ -89,7 +88,6 @@ impl Server {
             }
             yield_now().await; // lets the connections run, even if there is always more to serve
         }
-        // [dispatch]
     }
 
     /// Starts a task for each connection, and never returns.
