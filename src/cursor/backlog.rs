@@ -52,7 +52,7 @@ pub(super) struct Backlog {
     /// New messages that did not stay in memory.
     not_cached: u64,
     /// The last change of the ranges was a read that brought all committed messages.
-    is_caught_up: bool,
+    has_read_all_committed: bool,
     /// See `Cursor::paging_revision`. Only `ranges_mut` changes the ranges, and it counts.
     revision: u64,
 }
@@ -63,7 +63,7 @@ impl Backlog {
             ranges: Vec::new_in(heap.clone()),
             newest: 0,
             not_cached: 0,
-            is_caught_up: false,
+            has_read_all_committed: false,
             revision: 0,
         }
     }
@@ -114,12 +114,12 @@ impl Backlog {
         (self.not_cached as u32).wrapping_sub(position.not_cached).into()
     }
 
-    pub fn is_caught_up(&self) -> bool {
-        self.is_caught_up
+    pub fn has_read_all_committed(&self) -> bool {
+        self.has_read_all_committed
     }
 
-    pub fn note_caught_up(&mut self) {
-        self.is_caught_up = true;
+    pub fn note_read_all_committed(&mut self) {
+        self.has_read_all_committed = true;
     }
 
     #[cfg(all(feature = "capi", not(loom)))]
@@ -241,7 +241,7 @@ impl Backlog {
 
     fn ranges_mut(&mut self) -> &mut Vec<Range, Heap> {
         self.revision += 1;
-        self.is_caught_up = false;
+        self.has_read_all_committed = false;
         &mut self.ranges
     }
 }

@@ -33,12 +33,12 @@ pub(super) struct Consumers {
     state: State,
     /// Messages up to this sequence were in memory when consumers left. No later departure evicts them, or a consumer
     /// that comes and goes would cause endless rereads.
-    last_offered_for_eviction: u64,
+    protected_through: u64,
 }
 
 impl Consumers {
     pub fn new() -> Consumers {
-        Consumers { state: State::Paused, last_offered_for_eviction: 0 }
+        Consumers { state: State::Paused, protected_through: 0 }
     }
 
     /// Whether consumers have asked for messages since the last pause, departure or eviction.
@@ -63,8 +63,8 @@ impl Consumers {
         self.state == State::Returning || self.have_left()
     }
 
-    pub fn last_offered_for_eviction(&self) -> u64 {
-        self.last_offered_for_eviction
+    pub fn protected_through(&self) -> u64 {
+        self.protected_through
     }
 
     #[inline]
@@ -98,7 +98,7 @@ impl Consumers {
         self.state = if is_expected { State::BetweenPolls } else { State::Left };
     }
 
-    pub fn note_offered_for_eviction(&mut self, last: u64) {
-        self.last_offered_for_eviction = self.last_offered_for_eviction.max(last);
+    pub fn protect_through(&mut self, last: u64) {
+        self.protected_through = self.protected_through.max(last);
     }
 }

@@ -1,8 +1,8 @@
 //! Limits how much of the lent shares one queue uses.
 //!
-//! Lent shares allow larger pages beside thousands of idle queues, but the group reclaims them as soon as another queue
-//! needs the pool. After that, pages grow back gradually, as in TCP's slow start, or a slow consumer would keep reading
-//! large pages only to have them evicted.
+//! Lent shares allow larger pages beside thousands of idle queues, but the group reclaims them at the next tick if
+//! another queue needs the pool. After that, pages grow back gradually, as in TCP's slow start, or a slow consumer
+//! would keep reading large pages only to have them evicted.
 
 use super::policy::lending::PoolUsage;
 use super::policy::thresholds::{FIFO_HALF_DIVISOR, LENT_PAGE_GROWTH_FACTOR};
@@ -19,10 +19,11 @@ impl LentShares {
         LentShares { are_in_cache: false, max_page_bytes: u64::MAX }
     }
 
-    /// The fair share for the next page. A queue that already has its part of the FIFO half in flight gets no lent
-    /// shares, because its page would take the parts of others.
+    /// The share for the next page, including lent shares. Each byte in flight reduces it by two, down to the queue's
+    /// own fair share. Only half of the pool is lent in turns, so a queue with half of its share in flight would
+    /// otherwise take the turns of others.
     pub fn share_for_page(&self, pool: PoolUsage, in_flight_bytes: u64) -> u64 {
-        let unused = pool.fair_share.saturating_sub(in_flight_bytes.saturating_mul(FIFO_HALF_DIVISOR));
+        let unused = pool.share_with_lent.saturating_sub(in_flight_bytes.saturating_mul(FIFO_HALF_DIVISOR));
         unused.min(self.max_page_bytes).max(pool.parent.share())
     }
 

@@ -1,8 +1,8 @@
 //! The cursor's side of read-ahead, **needed only by brokers that turn it on.** `group/read_ahead.rs` decides when to
 //! read.
 //!
-//! No pull waits for such a page, so it uses only free bytes. If it borrowed or waited, it would compete with pages
-//! that consumers need now.
+//! No pull waits for such a page, so it uses only free bytes, unless it holds the next message by the time it arrives.
+//! If it borrowed or waited, it would compete with pages that consumers need now.
 
 use super::backlog::Range;
 use super::end_of_call::Notify;

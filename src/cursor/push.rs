@@ -67,7 +67,7 @@ impl<S: Store> Cursor<S> {
     fn space_for(&self, queue: &Demand, fill: Fill, payment: Payment) -> Space {
         let has_evicted = self.cache.evicted_count() > 0;
         if !caching::is_caching(&self.options, fill, has_evicted, self.backlog.has_newest(), || {
-            self.has_caught_up()
+            self.may_resume_caching()
         }) {
             return Space::QueueIsNotCaching;
         }
@@ -99,16 +99,16 @@ impl<S: Store> Cursor<S> {
     }
 
     #[inline(never)]
-    fn has_caught_up(&self) -> bool {
+    fn may_resume_caching(&self) -> bool {
         if !caching::allows_another_range(self.backlog.range_count()) {
             return false;
         }
-        if self.backlog.is_caught_up() {
+        if self.backlog.has_read_all_committed() {
             return true;
         }
         let max_messages = self.backlog.max_messages();
         let is_behind_write = self.uncommitted.first_sequence() <= self.backlog.first_sequence();
-        caching::has_caught_up(
+        caching::may_resume_caching(
             &self.options,
             max_messages,
             is_behind_write || self.reader.is_reading_at_least(max_messages),

@@ -1,8 +1,9 @@
 //! The cursor's side of the read limit. `group/read_line.rs` explains the limit, and decides when a queue's turn at the
 //! store comes.
 //!
-//! The group closes the cursor's gate before a pull, which then queues its read instead of starting it. On its turn,
-//! the cursor reads without another pull, because a read slot that waited for a consumer could block all other queues.
+//! If a read has to wait, the group closes the cursor's gate before the pull, which then queues the read instead of
+//! starting it. On its turn, the cursor reads without another pull, because a read slot that waited for a consumer
+//! could block all other queues.
 
 use super::end_of_call::Notify;
 use super::pull::Step;

@@ -1,5 +1,5 @@
-//! The steps of window shrinking. **Needed only by brokers whose producers `reserve` more than 5 % of a limit above a
-//! group.** `policy/large_requests.rs` explains why prefetch windows shrink for such a reservation.
+//! The steps of window shrinking. **Needed only by brokers whose producers `reserve` more than 5 % of a parent's limit
+//! at once.** `policy/large_requests.rs` explains why prefetch windows shrink for such a reservation.
 //!
 //! A shrunken window leaves the queue with debt, and its consumers with unused credit. If they stall, either would fill
 //! the FIFO half, and other queues' batches would hang long after the reservation has ended. So until its window is

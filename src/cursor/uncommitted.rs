@@ -1,16 +1,16 @@
-//! The messages whose write to the store is still in progress.
+//! The messages whose write to the store is still in progress. The public API calls such a write *open*.
 //!
 //! Such a write can still fail, and a read would not find its row. So nothing from the oldest one on is delivered or
 //! read, and none is evicted. Each is also in the cache or in the backlog, unless the broker has removed it.
 
 use super::backlog::Position;
-use super::entries::{Entries, State::Cached as Pending};
+use super::entries::{Entries, State::Cached as InProgress};
 use super::store::{END, Message};
 use crate::error::Result;
 use crate::memory::{Heap, OnDemand};
 
 pub(super) struct Uncommitted {
-    /// All are `Pending`. An uncached message has the size 0 here. `user` and `redeliveries` hold its [`Position`].
+    /// All are `InProgress`. An uncached message has the size 0 here. `user` and `redeliveries` hold its [`Position`].
     writes: OnDemand<Entries>,
     /// The sum of those sizes.
     cached_bytes: u64,
@@ -36,18 +36,18 @@ impl Uncommitted {
 
     /// The position before a write, or `None` if no such write is in progress.
     pub fn position_of(&self, sequence: u64) -> Option<Position> {
-        let write = self.writes.last_before(sequence.checked_add(1)?, Pending)?;
+        let write = self.writes.last_before(sequence.checked_add(1)?, InProgress)?;
         (write.sequence == sequence).then(|| position_before(&write))
     }
 
     /// The oldest write after this one, or [`END`].
     pub fn next_after(&self, sequence: u64) -> u64 {
-        self.writes.first_from(sequence + 1, Pending)
+        self.writes.first_from(sequence + 1, InProgress)
     }
 
     #[inline]
     pub fn count(&self) -> usize {
-        self.writes.len(Pending)
+        self.writes.len(InProgress)
     }
 
     pub fn cached_bytes(&self) -> u64 {
@@ -55,7 +55,7 @@ impl Uncommitted {
     }
 
     pub fn contains(&mut self, sequence: u64) -> bool {
-        self.writes.get_mut().is_some_and(|writes| writes.contains(sequence, Pending))
+        self.writes.get_mut().is_some_and(|writes| writes.contains(sequence, InProgress))
     }
 
     /// Makes sure that the next `push` needs no memory.
@@ -81,7 +81,7 @@ impl Uncommitted {
     #[inline]
     pub fn finish(&mut self, sequence: u64) -> Result<()> {
         let writes = self.writes.get_mut().ok_or(super::not_found(sequence))?;
-        let write = writes.remove(sequence, Pending).ok_or(super::not_found(sequence))?;
+        let write = writes.remove(sequence, InProgress).ok_or(super::not_found(sequence))?;
         self.cached_bytes -= u64::from(write.size_bytes);
         Ok(())
     }
@@ -101,7 +101,7 @@ impl Uncommitted {
     }
 
     pub fn check_invariants(&self) {
-        if let Some(bytes) = self.writes.bytes_if_few(Pending) {
+        if let Some(bytes) = self.writes.bytes_if_few(InProgress) {
             assert_eq!(self.cached_bytes, bytes, "the bytes of the uncommitted writes");
         }
     }

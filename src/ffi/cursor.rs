@@ -22,7 +22,7 @@ use std::ffi::{c_int, c_void};
 /// - uncommitted: its write to the store is still in progress.
 /// - high-water mark: the part of the queue's own limit at which it stops caching and reading.
 /// - reserve pool: a tenth of a parent's limit, on top of it. Queues borrow from it when that parent is nearly full.
-/// - fair share: the reserve pool divided by the number of queues. A queue in a group leaves out those that rest.
+/// - fair share: the reserve pool divided by the number of queues. A group leaves out idle queues that lend theirs.
 pub struct qc_cursor(());
 
 impl Opaque for qc_cursor {

@@ -1,8 +1,8 @@
 //! The wrapper around every call that changes a group.
 //!
 //! A call that forgot to disarm the wake-up callback could invoke it from inside the group, and one that forgot to
-//! update the index would hide a cache from evictions. `call` does the first, and `change` both. Debug builds also
-//! check the invariants of `mod.rs` here.
+//! update the index would hide a cache from evictions. `call` therefore disarms the callback, and `change` also updates
+//! the index. Debug builds also check the invariants of `mod.rs` here.
 
 use super::Group;
 use super::caches::Rank;

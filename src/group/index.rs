@@ -1,9 +1,9 @@
 //! Totals and lists over all queues of a group: the eviction order, the claims, the borrowers and the statistics.
 //!
-//! A group can have millions of queues, so no call may scan them. Instead, each call ends with `update` for the queue
-//! that it has changed, which compares the queue with its `IndexEntry` and applies the difference.
+//! A group can have millions of queues, so no call may scan them. Instead, a call that can change a queue's entry ends
+//! with `update`, which compares the queue with its `IndexEntry` and applies the difference.
 //!
-//! An eviction that finds nothing to take from a listed queue *unlists* it until its next update, because it would
+//! An eviction that may take nothing more from a listed queue *unlists* it until its next update, because it would
 //! otherwise pick the same queue forever.
 
 use super::caches::{Caches, Rank};

@@ -10,7 +10,7 @@ use super::{Group, QueueId, QueueOptions};
 use crate::cursor::{self, Fetch, Message, ReadTotals, Store};
 use crate::memory::{Heap, Shared};
 use crate::sync::Ordering::SeqCst;
-use crate::usage::{self, Cause, Claims, Lender, Usage, Watch};
+use crate::usage::{self, Cause, Claims, PoolOwner, Usage, Watch};
 use loom::sync::atomic::{AtomicBool, AtomicUsize};
 use loom::sync::{Arc, Mutex};
 use loom::thread;
@@ -95,7 +95,7 @@ fn a_thread_that_falls_asleep_finds_an_event_or_gets_one_wake_up() {
 }
 
 #[test]
-fn no_post_is_lost_while_the_inbox_grows() {
+fn no_event_is_lost_while_the_inbox_grows() {
     loom::model(|| {
         let (inbox, _) = counted_inbox();
         let thread = post_on_another_thread(&inbox, Event::Ready(1));
@@ -106,7 +106,7 @@ fn no_post_is_lost_while_the_inbox_grows() {
 }
 
 #[test]
-fn a_future_sees_a_post_or_is_woken() {
+fn a_future_sees_an_event_or_is_woken() {
     struct Task(AtomicUsize);
 
     impl Wake for Task {
@@ -274,7 +274,7 @@ fn a_scraper_sees_no_result_without_its_read() {
         let scraper = thread::spawn(move || of_scraper.detailed_stats());
         counters.count_reads(
             ReadTotals::default(),
-            ReadTotals { reads: 2, failed_reads: 1, loaded: 200, has_caught_up: false },
+            ReadTotals { reads: 2, failed_reads: 1, loaded: 200, has_loaded_recovered_backlog: false },
         );
         let seen = scraper.join().expect("no panic");
         if seen.fetches == 0 {
@@ -305,7 +305,7 @@ fn a_group_sees_only_mean_weights_that_were_true_while_others_change_their_claim
     let claim = |weights| Claims { equal_queues: 0, weighted_queues: 1, weights };
     group_model(3, move || {
         let broker = tracker(1000, None);
-        Lender::new(&broker).expect("memory");
+        PoolOwner::new(&broker).expect("memory");
         broker.replace_quota_claims(Claims::default(), claim(1));
         let of_other = broker.clone();
         let other_group = spawn(move || {

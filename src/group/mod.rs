@@ -34,8 +34,8 @@
 //! - **Headroom for producers.** Reads leave the last 5 % of the limit free, unless a single message is larger than
 //!   that.
 //! - **No cost without memory pressure.** While every tracker is below 70 % of its limit, the group evicts nothing and
-//!   shortens no page, unless a producer or a read lacks memory, or a low-watermark notification (`notify_below`) is
-//!   pending or was within the last 1,000 ticks.
+//!   shortens no page to save memory, unless a producer or a read lacks memory, or a low-watermark notification
+//!   (`notify_below`) is pending or was within the last 1,000 ticks.
 //!
 //! The group also evicts cached messages for a producer whose reservation is waiting or was refused, and for a pending
 //! low-watermark notification. The manual describes which caches are evicted and how far, and states the guarantees in
@@ -52,8 +52,8 @@
 // `src/GLOSSARY.md` defines the terms.
 //
 // ## Example: one read at a full broker
-// The broker has 64 MiB, of which 86 % are in use, and two groups with 500 backlogs each, all with consumers. The base
-// quota is 64 MiB / 4 / 1,000 = 16 KiB.
+// The broker has 64 MiB, of which 86 % are in use, and two groups. Each has 500 queues with consumers and a backlog,
+// and some without consumers. The base quota is 64 MiB / 4 / 1,000 = 16 KiB.
 // 1. The broker pulls 20 messages of 1 KiB from a queue whose cache is empty (`dispatch.rs`). That makes the queue's
 //    prefetch window 20 KiB.
 // 2. Usage is above 85 %, so the group first evicts 1 % of the limit from the cache with the highest rank, which
@@ -67,9 +67,9 @@
 // ## Invariants
 // Debug builds check them at the end of each call (`call.rs`), and the third one at each eviction.
 // 1. The index agrees with every queue about its rank, its claim, whether it waits for memory, and whether it borrows
-//    without having consumers. The exception is a queue that an eviction has taken off a list because it could free
-//    nothing. If that was the eviction order, a reminder puts the queue back. If it was the list of borrowers, the
-//    queue has an uncommitted write, whose completion does.
+//    without having consumers. The exception is a queue that an eviction has taken off a list because it may take
+//    nothing more from it now. If that was the eviction order, a reminder puts the queue back. If it was the list of
+//    borrowers, the queue has an uncommitted write, whose completion does.
 // 2. No ready queue is forgotten. From a pull with credit until its consumers leave, a queue with a message to deliver
 //    or to read has been returned by `next_ready`, or is in the inbox, or will be posted there by its cursor's wake-up
 //    callback or by a reminder. `read_line.rs` covers the queues that wait for their turn at the store.
@@ -77,8 +77,8 @@
 //    quota, or takes it off a list.
 // 4. The group evicts only before a read, and in `next_ready`, `tick` and `consumers_left`. A body that `push` has
 //    cached therefore still exists when the broker writes it to the store right afterwards.
-// 5. Every state that ends after some ticks has a running deadline, and a queue lends its fair share exactly while
-//    `rules::lends_share` says so.
+// 5. Every state that ends after some ticks has a running deadline, and a queue lends its fair share exactly while it
+//    is idle and `rules::lends_share` says so.
 //
 // ## Files
 // | File                      | Purpose                                                      |
@@ -488,7 +488,7 @@ impl<S: Store> Group<S> {
     /// skip a queue for lack of credit, pull when a consumer gains some, because the group does not keep reporting it.
     ///
     /// `None` arms the [wake-up callback](Group::on_signal), so the thread may then sleep until that runs or
-    /// [`ready`](Group::ready) completes. The next call can have work although no wake-up was sent: if readers in
+    /// [`ready`](Group::ready) completes. The next call can have work although no wake-up was sent: if backlogs in
     /// another group lower this group's quotas, the resulting eviction is late by at most one tick.
     ///
     /// This call also evicts cached messages whose memory is needed elsewhere, and starts the reads that were waiting

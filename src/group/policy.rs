@@ -10,9 +10,9 @@ use crate::error::{Error, Result};
 
 /// How a group divides memory among its queues when memory is short.
 ///
-/// From 70 % of a limit, the queues that are reading backlogs divide a quarter of that limit into *quotas*. A quota
-/// bounds the size of the queue's pages, and is what evictions leave in its cache. The guarantees of a group are the
-/// same with every policy.
+/// From 70 % of a limit, the queues that have consumers and a backlog or a large cache divide a quarter of that limit
+/// into *quotas*. A quota bounds the size of the queue's pages, and is what evictions leave in its cache. The
+/// guarantees of a group are the same with every policy.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[non_exhaustive]
 pub enum PagingPolicy {

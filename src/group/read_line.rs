@@ -5,9 +5,9 @@
 //! slot* puts its queue in a FIFO line instead. To its consumers, a queue in line looks like one whose read is in
 //! progress. When its turn comes, `next_ready` sizes the page and starts the read.
 //!
-//! A queue that lacks memory on its turn leaves the slot to the next one, because hung consumers could otherwise occupy
-//! all slots. If it has to join the line again once a parent has granted it memory, it keeps that grant: the minimum
-//! for a read, not a page.
+//! A queue that lacks memory on its turn leaves the read slot to the next one, because hung consumers could otherwise
+//! occupy them all. If it has to join the line again once a parent has granted it memory, it keeps that grant: the
+//! minimum for a read, not a page.
 //!
 //! A retry of a failed read is outside the limit: it neither waits nor takes a slot. The store may hold it back for its
 //! backoff, so a few unreadable queues would otherwise delay all others. A read that could not even start on its turn
@@ -139,7 +139,7 @@ impl ReadLine {
         }
     }
 
-    /// Follows each call that may have started or ended a read. Updates the slots and the statistics.
+    /// Follows each call that may have started or ended a read. Updates the read slots and the statistics.
     #[inline]
     pub fn count_reads<S: Store>(&mut self, queue: &Queue<S>, before: ReadState, counters: &Counters) {
         let after = queue.read_state();
@@ -209,13 +209,13 @@ impl<S: Store> Group<S> {
         })
     }
 
-    /// Gives the free slots to the first queues in line.
+    /// Gives the free read slots to the first queues in line.
     #[inline(never)]
     pub(super) fn start_queued_reads(&mut self) {
         for _ in 0..MAX_STEPS_PER_CALL {
             let Some((slot, credit)) = self.read_line.take_turn(self.index.counters()) else { return };
             self.start_queued_read(slot, credit);
-            // A store that answers at once takes no slot. Its pages must be delivered before they fill the broker.
+            // A store that answers at once takes no read slot. Its pages must be delivered before they fill the broker.
             if self.inbox.has_ready(slot) {
                 return;
             }

@@ -167,7 +167,7 @@ impl Counters {
         self.reads.add(after.reads - before.reads);
         self.failed_reads.add(after.failed_reads - before.failed_reads);
         self.loaded.add(after.loaded - before.loaded);
-        if after.has_caught_up && !before.has_caught_up {
+        if after.has_loaded_recovered_backlog && !before.has_loaded_recovered_backlog {
             self.catch_up_reads.add(after.reads - after.failed_reads);
             self.catch_up_loaded.add(after.loaded);
         }

@@ -7,7 +7,7 @@ use super::lists::Lists;
 use super::weights::{self, Weight};
 use crate::memory::Heap;
 use crate::random::Random;
-use crate::usage::{self, Cause, Claims, Lender, Usage};
+use crate::usage::{self, Cause, Claims, PoolOwner, Usage};
 
 #[test]
 fn lists_agree_with_vectors() {
@@ -111,7 +111,7 @@ fn the_weights_of_a_full_group_at_full_speed_do_not_overflow() {
     const QUEUES: u64 = 1 << 24;
     let heap = Heap::default();
     let broker = Usage::new(usage::Options { limit: 1 << 56, ..Default::default() }, &heap).expect("memory");
-    Lender::new(&broker).expect("memory");
+    PoolOwner::new(&broker).expect("memory");
     let fastest = Weight::new(PagingPolicy::WeightedQuotas).after(1, u32::MAX.into());
     assert_eq!(weight_of(fastest), 255);
     let of_group = Claims { equal_queues: 0, weighted_queues: QUEUES, weights: QUEUES * weight_of(fastest) };

@@ -27,8 +27,8 @@
 //! The policy decides how large pages and caches may be, and which cache is evicted first. However small a queue's
 //! weight, its page and its cache may have at least its window and one message (`rules::quota`). The rules for whether
 //! a pull may read, what it may borrow and when its turn comes are the same for every policy. Nor does a weight protect
-//! a cache from a waiting producer once its consumers have stopped pulling, because the quota of an inactive queue is
-//! evicted too.
+//! a cache from a waiting producer once its consumers have stopped pulling, because an inactive queue also evicts
+//! within its quota.
 
 use super::PagingPolicy;
 use super::parent::Parent;
@@ -119,12 +119,12 @@ pub fn base_quota(policy: PagingPolicy, parent: &Usage) -> u64 {
 /// How the size of a page follows from the queue's quota.
 #[derive(Clone, Copy, PartialEq)]
 pub enum PageRule {
-    /// One quota, and released messages count in the window.
+    /// One quota, and messages whose bodies were released count in the window at their full size.
     ///
     /// A weighted queue follows this rule if it shares a limit with a group that has equal quotas. That group benefits
     /// from the memory that quotas leave unused: it gets whole pages whenever the usage is below 70 %, and keeps them
-    /// until 85 %. Larger pages would cost it up to six times its reads. It counts even before it has a backlog or a
-    /// queue, because a hung consumer keeps the page that it has read earlier.
+    /// until 85 %. Larger pages would cost it up to six times its reads. Such a group counts even while it has no
+    /// backlog or no queue, because a hung consumer keeps the page that it has read earlier.
     Equal,
     /// One quota, because evictions have not brought the usage below their threshold.
     ///
@@ -132,8 +132,8 @@ pub enum PageRule {
     /// to where pages have to borrow. A restart without a read limit would take three times as long.
     Evicting,
     /// Four quotas. Quotas add up to a quarter of the limit, which leaves most of the memory to caches that nobody
-    /// uses. These pages add up to the whole limit. They fit if queues have most of that, because a cache that is being
-    /// consumed holds half a page on average.
+    /// uses. These pages add up to the whole limit. They fit if most of the limit is available to queues, because a
+    /// cache that is being consumed holds half a page on average.
     Large,
 }
 

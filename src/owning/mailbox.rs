@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //! 1. A thread that posts sets `has_results` and then wakes the group. The group's thread looks at `has_results` after it has armed
-//!    its signal. In any other order, it could sleep on a result.
+//!    its wake-up callback. In any other order, it could sleep on a result.
 //! 2. There is room for each result that is expected, so a post cannot fail.
 //! 3. No result is dropped under the lock: it has bodies and errors of the host.
 

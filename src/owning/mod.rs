@@ -425,7 +425,7 @@ impl<S: Store> Group<S> {
     ///
     /// Returning `None` arms the [wake-up callback](Group::on_signal). Your loop may then sleep until that callback
     /// runs, the [`ready`](Group::ready) future completes, or the next tick is due. The next call can have work
-    /// although no wake-up was sent: if readers in another group lower this group's quotas, the resulting eviction is
+    /// although no wake-up was sent: if backlogs in another group lower this group's quotas, the resulting eviction is
     /// late by at most one tick.
     ///
     /// This call also does the group's pending work, on the calling thread. It collects the results of deferred reads,
@@ -490,7 +490,7 @@ impl<S: Store> Group<S> {
     }
 
     /// Follows each call of the raw group that can leave futures pending. A worker that has ended its page before
-    /// this thread armed the signal has woken nobody.
+    /// this thread armed the wake-up callback has woken nobody.
     fn complete_futures_for_pages(&mut self) {
         if self.mailbox.has_results() {
             self.raw.disarm_wake_up();

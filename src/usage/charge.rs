@@ -1,7 +1,9 @@
-//! How a change goes through the levels, from a tracker up to the root.
+//! How a change goes through the levels, from a tracker up to the root. To *charge* a goal is to add its bytes at all
+//! levels, or at none.
 //!
-//! The methods of `Usage` here run no code of the host, and return the [`Service`] that they have made necessary. So a caller
-//! from C needs a pointer of its own, whose reference count all threads would share, only if there is something to serve.
+//! The methods of `Usage` here run no code of the host, and return the [`Service`] that they have made necessary. So a
+//! caller from C needs a pointer of its own, whose reference count all threads would share, only if there is something
+//! to serve.
 
 use super::counter::{Attempt, Counter, Service, SlowPath};
 use super::tracker::{Usage, full};

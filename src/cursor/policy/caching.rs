@@ -6,7 +6,7 @@
 //! 1. Is the queue [caching at all](is_caching)? Mainly, it must be below its high-water mark, and have no backlog or
 //!    have caught up with it.
 //! 2. Is every parent below its [threshold](parent_threshold), which is higher for consumers that keep up? If not, a
-//!    queue with consumers tries to borrow, as far as `lending::lends_to_cache` allows.
+//!    queue with consumers tries to borrow, as far as `lending::may_borrow_to_cache` allows.
 //! 3. With `push_reserved` only: [may the message stay](may_exceed_thresholds) although the answer to 1 or 2 is no? If
 //!    its write is uncommitted, this is decided again at the commit.
 
@@ -67,19 +67,19 @@ pub fn keep(space: Space, payment: Payment, has_consumers: bool, may_exceed: imp
 }
 
 /// Question 1. An evicted entry stops the cache, since a read for it has to come first. `follows_backlog`: the queue's
-/// last message is in the backlog. `has_caught_up` costs more than the rest, so it is asked only if it matters.
+/// last message is in the backlog. `may_resume_caching` costs more than the rest, so it is asked only if it matters.
 #[inline(always)]
 pub fn is_caching(
     options: &Options,
     fill: Fill,
     has_evicted: bool,
     follows_backlog: bool,
-    has_caught_up: impl FnOnce() -> bool,
+    may_resume_caching: impl FnOnce() -> bool,
 ) -> bool {
     if fill == Fill::Full || options.bypass_cache || has_evicted {
         return false;
     }
-    !follows_backlog || has_caught_up()
+    !follows_backlog || may_resume_caching()
 }
 
 /// Whether a message may be cached behind a backlog of this many ranges. The next uncached message would begin another
@@ -91,7 +91,7 @@ pub fn allows_another_range(ranges: usize) -> bool {
 /// Whether a queue resumes caching although its last message is in the backlog. The backlog must be less than a page,
 /// and `is_only_delayed`: it is behind an uncommitted write, or the read in progress will fetch all of it. Without this
 /// rule, a busy queue that always has such a write or read would never cache again.
-pub fn has_caught_up(options: &Options, max_backlog_messages: u64, is_only_delayed: bool) -> bool {
+pub fn may_resume_caching(options: &Options, max_backlog_messages: u64, is_only_delayed: bool) -> bool {
     max_backlog_messages < options.page_messages as u64 && is_only_delayed
 }
 
@@ -137,8 +137,8 @@ pub(super) fn threshold_by_lag(parent: Parent, queue: &Demand, keeping_up: u32, 
 /// This function and those below it are needed only for `push_reserved`.
 ///
 /// Whether a reserved message is cached beyond the thresholds. An uncommitted one is, because dropping it would free
-/// nothing, and so is one that a waiting consumer takes at once. Neither is cached behind many committed messages.
-/// `undelivered` includes the `uncommitted` ones.
+/// nothing, and so is one that consumers with nothing in flight will take at once. Neither is cached behind many
+/// committed messages. `undelivered` includes the `uncommitted` ones.
 pub fn may_exceed_thresholds(
     options: &Options,
     queue: &Demand,
@@ -149,8 +149,8 @@ pub fn may_exceed_thresholds(
     if options.bypass_cache || undelivered > MESSAGES_PER_UNCOMMITTED_WRITE * uncommitted {
         return false;
     }
-    let has_waiting_consumer = queue.has_consumers && queue.held_bytes == 0;
-    write == Write::Uncommitted || has_waiting_consumer
+    let has_unoccupied_consumers = queue.has_consumers && queue.held_bytes == 0;
+    write == Write::Uncommitted || has_unoccupied_consumers
 }
 
 /// Whether such a message stays after its commit, as far as the queue's own limit (0: none) goes. `committed_bytes` is

@@ -5,13 +5,13 @@
 //! `lending.rs` has what the parents allow.
 //!
 //! # Why a page has fewer messages than `page_messages`
-//! The store gets a range, a maximum number of messages and a maximum number of bytes. The smallest bound wins, and
-//! `Cursor::start_read` applies them in this order:
+//! The store gets a range, a maximum number of messages and a maximum number of bytes. `Cursor::start_read` combines
+//! these bounds, and the smallest wins:
 //!
 //! | Bound | Applies | Where |
 //! |---|---|---|
 //! | The next message that is in memory or uncommitted | Always. A queue that releases bodies may read up to a page past those in memory | `Cursor::next_range` |
-//! | A quarter of the previous page's messages | After a failed read | [`next_max_retry_messages`] |
+//! | A quarter of what a failed read requested, multiplied by 4 after each success | Until that reaches a whole page | [`next_max_retry_messages`] |
 //! | The pull's credit | With `lazy_dispatch`, and from 90 % while the message size is unknown, as after a restart | [`plan_page`] |
 //! | The option `page_bytes` | Always | [`plan_page`] |
 //! | The quota, or four weighted quotas | In a group, from 70 %. The group lowers `page_bytes` to it beforehand | `Group::size_page` |
@@ -24,7 +24,7 @@
 //! meanwhile, and the statistic `loaded` counts only what is left.
 
 use super::thresholds::{
-    FILLED_BY_PRODUCERS_PERCENT, FIRST_PAGE_PERCENT, PAGE_HEADROOM_FACTOR, QUEUE_OVERDRAFT_PERCENT,
+    FILLED_BY_PRODUCERS_PERCENT, FILLED_QUEUE_READ_PERCENT, FIRST_PAGE_PERCENT, PAGE_HEADROOM_FACTOR,
     RESUME_GAP_DIVISOR, RETRY_PAGE_DIVISOR,
 };
 use super::{Demand, Options, bytes_below, percent_to_fit};
@@ -224,7 +224,7 @@ pub fn queue_free_bytes(usage: u64, limit: u64, can_free_bytes: bool) -> u64 {
     let is_filled_by_producers =
         !can_free_bytes && bytes_below(usage, limit, FILLED_BY_PRODUCERS_PERCENT) == 0;
     if is_filled_by_producers {
-        return bytes_below(usage.max(limit), limit, QUEUE_OVERDRAFT_PERCENT);
+        return bytes_below(usage.max(limit), limit, FILLED_QUEUE_READ_PERCENT);
     }
     bytes_below(usage, limit, 100)
 }

@@ -1,7 +1,8 @@
 //! Every number in the cursor's rules, and its reason.
 //!
-//! Each has a test in the `tests` directory beside this file, which names it and fails when it changes. A change also
-//! alters the digests of `make test-trace`, because released policies must keep their decisions: see `CONTRIBUTING.md`.
+//! Each has a test in the `tests` directory beside this file, which names it and fails when it changes. Released
+//! policies must keep their decisions, and `make test-trace` fails if a change affects one of its seeded brokers: see
+//! `CONTRIBUTING.md`.
 //!
 //! A `_PERCENT` is a percentage of a limit unless it says otherwise. A `_DIVISOR` of 8 means an eighth.
 
@@ -17,15 +18,15 @@ pub const FILLED_BY_PRODUCERS_PERCENT: u32 = 98;
 
 /// Such a queue may read up to this usage. Its producers may be waiting for its consumers, so it must not wait for
 /// them.
-pub const QUEUE_OVERDRAFT_PERCENT: u32 = 110;
+pub const FILLED_QUEUE_READ_PERCENT: u32 = 110;
 
 // The free bytes of a parent
 
 /// Any queue caches new messages below this. The rest is for queues whose consumers will soon free it again.
 pub const CACHE_ANY_PERCENT: u32 = 70;
 
-/// A queue with consumers starts to use free bytes only below this. Without the gap to [`FREE_END_PERCENT`], single
-/// acknowledgements would trigger short pages.
+/// A new message for consumers, or the minimum for a read, gets free bytes only below this. A read that may start then
+/// takes free bytes up to [`FREE_END_PERCENT`]. Without that gap, single acknowledgements would trigger short pages.
 pub const FREE_START_PERCENT: u32 = 94;
 
 /// Pages take no free bytes beyond this, except for a message that is too large for the FIFO half. The rest is for
@@ -99,8 +100,8 @@ pub const FIFO_HALF_DIVISOR: u64 = crate::usage::FIFO_HALF_DIVISOR;
 pub const REPAYMENT_DIVISOR: u64 = 8;
 
 /// A queue may borrow out of turn only if enough of the pool is unused for every queue to borrow this fraction of what
-/// it has in flight. A fixed part of a fair share would not work: shares shrink when queues are added, so the first few
-/// queues could take everything.
+/// the asking queue has in flight. A fixed part of a fair share would not work: shares shrink when queues are added, so
+/// the first few queues could take everything.
 pub const OUT_OF_TURN_DIVISOR: u64 = 2;
 
 /// A page out of turn gets a part of the unused pool, assuming that one in this many queues reads at the same time.
@@ -122,6 +123,6 @@ pub const LENT_PAGE_GROWTH_FACTOR: u64 = 2;
 /// fetch one message at a time would otherwise cause a read for each.
 pub const KEPT_SHARE_DIVISOR: u64 = 2;
 
-/// It keeps nothing once this percentage of the pool is borrowed out of turn. Together with the FIFO half, that leaves
-/// a tenth of the pool for the reservation of a read.
+/// What it keeps, plus everything that other queues have borrowed out of turn, stays within this percentage of the
+/// pool. Together with the FIFO half, that leaves a tenth of the pool for the reservation of a read.
 pub const KEPT_POOL_PERCENT: u32 = 40;

@@ -5,7 +5,7 @@ use crate::cursor::shrinking::Window;
 use crate::cursor::{Cursor, Fetch, Message, Options, Pull, Store, Wait};
 use crate::memory::{Heap, Shared};
 use crate::sync::Ordering::{Acquire, Release};
-use crate::usage::{self, Goal, Lender, Source, Usage};
+use crate::usage::{self, Goal, PoolOwner, Source, Usage};
 use loom::sync::Arc;
 use loom::sync::atomic::AtomicUsize;
 use loom::thread;
@@ -15,7 +15,7 @@ const FIFO_HALF: i64 = 50;
 const WAITING: Pull = Pull::Nothing(Wait::Parent);
 
 /// Each way in which another thread can end the wait: with a turn, with free bytes, or with a new limit.
-const ANSWERS: [fn(&Lender); 3] = [
+const ANSWERS: [fn(&PoolOwner); 3] = [
     |broker| broker.tracker(Source::Turn).change(-FIFO_HALF),
     |broker| broker.tracker(Source::Free).change(-500),
     |broker| broker.tracker(Source::Free).set_limit(2 * LIMIT).unwrap(),
@@ -39,7 +39,7 @@ fn pull(cursor: &mut Cursor<Journal>) -> Pull {
 }
 
 /// Returns a cursor with messages 1 and 2 in flight, at a broker whose limit and FIFO half are full.
-fn waiting_cursor() -> (Cursor<Journal>, Lender) {
+fn waiting_cursor() -> (Cursor<Journal>, PoolOwner) {
     let broker = tracker(LIMIT, None);
     let mut cursor =
         Cursor::new(tracker(0, Some(broker.clone())), Journal, Options::default(), &Heap::default()).unwrap();
@@ -49,11 +49,11 @@ fn waiting_cursor() -> (Cursor<Journal>, Lender) {
     assert_eq!(pull(&mut cursor), Pull::Messages(2));
     cursor.open(3, 10).unwrap();
     broker.change(700);
-    let lender = Lender::new(&broker).unwrap();
-    lender.tracker(Source::Turn).change(FIFO_HALF);
+    let owner = PoolOwner::new(&broker).unwrap();
+    owner.tracker(Source::Turn).change(FIFO_HALF);
     assert_eq!(pull(&mut cursor), WAITING);
     assert!(cursor.is_wait_unchanged(), "the model must reach the shortcut");
-    (cursor, lender)
+    (cursor, owner)
 }
 
 fn count_wake_ups(cursor: &mut Cursor<Journal>) -> Arc<AtomicUsize> {

@@ -11,7 +11,7 @@ use std::ffi::c_void;
 ///
 /// *queue receives its ID, and *ctx the ctx of its store. ctx may be NULL, but queue must not be. If no queue is ready,
 /// they receive 0 and NULL, and the wake-up callback is armed, so the thread may sleep until that runs. The next call
-/// can have work although no wake-up was sent: if readers in another group lower this group's quotas, the resulting
+/// can have work although no wake-up was sent: if backlogs in another group lower this group's quotas, the resulting
 /// eviction is late by at most one tick.
 ///
 /// Call qc_group_pull() on the queue with its consumers' credit, which may be 0. After each pull with credit, the queue

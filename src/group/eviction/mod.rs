@@ -6,14 +6,16 @@
 //!
 //! # The usual rule
 //! While any parent is at 85 % of its limit or above, the group evicts to make room for the next reads. It checks
-//! before every read, and in `next_ready`, `tick` and `consumers_left`. Each step takes up to about 1 % of the limit
-//! from the cache with the highest rank (`rules::rank`), newest messages first:
+//! before every read, and in `next_ready`, `tick` and `consumers_left`. It stops as soon as the usage is below 85 %.
+//! Each step takes about 1 % of the limit, but at most 1 MiB, from the cache with the highest rank (`rules::rank`),
+//! newest messages first:
 //!
-//! 1. Queues without consumers come first, and keep nothing.
+//! 1. Queues without consumers come first. They have no quota, so their whole cache may be evicted, except for a
+//!    message that departed consumers are owed (`rules::owed_bytes`).
 //! 2. Then come the largest caches, relative to their weights if they have any. These keep their quotas.
 //!
-//! With several parents, the smallest quota applies. A queue whose consumers poll regularly counts as having consumers
-//! between the polls too (`queue/consumers.rs`).
+//! With several parents, the smallest quota among those at 70 % or above applies. A queue whose consumers poll
+//! regularly counts as having consumers between the polls too (`queue/consumers.rs`).
 //!
 //! # Other reasons for an eviction
 //! These apply at any usage. A broker that follows the paging guide meets only the first, unless one message exceeds
@@ -26,8 +28,9 @@
 //! | A low-watermark notification at a parent | The usual order, down to the prefetch windows | `low_watermarks.rs` |
 //! | Either of those at a queue's own limit | That queue | `own_limit.rs` |
 //!
-//! A cursor also evicts its own messages, which the group does not count: when its consumers leave, and when later
-//! messages hold the memory that its next read needs (`cursor/pull.rs`), or after `push_reserved`.
+//! A cursor also evicts its own messages, which the group does not count: excess borrowed bytes when its consumers
+//! leave, later messages that hold the memory for its next read (both in `cursor/pull.rs`), and at its commit, a
+//! message that `push_reserved` has cached beyond the thresholds.
 
 mod low_watermarks;
 mod own_limit;

@@ -1,4 +1,4 @@
-//! **Needed only by brokers whose producers wait, or call `notify_below`, at a queue's own limit.**
+//! **Needed only by brokers that reserve, or call `notify_below`, at a queue's own limit.**
 //!
 //! The queue's cache could keep such a request waiting indefinitely, and no other queue can help. So the queue evicts,
 //! but only if its cache can cover what is missing, because any other eviction would be wasted. For a reservation, it

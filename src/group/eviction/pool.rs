@@ -1,8 +1,14 @@
 //! Evictions that return borrowed bytes to the reserve pool.
 //!
 //! Borrowed bytes normally return with acknowledgements, but a cache that nobody consumes would keep them indefinitely,
-//! and block the queues that need the pool. Each tick therefore reclaims them if a pool is short. This does not depend
-//! on the usage, because a full tenant needs the broker's pool even while the broker is nearly empty.
+//! and block the queues that need the pool. Each tick therefore reclaims them in two cases:
+//!
+//! - A pool is *short:* it cannot serve a queue that has a turn, or nothing in flight. Queues without consumers then
+//!   evict what they have borrowed.
+//! - Any queue waits for a pool or a turn, or has got a *short page,* with less than its pull's credit, because the
+//!   FIFO half was full. All queues then evict what they have borrowed with lent shares.
+//!
+//! Neither depends on the usage, because a full tenant needs the broker's pool even while the broker is nearly empty.
 
 use crate::cursor::Store;
 use crate::group::Group;
@@ -11,7 +17,7 @@ use crate::group::timer::Reminder;
 use std::mem::replace;
 
 impl<S: Store> Group<S> {
-    /// While a pool is exhausted, queues without consumers evict what they have borrowed, in FIFO order.
+    /// Evicts the borrowers without consumers, in FIFO order, for as long as a pool is short.
     pub(in crate::group) fn repay_short_pools(&mut self) {
         for _ in 0..MAX_STEPS_PER_CALL {
             let borrower =
@@ -24,9 +30,8 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// If any queue waits for a pool, evicts what was borrowed with lent shares, including what queues have kept after
-    /// their consumers left. `rules::kept_after_reclaim` says what stays. A queue with nothing in flight gets a short
-    /// page instead of waiting, so short pages trigger this too.
+    /// Reclaims lent shares, including what queues have kept after their consumers left. `rules::kept_after_reclaim`
+    /// says what stays. Short pages trigger this too, because a queue with nothing in flight never waits.
     pub(in crate::group) fn reclaim_lent_shares(&mut self) {
         let (parent, now) = (self.index.parent(), self.timer.now());
         let short_pages = parent.short_pages();

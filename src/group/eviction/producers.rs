@@ -1,7 +1,8 @@
 //! Evictions for a reservation that waits at a parent, or was refused there.
 //!
-//! **A broker with a write budget needs this file only for the read of a message above 5 % of the limit,** which is a
-//! reservation too (`cursor/policy/lending.rs`). Otherwise, it serves producers that reserve at the memory tracker.
+//! This file mainly serves producers that reserve at the memory tracker. The paging guide has them wait at a separate
+//! tracker, the write budget, and **such a broker needs this file only for the read of a message above 5 % of the
+//! limit,** which is a reservation too (`cursor/policy/lending.rs`).
 //!
 //! A reservation can be blocked far below 85 %: one of 40 % does not fit beside caches of 70 %, and would wait
 //! indefinitely. The group therefore evicts for it, and widens the scope while it still does not fit:
@@ -9,7 +10,7 @@
 //! | Call | What is evicted |
 //! |---|---|
 //! | Every `next_ready`, and the first tick | Caches of queues without consumers, and then whatever exceeds a quota |
-//! | Every tick from the second | Also the quotas of inactive queues: the highest rank first, and within a rank the oldest |
+//! | Every tick from the second | Also the caches of inactive queues within their quotas, until the reservation fits: the highest rank first, and within a rank the queue that has had it longest |
 //!
 //! The search for inactive queues takes each active one out of the eviction order, until its next pull or push, or its
 //! reminder within two ticks. A producer can therefore wait one tick longer than a queue takes to become inactive.

@@ -10,8 +10,8 @@ use crate::group::rules::{self, Activity, KeptBytes};
 
 impl<S: Store> Queue<S> {
     /// Evicts about `bytes`, as far as they exceed the queue's quota.
-    pub fn evict_beyond_quota(&mut self, base_quota: u64, bytes: u64) -> Evicted {
-        let quota = self.quota(base_quota);
+    pub fn evict_beyond_quota(&mut self, scaled_quota: u64, bytes: u64) -> Evicted {
+        let quota = self.quota(scaled_quota);
         let evicted = self.cursor.evict_beyond(quota.max(self.owed_bytes()), bytes);
         if evicted.bytes < bytes {
             // Exclude what is left from the rank, or this queue would be chosen again forever.

@@ -1,5 +1,5 @@
-//! The bytes of one tracker, and the bounds within which nobody cares how many they are. A counter knows no request and
-//! no parent, and runs no code of the host.
+//! The *usage* of one tracker, which is the bytes that count against its limit, and the bounds within which nobody
+//! cares how many they are. A counter knows no request and no parent, and runs no code of the host.
 //!
 //! ```text
 //!   total = usage + credit       one number for all processors
@@ -15,12 +15,13 @@
 //! - *Exact:* there is no credit, and `total` is a plain atomic number that answers all questions. It begins so.
 //! - *On credit:* most changes stay in a shard, and the bounds answer the questions.
 //!
-//! Whatever needs the exact usage *reclaims* the credit. Only a *review* distributes it again, as much as fits between the usage
-//! and the nearest marks that were asked about. A review is due after a number of changes of `total` that grows with the
-//! shards. So in any pattern of calls, visiting all shards costs a fraction of what a plain atomic number would.
+//! Whatever needs the exact usage *reclaims* the credit. Only a *review* distributes it again, as much as fits between
+//! the usage and the nearest marks that were asked about. A review is due after a number of changes of `total` that
+//! grows with the shards. So in any pattern of calls, visiting all shards costs a fraction of what a plain atomic
+//! number would.
 //!
-//! This file has the numbers and the questions. `change.rs` counts, `room.rs` reserves, `credit.rs` reviews and reclaims, and
-//! `bounds.rs` settles.
+//! This file has the numbers and the questions. `change.rs` counts, `room.rs` reserves, `credit.rs` reviews and
+//! reclaims, and `bounds.rs` settles.
 //!
 //! # Invariants
 //! 1. `total` is the usage plus all shards. Only the holder of the lock moves credit between them.
@@ -28,12 +29,14 @@
 //!    `make_exact` sets the capacity to 0 before it empties a shard, so a decrease is either included or sees that.
 //! 3. `low` is the real lower bound plus the capacity of all shards, and of one more for credit on its way. So while
 //!    `low <= total < high`, the usage is within `State::bounds`, `percents` and `percent`.
-//! 4. A call that moves `total` out of the bounds returns [`Service::Needed`]. The service *settles*: it sets new bounds.
-//! 5. Whoever sets bounds first shuts or narrows them, and then reads `total` by a read-modify-write. A change of `total`
-//!    either comes before that, and is included; or it comes after it, and sees these bounds or later ones.
-//! 6. Credit is only added while `total` stays below `high`, which is then at most `reservable`. So a reservation may take it.
-//! 7. While `has_changed` is set, `low` is above `high`. So each binding that looks at the bounds calls the library, and one of
-//!    them reports that the percentage has changed.
+//! 4. A call that moves `total` out of the bounds returns [`Service::Needed`]. The service *settles*: it sets new
+//!    bounds.
+//! 5. Whoever sets bounds first shuts or narrows them, and then reads `total` by a read-modify-write. A change of
+//!    `total` either comes before that, and is included; or it comes after it, and sees these bounds or later ones.
+//! 6. Credit is only added while `total` stays below `high`, which is then at most `reservable`. So a reservation may
+//!    take it.
+//! 7. While `has_changed` is set, `low` is above `high`. So each binding that looks at the bounds calls the library,
+//!    and one of them reports that the percentage has changed.
 
 mod bounds;
 mod change;

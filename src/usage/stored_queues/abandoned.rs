@@ -12,7 +12,7 @@
 //!    the broker has destroyed, and a visit (`waiting/visit.rs`) may begin under the list's lock.
 //! 3. The list's lock is taken before that of a link. No other lock is held with them.
 
-use super::cursors::{Lender, PerSource, Reservations, Source};
+use super::cursors::{PerSource, PoolOwner, ReservedBytes, Source};
 use crate::memory::Shared;
 use crate::sync::{self, AtomicU64, Mutex, Ordering::*};
 use crate::usage::counter::Service;
@@ -32,8 +32,8 @@ pub(in crate::usage) struct Abandoned {
 /// Trackers in the order in which they have joined.
 #[derive(Default)]
 struct List {
-    first: Option<Lender>,
-    last: Option<Lender>,
+    first: Option<PoolOwner>,
+    last: Option<PoolOwner>,
     /// How many have ever joined, and how many of them have left.
     joined: u64,
     left: u64,
@@ -41,7 +41,7 @@ struct List {
 
 impl List {
     /// Does nothing if the tracker is on the list.
-    fn push(&mut self, tracker: &Lender) {
+    fn push(&mut self, tracker: &PoolOwner) {
         if replace(&mut sync::lock(&tracker.abandoned().link).is_listed, true) {
             return;
         }
@@ -52,7 +52,7 @@ impl List {
         self.joined += 1;
     }
 
-    fn pop(&mut self) -> Option<Lender> {
+    fn pop(&mut self) -> Option<PoolOwner> {
         let first = self.first.take()?;
         self.first = take(&mut *sync::lock(&first.abandoned().link)).next;
         if self.first.is_none() {
@@ -67,13 +67,13 @@ impl List {
 #[derive(Default)]
 struct Link {
     is_listed: bool,
-    next: Option<Lender>,
+    next: Option<PoolOwner>,
 }
 
-impl Lender {
+impl PoolOwner {
     /// Releases bytes without running a callback. If a request waits for them, `release_abandoned` or a tick has to
     /// follow. Only a request that another thread makes at this very moment can get its callback here.
-    pub fn abandon(&self, reserved: Reservations) {
+    pub fn abandon(&self, reserved: ReservedBytes) {
         for source in Source::ALL.into_iter().filter(|source| reserved[*source] > 0) {
             let tracker = self.tracker(source);
             if tracker.path().any(|level| level.lock().waiters.has(QUEUED)) {
@@ -95,9 +95,9 @@ impl Lender {
     }
 
     /// Transfers the abandoned bytes to the caller.
-    pub fn take_abandoned(&self) -> Reservations {
+    pub fn take_abandoned(&self) -> ReservedBytes {
         if !self.has_abandoned() {
-            return Reservations::default();
+            return ReservedBytes::default();
         }
         self.abandoned().bytes.map(|bytes| bytes.swap(0, Acquire))
     }
@@ -156,8 +156,8 @@ impl Lender {
     }
 
     /// `None`: this tracker is the root.
-    fn root_above(&self) -> Option<Lender> {
-        self.tracker(Source::Free).path().skip(1).last().and_then(Lender::of)
+    fn root_above(&self) -> Option<PoolOwner> {
+        self.tracker(Source::Free).path().skip(1).last().and_then(PoolOwner::of)
     }
 }
 

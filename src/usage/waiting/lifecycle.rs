@@ -261,11 +261,11 @@ impl Usage {
                 std::mem::swap(&mut locked.waiters, &mut spare);
             }
         }
-        let is_for_host = !matches!(request.asker, Asker::Cursor { .. });
-        if locked.is_stopped || is_for_host && request.origin.is_destroyed.load(Relaxed) {
+        let is_for_broker = !matches!(request.asker, Asker::Cursor { .. });
+        if locked.is_stopped || is_for_broker && request.origin.is_destroyed.load(Relaxed) {
             return Err(Error::Stopped);
         }
-        if is_for_host && request.goal.exceeds(self.counter.limit()) {
+        if is_for_broker && request.goal.exceeds(self.counter.limit()) {
             return Err(full(self.counter.limit()));
         }
         if request.is_sleeper() && locked.worker == Some(sync::thread_number()) {

@@ -1,10 +1,11 @@
-//! What follows a change of a tracker: it calls the watchers and the listener, and tries the requests that can go on.
+//! What follows a change of a tracker. To *serve* it is to settle its counter and do the work that this finds: that
+//! calls the watchers and the listener, and tries the requests that can go on.
 //!
 //! # Invariants
-//! 1. Bookkeeping comes first, and callbacks last. Whoever makes work for a level leaves its counter out of bounds and gets
-//!    a [`Service`], which it passes to `serve` when all levels are in order.
-//! 2. One thread at a time is the *worker* of a tracker, and looks for more work before it leaves. Others leave theirs to
-//!    it. So a callback may use the tracker without recursion.
+//! 1. Bookkeeping comes first, and callbacks last. Whoever makes work for a level leaves its counter out of bounds and
+//!    gets a [`Service`], which it passes to `serve` when all levels are in order.
+//! 2. One thread at a time is the *worker* of a tracker, and looks for more work before it leaves. Others leave theirs
+//!    to it. So a callback may use the tracker without recursion.
 
 use super::callback::call_host;
 use super::keys::ADMIT;

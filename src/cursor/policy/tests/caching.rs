@@ -64,6 +64,13 @@ fn cached_messages_split_the_backlog_into_few_reads() {
     assert_eq!([64, 65].map(allows_another_range), [true, false]);
 }
 
+/// `TAIL_MESSAGES_PER_WRITE`
+#[test]
+fn a_backlog_behind_a_long_transaction_is_not_mistaken_for_the_tail() {
+    let is_tail = |later_messages| is_only_tail(&Options::default(), later_messages, 10);
+    assert_eq!([359, 360].map(is_tail), [true, false]);
+}
+
 /// `MESSAGES_PER_UNCOMMITTED_WRITE`
 #[test]
 fn uncommitted_writes_exceed_the_thresholds_only_while_consumers_wait_for_commits() {
@@ -76,8 +83,8 @@ fn uncommitted_writes_exceed_the_thresholds_only_while_consumers_wait_for_commit
 #[test]
 fn a_queue_has_caught_up_if_less_than_a_page_is_only_delayed() {
     let options = Options::default();
-    assert!(has_caught_up(&options, 199, true));
-    assert!(!has_caught_up(&options, 200, true) && !has_caught_up(&options, 1, false));
+    assert!(may_resume_caching(&options, 199, true));
+    assert!(!may_resume_caching(&options, 200, true) && !may_resume_caching(&options, 1, false));
 }
 
 #[test]

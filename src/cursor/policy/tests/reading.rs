@@ -49,7 +49,7 @@ fn a_queue_that_producers_nearly_fill_does_not_read_tiny_pages() {
     assert_eq!([979, 980].map(|usage| queue_free_bytes(usage, 1_000, false)), [21, 100]);
 }
 
-/// `QUEUE_OVERDRAFT_PERCENT`
+/// `FILLED_QUEUE_READ_PERCENT`
 #[test]
 fn a_queue_that_producers_fill_may_read_a_tenth_more() {
     assert_eq!([1_000, 1_099, 1_100].map(|usage| queue_free_bytes(usage, 1_000, false)), [100, 1, 0]);

@@ -37,17 +37,17 @@ fn two_pages_leave_the_last_memory() {
 fn abandoned_room_goes_back_once() {
     model(1, || {
         let usage = tracker(10, None);
-        let lender = Lender::new(&usage).unwrap();
+        let owner = PoolOwner::new(&usage).unwrap();
         usage.change(10);
         let ticket = usage.reserve_async(10, |_| {}).unwrap().unwrap();
         let other = spawn(1, &usage, move |usage| {
             usage.cancel(ticket).unwrap();
             usage.tick();
         });
-        let mut room = Reservations::default();
+        let mut room = ReservedBytes::default();
         room[Source::Free] = 4;
-        lender.abandon(room);
-        lender.release_abandoned();
+        owner.abandon(room);
+        owner.release_abandoned();
         other.join().unwrap();
         usage.check(6);
     });
@@ -59,12 +59,12 @@ fn abandoned_room_is_found_by_the_next_tick() {
     model(2, || {
         let root = tracker(10, None);
         let tenant = tracker(0, Some(&root));
-        let lender = Lender::new(&tenant).unwrap();
+        let owner = PoolOwner::new(&tenant).unwrap();
         tenant.change(10);
         let ticket = root.reserve_async(10, |_| {}).unwrap().unwrap();
-        lender.abandon(Reservations { free: 1, ..Reservations::default() });
+        owner.abandon(ReservedBytes { free: 1, ..ReservedBytes::default() });
         let other = spawn(1, &root, |root| root.tick_pools());
-        lender.abandon(Reservations { free: 2, ..Reservations::default() });
+        owner.abandon(ReservedBytes { free: 2, ..ReservedBytes::default() });
         other.join().unwrap();
         root.tick_pools();
         assert_eq!(root.bytes(), 7);

@@ -1,4 +1,4 @@
-//! Resting queues lend their fair shares.
+//! Idle queues lend their fair shares.
 
 use crate::broker::{Host, Journal, KIB, MIB, filled, tracker};
 use queuecore::cursor::{Cursor, Options};

@@ -1,4 +1,4 @@
-//! Caches yield to a host that waits in `notify_below`.
+//! Caches are evicted for a low-watermark notification.
 
 use crate::broker::{Host, KIB, Producer, filled, tracker};
 use queuecore::group::QueueOptions;
