@@ -120,12 +120,13 @@ impl Usage {
         service
     }
 
-    /// Takes the slow path that this level has left, and counts the change on the levels above.
+    /// Takes the slow path that this level has left, and counts the change on the levels above. `add` could return
+    /// here for each of them, and overflow the stack in a deep tree.
     #[cold]
     #[inline(never)]
     pub(crate) fn finish_adding(&self, change: i64, slow_path: SlowPath) -> Service {
         let service = self.counter.finish(change, slow_path);
-        self.parent.as_ref().map_or(service, |parent| service | parent.add(change))
+        self.parent.as_ref().map_or(service, |parent| service | parent.add_with_calls(change))
     }
 
     /// Reserves bytes on all levels, without a lock.
