@@ -41,7 +41,7 @@ scripts/build-java.sh test --projects queuecore "-Djvm=$newest/bin/java" -Dthrea
 # With the options of the manual, Java prints no warning.
 declare -A path_options=([class]="--class-path" [module]="--add-modules org.queuecore --module-path")
 for path in class module; do
-    access=$(grep -oP "^\| the $path path \| .\K[-\w=.]+" docs/usage.md)
+    access=$(tr '\n' ' ' <docs/usage.md | grep -oP "[-\w=.]+(?=. for the $path path)")
     # shellcheck disable=SC2086 # several options
     scripts/with-timeout.sh "$newest/bin/java" "$access" ${path_options[$path]} java/queuecore/target/classes examples/Usage.java 2>&1 |
         diff <(sed -n 's|^// prints: ||p' examples/Usage.java) -

@@ -25,7 +25,7 @@ struct Unstorable : DatabaseError {
 /// Follows each error that means that the file is corrupt.
 inline constexpr const char* salvage_advice =
     "; stop the broker, and copy its readable messages to a new file with salvage.py (see \"A corrupt store\" in "
-    "docs/troubleshooting.md)";
+    "examples/store/README.md)";
 
 /// Stands in for your logger. Any thread may call it.
 inline void (*log_error)(const char* operation, const char* reason) = [](const char* operation, const char* reason) {

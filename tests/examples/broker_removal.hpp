@@ -290,7 +290,7 @@ inline void a_consumer_learns_that_its_queue_was_deleted_unless_it_has_left() {
     rig.expect_deliveries("q", 2, 2);
 }
 
-// This is the procedure in docs/tuning.md.
+// This is the procedure in examples/store/README.md.
 inline void vacuum_returns_the_space_of_a_backlog_and_keeps_the_rest() {
     Rig rig;
     restart_with_backlog(rig, 3);

@@ -5,7 +5,7 @@ use rusqlite::{Error, ErrorCode, ffi};
 
 /// Follows each error that means that the file is corrupt.
 pub const SALVAGE_ADVICE: &str = "stop the broker, and copy its readable messages to a new directory with salvage.py \
-    (see \"A corrupt store\" in docs/troubleshooting.md)";
+    (see \"A corrupt store\" in examples/store/README.md)";
 
 pub fn error(code: i32, message: &str) -> Error {
     Error::SqliteFailure(ffi::Error::new(code), Some(message.into()))
