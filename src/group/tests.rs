@@ -67,6 +67,8 @@ fn caches_come_by_rank_and_then_by_age() {
 
 /// The oldest request can fit and still wait, as a thread does in its first 10 ms. It then hides what a newer one
 /// lacks.
+///
+/// Pins `EVICTION_PERCENT`.
 #[test]
 fn from_85_percent_on_a_request_wakes_the_group_although_no_shortage_shows() {
     for (percent, sleeps_on) in [(84, true), (85, false)] {

@@ -4,6 +4,7 @@ use crate::broker::{Host, KIB, MIB, filled, tracker};
 
 const LIMIT: u64 = 1000 * KIB;
 
+/// Pins `EVICTION_PERCENT`.
 #[test]
 fn it_begins_at_85_percent_and_takes_a_hundredth_at_a_time() {
     let broker = tracker(LIMIT, None);
@@ -102,6 +103,7 @@ fn a_message_that_has_to_stay_does_not_stop_the_evictions_at_other_queues() {
     assert!(host.cached(large) == 1 && host.cached(small) < 330);
 }
 
+/// Pins `POLLING_TICKS`.
 #[test]
 fn consumers_that_poll_keep_a_page_until_they_stay_away() {
     let broker = tracker(10 * LIMIT, None);
@@ -140,6 +142,7 @@ fn an_uncommitted_write_is_evicted_only_after_its_commit() {
     assert_eq!(host.cached(queue), 0);
 }
 
+/// Pins `MAX_STEPS_PER_CALL`.
 #[test]
 fn one_call_does_not_visit_all_queues() {
     let broker = tracker(100 * MIB, None);

@@ -20,8 +20,9 @@ fn awake_queues(host: &mut Host) -> u64 {
     60 / half_share - 1
 }
 
+/// Pins `IDLE_TICKS`.
 #[test]
-fn a_queue_rests_100_ticks_after_its_last_pull_and_lends_to_other_groups() {
+fn a_queue_lends_its_share_to_other_groups_100_ticks_after_its_last_pull() {
     let broker = small_full_broker();
     let (mut host, mut other) = (Host::new(&broker), Host::new(&broker));
     let queue = host.add(KIB);
@@ -52,7 +53,7 @@ fn a_message_in_flight_keeps_a_queue_awake_until_its_acknowledgement() {
 }
 
 #[test]
-fn a_rest_ends_with_a_borrowed_message_or_a_backlog_for_consumers() {
+fn lending_ends_with_a_borrowed_message_or_a_backlog_for_consumers() {
     for (message_bytes, cached) in [(KIB, 1), (200 * KIB, 0)] {
         let mut host = Host::new(&small_full_broker());
         let queue = host.add(message_bytes);
@@ -66,7 +67,7 @@ fn a_rest_ends_with_a_borrowed_message_or_a_backlog_for_consumers() {
 }
 
 #[test]
-fn one_tick_does_not_visit_all_queues_that_begin_to_rest() {
+fn one_tick_does_not_visit_all_queues_that_become_idle() {
     let mut host = Host::new(&small_full_broker());
     (0..1026).for_each(|_| _ = host.add(KIB));
     host.tick(100);
@@ -76,7 +77,7 @@ fn one_tick_does_not_visit_all_queues_that_begin_to_rest() {
 }
 
 /// With two more queues, the share among all is 10 KiB.
-fn host_with_998_resting_queues() -> (Shared<Usage>, Host) {
+fn host_with_998_idle_queues() -> (Shared<Usage>, Host) {
     let broker = filled(100_000 * KIB, 100);
     let mut host = Host::new(&broker);
     (0..998).for_each(|_| _ = host.add(KIB));
@@ -86,7 +87,7 @@ fn host_with_998_resting_queues() -> (Shared<Usage>, Host) {
 
 #[test]
 fn bare_cursors_get_no_part_of_the_lent_shares() {
-    let (broker, mut host) = host_with_998_resting_queues();
+    let (broker, mut host) = host_with_998_idle_queues();
     let grouped = host.add_backlog(KIB);
     let journal = Journal { message_bytes: KIB, ..Journal::default() };
     let mut bare =
@@ -110,7 +111,7 @@ fn add_waiter_for_pool(host: &mut Host) -> QueueId {
 #[test]
 fn lent_shares_come_back_when_a_queue_of_any_group_waits_for_the_pool() {
     for (window, kept, kept_when_inactive) in [(1, 10, 9), (30, 30, 0)] {
-        let (broker, mut host) = host_with_998_resting_queues();
+        let (broker, mut host) = host_with_998_idle_queues();
         let debtor = host.add_backlog(KIB);
         host.pull(debtor, window);
         let mut other = Host::new(&tracker(0, Some(&broker)));
@@ -124,7 +125,7 @@ fn lent_shares_come_back_when_a_queue_of_any_group_waits_for_the_pool() {
 
 #[test]
 fn they_also_come_back_for_a_queue_that_gets_a_short_page_instead_of_waiting() {
-    let (_, mut host) = host_with_998_resting_queues();
+    let (_, mut host) = host_with_998_idle_queues();
     let stalled = [(); 5].map(|()| host.add_backlog(10 * KIB));
     stalled.iter().for_each(|queue| _ = host.pull(*queue, 1));
     host.tick(10);
@@ -137,8 +138,8 @@ fn they_also_come_back_for_a_queue_that_gets_a_short_page_instead_of_waiting() {
 }
 
 #[test]
-fn after_a_recall_pages_grow_step_by_step() {
-    let (_, mut host) = host_with_998_resting_queues();
+fn after_a_reclaim_pages_grow_step_by_step() {
+    let (_, mut host) = host_with_998_idle_queues();
     let debtor = host.add_backlog(KIB);
     host.consume(debtor, 1);
     let waiter = add_waiter_for_pool(&mut host);
@@ -150,7 +151,7 @@ fn after_a_recall_pages_grow_step_by_step() {
 
 #[test]
 fn uncommitted_writes_do_not_hold_up_the_batch_that_their_commit_waits_for() {
-    let (broker, mut host) = host_with_998_resting_queues();
+    let (broker, mut host) = host_with_998_idle_queues();
     let target = host.add(KIB);
     host.pull(target, 1);
     (1..10_000).for_each(|sequence| _ = host.push_uncommitted(target, sequence));
@@ -160,7 +161,7 @@ fn uncommitted_writes_do_not_hold_up_the_batch_that_their_commit_waits_for() {
 }
 
 #[test]
-fn resting_queues_do_not_each_take_all_lent_shares_from_the_free_bytes() {
+fn idle_queues_do_not_each_take_all_lent_shares_from_the_free_bytes() {
     let broker = filled(100 * MIB, 70);
     let mut host = Host::new(&broker);
     let queues = [(); 20].map(|()| host.add(16 * KIB));
@@ -173,9 +174,9 @@ fn resting_queues_do_not_each_take_all_lent_shares_from_the_free_bytes() {
 }
 
 #[test]
-fn a_recall_leaves_what_consumers_have_asked_a_slow_store_for() {
+fn a_reclaim_leaves_what_consumers_have_asked_a_slow_store_for() {
     for is_poll in [false, true] {
-        let (_, mut host) = host_with_998_resting_queues();
+        let (_, mut host) = host_with_998_idle_queues();
         let queue = host.add_backlog(20 * KIB);
         host.journal(queue).is_asynchronous = true;
         if is_poll {
@@ -193,7 +194,7 @@ fn a_recall_leaves_what_consumers_have_asked_a_slow_store_for() {
 
 #[test]
 fn a_queue_with_half_of_a_fair_share_in_flight_gets_no_lent_shares() {
-    let (_, mut host) = host_with_998_resting_queues();
+    let (_, mut host) = host_with_998_idle_queues();
     let queues = [(); 100].map(|()| host.add_backlog(KIB));
     (0..101).for_each(|_| _ = host.pull(queues[0], 1));
     assert_eq!(host.journal(queues[0]).pages, [100, 12]);
@@ -201,7 +202,7 @@ fn a_queue_with_half_of_a_fair_share_in_flight_gets_no_lent_shares() {
 
 #[test]
 fn a_consumer_that_stalls_during_a_read_keeps_no_second_window() {
-    let (_, mut host) = host_with_998_resting_queues();
+    let (_, mut host) = host_with_998_idle_queues();
     let queue = host.add_backlog(KIB);
     host.hold(queue, 200);
     host.journal(queue).is_asynchronous = true;

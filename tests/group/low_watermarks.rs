@@ -26,7 +26,7 @@ fn an_unread_queue_yields_until_the_usage_is_below_each_mark() {
 }
 
 #[test]
-fn at_its_own_limit_a_queue_with_consumers_keeps_its_cache_until_it_is_quiet() {
+fn at_its_own_limit_a_queue_with_consumers_keeps_its_cache_until_it_is_idle() {
     let mut host = Host::new(&tracker(0, None));
     let queue = host.add_with(KIB, QueueOptions::default().with_limit(LIMIT));
     host.push(queue, 700);
@@ -39,7 +39,7 @@ fn at_its_own_limit_a_queue_with_consumers_keeps_its_cache_until_it_is_quiet() {
 }
 
 #[test]
-fn nothing_is_evicted_until_all_groups_together_can_meet_the_notice() {
+fn nothing_is_evicted_until_all_groups_together_can_reach_the_watermark() {
     let broker = filled(LIMIT, 10);
     let mut hosts = [(); 2].map(|()| Host::new(&broker));
     hosts.iter_mut().for_each(|host| _ = host.add_cached(300));
@@ -52,7 +52,7 @@ fn nothing_is_evicted_until_all_groups_together_can_meet_the_notice() {
 }
 
 #[test]
-fn a_standing_notice_at_a_low_mark_costs_readers_nothing() {
+fn a_standing_notification_at_a_low_mark_costs_readers_nothing() {
     let broker = filled(LIMIT, 5);
     let mut host = Host::new(&broker);
     let queues = [(); 3].map(|()| host.add_backlog(KIB));
@@ -81,7 +81,7 @@ fn many_small_caches_of_stalled_consumers_yield_although_none_has_a_backlog() {
 }
 
 #[test]
-fn equal_caches_share_the_evictions_for_a_notice() {
+fn equal_caches_share_the_evictions_for_a_notification() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);
     let queues = [(); 10].map(|()| host.add_cached(10));
@@ -97,7 +97,7 @@ fn equal_caches_share_the_evictions_for_a_notice() {
 }
 
 #[test]
-fn in_a_calm_broker_consumers_keep_their_caches_while_they_bring_the_usage_down() {
+fn below_70_percent_consumers_keep_their_caches_while_they_bring_the_usage_down() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);
     let queue = host.add_cached(600);
@@ -112,8 +112,9 @@ fn in_a_calm_broker_consumers_keep_their_caches_while_they_bring_the_usage_down(
     assert_eq!(producer.result(), Some(Ok(())));
 }
 
+/// Pins `LOW_WATERMARK_QUOTA_TICKS`.
 #[test]
-fn quotas_apply_for_1000_ticks_after_consumers_have_yielded_to_a_notice() {
+fn quotas_apply_for_1000_ticks_after_consumers_have_evicted_for_a_notification() {
     for (ticks, page) in [(999, 62), (1000, 200)] {
         let broker = filled(LIMIT, 15);
         let mut host = Host::new(&broker);
@@ -129,7 +130,7 @@ fn quotas_apply_for_1000_ticks_after_consumers_have_yielded_to_a_notice() {
 }
 
 #[test]
-fn a_renewed_notice_waits_for_consumers_anew() {
+fn a_renewed_notification_waits_for_consumers_anew() {
     let broker = tracker(LIMIT, None);
     let mut host = Host::new(&broker);
     let queue = host.add_cached(400);

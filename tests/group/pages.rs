@@ -25,6 +25,7 @@ fn next_page(host: &mut Host, credit: usize) -> usize {
     page
 }
 
+/// Pins `QUOTA_PERCENT`, `QUOTAS_DIVISOR`.
 #[test]
 fn from_70_percent_on_readers_share_a_quarter() {
     for (percent, page) in [(69, 200), (70, 20)] {
@@ -93,6 +94,7 @@ fn pages_are_whole_again_when_memory_is_free() {
     assert_eq!(host.journal(queue).pages, [20, 200]);
 }
 
+/// Pins `LARGE_CACHE_BYTES`.
 #[test]
 fn a_large_cache_divides_the_quotas_until_its_group_ends_but_is_not_reading() {
     let broker = crate::broker::tracker(4096 * KIB, None);

@@ -270,6 +270,7 @@ fn it_yields_to_admit_too() {
     assert_eq!(broker.stats().waiting, 0);
 }
 
+/// Pins `TWO_TICKS`.
 #[test]
 fn the_page_of_a_stalled_consumer_yields_after_two_ticks() {
     let broker = tracker(LIMIT, None);
