@@ -20,7 +20,7 @@ impl LentShares {
     }
 
     /// The share for the next page, including lent shares. Each byte in flight reduces it by two, down to the queue's
-    /// own fair share. Only half of the pool is lent in turns, so a queue with half of its share in flight would
+    /// own fair share. Only half of the pool is borrowed in turns, so a queue with half of its share in flight would
     /// otherwise take the turns of others.
     pub fn share_for_page(&self, pool: PoolUsage, in_flight_bytes: u64) -> u64 {
         let unused = pool.share_with_lent.saturating_sub(in_flight_bytes.saturating_mul(FIFO_HALF_DIVISOR));

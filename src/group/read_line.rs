@@ -1,7 +1,7 @@
 //! The read limit, and the line in which queues wait for their turn at the store.
 //!
 //! A read reserves the memory for its page when it starts. If thousands of reads wait for a few database connections,
-//! their reservations fill the broker, and all later pages shrink. With a read limit, a pull that finds no free *read
+//! their reserved bytes fill the broker, and all later pages shrink. With a read limit, a pull that finds no free *read
 //! slot* puts its queue in a FIFO line instead. To its consumers, a queue in line looks like one whose read is in
 //! progress. When its turn comes, `next_ready` sizes the page and starts the read.
 //!

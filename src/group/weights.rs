@@ -128,8 +128,8 @@ pub enum PageRule {
     Equal,
     /// One quota, because evictions have not brought the usage below their threshold.
     ///
-    /// They would cut a larger page back before its delivery, and the reservations of the reads would raise the usage
-    /// to where pages have to borrow. A restart without a read limit would take three times as long.
+    /// They would cut a larger page back before its delivery, and the bytes reserved for the reads would raise the
+    /// usage to where pages have to borrow. A restart without a read limit would take three times as long.
     Evicting,
     /// Four quotas. Quotas add up to a quarter of the limit, which leaves most of the memory to caches that nobody
     /// uses. These pages add up to the whole limit. They fit if most of the limit is available to queues, because a

@@ -11,7 +11,7 @@
 //! | Bound | Applies | Where |
 //! |---|---|---|
 //! | The next message that is in memory or uncommitted | Always. A queue that releases bodies may read up to a page past those in memory | `Cursor::next_range` |
-//! | A quarter of what a failed read requested, multiplied by 4 after each success | Until that reaches a whole page | [`next_max_retry_messages`] |
+//! | A quarter of what a failed read requested, multiplied by 4 after each success | Until that reaches a whole page, or with a read limit, until [`ends_outage`] | [`next_max_retry_messages`] |
 //! | The pull's credit | With `lazy_dispatch`, and from 90 % while the message size is unknown, as after a restart | [`plan_page`] |
 //! | The option `page_bytes` | Always | [`plan_page`] |
 //! | The quota, or four weighted quotas | In a group, from 70 %. The group lowers `page_bytes` to it beforehand | `Group::size_page` |

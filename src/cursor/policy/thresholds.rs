@@ -111,8 +111,8 @@ pub const QUEUES_PER_CONCURRENT_READ: u64 = 2;
 /// At least this many concurrent reads are assumed, so that no page takes all that is left.
 pub const MIN_CONCURRENT_READS: u64 = 2;
 
-/// With a hard limit, each read reserves a page to guard against a large message. Such reservations can fill the pool,
-/// which would make every borrowed page tiny, so a page may always use this fraction of its reservation.
+/// With a hard limit, each read reserves a page to guard against a large message. Those bytes can fill the pool, which
+/// would make every borrowed page tiny, so a page may always use this fraction of what is reserved for it.
 pub const HARD_LIMIT_PAGE_DIVISOR: u64 = 8;
 
 /// After lent shares were reclaimed, a queue restarts from its own share, and each page grows by at most this factor.
@@ -124,5 +124,5 @@ pub const LENT_PAGE_GROWTH_FACTOR: u64 = 2;
 pub const KEPT_SHARE_DIVISOR: u64 = 2;
 
 /// What it keeps, plus everything that other queues have borrowed out of turn, stays within this percentage of the
-/// pool. Together with the FIFO half, that leaves a tenth of the pool for the reservation of a read.
+/// pool. Together with the FIFO half, that leaves a tenth of the pool for a read's reserved bytes.
 pub const KEPT_POOL_PERCENT: u32 = 40;

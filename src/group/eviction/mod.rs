@@ -10,8 +10,8 @@
 //! Each step takes about 1 % of the limit, but at most 1 MiB, from the cache with the highest rank (`rules::rank`),
 //! newest messages first:
 //!
-//! 1. Queues without consumers come first. They have no quota, so their whole cache may be evicted, except for a
-//!    message that departed consumers are owed (`rules::owed_bytes`).
+//! 1. Queues without consumers come first. Their quota is 0, so their whole cache may be evicted, except for a message
+//!    that departed consumers are owed (`rules::owed_bytes`).
 //! 2. Then come the largest caches, relative to their weights if they have any. These keep their quotas.
 //!
 //! With several parents, the smallest quota among those at 70 % or above applies. A queue whose consumers poll

@@ -3,8 +3,8 @@
 //! Borrowed bytes normally return with acknowledgements, but a cache that nobody consumes would keep them indefinitely,
 //! and block the queues that need the pool. Each tick therefore reclaims them in two cases:
 //!
-//! - A pool is *short:* it cannot serve a queue that has a turn, or nothing in flight. Queues without consumers then
-//!   evict what they have borrowed.
+//! - A pool is *short:* it lacks the bytes for a queue that has a turn or has nothing in flight. Queues without
+//!   consumers then evict what they have borrowed.
 //! - Any queue waits for a pool or a turn, or has got a *short page,* with less than its pull's credit, because the
 //!   FIFO half was full. All queues then evict what they have borrowed with lent shares.
 //!
@@ -31,7 +31,8 @@ impl<S: Store> Group<S> {
     }
 
     /// Reclaims lent shares, including what queues have kept after their consumers left. `rules::kept_after_reclaim`
-    /// says what stays. Short pages trigger this too, because a queue with nothing in flight never waits.
+    /// says what stays. Short pages trigger this too, because a queue with nothing in flight gets one instead of
+    /// waiting, unless it has a hard limit.
     pub(in crate::group) fn reclaim_lent_shares(&mut self) {
         let (parent, now) = (self.index.parent(), self.timer.now());
         let short_pages = parent.short_pages();

@@ -33,7 +33,7 @@ pub struct Departure {
 }
 
 impl Consumers {
-    /// True from a pull until `consumers_left`. Unlike "has consumers", it is false between polls.
+    /// True from a pull with credit until `consumers_left`. Unlike "has consumers", it is false between polls.
     #[inline]
     pub fn are_present(&self) -> bool {
         matches!(self, Attached | Polling)

@@ -5,7 +5,7 @@
 //!
 //! | File | Purpose | Used by |
 //! |---|---|---|
-//! | `cursors.rs` | The reserve pool, and the reservations of reads | Cursors |
+//! | `cursors.rs` | The reserve pool, and the bytes reserved for reads | Cursors |
 //! | `abandoned.rs` | Reserved bytes that a pull must not release itself | Cursors |
 //! | `shortage.rs` | Who lacks memory, and how the groups learn of it | Groups |
 //! | `claims.rs` | How many queues divide the quotas, and their weights | Groups |

@@ -9,13 +9,13 @@ const ONE_BYTE: ReservedBytes = ReservedBytes { free: 1, pool: 0, turn: 0 };
 fn a_tick_serves_all_that_were_listed_before_it_and_ends_although_more_keep_coming() {
     let root = tracker(100, None);
     let [quiet, busy] = [(); 2].map(|()| tracker(0, Some(&root)));
-    let [quiet_lender, busy_lender] = [&quiet, &busy].map(|tenant| PoolOwner::new(tenant).unwrap());
+    let [quiet_owner, busy_owner] = [&quiet, &busy].map(|tenant| PoolOwner::new(tenant).unwrap());
     quiet.change(50);
     busy.change(50);
     let hopeless = root.reserve_async(100, drop).unwrap().unwrap();
-    quiet_lender.abandon(ONE_BYTE);
-    busy_lender.abandon(ONE_BYTE);
-    let (tenant, owner) = (busy.clone(), busy_lender.clone());
+    quiet_owner.abandon(ONE_BYTE);
+    busy_owner.abandon(ONE_BYTE);
+    let (tenant, owner) = (busy.clone(), busy_owner.clone());
     let abandon_more = move |_, _| {
         if tenant.bytes() > 10 {
             owner.abandon(ONE_BYTE);
