@@ -97,9 +97,10 @@ class EmbeddedBrokerIT {
 
         List<CompletableFuture<Void>> producers = blockProducers(4);
         MemoryUsage usage = queue("ORDERS").getMemoryUsage();
+        // A send that is still in progress can take the usage below the limit again for a moment.
+        await(() -> usage.getUsage() >= QUEUE_LIMIT && usage.isFull());
         long bytes = usage.getUsage();
-        assertTrue(bytes >= QUEUE_LIMIT && bytes < QUEUE_LIMIT + 4 * 1.1 * Client.MESSAGE_BYTES, bytes + " bytes");
-        assertTrue(usage.isFull());
+        assertTrue(bytes < QUEUE_LIMIT + 4 * 1.1 * Client.MESSAGE_BYTES, bytes + " bytes");
         assertFalse(brokerUsage().isFull());
         // A message that is on its way may be counted for a moment.
         await(() -> usage.getUsage() * 100 / BROKER_LIMIT == broker.getAdminView().getMemoryPercentUsage());
