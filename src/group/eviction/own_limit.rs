@@ -3,7 +3,7 @@
 //! The queue's cache could keep such a request waiting indefinitely, and no other queue can help. So the queue evicts,
 //! but only if its cache can cover what is missing, because any other eviction would be wasted. For a reservation, it
 //! keeps its quota until it is inactive. For a notification, it evicts only if it is idle or has no consumers, and
-//! keeps its quota unless it has read ahead in vain.
+//! keeps its quota unless it holds an unused page from read-ahead.
 //!
 //! The first attempt is in `next_ready`. A tick does not visit all queues, so the timer repeats the attempt every
 //! second tick while a request waits.

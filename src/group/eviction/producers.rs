@@ -1,8 +1,8 @@
 //! Evictions for a reservation that waits at a parent, or was refused there.
 //!
-//! This file mainly serves producers that reserve at the memory tracker. The paging guide has them wait at a separate
-//! tracker, the write budget, and **such a broker needs this file only for the read of a message above 5 % of the
-//! limit,** which is a reservation too (`cursor/policy/lending.rs`).
+//! This file mainly serves producers that reserve at the memory tracker. In a broker that follows the paging guide,
+//! they wait at a separate write budget instead. **This file is then needed only for the read of a message above 5 % of
+//! the limit,** which is a reservation too (`cursor/policy/lending.rs`).
 //!
 //! A reservation can be blocked far below 85 %: one of 40 % does not fit beside caches of 70 %, and would wait
 //! indefinitely. The group therefore evicts for it, and widens the scope while it still does not fit:

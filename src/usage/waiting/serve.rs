@@ -1,5 +1,5 @@
-//! What follows a change of a tracker. To *serve* it is to settle its counter and do the work that this finds: that
-//! calls the watchers and the listener, and tries the requests that can go on.
+//! The work that follows a change of a tracker. *Serving* a tracker settles its counter, calls its watchers and its
+//! listener, and retries the requests that can continue.
 //!
 //! # Invariants
 //! 1. Bookkeeping comes first, and callbacks last. Whoever makes work for a level leaves its counter out of bounds and
