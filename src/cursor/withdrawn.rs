@@ -10,7 +10,8 @@
 //! Live messages separate the spans, so there are no more spans than messages, unless the broker removes those. A queue
 //! without consumers whose messages expire would collect spans indefinitely: the backlog does not know its individual
 //! messages, so it cannot tell when none is left between two spans. Beyond [`KEPT`] spans, each removal therefore takes
-//! one span away. That is the first, whose rows the broker has usually had the most time to delete.
+//! one span away. That is the first, whose rows the broker has usually had the most time to delete. A message before
+//! the first span separates none, so removing it takes none away.
 //!
 //! # Invariants
 //! 1. The spans are in order, and neither overlap nor touch. No chunk is empty.
@@ -57,8 +58,9 @@ impl Withdrawn {
         }
         let Some(spans) = self.0.get_mut() else { return };
         let before = spans.count;
+        let follows_a_span = spans.get((0, 0)).is_some_and(|first| first.last < sequence);
         spans.try_merge(Span { after: sequence - 1, last: sequence });
-        if spans.count == before && before > KEPT {
+        if follows_a_span && spans.count == before && before > KEPT {
             spans.remove((0, 0));
         }
     }

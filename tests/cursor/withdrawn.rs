@@ -185,6 +185,23 @@ fn expiry_forgets_none_of_the_latest_4096_rollbacks() {
 }
 
 #[test]
+fn expiring_earlier_messages_forgets_no_rollback() {
+    // The second order begins with the message that directly precedes the first rollback.
+    for expired in [Vec::from_iter(1..=1001), Vec::from_iter((1..=1001).rev())] {
+        let mut queue = queue_under(Pressure::Backlog);
+        (1..=1000).for_each(|sequence| publish(&mut queue, sequence));
+        for sequence in (1001..13_000).step_by(2) {
+            publish(&mut queue, sequence);
+            roll_back(&mut queue, sequence + 1);
+        }
+        expired.into_iter().for_each(|sequence| queue.cursor.remove(sequence));
+        let later = Vec::from_iter(consume(&mut queue).into_iter().filter(|sequence| *sequence > 1001));
+        assert_eq!(later.iter().filter(|sequence| *sequence % 2 == 0).count(), 0, "rollbacks are delivered");
+        assert_eq!(later.len(), 5999);
+    }
+}
+
+#[test]
 fn removing_an_aborted_message_forgets_no_rollback() {
     let mut queue = queue_under(Pressure::Backlog);
     for number in 1..=5000 {

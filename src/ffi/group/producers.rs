@@ -135,9 +135,9 @@ pub unsafe extern "C" fn qc_group_committed(
 /// The queue never delivers the message, even if the store still has its row. Delete that row anyway, because a restart
 /// or a recreated queue would recover it. The queue remembers each run of consecutive aborted messages in about 16
 /// bytes, until consumers have passed it. In two cases, a read can deliver the message until its row is deleted: if
-/// that allocation fails, which is not an error, or if you remove committed messages while the queue has 4,096 runs
-/// with higher sequence numbers. Removals forget the lowest-numbered runs, so that a queue whose messages expire unread
-/// stays bounded.
+/// that allocation fails, which is not an error, or if you remove a later committed message while the queue has 4,096
+/// runs with higher sequence numbers. Removals forget the lowest-numbered runs, so that a queue whose messages expire
+/// unread stays bounded. Deleting the row before this call is always safe.
 ///
 /// Fails with QC_ERR_NOT_FOUND if the message was not pushed as uncommitted, or is already committed or aborted.
 ///
