@@ -52,7 +52,7 @@ fn waiting_cursor() -> (Cursor<Journal>, PoolOwner) {
     let owner = PoolOwner::new(&broker).unwrap();
     owner.tracker(Source::Turn).change(FIFO_HALF);
     assert_eq!(pull(&mut cursor), WAITING);
-    assert!(cursor.is_wait_unchanged(), "the model must reach the shortcut");
+    assert!(cursor.unchanged_wait().is_some(), "the model must reach the shortcut");
     (cursor, owner)
 }
 
@@ -94,7 +94,7 @@ fn a_pull_that_begins_a_wait_sees_the_answer_or_is_woken() {
     model(|mut cursor, answer| {
         let wake_ups = count_wake_ups(&mut cursor);
         cursor.waiter.notify();
-        assert!(!cursor.is_wait_unchanged(), "the model must bypass the shortcut");
+        assert!(cursor.unchanged_wait().is_none(), "the model must bypass the shortcut");
         let before = wake_ups.load(Acquire);
         let other = thread::spawn(answer);
         let pulled = pull(&mut cursor);
@@ -142,8 +142,8 @@ fn a_window_that_shrinks_with_too_much_debt_does_not_keep_its_request_for_a_turn
     model(|mut cursor, _| {
         assert!(cursor.account.try_reserve(Source::Pool, Goal::Reserve(FIFO_HALF)));
         cursor.account.charge_reserved(FIFO_HALF as u64);
-        assert!(cursor.is_wait_unchanged());
+        assert!(cursor.unchanged_wait().is_some());
         cursor.account.window = Window::Shrunk;
-        assert!(!cursor.is_wait_unchanged());
+        assert!(cursor.unchanged_wait().is_none());
     });
 }

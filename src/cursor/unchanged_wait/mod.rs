@@ -1,14 +1,15 @@
-//! A shortcut for a queue that waits for a turn at a full broker. It changes no decision, so you can skip it.
+//! Shortcuts for a queue whose wait has not changed. They change no decision, so you can skip this file.
 //!
-//! Without it, most acknowledgements and empty pulls would recompute the three requests that the queue already has.
+//! Without them, most acknowledgements and empty pulls of a queue that waits for a turn at a full broker would recompute
+//! the three requests that it already has. An empty queue would search for messages, and arm its wait again.
 //!
 //! # Invariants
-//! 1. The shortcut applies only if `Waiter::reserve_or_request` would keep every request, or if a tracker is about to
-//!    complete one. A new limit, a stop and any room in the FIFO half complete a request, and most calls of the cursor
-//!    review the requests. That leaves the bytes in flight, the number of queues, the prefetch window, and the usage of
-//!    the queue and its parents, which the shortcut checks on every call. A pull that races with an outcome behaves as
-//!    if it had come first.
-//! 2. No wake-up is lost. The shortcut leaves the wait armed, so any outcome that it has not seen invokes the wake-up
+//! 1. The shortcut for a turn applies only if `Waiter::reserve_or_request` would keep every request, or if a tracker is
+//!    about to complete one. A new limit, a stop and any room in the FIFO half complete a request, and most calls of
+//!    the cursor review the requests. That leaves the bytes in flight, the number of queues, the prefetch window, and
+//!    the usage of the queue and its parents, which the shortcut checks on every call. A pull that races with an
+//!    outcome behaves as if it had come first.
+//! 2. No wake-up is lost. Each shortcut leaves the wait armed, so any outcome that it has not seen invokes the wake-up
 //!    callback. After that, it no longer applies, because the next pull must arm a new wait.
 
 #[cfg(all(test, loom))]
@@ -16,17 +17,30 @@ mod loom_models;
 
 use super::policy::lending;
 use super::policy::reading::{self, Start};
-use super::{Cursor, Store, shrinking};
+use super::{Cursor, Store, Wait, shrinking};
 use crate::usage::Source;
 
 impl<S: Store> Cursor<S> {
-    /// Whether the last pull still waits for a turn, and another one would leave that wait exactly as it is.
+    /// Returns what the last pull still waits for, if that is a message or a turn, and another pull would leave that
+    /// wait exactly as it is.
     ///
-    /// The caller must have changed nothing but the messages in flight, by removing one. The queue then still has to
-    /// read, and has neither a failure to report nor a message to evict.
+    /// The caller must have changed nothing but the messages in flight, by removing one. A queue that waits for a turn
+    /// then still has to read, and has neither a failure to report nor a message to evict.
     #[inline(always)]
-    pub(super) fn is_wait_unchanged(&self) -> bool {
-        self.waiter.is_waiting() && self.would_repeat_requests()
+    pub(super) fn unchanged_wait(&self) -> Option<Wait> {
+        if !self.waiter.is_waiting() {
+            None
+        } else if self.waiter.reason() == Some(Wait::Messages) {
+            self.is_drained().then_some(Wait::Messages)
+        } else {
+            self.would_repeat_requests().then_some(Wait::Parent)
+        }
+    }
+
+    /// Whether a pull would find nothing to deliver, read, release or trim.
+    #[inline(never)]
+    fn is_drained(&self) -> bool {
+        !self.has_cached() && !self.has_backlog() && !self.wants_memory() && self.withdrawn.is_empty()
     }
 
     #[inline(never)]
