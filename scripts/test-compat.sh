@@ -8,6 +8,8 @@
 #   calls      an existing C++ method calls no newer C function, unless its class refuses older   all releases
 #              libraries when it is constructed
 #   abi        C and C++ tests built with old headers pass with the current library               all releases
+#   sweep      the code for releasing bodies that users have copied from the examples still       0.2.9
+#              passes its workloads, with LOADS seeds (default: 20)
 #   layout     C++ classes keep their size, and plugins and programs work across versions         the latest
 #   brokers    random brokers do no worse than with the old library; the exemptions are in        the latest
 #              tests/compat/compare_brokers.py
@@ -25,7 +27,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 today=$PWD
-usual_checks=(waits groups calls abi layout brokers headers api rust java)
+usual_checks=(waits groups calls abi sweep layout brokers headers api rust java)
 checks=("${usual_checks[@]}" examples demo)
 if (($# == 0)); then
     set -- "${usual_checks[@]}"
@@ -146,6 +148,12 @@ check_abi() {
     export -f build_and_run_test quietly
     printf '%s\0' "${tests[@]}" tests/c/*.c |
         target=$target with_timeout=$with_timeout xargs -0 -n 1 -P "$(nproc)" bash -c 'build_and_run_test "$@"' - $level
+}
+
+# Its workloads with hung consumers, which use the body_release.hpp of its examples, pass with today's library.
+check_sweep() {
+    LIBRARY=$target/release/libqueuecore.so CARGO_TARGET_DIR=$PWD/target LOADS=${LOADS:-20} \
+        quietly scripts/test-loads.sh release_body{,+weighted}
 }
 
 # Releases up to 0.2.8 have their examples in docs/.
@@ -324,6 +332,7 @@ is_due() {
     case $1 in
         waits | groups | calls) false ;;
         abi) true ;;
+        sweep) [[ $release == 0.2.9 ]] ;;
         layout) is_checked_in_full && [[ $release != 0.2.[0-4] ]] ;; # their Usage and Reservation were smaller
         *) is_checked_in_full ;;
     esac

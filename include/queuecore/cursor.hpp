@@ -19,7 +19,7 @@ class Store {
     virtual std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                               qc_message* out) = 0;
     // The cursor gives up a cached message: free the body. It is never called for a message in flight, unless you use
-    // qc_group_release_body().
+    // qc_group_sent() or qc_group_release_body().
     virtual void discard(const qc_message&) noexcept {}
 };
 

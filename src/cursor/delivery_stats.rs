@@ -23,10 +23,16 @@ pub struct DeliveryStats {
 #[repr(u8)]
 pub(crate) enum Exit {
     Acknowledged,
-    /// It is acknowledged by a caller that needs its body, so a group refuses this if the body was released.
-    Taken,
     /// The broker has deleted it, which says nothing about the progress of its consumer.
     Removed,
+    /// It is acknowledged by a caller that needs its body, so a group refuses this if it was released or sent.
+    Taken,
+    /// It is acknowledged by a caller that is not told whether to free its body, so a group refuses this if it was sent.
+    #[cfg_attr(
+        not(all(feature = "capi", not(loom))),
+        allow(dead_code, reason = "only `qc_group_ack` uses it")
+    )]
+    AcknowledgedBlindly,
 }
 
 /// How a queue's deliveries have ended. Each delivery is either counted here or still in flight, so a pull need not
@@ -43,7 +49,7 @@ impl EndedDeliveries {
     #[inline(always)]
     pub fn count_exit(&mut self, exit: Exit) {
         match exit {
-            Exit::Acknowledged | Exit::Taken => self.acknowledged += 1,
+            Exit::Acknowledged | Exit::Taken | Exit::AcknowledgedBlindly => self.acknowledged += 1,
             Exit::Removed => self.removed += 1,
         }
     }

@@ -129,8 +129,8 @@ pub struct qc_store {
             count: *mut usize,
         ) -> c_int,
     >,
-    /// Frees the body of a cached message that the cursor gives up. It is never called for a message in flight, unless you use
-    /// qc_group_release_body(). May be NULL.
+    /// Frees the body of a cached message that the cursor gives up. It is never called for a message in flight, unless
+    /// you use qc_group_sent() or qc_group_release_body(). May be NULL.
     pub discard: Option<unsafe extern "C" fn(ctx: *mut c_void, message: *const qc_message)>,
 }
 

@@ -130,5 +130,12 @@ impl<S: Store> Group<S> {
             queue.should_lend_share(),
             "the parents know who lends a share"
         );
+        // The second invariant of `reclaim.rs`
+        if let Some(reclaim) = &self.reclaim {
+            assert!(
+                reclaim.will_sweep(slot) || queue.cursor.first_kept().is_none(),
+                "a kept body is forgotten"
+            );
+        }
     }
 }

@@ -6,12 +6,13 @@
 //! and guarantees.
 //!
 //! # Usage
-//! 1. Create a group under the broker's memory tracker ([`Usage`]), [choose weighted quotas](Group::set_policy), and
-//!    [add each queue](Group::add_queue) with its [`Store`]. If the store has messages from before a restart, call
-//!    [`open`](Group::open).
+//! 1. Create a group under the broker's memory tracker ([`Usage`]), [choose weighted quotas](Group::set_policy),
+//!    [let it reclaim memory](Group::set_reclaim_percent), and [add each queue](Group::add_queue) with its [`Store`].
+//!    If the store has messages from before a restart, call [`open`](Group::open).
 //! 2. Write each new message to the store, and [`push`](Group::push) it.
-//! 3. When a consumer subscribes or gains credit, [`pull`](Group::pull). Later, [`ack`](Group::ack) or
-//!    [`requeue`](Group::requeue) each message. When the last consumer leaves, call [`Group::consumers_left`].
+//! 3. When a consumer subscribes or gains credit, [`pull`](Group::pull). Report each completed socket write with
+//!    [`sent`](Group::sent). Later, [`ack`](Group::ack) or [`requeue`](Group::requeue) each message. When the last
+//!    consumer leaves, call [`Group::consumers_left`].
 //! 4. Call [`tick`](Group::tick) every 10 to 100 ms. Before the loop sleeps, pull from each queue that
 //!    [`next_ready`](Group::next_ready) returns, until it returns `None`.
 //!
@@ -20,7 +21,7 @@
 //! # Guarantees
 //! - **Ordering.** A queue delivers its messages in sequence order, each once unless you requeue it or put it back. An
 //!   evicted message keeps its position and is read again. Messages in flight and uncommitted writes are never evicted,
-//!   but you can [release the body](Group::release_body) of a message that you have sent.
+//!   but the group may release the body of a message that you have reported as [sent](Group::sent).
 //! - **Bounded memory.** Queues take the broker to at most 110 % of its limit, plus one message for each queue that has
 //!   no [hard limit](QueueOptions::with_hard_limit). Anything that you count beyond the limit with `increase` or
 //!   `admit` is additional.
@@ -91,6 +92,7 @@
 // | `policy.rs`, `weights.rs` | The choice of a policy, and weighted quotas                  |
 // | `read_line.rs`            | The read limit                                               |
 // | `read_ahead.rs`           | Reads that no pull waits for                                 |
+// | `reclaim.rs`              | Releasing sent bodies, and the expiry of unused credit       |
 // | `eviction/`               | Which caches are evicted, and for whom                       |
 // | `queue/`, `slots.rs`      | The state of one queue, and its lookup by ID                 |
 // | `parent.rs`               | The group's state for one parent                             |
@@ -116,6 +118,7 @@ mod policy;
 mod queue;
 mod read_ahead;
 mod read_line;
+mod reclaim;
 mod rules;
 mod slots;
 mod stats;
@@ -146,6 +149,7 @@ use parent::Parent;
 use queue::Queue;
 use read_ahead::Pause;
 use read_line::ReadLine;
+use reclaim::Reclaim;
 use slots::Slots;
 use timer::{Deadline, Timer};
 use weights::Weight;
@@ -160,11 +164,13 @@ use weights::Weight;
 ///
 /// # Message bodies
 /// The group knows a body only as the number in [`Message::user`]. It owns the bodies of cached messages, and frees
-/// them through [`Store::discard`]. You own the bodies of messages in flight, and any body that you passed to a call
-/// that failed. Prefer [`owning::Group`](crate::owning::Group), which frees all bodies for you.
+/// them through [`Store::discard`]. You own the body of a message in flight until you report it as
+/// [`sent`](Group::sent) or release it, and any body that you passed to a call that failed. Prefer
+/// [`owning::Group`](crate::owning::Group), which frees all bodies for you.
 ///
 /// Dropping the group removes every queue as [`remove_queue`](Group::remove_queue) does, so the bodies in flight remain
-/// yours. It also waits until a wake-up callback that is running on another thread has returned.
+/// yours unless you have reported them as sent. It also waits until a wake-up callback that is running on another
+/// thread has returned.
 ///
 /// # Threads and callbacks
 /// Any thread may use a group, but only one at a time may change it, which `&mut self` enforces. To share it, put it
@@ -182,7 +188,7 @@ use weights::Weight;
 ///
 /// # Errors
 /// A method that takes a [`QueueId`] fails with [`Error::Misuse`] if the queue is not in this group, because it was
-/// removed or belongs to another one. The exceptions are [`contains`](Group::contains) and
+/// removed or belongs to another one. The exceptions are [`contains`](Group::contains), [`sent`](Group::sent) and
 /// [`release_body`](Group::release_body). A failed call loses no message, and takes over no body or reservation.
 ///
 /// # Examples
@@ -242,7 +248,9 @@ pub struct Group<S: Store> {
     read_ahead_pause: Pause,
     read_line: ReadLine,
     policy: PagingPolicy,
-    /// The policy cannot change once this is set.
+    /// `None` unless the broker has called `set_reclaim_percent`.
+    reclaim: Option<Reclaim>,
+    /// Neither the policy nor the reclaim percentage can change once this is set.
     has_added_queue: bool,
     timer: Timer,
     checks: Checks,
@@ -279,6 +287,7 @@ impl<S: Store> Group<S> {
             read_ahead_pause: Pause::default(),
             read_line: ReadLine::new(heap),
             policy: PagingPolicy::default(),
+            reclaim: None,
             has_added_queue: false,
             timer: Timer::new(heap),
             checks: Checks::default(),
@@ -309,6 +318,9 @@ impl<S: Store> Group<S> {
             group.index.grow(slots)?;
             group.timer.grow(slots)?;
             group.read_line.grow(slots)?;
+            if let Some(reclaim) = &mut group.reclaim {
+                reclaim.grow(slots)?;
+            }
             let mut queue = Queue::new(
                 id,
                 store,
@@ -319,6 +331,7 @@ impl<S: Store> Group<S> {
                 &group.heap,
             )?;
             queue.weight = Weight::new(group.policy);
+            queue.may_lack_bodies = group.reclaim.is_some();
             group.queues.insert(id, Box::try_new_in(queue, group.heap.clone()).map_err(|_| Error::NoMemory)?);
             group.has_added_queue = true;
             group.index.add();
@@ -350,10 +363,10 @@ impl<S: Store> Group<S> {
 
     /// Removes a queue from the group, and drops its [`Store`] value without deleting any stored message.
     ///
-    /// Cached bodies go to [`Store::discard`], even if their writes are uncommitted. The bodies in flight remain yours,
-    /// although the trackers stop counting them. So does the result of a read in progress: free it instead of calling
-    /// `fetched`. The queue's tracker is stopped and loses its listener, so reservations that wait there, now or later,
-    /// fail with [`Error::Stopped`].
+    /// Cached bodies go to [`Store::discard`], even if their writes are uncommitted, and so do those that you have
+    /// reported as [`sent`](Group::sent). The other bodies in flight remain yours, although the trackers stop counting
+    /// them. So does the result of a read in progress: free it instead of calling `fetched`. The queue's tracker is
+    /// stopped and loses its listener, so reservations that wait there, now or later, fail with [`Error::Stopped`].
     ///
     /// The call blocks until callbacks that other threads are running for the queue have returned, which can include
     /// the wake-up callback. It may run [`Store::discard`] of this queue and tracker callbacks; see [`Group`] for the
@@ -473,9 +486,7 @@ impl<S: Store> Group<S> {
     /// # Errors
     /// [`Error::Misuse`] if the queue is not in this group.
     pub fn waits_for_memory(&self, queue: QueueId) -> Result<bool> {
-        let Queue { cursor, used_at, .. } = self.queues.get(queue)?;
-        Ok(matches!(cursor.last_wait(), Some(cursor::Wait::Memory | cursor::Wait::Parent))
-            && (cursor.awaits_wake_up() || rules::is_poll(*used_at, self.timer.now())))
+        Ok(self.queues.get(queue)?.waits_for_memory(self.timer.now()))
     }
 }
 
@@ -562,6 +573,7 @@ impl<S: Store> Group<S> {
     /// - It releases memory that was reserved for a ready queue if no pull has followed for two ticks.
     /// - It evicts cached messages for producers that lack memory, for low-watermark notifications, for queues that
     ///   need the reserve pool, and while usage is at 85 % of a parent's limit or above.
+    /// - After [`set_reclaim_percent`](Group::set_reclaim_percent), it may release sent bodies and expire unused credit.
     /// - It frees the unused buffers of queues that have neither been pulled nor completed a read for 100 ticks. If
     ///   such a queue has no use for its share of the reserve pool, other queues may borrow that.
     ///
@@ -574,8 +586,8 @@ impl<S: Store> Group<S> {
     /// delivered.
     ///
     /// Pass the consumers' credit as `max`; a pull of 0 messages does nothing. The delivered messages are in flight,
-    /// and their bodies are yours until you requeue them, put them back or release them. The queue counts as having
-    /// consumers from now until [`consumers_left`](Group::consumers_left).
+    /// and their bodies are yours until you requeue them, put them back, report them as sent or release them. The queue
+    /// counts as having consumers from now until [`consumers_left`](Group::consumers_left).
     ///
     /// A pull reads from the store only if the next message is not cached, or [to read ahead](Group::set_read_ahead),
     /// and never waits for memory or for a background read. It can therefore deliver fewer messages than the queue has,

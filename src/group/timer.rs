@@ -21,6 +21,8 @@ pub enum Reminder {
     Relist,
     /// A reservation lacks bytes at its own limit: evict within its quota if it is inactive.
     OwnLimit,
+    /// `next_ready` has returned it while it was idle: let its credit expire if no pull has followed.
+    UnusedCredit,
 }
 
 /// A set of reminders.

@@ -8,7 +8,9 @@
 //! 2. Write each new message to your store, and [`push`](Group::push) it. The group caches it if there is room.
 //!    Otherwise, it joins the queue's *backlog*, the messages that are only in the store.
 //! 3. Call [`pull`](Group::pull) with the queue's *credit*, the number of messages that its consumers can accept now. A
-//!    delivered message is *in flight* until you [`settle`](Group::settle) or [`requeue`](Group::requeue) it.
+//!    delivered message is *in flight* until you [`settle`](Group::settle) or [`requeue`](Group::requeue) it. So that
+//!    hung consumers cannot fill the memory, [opt in to reclaiming](Group::set_reclaim_percent) before step 1, and call
+//!    [`sent`](Group::sent) after each socket write.
 //! 4. In your event loop, call [`tick`](Group::tick) every 10 to 100 ms, and pull from each queue that
 //!    [`next_ready`](Group::next_ready) returns.
 //!
@@ -121,10 +123,10 @@ pub trait Store {
     /// The group drops bodies on the thread that is using it. Bodies that are still in a deferred [`Page`] may instead
     /// be dropped on the thread that fills, finishes or drops that page.
     ///
-    /// If the destructor panics during an eviction, a purge, [`Group::aborted`], [`Group::release_body`] or the removal
-    /// of a queue, the panic hook reports it and the call continues. The calls that propagate such a panic say so.
-    /// Failing or dropping a page also propagates it. If several bodies of a page panic, all are dropped, and only the
-    /// first panic propagates.
+    /// If the destructor panics during an eviction, a purge, [`Group::aborted`], the release of a body in flight or the
+    /// removal of a queue, the panic hook reports it and the call continues. The calls that propagate such a panic say
+    /// so. Failing or dropping a page also propagates it. If several bodies of a page panic, all are dropped, and only
+    /// the first panic propagates.
     type Body;
     /// The error of a failed read, which [`Group::pull`] returns as [`PullError::Store`].
     ///
@@ -262,6 +264,23 @@ impl<S: Store> Group<S> {
         self.raw.set_policy(policy)
     }
 
+    /// Lets the group reclaim memory from slow and hung consumers. Call it before you add the first queue.
+    ///
+    /// The group may then release a body that you have reported with [`Group::sent`] while its queue's tracker, or any
+    /// above it, is at `percent` of its limit or more, or while the queue waits for memory. We recommend 50, the
+    /// highest value that the guarantee of progress covers; 0 means at any usage.
+    ///
+    /// Unused credit may also expire: if you stop pulling from a queue that is ready, its last pull no longer protects
+    /// its cache from eviction. Under memory pressure, consumers that pull only on a timer therefore cause more reads.
+    ///
+    /// # Errors
+    /// The group is unchanged.
+    /// - [`Error::Invalid`] if `percent` is above 100.
+    /// - [`Error::Misuse`] if a queue was ever added to the group.
+    pub fn set_reclaim_percent(&mut self, percent: u32) -> Result<()> {
+        self.raw.set_reclaim_percent(percent)
+    }
+
     /// Limits the number of store reads that the group has in progress; 0, the default, means no limit.
     ///
     /// Choose about four times the number of workers in your read pool. You can change the limit at any time. It has no
@@ -331,10 +350,9 @@ impl<S: Store> Group<S> {
 
     /// Returns the queue's memory tracker, which counts its cached and in-flight messages.
     ///
-    /// Use it to change the queue's limit, to check for memory pressure before [`release_body`](Group::release_body),
-    /// or to reserve memory for [`push_reserved`](Group::push_reserved). Any thread may use a clone of the handle. A
-    /// clone stays valid after the queue is removed, but requests that would have to wait then fail with
-    /// [`Error::Stopped`].
+    /// Use it to change the queue's limit, to check for memory pressure, or to reserve memory for
+    /// [`push_reserved`](Group::push_reserved). Any thread may use a clone of the handle. A clone stays valid after the
+    /// queue is removed, but requests that would have to wait then fail with [`Error::Stopped`].
     ///
     /// # Errors
     /// [`Error::Misuse`] if the queue was removed or belongs to another group.
@@ -532,6 +550,7 @@ impl<S: Store> Group<S> {
     /// - It evicts cached messages when memory is short, or when producers, low-watermark notifications or other queues
     ///   are waiting for it.
     /// - It releases memory that was reserved for a pull which has not come.
+    /// - After [`set_reclaim_percent`](Group::set_reclaim_percent), it may release sent bodies and expire unused credit.
     /// - It frees the unused buffers of queues that have had no pull or completed read for 100 ticks. Those that have
     ///   nothing in flight or borrowed, and no backlog to deliver, also lend their share of the reserve pool to others.
     /// - It [ticks](crate::Shared::tick) the group's memory tracker and its ancestors.
@@ -540,8 +559,8 @@ impl<S: Store> Group<S> {
     /// so without ticks, producers and consumers can block indefinitely. Most of these jobs handle up to 1,024 queues
     /// per tick, and leave the rest to the next one.
     ///
-    /// A tick never reads from a store. Evicted bodies are dropped on the calling thread, which also runs the callbacks
-    /// of the tracker requests that the tick completes.
+    /// A tick never reads from a store. Evicted and released bodies are dropped on the calling thread, which also runs
+    /// the callbacks of the tracker requests that the tick completes.
     pub fn tick(&mut self) {
         self.raw.tick();
     }

@@ -107,6 +107,7 @@ int main() {
     const auto construct_shared = [&] { const owning::SharedGroup<Body, Journal> group(Usage(1000), serve, [] {}); };
     print_oldest_accepted("queuecore::owning::Group", construct_owning);
     CHECK_EQUAL(oldest_accepted(construct_shared), oldest_accepted(construct_owning));
+    CHECK_EQUAL(oldest_accepted([] { ::Group(Usage(1000)).set_reclaim_percent(50); }), first_release + 10);
 }
 
 #endif

@@ -12,7 +12,7 @@ Dice* allocation_dice = nullptr;
 
 struct Totals {
     long failed_allocations = 0, failed_reads = 0, deferred_reads = 0, reads_given_up = 0, nested_deliveries = 0, evicted = 0;
-    long reads_ahead = 0, released = 0, refused_takes = 0, queued_reads = 0;
+    long reads_ahead = 0, released = 0, sent = 0, refused_takes = 0, queued_reads = 0;
 } totals;
 
 void* try_allocate(std::size_t size, std::size_t align) {
@@ -36,7 +36,7 @@ struct ConsumerError {};
 
 struct Message {
     bool is_in_flight = false;
-    bool is_released = false;
+    bool is_released = false; // or reported as sent, so that it may be
     std::uint32_t redeliveries = 0;
     std::uint32_t deliveries = 0;
 
@@ -71,6 +71,7 @@ class Run {
     explicit Run(std::uint64_t seed)
         : dice_(seed), usage_(dice_.one_of({1'000, 5'000, 100'000})), tenant_(dice_.one_of({0, 0, 2'000}), &usage_),
           group_(tenant_, failing_allocator()) {
+        if (reclaims_) group_.set_reclaim_percent(dice_.pick({0, 20, 50, 100}));
         for (Queue& queue : queues_) add(queue);
     }
 
@@ -230,10 +231,12 @@ class Run {
         if (body) queue.erase(sequence);
     }
     void release(Queue& queue, std::uint64_t sequence) {
-        const Settled settled = group_.release_body(queue.id, sequence);
+        const bool is_sent = reclaims_ && !dice_.one_in(10);
+        const Settled settled = is_sent ? group_.sent(queue.id, sequence) : group_.release_body(queue.id, sequence);
         CHECK_EQUAL(settled == Settled::done, queue.is_in_flight(sequence));
         if (settled == Settled::done) queue.messages[sequence].is_released = true;
-        totals.released += settled == Settled::done ? 1 : 0;
+        (is_sent ? totals.sent : totals.released) += settled == Settled::done ? 1 : 0;
+        for (int ticks = is_sent && dice_.one_in(20) ? 100 : 0; ticks > 0; --ticks) attempt([&] { group_.tick(); });
     }
     void set_max_reads() {
         attempt([&] { group_.set_max_reads(dice_.one_of({0, 1, 1, 2})); });
@@ -286,13 +289,20 @@ class Run {
     void count_bodies() {
         for (const DeferredPage& page : std::exchange(pages_, {})) page->finish();
         const Group::Ready ready = group_.next_ready();
-        std::uint64_t body_bytes = 0;
+        std::uint64_t messages = 0, bytes = 0, released = 0;
         for (const Queue& queue : queues_) {
-            body_bytes += group_.queue_stats(queue.id).bytes;
-            for (const auto& [sequence, message] : queue.messages) body_bytes -= message.is_released ? QC_MESSAGE_OVERHEAD_BYTES : 0;
+            const qc_cursor_stats stats = group_.queue_stats(queue.id);
+            messages += stats.in_memory + stats.held;
+            bytes += stats.bytes;
+            for (const auto& [sequence, message] : queue.messages) released += message.is_released ? 1 : 0;
         }
         // Queued reads may have started, and their pages have bodies too.
-        if (pages_.empty()) CHECK_EQUAL(Body::alive * message_bytes, body_bytes);
+        if (pages_.empty()) {
+            const std::uint64_t without_body = messages - Body::alive;
+            CHECK_EQUAL(Body::alive * message_bytes + without_body * QC_MESSAGE_OVERHEAD_BYTES, bytes);
+            CHECK_AT_MOST(without_body, released);
+            if (!reclaims_) CHECK_EQUAL(without_body, released);
+        }
         for (Queue& queue : queues_) {
             if (queue.id == ready.queue) pull(queue);
         }
@@ -316,6 +326,7 @@ class Run {
 
     Dice dice_;
     const bool has_optional_calls_ = dice_.one_in(2); // release_body and set_max_reads
+    const bool reclaims_ = has_optional_calls_ && dice_.one_in(2);
     const bool has_hard_limit_ = dice_.one_in(4);
     std::vector<DeferredPage> pages_;
     queuecore::Usage usage_, tenant_;
@@ -353,6 +364,7 @@ int main() {
     CHECK(totals.reads_ahead > 0);
     CHECK(totals.evicted > 0);
     CHECK(totals.released > 0);
+    CHECK(totals.sent > 0);
     CHECK(totals.refused_takes > 0);
     CHECK(totals.queued_reads > 0);
 }

@@ -1,4 +1,4 @@
-// What the manual promises about release_body() in the owning group. owning_random_test.cpp combines it with all other calls.
+// What the manual promises about release_body() and sent() in the owning group. owning_random_test.cpp combines them with all other calls.
 #include "../owning/host.hpp"
 
 namespace {
@@ -100,6 +100,22 @@ void few_messages_among_many_acknowledged_ones_stay_released() {
     }
 }
 
+void a_tick_inside_a_pull_spares_the_bodies_that_it_lends() {
+    queuecore::Usage memory{100'000};
+    Group group{memory};
+    group.set_reclaim_percent(50);
+    const qc_queue_id queue = group.add_queue(std::make_shared<Journal>());
+    for (const std::uint64_t sequence : {1, 2}) group.push(queue, sequence, message_bytes, Body(sequence));
+    group.pull(queue, 2, [&](const Delivery& delivery) {
+        CHECK(group.sent(queue, delivery.sequence) == Settled::done);
+        CHECK(group.sent(queue, delivery.sequence + 1) == Settled::not_in_flight);
+        const queuecore::Reservation pressure = memory.try_acquire(50'000);
+        for (int tick = 0; tick < 100; ++tick) group.tick();
+        CHECK_EQUAL(Body::alive, 3 - delivery.body.sequence);
+    });
+    CHECK_EQUAL(Body::alive, 0);
+}
+
 } // namespace
 
 int main() {
@@ -110,4 +126,5 @@ int main() {
     a_completion_inside_a_pull_spares_the_bodies_that_it_will_lend();
     a_refused_take_changes_nothing();
     few_messages_among_many_acknowledged_ones_stay_released();
+    a_tick_inside_a_pull_spares_the_bodies_that_it_lends();
 }

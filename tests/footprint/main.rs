@@ -88,8 +88,17 @@ struct Host {
 
 impl Host {
     fn new() -> Host {
+        Host::with(|_| {})
+    }
+
+    fn reclaiming() -> Host {
+        Host::with(|group| without_memory(|| group.set_reclaim_percent(50)).unwrap())
+    }
+
+    fn with(set_up: fn(&mut Group<Journal>)) -> Host {
         let broker = Usage::new(Options { limit: LIMIT, ..Options::default() }, &Heap::default()).unwrap();
         let mut group = Group::new(broker, &Heap::default()).unwrap();
+        set_up(&mut group);
         let queue = group.add_queue(Journal::default(), QueueOptions::default()).unwrap();
         Host { group, queue, bytes_when_new: BYTES.get() }
     }
@@ -140,13 +149,29 @@ fn assert_at_most(bytes: isize, max: isize) {
 
 /// The group's lists grow by doubling, and this number of queues fills them.
 #[test]
-fn a_new_queue_takes_1864_bytes() {
+fn a_new_queue_takes_1864_bytes_and_12_more_for_reclaiming() {
     const QUEUES: isize = 4096;
-    let mut host = Host::new();
-    for _ in 1..QUEUES {
-        host.group.add_queue(Journal::default(), QueueOptions::default()).unwrap();
+    for (new_host, max) in [(Host::new as fn() -> Host, 1864), (Host::reclaiming, 1876)] {
+        let mut host = new_host();
+        for _ in 1..QUEUES {
+            host.group.add_queue(Journal::default(), QueueOptions::default()).unwrap();
+        }
+        assert_at_most(host.growth() / (QUEUES - 1), max);
     }
-    assert_at_most(host.growth() / (QUEUES - 1), 1864);
+}
+
+#[test]
+fn reclaiming_memory_needs_none() {
+    let mut host = Host::reclaiming();
+    for sequence in 1..=10_000 {
+        host.group.push(host.queue, Message { size_bytes: 1000, ..message(sequence) }, false).unwrap();
+        host.pull();
+        without_memory(|| host.group.sent(host.queue, sequence)).unwrap();
+    }
+    let usage = host.group.usage(host.queue).unwrap().clone();
+    usage.set_limit(usage.bytes() as u64).unwrap();
+    without_memory(|| host.rest());
+    assert_eq!(usage.bytes(), 32 * 10_000);
 }
 
 #[test]

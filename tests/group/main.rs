@@ -19,6 +19,7 @@ mod queues;
 mod random;
 mod read_limit;
 mod readiness;
+mod reclaim;
 mod released_bodies;
 mod threads;
 mod weighted_quotas;

@@ -47,6 +47,8 @@ struct Queue {
     uncommitted: BTreeSet<u64>,
     /// A message whose body was released is here as `ack` returns it.
     held: BTreeMap<u64, Message>,
+    /// The messages whose latest delivery the group may release.
+    releasable: BTreeSet<u64>,
     redeliveries: BTreeMap<u64, u32>,
     last: u64,
     is_asynchronous: bool,
@@ -103,6 +105,11 @@ impl Store for Queue {
 
     fn discard(&mut self, message: &Message) {
         self.bodies.free(message);
+        if let Some(held) = self.held.get_mut(&message.sequence).filter(|held| held.user == message.user) {
+            assert!(self.releasable.contains(&message.sequence), "an unsent body is released");
+            held.user = 0;
+            held.size_bytes = held.size_bytes.min(MESSAGE_OVERHEAD_BYTES as u32);
+        }
     }
 }
 
@@ -128,6 +135,7 @@ struct Features {
     reads_ahead: bool,
     limits_reads: bool,
     releases_bodies: bool,
+    calls_sent: bool,
     /// Those of the two groups.
     policies: [PagingPolicy; 2],
 }
@@ -261,6 +269,7 @@ impl Dispatcher {
             assert_eq!(message.size_bytes, queue.stored[&message.sequence]);
             assert_eq!(message.redeliveries, queue.redeliveries.get(&message.sequence).copied().unwrap_or(0));
             queue.held.insert(message.sequence, message);
+            queue.releasable.remove(&message.sequence);
         }
     }
 
@@ -269,11 +278,13 @@ impl Dispatcher {
         let first = self.model(id).stored.keys().next().unwrap_or(&1) + random.below(8) - 1;
         for sequence in first..first + random.below(30) {
             let is_in_flight = self.model(id).held.contains_key(&sequence);
-            assert_eq!(self.group.release_body(id, sequence).is_ok(), is_in_flight);
-            if let Some(message) = self.model(id).held.get_mut(&sequence) {
-                message.user = 0;
-                message.size_bytes = message.size_bytes.min(MESSAGE_OVERHEAD_BYTES as u32);
+            self.model(id).releasable.insert(sequence);
+            if self.features.calls_sent && !random.one_in(8) {
+                assert_eq!(self.group.sent(id, sequence).is_ok(), is_in_flight);
+                continue;
             }
+            assert_eq!(self.group.release_body(id, sequence).is_ok(), is_in_flight);
+            assert!(self.model(id).held.get(&sequence).is_none_or(|message| message.user == 0));
         }
     }
 
@@ -316,7 +327,11 @@ impl Dispatcher {
             }
             1 => {
                 self.model(id).stored.remove(&sequence);
+                // The group discards a sent body, which the store notes in `held`.
+                self.model(id).held.insert(sequence, message);
                 self.group.remove_message(id, sequence).unwrap();
+                let message = self.model(id).held.remove(&sequence).unwrap();
+                assert_eq!(message.user == 0, self.model(id).releasable.contains(&sequence));
                 self.bodies.free_unless_released(&message);
             }
             _ => {
@@ -391,6 +406,10 @@ impl Dispatcher {
             2..4 => self.model(id).fails_next = true,
             4..8 => self.remove_next(id),
             8..16 => self.leave(id),
+            // Enough for a sweep. The model does not cover the rules that apply after 1,000 ticks.
+            16 if self.features.calls_sent && self.group.detailed_stats().ticks < 700 => {
+                (0..100).for_each(|_| self.group.tick())
+            }
             16..22 => self.group.tick(),
             22..28 => self.end_delivery(id, random),
             28..50 => self.finish_writes(id, random),
@@ -518,6 +537,9 @@ fn run(seed: u64, features: Features, bodies: &Bodies, broker: &Shared<Usage>) -
     });
     for (dispatcher, policy) in dispatchers.iter_mut().zip(features.policies) {
         dispatcher.group.set_policy(policy).unwrap();
+        if features.calls_sent {
+            dispatcher.group.set_reclaim_percent(50 + random.below(40) as u32).unwrap();
+        }
     }
     for _ in 0..2000 {
         let dispatcher = &mut dispatchers[random.below(2) as usize];
@@ -597,10 +619,16 @@ fn released_messages_come_back_in_order_and_with_their_redelivery_counts() {
 
 #[test]
 fn random_calls_agree_with_the_model_with_weighted_and_mixed_quotas() {
-    for other_policy in [PagingPolicy::WeightedQuotas, PagingPolicy::EqualQuotas] {
-        let policies = [PagingPolicy::WeightedQuotas, other_policy];
-        let coverage =
-            run_seeds(Features { reads_ahead: true, limits_reads: true, releases_bodies: true, policies });
+    let [weighted, equal] = [PagingPolicy::WeightedQuotas, PagingPolicy::EqualQuotas];
+    for (other_policy, calls_sent) in [(weighted, false), (equal, false), (equal, true)] {
+        let policies = [weighted, other_policy];
+        let coverage = run_seeds(Features {
+            reads_ahead: true,
+            limits_reads: true,
+            releases_bodies: true,
+            calls_sent,
+            policies,
+        });
         assert!(coverage.turns > 1000, "only {} turns", coverage.turns);
     }
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """run.py [NUMBER...]: makes each change of mutants.txt in a copy of the sources, and says which test notices it.
-The changes of the other files follow, which loads must notice: a digest would not show that anybody is worse off.
+The changes of the other files follow, which loads or specific tests must notice: a digest would not show that anybody
+is worse off.
 
 It needs the program that `make test-trace` builds.
 """
@@ -24,11 +25,17 @@ QUICK_TESTS = {
 LOADS = {"tests/loads": "LIBRARY=target/debug/libqueuecore.so LOADS=50 scripts/test-loads.sh producers"}
 READ_AHEAD_LOADS = {"read-ahead": "LIBRARY=target/debug/libqueuecore.so scripts/test-loads.sh read_ahead"}
 WEIGHTED_LOADS = {"weights": "LIBRARY=target/debug/libqueuecore.so LOADS=5 scripts/test-loads.sh weighted_quotas"}
+RECLAIM_TESTS = {
+    "tests/c": "gcc -Iinclude tests/c/reclaim_test.c target/debug/libqueuecore.so -o target/reclaim"
+    " && LD_LIBRARY_PATH=target/debug timeout 60 target/reclaim",
+    "reclaim.rs": "timeout 600 cargo test --locked --quiet --test group reclaim::",
+}
 TESTS_OF_FILE = {
     "mutants.txt": QUICK_TESTS,
     "rules.txt": LOADS,
     "read_ahead.txt": READ_AHEAD_LOADS,
     "weights.txt": WEIGHTED_LOADS,
+    "reclaim.txt": RECLAIM_TESTS,
 }
 
 

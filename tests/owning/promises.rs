@@ -2,7 +2,7 @@
 
 use crate::host::{DiskError, Group, Journal, Lives, MESSAGE_BYTES, Page, Read, tracker};
 use queuecore::cursor::Wait;
-use queuecore::owning::{self, PagingPolicy, PullError, Pushed, QueueId, QueueOptions, Write};
+use queuecore::owning::{self, PagingPolicy, PullError, Pushed, QueueId, QueueOptions, Settled, Write};
 use queuecore::{Error, Heap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc;
@@ -286,4 +286,32 @@ fn the_policy_is_chosen_before_the_first_queue() {
     group.add_queue(Journal::new(&Lives::default()), QueueOptions::default()).unwrap();
     assert_eq!(group.set_policy(PagingPolicy::WeightedQuotas), Ok(()));
     assert!(matches!(group.set_policy(PagingPolicy::EqualQuotas), Err(Error::Misuse(..))));
+}
+
+#[test]
+fn a_sent_message_is_settled_in_the_same_way_at_any_memory_usage() {
+    for (percent, bodies) in [(0, 0), (50, 4)] {
+        let lives = Lives::default();
+        let mut group = Group::new(tracker(100_000), &Heap::default()).unwrap();
+        group.set_reclaim_percent(percent).unwrap();
+        let journal = Journal { rows: (1..=4).collect(), ..Journal::new(&lives) };
+        let queue = group.add_queue(journal, QueueOptions::default()).unwrap();
+        group.open(queue, 1, 4).unwrap();
+        let mut deliveries = group.pull(queue, 4).unwrap();
+        while let Some(delivery) = deliveries.next() {
+            delivery.sent().unwrap();
+        }
+        drop(deliveries);
+        assert_eq!(lives.count(), bodies);
+
+        assert!(group.ack(queue, 1).err().unwrap().to_string().contains("settle"));
+        assert_eq!(group.settle(queue, 1), Ok(Settled::Done));
+        assert_eq!(group.sent(queue, 1), Ok(Settled::NotInFlight));
+        group.remove_message(queue, 2).unwrap();
+        group.requeue(queue, 3).unwrap();
+        assert_eq!(group.pull(queue, 1).unwrap().next().unwrap().ack().sequence, 3);
+        assert_eq!(group.sent(queue, 4), Ok(Settled::Done));
+        drop(group);
+        assert_eq!(lives.count(), 0);
+    }
 }

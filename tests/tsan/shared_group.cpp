@@ -14,12 +14,13 @@ constexpr std::uint64_t stored = 30;
 constexpr std::uint64_t published_by_each = 40;
 
 struct Totals {
-    std::atomic<long> wakes{0}, reads{0}, takeovers{0}, given_up{0}, reported{0}, released{0}, queued_reads{0};
+    std::atomic<long> wakes{0}, reads{0}, takeovers{0}, given_up{0}, reported{0}, released{0}, sent{0}, queued_reads{0};
 } totals;
 
 struct World {
     bool has_faults = false;
     bool releases_bodies = false;
+    bool reclaims = false; // with sent() instead of release_body()
     std::atomic<std::uint64_t> acknowledged{0};
     EventLoop loop, disk, sockets[2];
 };
@@ -75,8 +76,13 @@ class Queue {
     }
 
     // Another connection may have taken over, so this can hit a message that was requeued, redelivered or acknowledged since.
-    void release_body(Shared::Group& group, std::uint64_t sequence) const {
-        if (group.usage(id_)->is_under_pressure(50) && group.release_body(id_, sequence) == Settled::done) totals.released += 1;
+    void release_body(Shared::Group& group, std::uint64_t sequence) {
+        if (world_.reclaims) {
+            if (group.sent(id_, sequence) == Settled::done) totals.sent += 1;
+            for (int ticks = has_fault(20) ? 100 : 0; ticks > 0; --ticks) group.tick(); // enough for a sweep and for credit to expire
+        } else if (group.usage(id_)->is_under_pressure(50) && group.release_body(id_, sequence) == Settled::done) {
+            totals.released += 1;
+        }
     }
 
     void acknowledge(Shared::Group& group, std::uint64_t connection, std::uint64_t sequence) {
@@ -106,7 +112,8 @@ void run(std::uint64_t seed, bool has_faults) {
     Dice dice(seed);
     World world;
     world.has_faults = has_faults;
-    world.releases_bodies = dice.one_in(2);
+    world.releases_bodies = !dice.one_in(3);
+    world.reclaims = world.releases_bodies && dice.one_in(2);
     const queuecore::Usage memory(dice.one_of({5'000, 40'000, 1'000'000}));
     std::vector<std::optional<Shared>> groups(dice.one_of({1, 3}));
     for (auto& shared : groups) {
@@ -118,6 +125,7 @@ void run(std::uint64_t seed, bool has_faults) {
         shared->with([&](Shared::Group& group) {
             group.set_policy(dice.pick({queuecore::PagingPolicy::equal_quotas, queuecore::PagingPolicy::weighted_quotas}));
             group.set_max_reads(dice.one_of({0, 1, 4}));
+            if (world.reclaims) group.set_reclaim_percent(50);
         });
     }
     std::vector<std::shared_ptr<Queue>> queues(dice.one_of({1, 3, 30}));
@@ -158,5 +166,6 @@ int main() {
     CHECK(totals.given_up > 0);
     CHECK(totals.reported > 0);
     CHECK(totals.released > 0);
+    CHECK(totals.sent > 0);
     CHECK(totals.queued_reads > 0);
 }

@@ -11,9 +11,11 @@ use std::slice::from_ref;
 pub(super) const STATES: usize = 3;
 /// The index treats this as one more state: cached, and not pinned.
 pub(super) const UNPINNED: usize = STATES;
+/// And this one too: in flight and sent, but not released.
+pub(super) const KEPT: usize = STATES + 1;
 
 /// One word for each state.
-type Words = [u64; STATES + 1];
+type Words = [u64; STATES + 2];
 
 pub(super) struct ChunkIndex {
     /// Stands in for `chunks[0]`, and has no bit in `words`. Most queues have no further chunks, and so allocate
@@ -25,14 +27,14 @@ pub(super) struct ChunkIndex {
 
 impl ChunkIndex {
     pub const EMPTY: ChunkIndex = ChunkIndex {
-        front: [0; STATES + 1],
+        front: [0; STATES + 2],
         chunks: Vec::new_in(Heap::DEFAULT),
         words: Vec::new_in(Heap::DEFAULT),
     };
 
     pub fn new(heap: &Heap) -> ChunkIndex {
         ChunkIndex {
-            front: [0; STATES + 1],
+            front: [0; STATES + 2],
             chunks: Vec::new_in(heap.clone()),
             words: Vec::new_in(heap.clone()),
         }

@@ -12,15 +12,20 @@ use super::{Chunk, END, Entries, Message};
 const REREAD_SPAN: usize = 200;
 
 impl Entries {
-    /// Marks an item in flight. Also returns whether it was marked before.
+    /// Marks an item in flight, and also as sent if `marks_sent`. Also returns whether it was released before.
     #[inline(always)]
-    pub fn mark_released(&mut self, sequence: u64) -> Option<(&mut Message, bool)> {
+    pub fn mark_released(&mut self, sequence: u64, marks_sent: bool) -> Option<(&mut Message, bool)> {
         let (at, place) = self.find(sequence, InFlight)?;
         self.has_released = true;
         let chunk = &mut self.chunks[at];
         let was_released = chunk.is_released(place);
         chunk.pinned |= 1 << place;
-        Some((&mut chunk.items[place], was_released))
+        if chunk.is_sent(place) {
+            self.unindex_if_none_kept(at);
+        } else {
+            chunk.sent |= u64::from(marks_sent) << place;
+        }
+        Some((&mut self.chunks[at].items[place], was_released))
     }
 
     /// Whether an item is in flight and marked.

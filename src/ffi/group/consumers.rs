@@ -15,8 +15,9 @@ use std::mem::MaybeUninit;
 ///
 /// Pass the consumers' credit as max. The messages are written to out, which must have room for max of them, and their
 /// number to *count. count must not be NULL, and out may be NULL only if max is 0, in which case the call just sets
-/// *count to 0. The delivered messages are in flight, and their bodies are yours until you requeue them, put them back
-/// or release them. After a pull with credit, the queue counts as having consumers until qc_group_consumers_left().
+/// *count to 0. The delivered messages are in flight, and their bodies are yours until you requeue them, put them back,
+/// report them as sent or release them. After a pull with credit, the queue counts as having consumers until
+/// qc_group_consumers_left().
 ///
 /// A pull reads from the store only if the next message is not cached, or to read ahead, and never waits for memory or
 /// for a background read. It can therefore deliver fewer messages than the queue has, or none. qc_group_next_ready()
@@ -86,13 +87,14 @@ pub unsafe extern "C" fn qc_group_fetched(
 /// get the message's qc_message.user back, use qc_group_settle() instead. Messages may be acknowledged in any order,
 /// and an acknowledgement is not cumulative.
 ///
-/// Fails with QC_ERR_NOT_FOUND if the message is not in flight.
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight. Always fails with QC_ERR_MISUSE after qc_group_sent(),
+/// because it could not tell you whether to free the body. The message then stays in flight, so use qc_group_settle().
 ///
 /// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_ack(group: *mut qc_group, queue: qc_queue_id, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
-    unsafe { take_in_flight(group, queue, sequence, None, Exit::Acknowledged) }
+    unsafe { take_in_flight(group, queue, sequence, None, Exit::AcknowledgedBlindly) }
 }
 
 /// Does the work of `qc_group_ack`, `qc_group_take`, `qc_group_settle` and `qc_group_remove_in_flight`. If each called the group
@@ -144,8 +146,8 @@ pub(super) unsafe fn take_user(
 ///
 /// Free that body, and delete the message from the store. user must not be NULL.
 ///
-/// Fails with QC_ERR_NOT_FOUND if the message is not in flight. Fails with QC_ERR_MISUSE if its body was released; the
-/// message then stays in flight, so use qc_group_settle() if you release bodies.
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight. Fails with QC_ERR_MISUSE after qc_group_sent() or
+/// qc_group_release_body(), at any memory usage. The message then stays in flight, so use qc_group_settle().
 ///
 /// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
 #[unsafe(no_mangle)]
@@ -162,8 +164,9 @@ pub unsafe extern "C" fn qc_group_take(
 /// Acknowledges a message in flight as qc_group_ack() does, and writes its qc_message.user to *user, or 0 if its body
 /// was released.
 ///
-/// Free the body unless *user is 0, and delete the message from the store. user must not be NULL. If you release
-/// bodies, use this call instead of qc_group_take(), and give no body a qc_message.user of 0.
+/// Free the body unless *user is 0, and delete the message from the store. user must not be NULL. This is the call that
+/// acknowledges a message after qc_group_sent(). If you use that or qc_group_release_body(), give no body a
+/// qc_message.user of 0.
 ///
 /// Fails with QC_ERR_NOT_FOUND if the message is not in flight.
 ///
@@ -181,11 +184,10 @@ pub unsafe extern "C" fn qc_group_settle(
 
 /// Frees the body of a message in flight, so that a slow or hung consumer holds almost no memory.
 ///
-/// Call it when the socket write has completed, if qc_usage_is_under_pressure() is true for the queue's tracker at
-/// 50 %. The body goes to qc_store.discard during the call, and the message counts at most QC_MESSAGE_OVERHEAD_BYTES
-/// from then on. A second call does nothing. The message stays in flight, and must stay in the store until
-/// qc_group_ack() or qc_group_settle(): if it is requeued or put back, it is read again, in order and with its
-/// redelivery count.
+/// Prefer qc_group_sent(), which lets the group decide when. Otherwise, call this once the socket write has completed.
+/// The body goes to qc_store.discard during the call, and the message counts at most QC_MESSAGE_OVERHEAD_BYTES from
+/// then on. A second call does nothing. The message stays in flight, and must stay in the store until it is
+/// acknowledged: if it is requeued or put back, it is read again, in order and with its redelivery count.
 ///
 /// Such a read can also span messages that are cached or in flight, whose second copies then go to `discard`. So give
 /// each row that you fetch its own body or reference, and free it by its `user`, not by its sequence number.
@@ -194,8 +196,8 @@ pub unsafe extern "C" fn qc_group_settle(
 /// uses the body in place therefore needs its own reference to it.
 ///
 /// Fails with QC_ERR_NOT_FOUND if the message is not in flight, which is normal when a socket write completes late.
-/// Unlike the other functions, it also returns QC_ERR_NOT_FOUND if the queue was removed or belongs to another group.
-/// Only the ID 0, which no queue ever has, is QC_ERR_MISUSE.
+/// Unlike most functions, it also returns QC_ERR_NOT_FOUND if the queue was removed or belongs to another group. Only
+/// the ID 0, which no queue ever has, is QC_ERR_MISUSE.
 ///
 /// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
 /// for that rule and the common errors.

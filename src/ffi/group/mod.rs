@@ -9,6 +9,8 @@ mod producers;
 
 mod consumers;
 
+mod reclaim;
+
 mod removal;
 
 mod stats;
@@ -33,7 +35,7 @@ use std::ffi::c_void;
 /// in memory, and a backlog that is only in the store and is read in pages. qc_cursor defines the other terms. You
 /// provide a qc_store for each queue, and run this loop:
 ///
-/// 1. Handle your events with qc_group_push(), qc_group_ack() and so on. Call qc_group_pull() when a consumer
+/// 1. Handle your events with qc_group_push(), qc_group_settle() and so on. Call qc_group_pull() when a consumer
 ///    subscribes or gains credit.
 /// 2. Every 10 to 100 ms, call qc_group_tick().
 /// 3. Call qc_group_next_ready() and pull from the queue that it returns, until none is ready.
@@ -47,8 +49,8 @@ use std::ffi::c_void;
 /// have borrowed from the shares of unused queues.
 ///
 /// Bodies: the group knows a message's body only as the number in qc_message.user. It owns the bodies of cached
-/// messages, and frees them through qc_store.discard. You own the bodies of messages in flight, and any body that you
-/// passed to a call that failed.
+/// messages, and frees them through qc_store.discard. You own the body of a message in flight until you call
+/// qc_group_sent() or qc_group_release_body(), and any body that you passed to a call that failed.
 ///
 /// Threads: a group is not thread-safe. Any thread may use it, but only one at a time, which these comments call the
 /// group's thread. If several threads share a group under a mutex, each must do step 3 before it unlocks. The functions
@@ -194,9 +196,10 @@ pub unsafe extern "C" fn qc_group_create(
 
 /// Destroys a group, and removes each of its queues as qc_group_remove_queue() does. If group is NULL, it does nothing.
 ///
-/// Cached bodies go to qc_store.discard, whereas the bodies in flight and the results of reads in progress remain
-/// yours. You still have to destroy the trackers that qc_group_add_queue() has returned. The call blocks until the
-/// group's callbacks that are running on other threads have returned, including the wake-up callback.
+/// Cached bodies and those reported with qc_group_sent() go to qc_store.discard, whereas the other bodies in flight and
+/// the results of reads in progress remain yours. You still have to destroy the trackers that qc_group_add_queue() has
+/// returned. The call blocks until the group's callbacks that are running on other threads have returned, including the
+/// wake-up callback.
 ///
 /// It may run qc_store.discard of any queue, and tracker callbacks. Only the group's thread may call it, and no other
 /// thread may still use the group, not even through qc_group_wake() or the statistics. From a callback inside another

@@ -196,10 +196,11 @@ pub unsafe extern "C" fn qc_group_set_policy(group: *mut qc_group, policy: c_int
 
 /// Removes a queue from the group, without deleting any message from the store.
 ///
-/// Cached bodies go to qc_store.discard, even if their writes are uncommitted. The bodies in flight remain yours,
-/// although the trackers stop counting them. So does the result of a read in progress: free it instead of calling
-/// qc_group_fetched(). The queue's tracker is stopped and loses its listener, so reservations that wait there, now or
-/// later, fail with QC_ERR_STOPPED. If qc_group_add_queue() has returned that tracker, you still have to destroy it.
+/// Cached bodies go to qc_store.discard, even if their writes are uncommitted, and so do those that you have reported
+/// with qc_group_sent(). The other bodies in flight remain yours, although the trackers stop counting them. So does the
+/// result of a read in progress: free it instead of calling qc_group_fetched(). The queue's tracker is stopped and
+/// loses its listener, so reservations that wait there, now or later, fail with QC_ERR_STOPPED. If qc_group_add_queue()
+/// has returned that tracker, you still have to destroy it.
 ///
 /// The call blocks until callbacks that other threads are running for the queue have returned, which can include the
 /// wake-up callback. Afterwards, you may free the store's ctx.

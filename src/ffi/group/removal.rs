@@ -15,7 +15,7 @@ use crate::group::Group;
 /// body goes to qc_store.discard, even if its write is uncommitted; that write still requires qc_group_committed() or
 /// qc_group_aborted(). An uncommitted message is withdrawn as if it had been aborted, so only its row may be deleted
 /// later. A body in flight remains yours: free it when the consumer is done, because qc_group_ack() will no longer find
-/// the message.
+/// the message. After qc_group_sent(), however, the group discards it.
 ///
 /// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
 /// for that rule and the common errors.
@@ -33,7 +33,8 @@ pub unsafe extern "C" fn qc_group_remove_message(
 /// its body was released.
 ///
 /// Use it instead of qc_group_settle() when you delete a message in flight, so that expiry does not make a hung
-/// consumer look healthy in the statistics. The body remains yours to free. user must not be NULL.
+/// consumer look healthy in the statistics. Free the body unless *user is 0, even after qc_group_sent(). user must not
+/// be NULL.
 ///
 /// Fails with QC_ERR_NOT_FOUND if the message is not in flight; qc_group_remove_message() removes a message in any
 /// state.

@@ -1,0 +1,54 @@
+//! The C functions that let a group reclaim memory from slow and hung consumers.
+
+use super::{change, qc_group, qc_queue_id};
+use crate::ffi::common::qc_status;
+use crate::ffi::object::call_alone;
+
+/// Lets the group reclaim memory from slow and hung consumers. Call it before you add the first queue.
+///
+/// The group may then release a body that you have reported with qc_group_sent() while its queue's tracker, or any
+/// above it, is at `percent` of its limit or more, or while the queue waits for memory. We recommend 50, the highest
+/// value that the guarantee of progress covers; 0 means at any usage.
+///
+/// Unused credit may also expire: if you stop pulling from a queue that is ready, its last pull no longer protects its
+/// cache from eviction. Under memory pressure, consumers that pull only on a timer therefore cause more reads.
+///
+/// Fails with QC_ERR_INVALID if `percent` is not from 0 to 100, and with QC_ERR_MISUSE if a queue was ever added to the
+/// group. The group is then unchanged.
+///
+/// It runs no callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_set_reclaim_percent(group: *mut qc_group, percent: i32) -> qc_status {
+    // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
+    unsafe { call_alone("group", group, |group| group.set_signed_reclaim_percent(percent.into())) }
+}
+
+/// Reports that the socket write of a message in flight has completed, and hands its body to the group.
+///
+/// When memory is short, as qc_group_set_reclaim_percent() defines it, the group may release the body as
+/// qc_group_release_body() does, in this call or in any later one that may discard the queue's bodies. The message
+/// stays in flight, and must stay in the store until it is acknowledged, because a redelivery may have to read it
+/// again. A second call is harmless.
+///
+/// Do not use the body afterwards, and free it only if a call returns it. These rules hold at any memory usage:
+///
+/// - qc_group_settle() and qc_group_remove_in_flight() return the body, or 0 if it was released, so give no body a
+///   qc_message.user of 0.
+/// - qc_group_ack() and qc_group_take() refuse the message.
+/// - qc_group_remove_message(), qc_group_remove_queue() and qc_group_destroy() pass the body to qc_store.discard.
+/// - If you requeue the message or put it back, its next delivery starts out as unsent.
+///
+/// If the message has been redelivered in the meantime, this hands over the body of the new delivery. So give each
+/// socket write its own reference to the body, as well as each row that you fetch.
+///
+/// Fails with QC_ERR_NOT_FOUND if the message is not in flight, or if the queue was removed or belongs to another
+/// group, which is normal when a socket write completes late. Fails with QC_ERR_MISUSE for the ID 0, or if you have not
+/// called qc_group_set_reclaim_percent(). The group is then unchanged.
+///
+/// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
+/// for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_sent(group: *mut qc_group, queue: qc_queue_id, sequence: u64) -> qc_status {
+    // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
+    unsafe { change(group, queue, |group, queue| group.sent(queue, sequence)) }
+}

@@ -1,0 +1,201 @@
+//! Reclaims the memory of consumers that have stopped, in a group that has opted in with `set_reclaim_percent`.
+//!
+//! Such a consumer holds two things that evictions cannot take: the bodies of its messages in flight, and the part of
+//! the cache that its last credit protects. The group reclaims both without knowing who the consumers are.
+//!
+//! **Bodies.** A sent body is needed only for a redelivery, so `sent` releases it if the queue is short of memory, and
+//! otherwise *keeps* it. The shortage may come after the consumer has hung, from any thread and at any tracker above
+//! the queue, so the group polls for it: a periodic *sweep* applies the same test to each queue with kept bodies.
+//!
+//! **Credit.** An idle queue loses its prefetch window if the broker could have pulled but has not. A queue that is
+//! still waiting for messages, a read or memory may have healthy consumers, so it keeps its window until `next_ready`
+//! has returned it and no pull has followed.
+//!
+//! # Invariants
+//! 1. Who frees a body never depends on whether it was released, or a mistake would show only under memory pressure.
+//!    Every call that ends a sent delivery either returns the body if there is one, leaves it with the group, or fails.
+//! 2. Every queue with a kept body is in the sweep's list. Debug builds check this in `call.rs`.
+//! 3. An idle queue has a prefetch window only while `next_ready` has yet to return it, or its reminder is running.
+//!    That cannot be checked, because another thread may be about to post the queue as ready.
+
+use super::call::Evictions;
+use super::inbox::Inbox;
+use super::lists::{Lists, Slot};
+use super::queue::{Queue, Report};
+use super::rules::MAX_STEPS_PER_CALL;
+use super::{Group, QueueId};
+use crate::cursor::Store;
+use crate::error::{Error, Result};
+use crate::memory::Heap;
+
+/// A sweep starts this often. Healthy consumers acknowledge within that time, so a sweep mostly finds stalled ones.
+const SWEEP_TICKS: u64 = 100;
+
+/// A tick releases at most this many bodies, so that the event loop does not pause. The next tick continues the sweep.
+const MAX_RELEASES_PER_TICK: usize = 16 * MAX_STEPS_PER_CALL;
+
+/// The state of a group that has opted in.
+pub struct Reclaim {
+    percent: u32,
+    /// The queues that may have kept bodies. Only sweeps prune the list, so that acknowledgements need not.
+    holders: Lists<1>,
+    /// How many queues the current sweep has yet to take from the front of that list.
+    unswept: usize,
+}
+
+impl Reclaim {
+    fn new(percent: u32, heap: &Heap) -> Reclaim {
+        Reclaim { percent, holders: Lists::new(heap), unswept: 0 }
+    }
+
+    pub fn grow(&mut self, slots: usize) -> Result<()> {
+        self.holders.grow(slots)
+    }
+
+    pub fn will_sweep(&self, slot: Slot) -> bool {
+        self.holders.contains(slot)
+    }
+}
+
+/// Reclaiming memory from slow and hung consumers.
+impl<S: Store> Group<S> {
+    /// Lets the group reclaim memory from slow and hung consumers. Call it before you add the first queue.
+    ///
+    /// The group may then release a body that you have reported as [`sent`](Group::sent) while its queue's tracker, or
+    /// any above it, is at `percent` of its limit or more, or while the queue
+    /// [waits for memory](Group::waits_for_memory). We recommend 50, the highest value that the guarantee of progress
+    /// covers; 0 means at any usage.
+    ///
+    /// Unused credit may also expire: if you stop pulling from a queue that is ready, its last pull no longer protects
+    /// its cache from eviction. Under memory pressure, consumers that pull only on a timer therefore cause more reads.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
+    ///
+    /// # Errors
+    /// The group is unchanged.
+    /// - [`Error::Invalid`] if `percent` is above 100.
+    /// - [`Error::Misuse`] if a queue was ever added to the group.
+    pub fn set_reclaim_percent(&mut self, percent: u32) -> Result<()> {
+        self.set_signed_reclaim_percent(percent.into())
+    }
+
+    /// C can also pass a negative percentage, which the error should quote as it was given.
+    pub(crate) fn set_signed_reclaim_percent(&mut self, percent: i64) -> Result<()> {
+        self.call(Evictions::Forbidden, |group| {
+            let Ok(percent @ ..=100) = u32::try_from(percent) else {
+                let expected = "from 0 to 100";
+                return Err(Error::Invalid { argument: "percent", value: percent.into(), expected });
+            };
+            if group.has_added_queue {
+                let problem = "cannot be set after adding a queue; set it right after creating the group";
+                return Err(Error::Misuse("the reclaim percentage", problem));
+            }
+            Ok(group.reclaim = Some(Reclaim::new(percent, &group.heap)))
+        })
+    }
+
+    /// Reports that the socket write of a message in flight has completed, and hands its body to the group.
+    ///
+    /// The group may [release](Group::release_body) the body [when memory is short](Group::set_reclaim_percent), in
+    /// this call or in any later one that may discard the queue's bodies. The message stays in flight, and must stay in
+    /// the store until it is acknowledged, because a redelivery may have to read it again. A second call is harmless.
+    ///
+    /// Do not use the body afterwards, and free it only if [`ack`](Group::ack) returns it. That call returns a `user`
+    /// of 0 for a released body, so give no body that value. Removing the message or its queue, or dropping the group,
+    /// passes the body to [`Store::discard`]. After a requeue, the next delivery starts out as unsent.
+    ///
+    /// If the message has been redelivered in the meantime, this hands over the body of the new delivery. So give each
+    /// socket write its own reference to the body, as well as each row that you fetch.
+    ///
+    /// It may run [`Store::discard`] of this queue and tracker callbacks; see [`Group`] for the threading rules.
+    ///
+    /// # Errors
+    /// The group is unchanged.
+    /// - [`Error::NotFound`] if the message is not in flight or the queue is not in this group, which is normal when a
+    ///   socket write completes late.
+    /// - [`Error::Misuse`] if you have not called [`set_reclaim_percent`](Group::set_reclaim_percent).
+    #[inline]
+    pub fn sent(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.call(Evictions::Forbidden, |group| {
+            let Some(reclaim) = &mut group.reclaim else {
+                let problem = "is not set, but sent requires it; call qc_group_set_reclaim_percent or \
+                               set_reclaim_percent before adding the first queue";
+                return Err(Error::Misuse("the reclaim percentage", problem));
+            };
+            let not_in_flight = |_| Error::NotFound { argument: "sequence", value: sequence };
+            let queue = group.queues.get_mut(queue).map_err(not_in_flight)?;
+            if queue.is_short_of_memory(reclaim.percent, group.timer.now()) {
+                queue.cursor.release_body(sequence, true)?;
+                if queue.note_release() {
+                    group.index.update(queue);
+                }
+            } else {
+                queue.cursor.mark_sent(sequence)?;
+                reclaim.holders.push(0, queue.id.slot());
+            }
+            Ok(())
+        })
+    }
+
+    /// Starts or continues a sweep. It must precede a tick's evictions, which the freed memory may make unnecessary.
+    pub(super) fn sweep_kept_bodies(&mut self) {
+        let Some(reclaim) = &mut self.reclaim else { return };
+        let now = self.timer.now();
+        if now.is_multiple_of(SWEEP_TICKS) {
+            reclaim.unswept = reclaim.holders.listed();
+        }
+        let mut releases_left = MAX_RELEASES_PER_TICK;
+        for _ in 0..reclaim.unswept.min(MAX_STEPS_PER_CALL) {
+            let Some(slot) = reclaim.holders.first(0) else { return };
+            let mut has_kept = false;
+            // The queue may have been removed since it was listed.
+            if let Some(queue) = self.queues.at(slot) {
+                if queue.is_short_of_memory(reclaim.percent, now) {
+                    releases_left -= queue.release_kept(releases_left);
+                    self.index.update(queue);
+                }
+                has_kept = queue.cursor.first_kept().is_some();
+            }
+            if releases_left == 0 {
+                return;
+            }
+            reclaim.unswept -= 1;
+            reclaim.holders.remove(slot);
+            if has_kept {
+                reclaim.holders.push(0, slot);
+            }
+        }
+    }
+}
+
+impl<S: Store> Queue<S> {
+    /// A queue can wait below the percentage, for example at a low high-water mark or for a large message.
+    #[inline(always)]
+    fn is_short_of_memory(&self, percent: u32, now: u64) -> bool {
+        self.cursor.usage().is_under_pressure(percent) || self.waits_for_memory(now)
+    }
+
+    /// Releases up to `max` kept bodies, oldest first, and returns their number.
+    fn release_kept(&mut self, max: usize) -> usize {
+        let mut count = 0;
+        while count < max
+            && let Some(sequence) = self.cursor.first_kept()
+            && self.cursor.release_body(sequence, true).is_ok()
+        {
+            self.note_release();
+            count += 1;
+        }
+        count
+    }
+
+    /// Resets the prefetch window of an idle queue, unless the broker is still waiting for the queue to become ready.
+    pub(super) fn expire_unused_credit(&mut self, inbox: &Inbox) {
+        // Another thread ends a wait just before it posts the queue. If this check falls in between, the window is only
+        // missing until the pull that follows.
+        let will_be_ready =
+            self.report != Report::NotDue || self.cursor.awaits_wake_up() || inbox.has_ready(self.id.slot());
+        if self.is_idle && self.consumers.are_present() && !will_be_ready {
+            self.forget_window();
+        }
+    }
+}
