@@ -13,8 +13,11 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
   cursor         instructions of the steps of bare cursors and trackers
   group          instructions of a cached message in a group. Without COMMIT: against a bare cursor
   weighted       the same with weighted quotas, against the equal quotas of COMMIT
-  full-broker    instructions per message in the demo's cursor scenario, at limits of 16 and 160 MiB; with --quick, only 16
+  full-broker    instructions per message in the demo's cursor scenario, at limits of 16 and 160 MiB; with --quick, only 16.
+                 Its rows are the proposed fix, a bare cursor, and groups that keep and release bodies; COMMIT from 0.2.9 on
   broker         instructions per durable message in the C++ reference broker, including SQLite; COMMIT from 0.2.8 on
+  reclaim        instructions per sent message, and store reads of the seeded workloads, each with the commit's own way
+                 of releasing bodies; COMMIT from 0.2.9 on. With --quick, only the instructions
   history        instructions for each message of a history
   history-times  nanoseconds of messages and of the slowest inserts, in three alternating rounds,
                  with 20 million keys; with --quick, 1 million
@@ -30,7 +33,7 @@ for word in "$@"; do
     if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
 done
 what=${words[0]:-}
-[[ $what =~ ^(cursor|group|weighted|full-broker|broker|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+[[ $what =~ ^(cursor|group|weighted|full-broker|broker|reclaim|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
 commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
 if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
     echo "$commit is no commit of this clone." >&2
@@ -53,7 +56,18 @@ build_both() {
     build "$@"
 }
 
-# These six print a name and a figure on each line, with a tab between them.
+# build_in_both_trees SOURCE [FLAG...]: for code that depends on the examples. The commit's program has only this file from today.
+build_in_both_trees() {
+    local sources
+    old_program=$program-before
+    sources=$(sources_of "$commit")
+    cp "$1" "$sources/$1"
+    [[ ! -d $sources/docs/examples ]] || sed -i 's|\.\./examples/|../docs/examples/|' "$sources/$1"
+    headers=$sources/include program=$old_program build "$sources/$1" "${@:2}"
+    build "$@"
+}
+
+# These seven print a name and a figure on each line, with a tab between them.
 count_instructions() {
     valgrind --quiet --tool=callgrind --combine-dumps=yes --callgrind-out-file="$program.out" "$program"
     awk -F ': |\t' '/Client Request/ { row = $(NF - 1); steps = $NF }
@@ -67,18 +81,19 @@ count_weighted_today() (
 count_at_full_broker() {
     local mib kind messages
     for mib in 16 160; do
-        for kind in bare owning; do
+        for kind in fix bare owning releasing; do
             messages=$(valgrind --quiet --tool=callgrind --instr-atstart=no --callgrind-out-file="$program.out" \
                 "$program" "$kind" "$mib" "$program.db")
             callgrind_annotate --auto=no --threshold=100 "$program.out" | tr -d , |
                 awk -v row="$kind, $mib MiB" -v messages="$messages" '
                     /\.rs:/ { library += $1 }
                     /PROGRAM TOTALS/ { all = $1 }
-                    END { print row ": library\t" library / messages; print row ": whole run\t" all / messages }'
+                    END { if (library) print row ": library\t" library / messages; print row ": whole run\t" all / messages }'
         done
         ((${#quick[@]} == 0)) || break
     done
 }
+count_reads() { "$program"; }
 count_in_broker() {
     local messages
     messages=$(valgrind --quiet --tool=callgrind --callgrind-out-file="$program.out" "$program")
@@ -163,17 +178,24 @@ case $what in
         ;;
     full-broker)
         unit='instructions per message'
-        build_both benches/instructions/full_broker.cpp cpp-example/{cursor/database,progress}.cpp -O3 -DNDEBUG -pthread -lsqlite3
+        build_in_both_trees benches/instructions/full_broker.cpp cpp-example/{cursor/database,progress}.cpp \
+            -O3 -DNDEBUG -DQUEUECORE_NO_PLT -pthread -lsqlite3
         compare count_at_full_broker
         ;;
     broker)
-        unit='instructions per message' old_program=$program-before
-        sources=$(sources_of "$commit")
-        cp benches/instructions/broker.cpp "$sources/benches/instructions"
-        [[ ! -d $sources/docs/examples ]] || sed -i 's|\.\./examples/|../docs/examples/|' "$sources/benches/instructions/broker.cpp"
-        headers=$sources/include program=$old_program build "$sources/benches/instructions/broker.cpp" -pthread -lsqlite3
-        build benches/instructions/broker.cpp -pthread -lsqlite3
+        unit='instructions per message'
+        build_in_both_trees benches/instructions/broker.cpp -pthread -lsqlite3
         compare count_in_broker
+        ;;
+    reclaim)
+        unit='instructions per message'
+        build_in_both_trees benches/instructions/reclaim.cpp
+        compare count_instructions
+        ((${#quick[@]} == 0)) || exit 0
+        unit='store reads'
+        cp tests/loads/restarts.hpp "$(sources_of "$commit")/tests/loads"
+        build_in_both_trees benches/cursor/reclaim_reads.cpp
+        compare count_reads
         ;;
     history)
         # Its shortest row would otherwise include the loader's work.

@@ -1,5 +1,6 @@
 // 1,000 queues in SQLite share 16 MiB, with a group. Link it with -lsqlite3.
 // Another connection locks the database for a while, so reads, writes and deletes fail. No message is lost.
+// One more consumer receives twice the memory limit and then hangs, without holding up the others.
 #include <queuecore.h>
 #include <sqlite3.h>
 #include <stdbool.h>
@@ -139,7 +140,8 @@ static int fetch(void *ctx, uint64_t first, uint64_t last, size_t max_messages, 
 static qc_usage *memory;
 static qc_group *group;
 
-// Borrows the body, and must not call the broker: acknowledgements and a closed socket are later events.
+// Has written the whole message when it returns. It only borrows the body, and must not call the broker:
+// acknowledgements and a closed socket are later events.
 static void send_to_consumer(const queue *q, const qc_message *message);
 
 // For calls that fail only through a bug, or for lack of memory.
@@ -150,6 +152,7 @@ static void start(uint64_t limit) {
     check(qc_usage_create(&(qc_usage_options){.struct_size = sizeof(qc_usage_options), .limit_bytes = limit}, &memory));
     check(qc_group_create(memory, NULL, &group));
     check(qc_group_set_policy(group, QC_POLICY_WEIGHTED_QUOTAS));
+    check(qc_group_set_reclaim_percent(group, 50)); // from half of the limit, the group frees the bodies of sent messages
 }
 static void add_queue(queue *q) { // after a restart, qc_group_open() follows
     check(qc_group_add_queue(group, &(qc_store){sizeof(qc_store), q, fetch, discard}, NULL, &q->id, NULL));
@@ -168,6 +171,12 @@ static bool on_publish(queue *q, const void *bytes, size_t length) {
     return true;
 }
 
+// The body now belongs to the group, unless qc_group_settle() returns it. If your socket writes complete later, call
+// this at each completion, give each write its own copy of the body, and limit each consumer's unsent bytes.
+static void on_sent(const queue *q, uint64_t sequence) {
+    const qc_status status = qc_group_sent(group, q->id, sequence);
+    if (status != QC_ERR_NOT_FOUND) check(status); // a late completion finds the message acknowledged or requeued
+}
 static void dispatch(queue *q) {
     if (q->credit <= q->pending_deletes) return;
     const size_t credit = q->credit - q->pending_deletes;
@@ -180,7 +189,10 @@ static void dispatch(queue *q) {
     }
     check(status);
     q->credit -= count;
-    for (size_t i = 0; i < count; ++i) send_to_consumer(q, &messages[i]);
+    for (size_t i = 0; i < count; ++i) {
+        send_to_consumer(q, &messages[i]);
+        on_sent(q, messages[i].sequence);
+    }
 }
 static void on_credit(queue *q, size_t more) {
     q->credit += more;
@@ -196,7 +208,7 @@ static void on_ack(queue *q, uint64_t sequence) {
         return;
     }
     check(status);
-    free(body_at(user));
+    free(body_at(user)); // NULL if the group has released the body
 }
 // The bodies in flight become the group's again, so do not free them.
 static void on_last_consumer_gone(queue *q) {
@@ -231,6 +243,7 @@ static void before_sleep(void) {
 // ---- The clients, with a simulated clock. Each queue has a producer and a consumer.
 
 enum { BACKLOG = 180, MESSAGES = 200, BODY_BYTES = 300 }; // for each queue
+enum { HUNG_MESSAGES = 2048, HUNG_BODY_BYTES = 16 << 10 };
 enum { DISCONNECT_AT = 1, LOCK_AT = 3, UNLOCK_AT = 8, WRITABLE_AT = 14, END_AT = 1000 };
 
 typedef struct {
@@ -240,6 +253,7 @@ typedef struct {
 
 static queue queues[QUEUES];
 static client clients[QUEUES];
+static queue hung_queue = {.number = QUEUES};
 static long acknowledged, redelivered;
 
 static void expect(bool is_true, const char *what) {
@@ -266,6 +280,7 @@ static void produce(queue *q) {
     if (on_publish(q, text, sizeof text)) c->published += 1;
 }
 static void send_to_consumer(const queue *q, const qc_message *message) {
+    if (q == &hung_queue) return; // its consumer never answers
     client *c = &clients[q->number];
     const body *received = body_at(message->user);
     char text[BODY_BYTES];
@@ -295,6 +310,17 @@ static void replace_consumer(queue *q) {
     on_credit(q, WINDOW);
 }
 
+static void start_hung_consumer(void) {
+    static const char text[HUNG_BODY_BYTES] = "report";
+    add_queue(&hung_queue);
+    on_credit(&hung_queue, HUNG_MESSAGES);
+    for (int i = 0; i < HUNG_MESSAGES; ++i) {
+        expect(on_publish(&hung_queue, text, sizeof text), "a stored message");
+        before_sleep();
+    }
+    expect_equal((long)hung_queue.credit, 0, "messages that the hung consumer has not received");
+}
+
 static long select_number(const char *sql) {
     sqlite3_stmt *statement = prepare(sql);
     if (sqlite3_step(statement) != SQLITE_ROW) die(sqlite3_errmsg(database));
@@ -306,6 +332,7 @@ static long select_number(const char *sql) {
 int main(void) {
     open_database();
     start(16 << 20);
+    start_hung_consumer();
     for (int i = 0; i < QUEUES; ++i) {
         queues[i].number = i;
         add_queue(&queues[i]);
@@ -339,17 +366,19 @@ int main(void) {
     qc_cursor_stats stats = {.struct_size = sizeof stats};
     check(qc_group_get_queue_stats(group, queues[QUEUES - 1].id, &stats));
     expect(stats.loaded > 0, "messages from the backlog");
+    expect(stats.loaded >= 10 * (stats.fetches - stats.failed_fetches), "large pages beside the hung consumer");
     expect(failed_reads > 0, "a failed read");
     expect(failed_writes > 0, "a failed write");
     expect(failed_deletes > 0, "a failed delete");
     expect(failed_deletes <= QUEUES * WINDOW, "at most a window of failed deletes per queue");
     expect_equal(redelivered, WINDOW - 1, "redelivered messages");
     expect_equal(acknowledged, (long)QUEUES * MESSAGES, "acknowledged messages");
-    expect_equal(select_number("SELECT count(*) FROM messages"), 0, "rows left");
+    expect_equal(select_number("SELECT count(*) FROM messages"), HUNG_MESSAGES, "rows left");
+    check(qc_group_remove_queue(group, hung_queue.id)); // discards the sent bodies that it still has
     expect_equal(qc_usage_bytes(memory), 0, "bytes in use");
     printf("%ld messages, %ld redelivered\n", acknowledged, redelivered);
 
-    for (int i = 0; i < QUEUES; ++i) on_last_consumer_gone(&queues[i]); // qc_group_destroy() frees no body in flight
+    for (int i = 0; i < QUEUES; ++i) on_last_consumer_gone(&queues[i]); // qc_group_destroy() frees no unsent body in flight
     qc_group_destroy(group);
     qc_usage_destroy(memory);
     close_database();

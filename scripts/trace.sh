@@ -13,6 +13,7 @@
 #   groups       groups with the default settings
 #   recommended  groups with a read limit, released bodies and read-ahead
 #   weighted     the same with weighted quotas, also beside groups with equal ones
+#   reclaiming   the same with groups that release sent bodies and expire unused credit by themselves
 set -euo pipefail
 library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 old=${2:-}
@@ -21,7 +22,7 @@ cd "$(dirname "$0")/.."
 source scripts/common.sh
 library=${library:-$target/release/libqueuecore.so}
 work=$target/trace
-read -r -a parts <<<"${PARTS:-cursors groups recommended weighted}"
+read -r -a parts <<<"${PARTS:-cursors groups recommended weighted reclaiming}"
 
 refuse() { echo "$1" >&2 && exit 2; }
 
@@ -33,7 +34,8 @@ choose_part() {
         groups) program=groups digests=group_digests.txt first_seed=0 pinned_seeds=1200 newest_call=qc_group_create ;;
         recommended) program=groups digests=recommended_digests.txt first_seed=1000000 pinned_seeds=400 newest_call=qc_group_release_body ;;
         weighted) program=groups digests=weighted_digests.txt first_seed=2000000 pinned_seeds=400 newest_call=qc_group_set_policy ;;
-        *) refuse "PARTS: $part is none of cursors, groups, recommended and weighted" ;;
+        reclaiming) program=groups digests=reclaiming_digests.txt first_seed=3000000 pinned_seeds=400 newest_call=qc_group_sent ;;
+        *) refuse "PARTS: $part is none of cursors, groups, recommended, weighted and reclaiming" ;;
     esac
     digests=tests/trace/$digests
 }

@@ -1,5 +1,5 @@
-// The queue of the demo's row that follows docs/cursor.md: it has weighted quotas, and releases a body once it is sent.
-// The replays do not tick, so all weights stay the same, and only the policy's larger pages have an effect.
+// The queue of the demo's row that follows docs/cursor.md: it has weighted quotas, and reports each message as sent.
+// The replays do not tick, so all weights stay the same, and a body is released either when it is sent or never.
 #pragma once
 
 #include "owning_queue.hpp"
@@ -10,12 +10,11 @@ class ReleasingQueue : public OwningQueue<Store> {
     struct Memory : OwningQueue<Store>::Memory {
         explicit Memory(std::uint64_t limit) : OwningQueue<Store>::Memory(limit) {
             this->group.set_policy(queuecore::PagingPolicy::weighted_quotas);
+            this->group.set_reclaim_percent(50);
         }
     };
 
     using OwningQueue<Store>::OwningQueue;
 
-    void on_sent(std::uint64_t sequence) {
-        if (this->group_.usage(this->id_)->is_under_pressure(50)) this->group_.release_body(this->id_, sequence);
-    }
+    void on_sent(std::uint64_t sequence) { this->group_.sent(this->id_, sequence); }
 };

@@ -63,9 +63,18 @@ class Broker {
         // [policy]
         core_.group.set_policy(queuecore::PagingPolicy::weighted_quotas); // before the first queue is added
         // [policy]
+        core_.group.set_reclaim_percent(core_.options.release_percent);
+        warn_about_large_messages(store.limits.max_message_bytes, memory.limit());
         queues_.recover(state);
         start();
         post([this, state] { queues_.resume_deletions(state); });
+    }
+
+    static void warn_about_large_messages(std::uint64_t max_message_bytes, std::uint64_t memory_limit) {
+        if (memory_limit == 0 || max_message_bytes <= memory_limit / 2) return;
+        log_warning("max_message_bytes (" + std::to_string(max_message_bytes) + ") exceeds half of the memory limit (" +
+                    std::to_string(memory_limit) + "), so one hung consumer can block its queue at a large message;"
+                    " lower max_message_bytes or raise the limit");
     }
 
     static const Options& checked(const Options& options, const MessageStore& store) {
@@ -93,7 +102,6 @@ class Broker {
         core_.group.on_signal([this] { post([] {}); }); // the wake-up callback
         loop_.start_timer([this] {                      // every 10 ms
             core_.group.tick();
-            consumers_.on_timer();
             deduplication_.on_timer();
             transient_ids_.on_timer(); // for transient messages
             transients_.on_timer();    // for transient messages

@@ -10,7 +10,6 @@
 #ifndef EXAMPLE_BROKER_CONSUMERS_HPP
 #define EXAMPLE_BROKER_CONSUMERS_HPP
 
-#include "body_release.hpp"
 #include "transients.hpp"
 
 namespace example {
@@ -20,8 +19,7 @@ class Consumers {
   public:
     static constexpr std::size_t default_prefetch = 100, max_prefetch = 65'535;
 
-    Consumers(Core& core, Transients& transients)
-        : core_(core), transients_(transients), release_(core.options.release_percent) {}
+    Consumers(Core& core, Transients& transients) : core_(core), transients_(transients) {}
 
     /// The consumer has at most `prefetch` unacknowledged messages; 0 selects the default. Returns 0 if the queue was
     /// deleted. If it is deleted later, that ends the subscription, and `on_deleted` runs once on the loop, but never
@@ -51,16 +49,14 @@ class Consumers {
         } else {
             consumer->window->for_each([&](std::uint64_t sequence) { core_.group.requeue(queue->id, sequence); });
             make_due(*queue);
-            release_.watch_remaining(queue->consumers.begin()->second->window);
         }
-        release_.forget(*consumer->window);
     }
 
     /// Call it whenever a message's socket write has completed. Deliveries pause while too many are outstanding. An
     /// acknowledgement or a rejection counts as a completed write too, except after time_out(). A late call is harmless.
     void on_sent(ConsumerId id, std::uint64_t sequence) {
         const std::shared_ptr<Subscription> consumer = find(id);
-        if (!consumer || !release_.on_sent(core_.group, consumer->window, sequence)) return;
+        if (!consumer || !consumer->window->on_sent(core_.group, sequence)) return;
         if (consumer->credit != consumer->window->credit()) renew_credit(consumer);
     }
 
@@ -117,12 +113,10 @@ class Consumers {
     }
     // [serve]
 
-    void on_timer() { release_.tick(core_.group); }
-
     /// Call it when the queue is deleted.
     void forget(Queue& queue) {
         for (const auto& [id, consumer] : std::exchange(queue.consumers, {})) {
-            release_.forget(*consumer->window);
+            consumer->window->clear();
             const auto tell = [this, id = id](Outcome /*of the deletion*/) {
                 const auto ended = consumers_.extract(id);
                 if (ended && ended.mapped()->on_deleted) ended.mapped()->on_deleted();
@@ -157,7 +151,6 @@ class Consumers {
         queue.turns.splice(queue.turns.end(), queue.turns, consumer->turn);
         consumer->last_pull = pull_number;
         consumer->window->add(message.sequence, size_of(message.body), disk_size_of(message.body));
-        release_.watch(consumer->window);
         set_credit(queue, consumer, consumer->window->credit());
         try {
             consumer->deliver(message);
@@ -200,7 +193,6 @@ class Consumers {
 
     Core& core_;
     Transients& transients_;
-    BodyRelease release_;
     std::map<ConsumerId, std::shared_ptr<Subscription>> consumers_;
     std::deque<qc_queue_id> due_;
     std::uint64_t pulls_ = 0;

@@ -4,7 +4,7 @@
 // stops reading, or a slow network, fill the memory, so the window also limits the unsent bytes.
 //
 // Invariants:
-// 1. `unsent_bytes_` is the total of the unsent messages and `overdue_writes_`, and `kept_` counts the kept messages.
+// 1. `unsent_bytes_` is the total of the unsent messages and `overdue_writes_`.
 // 2. A window with free prefetch and nothing unsent has credit, however large the next message is.
 #ifndef EXAMPLE_BROKER_WINDOW_HPP
 #define EXAMPLE_BROKER_WINDOW_HPP
@@ -12,10 +12,9 @@
 #include <queuecore.h>
 
 #include <cstdint>
-#include <list>
 #include <map>
-#include <memory>
 #include <optional>
+#include <utility>
 
 namespace example {
 
@@ -40,10 +39,20 @@ class Window {
 
     /// Records a delivery. `bytes` is the size that the group counts, and must be positive.
     void add(std::uint64_t sequence, std::uint64_t bytes, std::uint64_t disk_bytes) {
-        messages_.emplace_hint(messages_.end(), sequence, Held{disk_bytes, bytes, next_check_});
+        messages_.emplace_hint(messages_.end(), sequence, Held{disk_bytes, bytes});
         unsent_bytes_ += bytes;
         last_bytes_ = bytes;
-        has_open_credit_ = true;
+    }
+
+    /// Records a completed socket write, and tells the group. Returns false if the consumer has settled the message.
+    template <typename Group>
+    bool on_sent(Group& group, std::uint64_t sequence) {
+        if (end_overdue_write(sequence)) return true; // it precedes any redelivery on the socket
+        const auto message = messages_.find(sequence);
+        if (message == messages_.end()) return false;
+        unsent_bytes_ -= std::exchange(message->second.unsent_bytes, 0);
+        group.sent(queue, sequence); // it releases the body when memory is short
+        return true;
     }
 
     /// For an acknowledgement or a rejection, which shows that the message is no longer in the socket. Returns its size
@@ -51,7 +60,7 @@ class Window {
     std::optional<std::uint64_t> remove(std::uint64_t sequence) {
         const auto removed = messages_.extract(sequence);
         if (!removed) return std::nullopt;
-        set_state(removed.mapped(), State::released);
+        unsent_bytes_ -= removed.mapped().unsent_bytes;
         return removed.mapped().disk_bytes;
     }
 
@@ -60,8 +69,7 @@ class Window {
     bool time_out(std::uint64_t sequence) {
         const auto removed = messages_.extract(sequence);
         if (!removed) return false;
-        if (removed.mapped().state == State::unsent) overdue_writes_.emplace(sequence, removed.mapped().bytes);
-        else set_state(removed.mapped(), State::released);
+        if (removed.mapped().unsent_bytes > 0) overdue_writes_.emplace(sequence, removed.mapped().unsent_bytes);
         return true;
     }
 
@@ -78,27 +86,21 @@ class Window {
         for (const auto& message : messages_) visit(message.first);
     }
 
+    /// Call it when the queue is removed, so that later events find no message.
+    void clear() {
+        messages_.clear();
+        overdue_writes_.clear();
+        unsent_bytes_ = 0;
+    }
+
     const qc_queue_id queue;
 
   private:
-    friend class BodyRelease;
-
-    enum class State : std::uint8_t { unsent, kept, released };
-
     struct Held {
         std::uint64_t disk_bytes; // a released message has no body to measure
-        std::uint64_t bytes;
-        std::uint64_t check; // the window's `next_check_` at the delivery
-        State state = State::unsent;
+        std::uint64_t unsent_bytes;
         bool is_transient = false;
     };
-
-    void set_state(Held& message, State state) {
-        if (message.state == State::unsent) unsent_bytes_ -= message.bytes;
-        if (message.state == State::kept) kept_ -= 1;
-        if (state == State::kept) kept_ += 1;
-        message.state = state;
-    }
 
     bool end_overdue_write(std::uint64_t sequence) {
         const auto write = overdue_writes_.extract(sequence);
@@ -106,23 +108,11 @@ class Window {
         return !write.empty();
     }
 
-    void clear() {
-        messages_.clear();
-        overdue_writes_.clear();
-        unsent_bytes_ = kept_ = 0;
-    }
-
     const std::size_t prefetch_;
     const std::uint64_t max_unsent_bytes_;
     std::map<std::uint64_t, Held> messages_;                     // by sequence number
     std::multimap<std::uint64_t, std::uint64_t> overdue_writes_; // their sizes, by sequence number
     std::uint64_t unsent_bytes_ = 0, last_bytes_ = 1;
-    std::size_t kept_ = 0;
-
-    // BodyRelease checks the window once a second while it has a place in the watchlist.
-    std::optional<std::list<std::shared_ptr<Window>>::iterator> place_;
-    std::uint64_t next_check_ = 0; // in ticks
-    bool has_open_credit_ = false; // the queue's last pull may still protect its cache; see withdraw_credit()
 };
 
 } // namespace example

@@ -25,6 +25,7 @@ class Broker {
     explicit Broker(Database& database, const Options& options = {})
         : min_to_share_(options.min_to_share), memory_(options.queue_bytes), shared_{database, BodyCache(options.cache_bytes)} {
         while (groups_.size() < options.groups) groups_.emplace_back(memory_).set_policy(options.policy);
+        for (Subscriber::Group& group : groups_) group.set_reclaim_percent(50);
         database.read_subscriptions([this](const Database::Row& row) {
             add_subscription(row.number(0), row.number(1), row.number(2));
             return true;

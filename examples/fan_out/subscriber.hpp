@@ -150,7 +150,7 @@ class Subscriber : public std::enable_shared_from_this<Subscriber> {
     bool flush() {
         if (!unsent_.body) return true;
         unsent_.offset += socket_(unsent_.id, *unsent_.body, unsent_.offset);
-        if (unsent_bytes() == 0) unsent_ = {};
+        if (unsent_bytes() == 0) group_.sent(queue_, std::exchange(unsent_, {}).id);
         return !unsent_.body;
     }
 

@@ -4,6 +4,7 @@
 
 #include <cstdio>
 #include <stdexcept>
+#include <string>
 
 namespace example {
 
@@ -30,6 +31,11 @@ inline constexpr const char* salvage_advice =
 /// Stands in for your logger. Any thread may call it.
 inline void (*log_error)(const char* operation, const char* reason) = [](const char* operation, const char* reason) {
     std::fprintf(stderr, "%s failed: %s\n", operation, reason);
+};
+
+/// The same for a setting that works, but is risky.
+inline void (*log_warning)(const std::string& text) = [](const std::string& text) {
+    std::fprintf(stderr, "warning: %s\n", text.c_str());
 };
 
 } // namespace example

@@ -11,7 +11,7 @@
 #ifndef EXAMPLE_THREADS_SERVER_HPP
 #define EXAMPLE_THREADS_SERVER_HPP
 
-#include "../broker/body_release.hpp"
+#include "../broker/window.hpp"
 #include "../event_loop.hpp"
 #include "../store/message_store.hpp"
 #include "../store/writer.hpp"
@@ -56,10 +56,10 @@ class Server {
         shared_.with([this, state = store.recover()](Group& group) {
             group.set_policy(queuecore::PagingPolicy::weighted_quotas);
             group.set_max_reads(max_reads);
+            group.set_reclaim_percent(options_.release_percent);
             recover(group, state);
         });
         loop_.start_timer([this] {
-            shared_.with([this](Group& group) { release_.tick(group); });
             if (!shared_.tick().empty()) log_error("dispatch", "unexpected exception");
         });
     }
@@ -99,9 +99,8 @@ class Server {
         shared_.with([&](Group& group) {
             const qc_queue_id id = consumer->queue = open(group, name);
             Queue& queue = *group.store(id);
-            if (queue.window) release_.forget(*queue.window);
             queue.consumer = consumer;
-            queue.window = std::make_shared<Window>(id, consumer->prefetch, options_.max_unsent_bytes);
+            queue.window = std::make_unique<Window>(id, consumer->prefetch, options_.max_unsent_bytes);
             group.requeue_all(id);
             serve(group, id, queue);
         });
@@ -112,7 +111,7 @@ class Server {
             if (!is_subscribed(group, consumer)) return;
             group.consumers_left(consumer.queue);
             group.store(consumer.queue)->consumer = nullptr;
-            release_.forget(*group.store(consumer.queue)->window);
+            group.store(consumer.queue)->window = nullptr;
         });
     }
 
@@ -123,7 +122,7 @@ class Server {
             if (!is_subscribed(group, consumer)) return;
             Queue& queue = *group.store(consumer.queue);
             const std::size_t credit = queue.window->credit();
-            if (!release_.on_sent(group, queue.window, sequence)) return;
+            if (!queue.window->on_sent(group, sequence)) return;
             if (queue.window->credit() > credit || !queue.window->has_unsent()) serve(group, consumer.queue, queue);
         });
     }
@@ -158,7 +157,7 @@ class Server {
         QueueNumber number;
         std::uint64_t last_sequence;
         std::shared_ptr<Consumer> consumer{};
-        std::shared_ptr<Window> window{}; // of the latest consumer
+        std::unique_ptr<Window> window{};
         bool is_held_back = false;
     };
     using Group = owning::Group<Body, Queue>;
@@ -174,7 +173,6 @@ class Server {
         try {
             group.pull(id, window.credit(), [&](const owning::Delivery<Body>& message) {
                 window.add(message.sequence, size_of(message.body), disk_size_of(message.body));
-                release_.watch(queue.window);
                 queue.consumer->send(message.sequence, message.body);
                 return window.credit() > 0 ? owning::Flow::go_on : owning::Flow::stop;
             });
@@ -242,7 +240,6 @@ class Server {
     std::size_t pending_deletes_ = 0;
     std::vector<qc_queue_id> held_back_; // by the pending deletes
     bool is_stopping_ = false;
-    BodyRelease release_{options_.release_percent};
     queuecore::Usage write_budget_; // not a child of the memory tracker
     EventLoop loop_;
     owning::ReadPool reads_;

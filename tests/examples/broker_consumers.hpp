@@ -209,8 +209,18 @@ inline void consumers_that_leave_do_not_disturb_the_turns_of_the_others() {
     first.receive(4);
 }
 
+inline void messages_that_could_block_a_queue_cause_a_warning_at_startup() {
+    Rig rig;
+    for (const std::uint64_t excess : {0, 1}) {
+        rig.limits.max_message_bytes = rig.memory.limit() / 2 + excess;
+        rig.restart();
+        CHECK_EQUAL(Rig::has_logged("(" + std::to_string(rig.limits.max_message_bytes) + ") exceeds half"), excess > 0);
+    }
+}
+
 inline std::vector<Test> consumer_tests() {
     return {
+        TEST(messages_that_could_block_a_queue_cause_a_warning_at_startup),
         TEST(competing_consumers_take_turns_within_their_prefetch),
         TEST(a_consumer_that_throws_or_detaches_loses_no_message),
         TEST(a_consumer_that_rejects_everything_at_once_does_not_block_the_loop),

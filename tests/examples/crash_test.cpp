@@ -93,6 +93,7 @@ class Clients {
 [[noreturn]] void live(const std::string& path, Memory* memory, int life, bool is_last) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     log_error = [](const char* /*operation*/, const char* /*reason*/) {};
+    log_warning = [](const std::string& /*text*/) {};
     if (life % 2 == 1) { // commits that succeed but report an error make the writer split its batches
         disk::reset();
         disk::lose_every_nth_reply = 3;

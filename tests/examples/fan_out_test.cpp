@@ -57,6 +57,25 @@ void a_lost_body_does_not_stall_its_subscribers() {
     }
 }
 
+// Each topic has one subscriber, so the queues have the bodies. None of the subscribers acknowledges.
+void hung_subscribers_do_not_keep_another_from_filling_its_window() {
+    Rig rig;
+    std::vector<int> received(40);
+    for (std::uint64_t id = 0; id < received.size(); ++id) {
+        rig.broker->subscribe(id, id);
+        rig.broker->subscriber(id).connect(20, [&received, id](fan_out::MessageId, const std::string& body, std::size_t) {
+            received[id] += 1;
+            return body.size();
+        });
+        for (int i = 0; i < 20; ++i) rig.broker->publish(id, std::string(4096, 'x'));
+    }
+    for (int tick = 0; tick < 3000; ++tick) {
+        rig.broker->tick();
+        rig.broker->dispatch_ready();
+    }
+    CHECK_EQUAL(received.back(), 20);
+}
+
 // All C++ examples share this connection class. Waiting out a real lock would make the test depend on timing.
 void statements_wait_for_the_locks_of_other_connections() {
     std::uint64_t timeout_ms = 0;
@@ -72,6 +91,7 @@ int main(int /*count*/, char** arguments) {
         TEST(topics_without_subscribers_do_not_leak),
         TEST(removing_a_subscriber_does_not_scan_all_subscriptions),
         TEST(a_lost_body_does_not_stall_its_subscribers),
+        TEST(hung_subscribers_do_not_keep_another_from_filling_its_window),
         TEST(statements_wait_for_the_locks_of_other_connections),
     });
 }

@@ -36,6 +36,7 @@ class Fixture {
             const std::lock_guard lock(mutex_);
             log_ += std::string(operation) + ": " + reason + "\n";
         };
+        log_warning = [](const std::string& text) { log_error("warning", text.c_str()); };
     }
     ~Fixture() { CHECK_EQUAL(memory.bytes(), 0); }
 

@@ -60,6 +60,12 @@ class BasicBroker {
         for (Group& group : groups_) group.set_max_reads(max_reads);
     }
 
+    // Call it before adding a queue. The queues then report each message as sent.
+    void set_reclaim_percent(int percent) {
+        for (Group& group : groups_) group.set_reclaim_percent(percent);
+        world.reports_sent = true;
+    }
+
     Count queued_reads() const {
         Count sum = 0;
         for (const Group& group : groups_) sum += group.queued_reads();

@@ -65,10 +65,11 @@ struct Workload {
     Count max_reads = 16; // of all groups together
     Nanoseconds tick = 10 * millisecond;
     Nanoseconds outage = 0; // reads fail for so long after the start
+    bool reclaims = true;
     std::vector<Clients> queues;
 };
 
-// A broker with the recommended release threshold, whose store has four connections.
+// A broker with the recommended reclaim percentage, whose store has four connections.
 template <typename Group>
 class Run : public BasicBroker<Group> {
   public:
@@ -83,7 +84,7 @@ class Run : public BasicBroker<Group> {
         world.disk.write_time = load.write_time;
         world.queue_options.page_messages = load.page_messages;
         world.queue_options.page_bytes = load.page_bytes;
-        world.release_percent = 50;
+        if (load.reclaims) this->set_reclaim_percent(50);
         this->set_max_reads(load.max_reads / policies.size());
         this->memory.increase(load.limit * load.other_percent / 100);
         for (const Clients& clients : load.queues) start(clients);

@@ -44,7 +44,7 @@ struct World {
     Dice dice{7};
     Disk disk;
     qc_queue_options queue_options{};
-    std::optional<int> release_percent; // if set, a body is released if the usage is this high when it is sent
+    bool reports_sent = false; // BasicBroker::set_reclaim_percent() sets it
     Nanoseconds send_time = network_delay;
     bool reads_ahead = std::getenv("READ_AHEAD") != nullptr;
 
@@ -257,7 +257,8 @@ class BasicQueue : public queuecore::Store {
     }
 
     void acknowledge(std::uint64_t sequence) {
-        CHECK(group_.ack(id_, sequence));
+        // Some suites also run with libraries that lack settle().
+        CHECK(world_.reports_sent ? group_.settle(id_, sequence).has_value() : group_.ack(id_, sequence));
         if (dispatcher) dispatcher->settle(sequence);
         rows_[row_from(sequence)].is_deleted = true;
         in_flight_ -= 1;
@@ -281,7 +282,7 @@ class BasicQueue : public queuecore::Store {
         note_deliveries(count);
         for (std::size_t i = 0; i < count; ++i) {
             CHECK_EQUAL(messages[i].sequence, take_next_sequence());
-            if (world_.release_percent) send(messages[i].sequence);
+            if (world_.reports_sent) send(messages[i].sequence);
             consumer_(messages[i].sequence);
         }
     }
@@ -344,9 +345,7 @@ class BasicQueue : public queuecore::Store {
     }
 
     void send(std::uint64_t sequence) {
-        world_.schedule.after(world_.send_time, [this, sequence, tracker = group_.usage(id_)] {
-            if (tracker->is_under_pressure(*world_.release_percent)) group_.release_body(id_, sequence);
-        });
+        world_.schedule.after(world_.send_time, [this, sequence] { group_.sent(id_, sequence); });
     }
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,

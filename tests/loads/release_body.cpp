@@ -1,8 +1,6 @@
-// Workloads for a broker that releases the bodies of sent messages under memory pressure, as docs/cursor.md teaches.
+// Workloads for a broker that lets its group reclaim memory from hung consumers, as docs/cursor.md teaches.
 #include "case.hpp"
 #include "sockets.hpp"
-
-#include <climits>
 
 namespace {
 
@@ -12,8 +10,14 @@ constexpr Nanoseconds work = 20 * millisecond;
 
 Count messages_in(Count percent, Bytes of = limit) { return of * percent / 100 / KiB; }
 
+struct Rules {
+    std::optional<int> reclaim_percent = 50; // without it, the broker makes neither call
+    DeliveryRules sockets = {};
+};
+
 struct Releasing : Broker {
-    explicit Releasing(const DeliveryRules& rules = {}, const Setup& setup = {limit}) : Broker(setup), sockets(*this, rules) {
+    explicit Releasing(const Rules& rules = {}, const Setup& setup = {limit}) : Broker(setup), sockets(*this, rules.sockets) {
+        if (rules.reclaim_percent) set_reclaim_percent(*rules.reclaim_percent);
         world.disk.read_time = 10 * millisecond;
     }
 
@@ -46,9 +50,9 @@ struct Releasing : Broker {
     Sockets sockets;
 };
 
-template <int release_percent>
+template <int reclaim_percent>
 Result beside_hung_consumers() {
-    Releasing broker({release_percent});
+    Releasing broker({reclaim_percent});
     broker.add_hung_consumers(500);
     Queue& healthy = broker.add_connected(messages);
     healthy.compete(0, prefetch, work);
@@ -57,7 +61,7 @@ Result beside_hung_consumers() {
 
 // The control for the cases above and below: their hung consumers do starve the others in a broker that keeps its bodies.
 Result beside_hung_consumers_if_bodies_are_kept() {
-    Releasing broker({INT_MAX, UINT64_MAX, false, false});
+    Releasing broker(Rules{std::nullopt, {UINT64_MAX, false}});
     broker.add_hung_consumers(500);
     Queue& healthy = broker.add_connected(messages);
     healthy.compete(0, prefetch, work);
@@ -97,6 +101,44 @@ Result rejections() {
     return {queue.counts.reads, most_reads, "reads"};
 }
 
+// No write completes, so no body is released. Each queue's only pull protects a page, and together those fill the limit.
+Result batches_beside_frozen_sockets() {
+    Releasing broker({50, {16 * KiB}});
+    for (int i = 0; i < 150; ++i) {
+        Queue& frozen = broker.add({KiB}, 1'000);
+        broker.sockets.connect(frozen, never_completes);
+        frozen.stall(1'000);
+    }
+    broker.run(2 * second);
+    Queue& queue = broker.add_connected(messages);
+    queue.consume_batches(2'000, 2'000, work);
+    return broker.reads_per_150_messages(queue, messages);
+}
+
+// Each consumer pulls once every two seconds, and ignores next_ready(), so its page waits for the next pull.
+Counts drain_on_timers(const Rules& rules) {
+    Releasing broker(rules);
+    std::vector<Queue*> queues;
+    for (Count i = 0; i < 200; ++i) {
+        Queue* const queue = queues.emplace_back(&broker.add_connected(5'000));
+        broker.world.schedule.every(2 * second, i * 10 * millisecond, [queue] {
+            for (const Count credit : {200, 0}) queue->attach(credit, [queue](Count sequence) { queue->acknowledge(sequence); });
+        });
+    }
+    return broker.measure(queues, 60 * second);
+}
+
+// The cost of expiring credit, compared with a broker that calls release_body() itself.
+Result consumers_that_pull_only_on_a_timer() {
+    const Counts manual = drain_on_timers({std::nullopt, {256 * KiB, true, true}}), expiring = drain_on_timers({});
+    const auto percent_per_message = [&](Count Counts::*count) {
+        return 100 * (expiring.*count) * manual.delivered / (manual.*count) / expiring.delivered;
+    };
+    std::cout << "they receive " << 100 * expiring.delivered / manual.delivered << " % of the messages, and load "
+              << percent_per_message(&Counts::loaded) << " % of the rows per message\n";
+    return {percent_per_message(&Counts::reads), 150, "% of the reads per message"};
+}
+
 // The workers have received 100 messages each in turn, and their bodies were released. Then one of them is replaced.
 template <Count workers>
 Result one_of_many_workers_leaves() {
@@ -118,8 +160,8 @@ Result one_of_many_workers_leaves() {
 // or get stuck at some point, with a prefetch far above their limit of unsent bytes.
 class HungConsumers {
   public:
-    HungConsumers(std::uint64_t seed, bool is_harsh)
-        : dice_(seed), rules_(choose_rules(is_harsh)), broker_(rules_, choose_setup()), has_batches_(dice_.one_in(2)) {
+    HungConsumers(std::uint64_t seed, bool is_harsh, bool reclaims = true)
+        : dice_(seed), rules_(choose_rules(is_harsh, reclaims)), broker_(rules_, choose_setup()), has_batches_(dice_.one_in(2)) {
         World& world = broker_.world;
         world.disk.read_time = dice_.one_of({0, 5}) * millisecond;
         world.send_time = dice_.one_of({1, 30}) * millisecond;
@@ -163,10 +205,11 @@ class HungConsumers {
   private:
     static constexpr Bytes small_limit = 4 * MiB;
 
-    DeliveryRules choose_rules(bool is_harsh) {
-        DeliveryRules rules{static_cast<int>(dice_.one_of({0, 20, 50}))};
-        if (is_harsh) rules = {50, dice_.one_of({4, 16, 64}) * KiB};
-        return rules;
+    Rules choose_rules(bool is_harsh, bool reclaims) {
+        const auto percent = static_cast<int>(dice_.one_of({0, 20, 50}));
+        DeliveryRules sockets;
+        if (is_harsh) sockets.max_unsent_bytes = dice_.one_of({4, 16, 64}) * KiB;
+        return {reclaims ? std::optional(is_harsh ? 50 : percent) : std::nullopt, sockets};
     }
     Setup choose_setup() { return {small_limit, 1, dice_.pick({Tenants::none, Tenants::one_for_all})}; }
 
@@ -179,7 +222,7 @@ class HungConsumers {
             other_bytes_ += KiB + window * QC_MESSAGE_OVERHEAD_BYTES;
             if (dice_.one_in(stuck_one_in)) {
                 get_stuck(*queue, stuck_one_in < 20 && dice_.one_in(2) ? dice_.below(window) : 0);
-                other_bytes_ += 2 * std::min(rules_.max_unsent_bytes + KiB, window * KiB);
+                other_bytes_ += 2 * std::min(rules_.sockets.max_unsent_bytes + KiB, window * KiB);
             }
             queue->stall(window);
             if (is_live) queue->push_committed(window);
@@ -204,7 +247,7 @@ class HungConsumers {
             broker_.world.schedule.at(free_at, on_sent);
         });
         queue.consume(prefetch, 0);
-        other_bytes_ += KiB + prefetch * QC_MESSAGE_OVERHEAD_BYTES + 2 * (rules_.max_unsent_bytes + KiB);
+        other_bytes_ += KiB + prefetch * QC_MESSAGE_OVERHEAD_BYTES + 2 * (rules_.sockets.max_unsent_bytes + KiB);
     }
 
     // The kernel's buffer takes the first `buffered` messages.
@@ -217,7 +260,7 @@ class HungConsumers {
     }
 
     Dice dice_;
-    const DeliveryRules rules_;
+    const Rules rules_;
     Releasing broker_;
     const bool has_batches_;
     Count batch_factor_ = 1;
@@ -243,6 +286,19 @@ Result guarantee_of_progress() {
     return {is_harsh ? hangs : hangs + other_hangs, 0, "brokers that hang"};
 }
 
+// The control: the same brokers without the two calls.
+Result guarantee_of_progress_requires_reclaiming() {
+    Count covered = 0, completed = 0;
+    for (std::uint64_t seed = 0; covered < 20; ++seed) {
+        HungConsumers broker(seed, seed % 2 == 0, false);
+        const bool completes = broker.completes();
+        if (!broker.is_within_guarantee()) continue;
+        covered += 1;
+        completed += completes ? 1 : 0;
+    }
+    return {completed, covered / 2, "of 20 brokers that do not hang"};
+}
+
 } // namespace
 
 int main() {
@@ -256,11 +312,14 @@ int main() {
         {"batches_of_10_percent", batches_beside_hung_consumers<10>},
         {"batches_of_50_percent", batches_beside_hung_consumers<50>},
         {"batches_of_300_percent", batches_beside_hung_consumers<300>},
+        {"batches_beside_frozen_sockets", batches_beside_frozen_sockets},
         {"rejections_without_pressure", rejections<0, messages / 200>},
         {"rejections_under_pressure", rejections<60, 10 * messages / 200>},
+        {"consumers_that_pull_only_on_a_timer", consumers_that_pull_only_on_a_timer},
         {"one_of_50_workers_leaves", one_of_many_workers_leaves<50>},
         {"one_of_300_workers_leaves", one_of_many_workers_leaves<300>},
         {"guarantee_of_progress", guarantee_of_progress<false>},
         {"guarantee_of_progress_in_harsh_brokers", guarantee_of_progress<true>},
+        {"guarantee_of_progress_requires_reclaiming", guarantee_of_progress_requires_reclaiming},
     });
 }

@@ -1,132 +1,24 @@
-// Seeded restarts in which the network, the consumers' links or the consumers are often slower than the store. It compares
-// the recommended setup with that of 0.2.8, whose unsent bodies filled the memory and shortened the pages.
+// Compares the recommended setup with that of 0.2.8, whose unsent bodies filled the memory and shortened the pages.
+#include "restarts.hpp"
+
 #include "case.hpp"
-#include "paging_workloads.hpp"
-#include "sockets.hpp"
 
 namespace {
-
-using paging::between;
-
-// All sockets share its bandwidth, and take turns with one message each.
-class Network {
-  public:
-    Network(Schedule& schedule, double bytes_per_second) : schedule_(schedule), bytes_per_second_(bytes_per_second) {}
-
-    Write add_socket(double link_bytes_per_second) {
-        Socket& socket = sockets_.emplace_back(Socket{link_bytes_per_second});
-        return [this, &socket](Bytes bytes, const Schedule::Event& on_sent) {
-            socket.unsent.emplace_back(bytes, on_sent);
-            if (!std::exchange(socket.is_busy, true)) take_turn(socket);
-        };
-    }
-
-  private:
-    struct Socket {
-        double bytes_per_second;
-        std::deque<std::pair<Bytes, Schedule::Event>> unsent{};
-        bool is_busy = false;
-    };
-
-    static Nanoseconds time_for(Bytes bytes, double bytes_per_second) {
-        return static_cast<Nanoseconds>(static_cast<double>(bytes * second) / bytes_per_second);
-    }
-
-    void take_turn(Socket& socket) {
-        socket.is_busy = !socket.unsent.empty();
-        if (!socket.is_busy) return;
-        const auto [bytes, on_sent] = std::move(socket.unsent.front());
-        socket.unsent.pop_front();
-        const Nanoseconds now = schedule_.now();
-        free_at_ = std::max(free_at_, now) + time_for(bytes, bytes_per_second_);
-        schedule_.at(std::max(free_at_, now + time_for(bytes, socket.bytes_per_second)), [this, &socket, on_sent = on_sent] {
-            on_sent();
-            take_turn(socket);
-        });
-    }
-
-    Schedule& schedule_;
-    const double bytes_per_second_;
-    std::deque<Socket> sockets_;
-    Nanoseconds free_at_ = 0;
-};
-
-enum class Bottleneck { store, network, links, consumers };
-
-// The backlogs have 1 to 12 times the limit. Some consumers hang, possibly with a socket that takes nothing. Three more queues
-// have a steady producer instead of a backlog.
-struct Restart {
-    explicit Restart(std::uint64_t seed) {
-        Dice dice(seed);
-        load.limit = dice.one_of({4, 16, 64, 64, 128}) * MiB;
-        load.page_bytes = std::min(MiB, load.limit / 64);
-        load.read_time = dice.one_of({1, 1, 2, 5}) * millisecond;
-        load.other_percent = dice.one_of({0, 0, 0, 0, 0, 40, 65, 80, 100});
-        const double bytes = static_cast<double>(load.limit) * between(dice, 1, 12);
-        seconds = between(dice, 1, 30);
-        const double size = std::max(between(dice, 512, 8'192), bytes / 200'000), depth = between(dice, 30, 600);
-        bottleneck = dice.pick({Bottleneck::store, Bottleneck::network, Bottleneck::network, Bottleneck::network, Bottleneck::network,
-                                Bottleneck::links, Bottleneck::consumers});
-        bandwidth = bottleneck == Bottleneck::store ? unlimited : bytes / seconds * (bottleneck == Bottleneck::network ? 1 : 10);
-        const Count prefetch = dice.one_of({1, 10, 20, 20, 100}), hung_percent = dice.one_of({0, 0, 5, 30});
-        are_hung_sockets_stuck = dice.one_in(2);
-        for (auto left = static_cast<Count>(std::max(bytes / size / depth, 10.0)); left > 0; --left) {
-            const Count backlog = static_cast<Count>(depth) * (50 + dice.below(101)) / 100;
-            const auto work = bottleneck == Bottleneck::consumers ? static_cast<Nanoseconds>(seconds * second) / backlog : 0;
-            load.add(1, paging::draining(static_cast<Bytes>(size), backlog, prefetch, dice.chance(hung_percent) ? paging::never : work));
-        }
-        paging::Clients live = paging::draining(512, 0, 20, 0);
-        live.publishes_every = 50 * millisecond;
-        load.add(3, live);
-    }
-
-    Write socket_of(const paging::Clients& clients, Network& network) const {
-        if (clients.work == paging::never && are_hung_sockets_stuck) return never_completes;
-        const bool has_slow_link = bottleneck == Bottleneck::links && clients.backlog > 0;
-        return network.add_socket(has_slow_link ? static_cast<double>(clients.backlog * clients.messages.bytes) / seconds : unlimited);
-    }
-
-    static constexpr double unlimited = 1e12;
-
-    paging::Workload load{"restart", 400};
-    Bottleneck bottleneck;
-    double seconds, bandwidth; // the time that the bottleneck needs, and the network's bytes per second
-    bool are_hung_sockets_stuck;
-};
-
-struct Cost {
-    Count reads = 0;
-    Nanoseconds time = 0;
-};
-
-// Runs until all working consumers have drained their backlogs.
-Cost drain(const Restart& restart, PagingPolicy policy, const DeliveryRules& rules) {
-    const std::vector<paging::Clients>& clients = restart.load.queues;
-    paging::Run<queuecore::Group> run(restart.load, {policy});
-    Network network(run.world.schedule, restart.bandwidth);
-    Sockets sockets(run, rules);
-    for (std::size_t at = 0; at < clients.size(); ++at) sockets.connect(*run.queues[at], restart.socket_of(clients[at], network));
-    for (std::size_t at = 0; at < clients.size(); ++at) {
-        while (clients[at].work != paging::never && run.queues[at]->counts.acknowledged < clients[at].backlog) {
-            run.run(millisecond);
-            CHECK_AT_MOST(run.world.schedule.now(), restart.load.duration);
-        }
-    }
-    return {run.totals().reads, run.world.schedule.now()};
-}
 
 double ratio(Count count, Count base) { return static_cast<double>(count) / static_cast<double>(base); }
 
 } // namespace
 
 int main() {
-    const DeliveryRules of_0_2_8{50, UINT64_MAX, false, false};
+    const DeliveryRules of_0_2_8{UINT64_MAX, false, true};
     const Count seeds = seed_count(200);
     Cost before, after;
     double most_reads = 0, most_time = 0;
     for (std::uint64_t seed = 0; seed < seeds; ++seed) {
-        const Restart restart(seed);
-        const Cost old = drain(restart, PagingPolicy::equal_quotas, of_0_2_8), now = drain(restart, PagingPolicy::weighted_quotas, {});
+        Restart restart(seed);
+        const Cost now = drain(restart, PagingPolicy::weighted_quotas, {});
+        restart.load.reclaims = false;
+        const Cost old = drain(restart, PagingPolicy::equal_quotas, of_0_2_8);
         before = {before.reads + old.reads, before.time + old.time};
         after = {after.reads + now.reads, after.time + now.time};
         most_reads = std::max(most_reads, ratio(now.reads, old.reads));

@@ -30,9 +30,9 @@ class SimplePager {
     void set_policy(queuecore::PagingPolicy /*policy*/) {}
     void set_read_ahead(qc_queue_id /*id*/, bool is_on) { CHECK(!is_on); }
     void set_max_reads(Count max_reads) { max_reads_ = max_reads; }
+    void set_reclaim_percent(int percent) { reclaim_percent_ = percent; }
     void tick() {}
     bool put_back(qc_queue_id /*id*/, Count /*sequence*/) { return false; } // only queues with sockets need it
-    queuecore::Usage* usage(qc_queue_id /*id*/) const { return &memory_; }
 
     qc_queue_id add_queue(queuecore::Store& store, const qc_queue_options& options) {
         CHECK(options.page_messages > 0 && options.page_bytes > 0);
@@ -84,12 +84,17 @@ class SimplePager {
         return count;
     }
 
-    bool release_body(qc_queue_id id, Count sequence) {
+    // It releases the body now or never.
+    void sent(qc_queue_id id, Count sequence) {
         const auto found = at(id).in_flight.find(sequence);
-        if (found == at(id).in_flight.end()) return false;
+        if (found == at(id).in_flight.end() || !memory_.is_under_pressure(reclaim_percent_)) return;
         Delivered& message = found->second;
         if (std::exchange(message.has_body, false)) memory_.decrease(message.bytes - QC_MESSAGE_OVERHEAD_BYTES);
-        return true;
+    }
+
+    std::optional<std::uint64_t> settle(qc_queue_id id, Count sequence) {
+        ack(id, sequence);
+        return 0;
     }
 
     bool ack(qc_queue_id id, Count sequence) {
@@ -269,6 +274,7 @@ class SimplePager {
     }
 
     queuecore::Usage& memory_;
+    int reclaim_percent_ = 0;
     const Bytes limit_;
     Count max_reads_ = 1, reads_ = 0, page_messages_ = 0;
     Bytes page_bytes_ = 0;

@@ -259,7 +259,7 @@ class MixedBroker {
         world.disk.read_time = dice_.one_of({0, 1, 5}) * millisecond;
         world.queue_options.hard_limit = dice_.one_in(3) ? 1 : 0;
         world.reads_ahead = dice_.one_in(3);
-        world.release_percent = dice_.pick({0, 20});
+        broker_.set_reclaim_percent(dice_.pick({0, 20}));
         // A full broker guarantees progress neither to batches beside hung consumers, nor to queues with a hard limit.
         other_percent_ = world.queue_options.hard_limit != 0 ? dice_.one_of({0, 40}) : dice_.one_of({0, 0, 40, 80, 100});
         broker_.memory.increase(broker_.memory.limit() * other_percent_ / 100);

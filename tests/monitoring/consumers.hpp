@@ -29,7 +29,7 @@ class Script {
 inline void simulate_stalled_consumers() {
     simulate("consumer_hangs", [](Watched& broker) { broker.add_victim(1'000).stall(10); });
     simulate("consumer_hangs_with_released_bodies", [](Watched& broker) {
-        broker.world.release_percent = 0;
+        broker.set_reclaim_percent(0);
         Queue& queue = broker.add_victim(10);
         queue.stall(10);
         broker.at_onset([&queue] { CHECK_EQUAL(queue.stats().bytes, 10 * QC_MESSAGE_OVERHEAD_BYTES); });

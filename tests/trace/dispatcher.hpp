@@ -14,6 +14,7 @@ class Dispatcher {
         set_signal();
         if (world_.has_recommended_calls()) set_max_reads();
         if (world_.has_weighted_groups() && !world_.dice.one_in(5)) CHECK_EQUAL(qc_group_set_policy(group_, QC_POLICY_WEIGHTED_QUOTAS), QC_OK);
+        if (reclaims_) CHECK_EQUAL(qc_group_set_reclaim_percent(group_, world_.dice.pick({0, 20, 50, 50, 50, 90})), QC_OK);
     }
     Dispatcher(const Dispatcher&) = delete;
     Dispatcher& operator=(const Dispatcher&) = delete;
@@ -29,7 +30,7 @@ class Dispatcher {
     void set_signal() { CHECK_EQUAL(qc_group_on_signal(group_, on_signal, this), QC_OK); }
 
     void add_queue(const QueueHabits& habits) {
-        queues_.push_back(std::make_unique<GroupQueue>(world_, group_, habits));
+        queues_.push_back(std::make_unique<GroupQueue>(world_, group_, habits, reclaims_));
         by_id_[queues_.back()->id()] = queues_.back().get();
     }
 
@@ -120,6 +121,7 @@ class Dispatcher {
     World& world_;
     const int number_ = world_.next_number++;
     const Loop loop_ = world_.dice.pick({Loop::eager, Loop::batched, Loop::batched, Loop::late});
+    const bool reclaims_ = world_.has_reclaiming_groups() && !world_.dice.one_in(5);
     qc_group* group_ = nullptr;
     std::vector<std::unique_ptr<GroupQueue>> queues_;
     std::map<qc_queue_id, GroupQueue*> by_id_;

@@ -12,7 +12,8 @@
 // Call `remove` or destroy the group before you destroy this.
 class GroupQueue {
   public:
-    GroupQueue(World& world, qc_group* group, const QueueHabits& habits) : world_(world), group_(group), habits_(habits) {
+    GroupQueue(World& world, qc_group* group, const QueueHabits& habits, bool reclaims)
+        : world_(world), group_(group), reclaims_(reclaims), habits_(habits) {
         const qc_store functions = store_.functions();
         CHECK_EQUAL(qc_group_add_queue(group_, &functions, &habits_.options, &id_, &usage_), QC_OK);
         requesters_.emplace_back(world_, usage_, usual_limit(), habits_.requests);
@@ -195,8 +196,11 @@ class GroupQueue {
     // A message may have been acknowledged, requeued or redelivered by the time that its socket write completes.
     void finish_sends() {
         for (const std::uint64_t sequence : std::exchange(unsent_, {})) {
-            if (qc_usage_is_under_pressure(usage_, socket_->release_percent) == 0) continue;
-            show_call("release_body", sequence, qc_group_release_body(group_, id_, sequence));
+            if (reclaims_) {
+                show_call("sent", sequence, qc_group_sent(group_, id_, sequence));
+            } else if (qc_usage_is_under_pressure(usage_, socket_->release_percent) != 0) {
+                show_call("release_body", sequence, qc_group_release_body(group_, id_, sequence));
+            }
         }
     }
 
@@ -219,7 +223,7 @@ class GroupQueue {
         show_call("requeue_all", qc_group_requeue_all(group_, id_));
     }
 
-    // This acknowledgement is refused if the body was released.
+    // This acknowledgement is refused if the body was sent or released.
     void take() {
         if (in_flight_.empty()) return;
         const std::uint64_t sequence = in_flight_.front();
@@ -238,10 +242,18 @@ class GroupQueue {
             if (dice_.one_in(40)) {
                 show_call("requeue", sequence, qc_group_requeue(group_, id_, sequence));
             } else {
-                show_call("ack", sequence, qc_group_ack(group_, id_, sequence));
+                const qc_status status = qc_group_ack(group_, id_, sequence);
+                show_call("ack", sequence, status);
+                if (status == QC_ERR_MISUSE) settle(sequence);
                 store_.sizes.erase(sequence);
             }
         }
+    }
+
+    void settle(std::uint64_t sequence) {
+        std::uint64_t body = 0;
+        CHECK_EQUAL(qc_group_settle(group_, id_, sequence, &body), QC_OK);
+        events_.add("settle", {{"queue", number_}, {"sequence", sequence}, {"body", body}});
     }
 
     void acknowledge_all() { acknowledge(in_flight_.size()); }
@@ -287,6 +299,7 @@ class GroupQueue {
     Dice& dice_ = world_.dice;
     Events& events_ = world_.events;
     qc_group* const group_;
+    const bool reclaims_;
     QueueHabits habits_;
     const int number_ = world_.next_number++;
     const std::uint64_t added_at_ = world_.tick;

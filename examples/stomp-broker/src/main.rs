@@ -81,6 +81,14 @@ async fn run(options: Options) -> Result {
              and write all queues"
         ));
     }
+    let max_message_bytes = stomp::MAX_BODY_BYTES as u64 + options.max_header_bytes;
+    if max_message_bytes > options.memory_limit / 2 {
+        log::write(format_args!(
+            "warning: the maximum message size ({max_message_bytes} bytes with headers) exceeds half of the memory \
+             limit, so one hung consumer can block its queue at a large message; raise --memory-limit to {}MiB or more",
+            (2 * max_message_bytes).div_ceil(1 << 20)
+        ));
+    }
     _ = writeln!(io::stdout(), "listening on {address}, with data in {}", data.display());
 
     let accept = async || {

@@ -25,6 +25,10 @@ class Log(BrokerTest):
         time.sleep(2.2)
         self.assertEqual(broker.stderr, log)
 
+    def test_a_memory_limit_below_two_messages_causes_a_warning(self) -> None:
+        self.assertIn("raise --memory-limit to 3MiB", self.start_broker(memory=2 * MIB).stderr)
+        self.assertNotIn("--memory-limit", self.start_broker(memory=3 * MIB).stderr)
+
     def test_a_full_store_names_its_largest_queues_on_one_line_even_after_a_restart(self) -> None:
         broker, producer_queue = self.start_broker(disk=8 * MIB), new_queue()
         broker.connect().publish(escape("/queue/odrers\nerror: \x1b[2J"), range(9000), 256, window=1000)

@@ -42,7 +42,6 @@ impl Broker {
             mode,
             prefetch,
             unacknowledged: VecDeque::new(),
-            held_since_check: None,
         };
         let id = self.subscriptions.add(subscription);
         let id = id.inspect_err(|_| _ = self.queues.remove_if_unused(queue, self.durable))?;
@@ -102,7 +101,6 @@ impl Broker {
             return self.queues.make_due(ended.queue);
         }
         self.queues.group.consumers_left(ended.queue)?; // so that other queues can have its cache
-        self.body_release.forget_credit(ended.queue);
         self.queues.remove_if_unused(ended.queue, self.durable)
     }
 
@@ -141,7 +139,7 @@ impl Broker {
             self.queues.group.requeue(queue, row.id.sequence())?;
             return Ok(());
         }
-        // Unlike the group's `ack`, `settle` also accepts a message whose body was released.
+        // Unlike the group's `ack`, `settle` also accepts a message that was reported as sent.
         self.queues.group.settle(queue, row.id.sequence())?;
         self.writer.delete(row);
         client.changes.deletes = self.writer.submitted().deletes;

@@ -3,7 +3,7 @@
 use super::Broker;
 use super::clients::Clients;
 use super::queues::Queue;
-use super::subscriptions::{AckMode, Subscription, SubscriptionId, SubscriptionName, Subscriptions};
+use super::subscriptions::{AckMode, Subscription, SubscriptionName, Subscriptions};
 use crate::store::{MessageId, Row, disk_size, fail_if_corrupt};
 use crate::{Result, stomp};
 use bytes::Bytes;
@@ -38,14 +38,13 @@ impl Broker {
     }
 
     fn serve(&mut self, id: QueueId) -> Result {
-        let Broker { queues, clients, subscriptions, body_release, .. } = self;
+        let Broker { queues, clients, subscriptions, .. } = self;
         let queue = queues.group.store_mut(id)?;
         if !find_taker(queue, subscriptions, clients) {
             return Ok(());
         }
         let takers = queue.turns.iter().take(MAX_PULL).filter_map(|id| subscriptions.get(*id).ok());
         let credit: usize = takers.map(|subscription| subscriptions.credit(subscription)).sum();
-        let releases = body_release.begin_pull(&queues.group, id)?;
         let mut deliveries = match queues.group.pull(id, credit.min(MAX_PULL)) {
             Ok(deliveries) => deliveries,
             Err(error) => {
@@ -55,17 +54,13 @@ impl Broker {
                 return Ok(());
             }
         };
-        let count = deliveries.len();
         // If the outboxes fill up, the remaining deliveries return to the queue.
         while find_taker(deliveries.store_mut(), subscriptions, clients)
             && let Some(mut delivery) = deliveries.next()
         {
             let (message, queue) = delivery.message_and_store();
-            let (taker, subscription) = copy_to_outbox(&message, queue, subscriptions, clients)?;
-            if releases { delivery.release_body() } else { body_release.watch(taker, subscription) }
-        }
-        if releases && count > 0 {
-            body_release.forget_credit(id);
+            copy_to_outbox(&message, queue, subscriptions, clients)?;
+            delivery.sent()?; // the group drops its body when memory is short
         }
         Ok(())
     }
@@ -87,13 +82,13 @@ fn find_taker(queue: &mut Queue, subscriptions: &mut Subscriptions, clients: &mu
     false
 }
 
-/// Gives the message to the subscription that is next in turn, and returns that.
-fn copy_to_outbox<'a>(
+/// Gives the message to the subscription that is next in turn.
+fn copy_to_outbox(
     message: &MessageRef<Bytes>,
     queue: &mut Queue,
-    subscriptions: &'a mut Subscriptions,
+    subscriptions: &mut Subscriptions,
     clients: &mut Clients,
-) -> Result<(SubscriptionId, &'a mut Subscription)> {
+) -> Result {
     let taker = queue.turns.pop_front().ok_or("no subscription has credit")?;
     queue.turns.push_back(taker);
     let row =
@@ -122,5 +117,5 @@ fn copy_to_outbox<'a>(
         client.held.insert(row.id, taker);
         client.holdings.add(row.disk_bytes);
     }
-    Ok((taker, subscription))
+    Ok(())
 }

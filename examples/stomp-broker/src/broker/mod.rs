@@ -1,7 +1,6 @@
 //! The broker's state: queues, clients and subscriptions. It lives behind one mutex, and after `open` no call blocks or
 //! touches a socket. Its methods are spread over the files of this module.
 
-mod body_release;
 mod clients;
 mod consumers;
 mod deduplication;
@@ -23,7 +22,6 @@ pub use subscriptions::{AckMode, SubscriptionName};
 use crate::options::Options;
 use crate::store::{Commit, Commits, Position, Store, Writer};
 use crate::{Result, log};
-use body_release::BodyRelease;
 use clients::Clients;
 use deduplication::Deduplication;
 use queuecore::Shared;
@@ -44,7 +42,6 @@ pub struct Broker {
     writer: Writer,
     /// The writer has committed all changes before this position.
     durable: Position,
-    body_release: BodyRelease,
     read_failures: log::Throttled,
     pub crowding: log::Throttled,
 }
@@ -70,7 +67,6 @@ impl Broker {
             disk,
             writer,
             durable: totals.position,
-            body_release: BodyRelease::new(options.memory_limit),
             read_failures: log::Throttled::default(),
             crowding: log::Throttled::default(),
         };
@@ -98,7 +94,6 @@ impl Broker {
     pub fn tick(&mut self) -> Result {
         self.queues.group.tick();
         self.deduplication.tick();
-        self.body_release.tick(&mut self.queues.group, &mut self.subscriptions)?;
         while let Some(id) = self.subscriptions.resume_next() {
             self.queues.offer(self.subscriptions.get(id)?.queue, id)?;
         }

@@ -42,8 +42,6 @@ pub struct Subscription {
     pub prefetch: usize,
     /// In the order of delivery.
     pub unacknowledged: VecDeque<Row>,
-    /// Set while `BodyRelease` watches it: how many of those messages it already held at the last check.
-    pub held_since_check: Option<usize>,
 }
 
 impl Subscription {
@@ -96,10 +94,6 @@ impl Subscriptions {
         Ok(self.by_id.get(&id).ok_or("the subscription has ended")?)
     }
 
-    pub fn get_mut(&mut self, id: SubscriptionId) -> Result<&mut Subscription> {
-        Ok(self.by_id.get_mut(&id).ok_or("the subscription has ended")?)
-    }
-
     /// Drops the ended subscriptions from a list once they are the majority, so that an unsubscribe needs no search.
     pub fn prune(&self, list: &mut VecDeque<SubscriptionId>, live_count: usize) {
         if list.len() > 2 * live_count {
@@ -133,9 +127,6 @@ impl Subscriptions {
         };
         let first = if subscription.mode == AckMode::Cumulative { 0 } else { last };
         let rows = Vec::from_iter(subscription.unacknowledged.drain(first..=last));
-        if let Some(count) = &mut subscription.held_since_check {
-            *count -= (last + 1).min(*count).saturating_sub(first);
-        }
         if subscription.unacknowledged.is_empty() {
             subscription.unacknowledged.shrink_to(super::IDLE_CAPACITY);
         }

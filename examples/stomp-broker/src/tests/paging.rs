@@ -49,7 +49,7 @@ fn many_backlogs_are_read_in_whole_pages_after_a_restart() -> Result {
     })
 }
 
-/// Without `release_body`, the hung consumers hold twice the memory limit.
+/// Without `sent`, the hung consumers hold twice the memory limit.
 #[test]
 fn hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() -> Result {
     let hung_queues = || (0..40).map(|number| format!("hung{number}"));
