@@ -158,6 +158,9 @@ compare_trackers() {
         NR % rounds == 0 { printf "%d threads: %.2f (%.2f to %.2f), %.0f million a second\n", $1, median, least, $2, today }'
 }
 
+if [[ $what == full-broker || $what == reclaim ]] && ! git cat-file -e "$commit:examples/broker/window.hpp" 2>/dev/null; then
+    echo "$what requires a commit from 0.2.9 on." >&2 && exit 2
+fi
 old='' unit='instructions per step'
 case $what in
     cursor)

@@ -75,7 +75,7 @@ compile_wrappers() {
 
 # A program that is only recompiled either runs on an older library, or is refused when it starts.
 check_calls() {
-    local calls=$target/compat/calls release commit folders=() compilers=()
+    local calls=$target/compat/calls release commit name folders=() compilers=()
     rm -rf "$calls"
     while read -r release commit; do
         if ! scripts/has-commit.sh "$commit"; then
@@ -94,6 +94,12 @@ check_calls() {
     g++ "$calls/today/wrappers.o" -Wl,--gc-sections -pthread -L"$target/release" -lqueuecore -o "$calls/wrappers"
     LD_LIBRARY_PATH=$target/release "$with_timeout" "$calls/wrappers" >"$calls/accepted.txt"
     tests/compat/compare_calls.py "$calls/accepted.txt" "$calls/today" "${folders[@]}"
+    # An explicit instantiation compiles methods that the program never calls, and eager binding requires their functions.
+    g++ -std=c++17 -Iinclude -include tests/owning/host.hpp -x c++ -c - -o "$calls/instantiated.o" \
+        <<<'template class queuecore::owning::Group<Body, Journal>;'
+    nm --undefined-only "$calls/instantiated.o" | grep -oP ' \Kqc_\w+' | while read -r name; do
+        grep --quiet "$name(" "$calls/0.2.9/queuecore.h" || { echo "Instantiating owning::Group requires $name" >&2 && exit 1; }
+    done
     pass "existing methods call no function that their library may lack"
 }
 [[ " $* " != *" calls "* ]] || check_calls

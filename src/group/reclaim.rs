@@ -28,7 +28,8 @@ use crate::cursor::Store;
 use crate::error::{Error, Result};
 use crate::memory::Heap;
 
-/// A sweep starts this often. Healthy consumers acknowledge within that time, so a sweep mostly finds stalled ones.
+/// A sweep starts this often. It bounds how long kept bodies can hold up other consumers, whereas a shorter interval
+/// would visit every busy queue more often.
 const SWEEP_TICKS: u64 = 100;
 
 /// A tick releases at most this many bodies, so that the event loop does not pause. The next tick continues the sweep.
@@ -61,8 +62,8 @@ impl Reclaim {
 impl<S: Store> Group<S> {
     /// Lets the group reclaim memory from slow and hung consumers. Call it before you add the first queue.
     ///
-    /// The group may then release a body that you have reported as [`sent`](Group::sent) while its queue's tracker, or
-    /// any above it, is at `percent` of its limit or more, or while the queue
+    /// The group may then release all of a queue's bodies that you have reported as [`sent`](Group::sent) whenever the
+    /// queue's tracker, or any above it, is at `percent` of its limit or more, or the queue
     /// [waits for memory](Group::waits_for_memory). We recommend 50, the highest value that the guarantee of progress
     /// covers; 0 means at any usage.
     ///

@@ -35,6 +35,10 @@ void instantiate_member_templates(Group& group) {
     group.push(1, 1, 1, Body(1));
     group.push_reserved(1, 2, {}, Body(2));
     group.pull(1, 1, std::function<void(const Delivery&)>());
+#if QC_VERSION >= (2 << 8 | 10)
+    group.set_reclaim_percent(50);
+    group.sent(1, 1);
+#endif
 }
 #endif
 
@@ -107,7 +111,7 @@ int main() {
     const auto construct_shared = [&] { const owning::SharedGroup<Body, Journal> group(Usage(1000), serve, [] {}); };
     print_oldest_accepted("queuecore::owning::Group", construct_owning);
     CHECK_EQUAL(oldest_accepted(construct_shared), oldest_accepted(construct_owning));
-    CHECK_EQUAL(oldest_accepted([] { ::Group(Usage(1000)).set_reclaim_percent(50); }), first_release + 10);
+    CHECK_EQUAL(oldest_accepted([] { queuecore::Group(Usage(1000)).set_reclaim_percent(50); }), first_release + 10);
 }
 
 #endif

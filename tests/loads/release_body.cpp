@@ -101,13 +101,16 @@ Result rejections() {
     return {queue.counts.reads, most_reads, "reads"};
 }
 
-// No write completes, so no body is released. Each queue's only pull protects a page, and together those fill the limit.
+// No write completes, so no body is released. Unless its credit expired, the last pull of each frozen queue would protect
+// a page, and together those would fill the limit and the reserve pool.
 Result batches_beside_frozen_sockets() {
-    Releasing broker({50, {16 * KiB}});
-    for (int i = 0; i < 150; ++i) {
-        Queue& frozen = broker.add({KiB}, 1'000);
+    Releasing broker({50, {4 * KiB}});
+    for (int i = 0; i < 300; ++i) {
+        Queue& frozen = broker.add({KiB}, 10);
         broker.sockets.connect(frozen, never_completes);
-        frozen.stall(1'000);
+        frozen.stall(200);
+        broker.run(20 * millisecond);
+        frozen.push_committed(190);
     }
     broker.run(2 * second);
     Queue& queue = broker.add_connected(messages);
