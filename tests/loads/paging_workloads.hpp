@@ -65,7 +65,7 @@ struct Workload {
     Count max_reads = 16; // of all groups together
     Nanoseconds tick = 10 * millisecond;
     Nanoseconds outage = 0; // reads fail for so long after the start
-    bool reclaims = true;
+    bool reclaims = true; // otherwise, the broker calls release_body() itself
     std::vector<Clients> queues;
 };
 
@@ -85,6 +85,7 @@ class Run : public BasicBroker<Group> {
         world.queue_options.page_messages = load.page_messages;
         world.queue_options.page_bytes = load.page_bytes;
         if (load.reclaims) this->set_reclaim_percent(50);
+        world.releases_manually = !load.reclaims;
         this->set_max_reads(load.max_reads / policies.size());
         this->memory.increase(load.limit * load.other_percent / 100);
         for (const Clients& clients : load.queues) start(clients);

@@ -45,6 +45,7 @@ struct World {
     Disk disk;
     qc_queue_options queue_options{};
     bool reports_sent = false; // BasicBroker::set_reclaim_percent() sets it
+    bool releases_manually = false; // instead: release_body() when a write completes, from 50 % usage
     Nanoseconds send_time = network_delay;
     bool reads_ahead = std::getenv("READ_AHEAD") != nullptr;
 
@@ -256,6 +257,14 @@ class BasicQueue : public queuecore::Store {
         group_.consumers_left(id_);
     }
 
+    // A socket write has completed. The windows in sockets.hpp call this in place of the group's method.
+    void sent(qc_queue_id id, std::uint64_t sequence) {
+        if (world_.reports_sent) group_.sent(id, sequence);
+        if constexpr (std::is_same_v<Group, queuecore::Group>) {
+            if (world_.releases_manually && usage().is_under_pressure(50)) group_.release_body(id, sequence);
+        }
+    }
+
     void acknowledge(std::uint64_t sequence) {
         // Some suites also run with libraries that lack settle().
         CHECK(world_.reports_sent ? group_.settle(id_, sequence).has_value() : group_.ack(id_, sequence));
@@ -282,7 +291,7 @@ class BasicQueue : public queuecore::Store {
         note_deliveries(count);
         for (std::size_t i = 0; i < count; ++i) {
             CHECK_EQUAL(messages[i].sequence, take_next_sequence());
-            if (world_.reports_sent) send(messages[i].sequence);
+            if (world_.reports_sent || world_.releases_manually) send(messages[i].sequence);
             consumer_(messages[i].sequence);
         }
     }
@@ -345,7 +354,7 @@ class BasicQueue : public queuecore::Store {
     }
 
     void send(std::uint64_t sequence) {
-        world_.schedule.after(world_.send_time, [this, sequence] { group_.sent(id_, sequence); });
+        world_.schedule.after(world_.send_time, [this, sequence] { sent(id_, sequence); });
     }
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,

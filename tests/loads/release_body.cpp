@@ -121,6 +121,7 @@ Result batches_beside_frozen_sockets() {
 // Each consumer pulls once every two seconds, and ignores next_ready(), so its page waits for the next pull.
 Counts drain_on_timers(const Rules& rules) {
     Releasing broker(rules);
+    broker.world.releases_manually = !rules.reclaim_percent;
     std::vector<Queue*> queues;
     for (Count i = 0; i < 200; ++i) {
         Queue* const queue = queues.emplace_back(&broker.add_connected(5'000));
@@ -133,7 +134,7 @@ Counts drain_on_timers(const Rules& rules) {
 
 // The cost of expiring credit, compared with a broker that calls release_body() itself.
 Result consumers_that_pull_only_on_a_timer() {
-    const Counts manual = drain_on_timers({std::nullopt, {256 * KiB, true, true}}), expiring = drain_on_timers({});
+    const Counts manual = drain_on_timers({std::nullopt}), expiring = drain_on_timers({});
     const auto percent_per_message = [&](Count Counts::*count) {
         return 100 * (expiring.*count) * manual.delivered / (manual.*count) / expiring.delivered;
     };

@@ -10,7 +10,7 @@ double ratio(Count count, Count base) { return static_cast<double>(count) / stat
 } // namespace
 
 int main() {
-    const DeliveryRules of_0_2_8{UINT64_MAX, false, true};
+    const DeliveryRules of_0_2_8{UINT64_MAX, false};
     const Count seeds = seed_count(200);
     Cost before, after;
     double most_reads = 0, most_time = 0;

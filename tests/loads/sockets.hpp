@@ -14,20 +14,13 @@ inline void never_completes(Bytes /*bytes*/, const Schedule::Event& /*on_sent*/)
 struct DeliveryRules {
     Bytes max_unsent_bytes = 256 * KiB;
     bool paces = true;
-    bool releases_manually = false; // for baselines that do not reclaim: release_body() after a write, from 50 % usage
 };
 
-// Gives the first group of a broker its sockets. The broker must not run after this is destroyed.
+// Gives a broker its sockets. The broker must not run after this is destroyed.
 class Sockets {
   public:
-    Sockets(Broker& broker, const DeliveryRules& rules) : rules_(rules), broker_(broker) {}
-
-    // The windows call this in place of the group's method.
-    void sent(qc_queue_id queue, std::uint64_t sequence) {
-        queuecore::Group& group = broker_.first_group();
-        if (broker_.world.reports_sent) group.sent(queue, sequence);
-        if (rules_.releases_manually && group.usage(queue)->is_under_pressure(50)) group.release_body(queue, sequence);
-    }
+    // The first parameter lets `benches/compare.sh reclaim` build the same workloads with the sockets of 0.2.9.
+    Sockets(Broker& /*broker*/, const DeliveryRules& rules) : rules_(rules) {}
 
     // The messages up to `last_hung` go to a competing consumer, which has a window of its own.
     void connect(Queue& queue, Write write, std::uint64_t last_hung = 0) {
@@ -50,7 +43,7 @@ class Sockets {
             window_of(message.sequence).add(message.sequence, message.size_bytes, 0);
             write_(message.size_bytes, [this, sequence = message.sequence, on_received] {
                 const bool was_limited = !may_start_pull(sequence) || credit(sequence) < queue_.credit();
-                window_of(sequence).on_sent(sockets_, sequence);
+                window_of(sequence).on_sent(queue_, sequence);
                 on_received();
                 if (was_limited) queue_.dispatch();
             });
@@ -71,7 +64,6 @@ class Sockets {
     };
 
     const DeliveryRules rules_;
-    Broker& broker_;
 };
 
 #endif

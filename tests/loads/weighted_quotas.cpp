@@ -173,11 +173,12 @@ Result producer_beside_lagging_queues() {
 // ---- A queue that wakes up
 
 // It has the lowest weight, and a consumer that asks for one message at a time. 100 others have long been busy.
-template <Nanoseconds tick>
+template <Nanoseconds tick, bool reclaims = true>
 Result time_until_whole_pages() {
     Workload load("", 0);
     load.other_percent = 50;
     load.tick = tick;
+    load.reclaims = reclaims;
     load.add(2'000, paging::hung()).add(100, draining(KiB, 30'000, 10, 2 * millisecond));
     Run run(load.add(1, draining(KiB, 30'000, 1, 0, 15 * second)), {weighted});
     run.run(15 * second);
@@ -381,6 +382,7 @@ int main() {
         {"polls_that_do_not_wait_for_a_read", polls_that_do_not_wait_for_a_read},
         {"producer_beside_lagging_queues", producer_beside_lagging_queues},
         {"time_until_whole_pages", time_until_whole_pages<10 * millisecond>},
+        {"time_until_whole_pages_without_reclaiming", time_until_whole_pages<10 * millisecond, false>},
         {"time_until_whole_pages_with_slow_ticks", time_until_whole_pages<100 * millisecond>},
         {"slow_neighbour_of_fast_queues", slow_neighbour_of_fast_queues},
         {"small_neighbour_of_slow_queues", small_neighbour_of_slow_queues},
