@@ -44,7 +44,7 @@ impl Broker {
             unacknowledged: VecDeque::new(),
         };
         let id = self.subscriptions.add(subscription);
-        let id = id.inspect_err(|_| _ = self.queues.remove_if_unused(queue, self.durable))?;
+        let id = id.inspect_err(|_| _ = self.queues.remove_if_unused(queue))?;
         self.clients[client].subscriptions.insert(name, id);
         self.queues.group.store_mut(queue)?.subscription_count += 1;
         self.queues.offer(queue, id)
@@ -100,8 +100,9 @@ impl Broker {
         if queue.subscription_count > 0 {
             return self.queues.make_due(ended.queue);
         }
+        self.pending_deletes.charge(&mut queue.deletes);
         self.queues.group.consumers_left(ended.queue)?; // so that other queues can have its cache
-        self.queues.remove_if_unused(ended.queue, self.durable)
+        self.queues.remove_if_unused(ended.queue)
     }
 
     /// Handles ACK and NACK. It ignores a message that the client does not hold, for example after an UNSUBSCRIBE.
@@ -143,7 +144,7 @@ impl Broker {
         self.queues.group.settle(queue, row.id.sequence())?;
         self.writer.delete(row);
         client.changes.deletes = self.writer.submitted().deletes;
-        self.queues.group.store_mut(queue)?.last_delete = client.changes.deletes;
+        self.pending_deletes.add(queue, &mut self.queues.group.store_mut(queue)?.deletes);
         self.disk.release(row.disk_bytes)
     }
 }

@@ -14,8 +14,6 @@ use tokio::sync::Notify;
 /// These two bound how long the dispatcher holds the lock.
 const MAX_TURNS: usize = 64;
 const MAX_PULL: usize = 128;
-/// Delivery pauses while this many acknowledged messages are not yet deleted. A crash redelivers them.
-const MAX_PENDING_DELETES: u64 = 20_000;
 
 impl Broker {
     /// Tells the dispatcher to call `serve_queues` for a reason that the group does not know about.
@@ -28,11 +26,8 @@ impl Broker {
         while let Some(queue) = self.queues.group.next_ready() {
             self.queues.make_due(queue)?;
         }
-        // The commit that ends this pause also wakes the dispatcher.
-        if self.writer.submitted().deletes - self.durable.deletes < MAX_PENDING_DELETES {
-            for queue in self.queues.take_due(MAX_TURNS)? {
-                self.serve(queue)?;
-            }
+        for queue in self.queues.take_due(MAX_TURNS)? {
+            self.serve(queue)?;
         }
         Ok(self.queues.group.ready())
     }
@@ -40,7 +35,7 @@ impl Broker {
     fn serve(&mut self, id: QueueId) -> Result {
         let Broker { queues, clients, subscriptions, .. } = self;
         let queue = queues.group.store_mut(id)?;
-        if !find_taker(queue, subscriptions, clients) {
+        if !self.pending_deletes.admit(id, &mut queue.deletes) || !find_taker(queue, subscriptions, clients) {
             return Ok(());
         }
         let takers = queue.turns.iter().take(MAX_PULL).filter_map(|id| subscriptions.get(*id).ok());

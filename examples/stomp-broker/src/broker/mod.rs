@@ -8,6 +8,7 @@ mod delivery;
 mod disk_quota;
 mod numbers;
 mod outbox;
+mod pending_deletes;
 mod producers;
 mod queues;
 mod subscriptions;
@@ -24,6 +25,7 @@ use crate::store::{Commit, Commits, Position, Store, Writer};
 use crate::{Result, log};
 use clients::Clients;
 use deduplication::Deduplication;
+use pending_deletes::PendingDeletes;
 use queuecore::Shared;
 use queuecore::usage::Usage;
 use queues::Queues;
@@ -40,6 +42,7 @@ pub struct Broker {
     deduplication: Deduplication,
     disk: DiskQuota,
     writer: Writer,
+    pending_deletes: PendingDeletes,
     /// The writer has committed all changes before this position.
     durable: Position,
     read_failures: log::Throttled,
@@ -66,6 +69,7 @@ impl Broker {
             deduplication,
             disk,
             writer,
+            pending_deletes: PendingDeletes::default(),
             durable: totals.position,
             read_failures: log::Throttled::default(),
             crowding: log::Throttled::default(),
@@ -76,9 +80,13 @@ impl Broker {
     /// Makes the messages of a commit deliverable, and sends the receipts that were waiting for it.
     pub fn finish(&mut self, commit: Commit) -> Result {
         commit.inserts.into_iter().try_for_each(|insert| self.finish_insert(insert))?;
+        let deleted = commit.durable.deletes - self.durable.deletes;
+        for queue in self.pending_deletes.finish(deleted, &mut self.queues.group)? {
+            self.queues.make_due(queue)?;
+        }
         self.durable = commit.durable;
         self.clients.release_replies(self.durable);
-        self.queues.remove_drained(self.durable)
+        self.queues.remove_drained()
     }
 
     pub fn is_flushed(&self) -> bool {

@@ -1,10 +1,11 @@
 //! Creates, recovers and removes queues. They share one group, which decides what is in memory, and one read pool.
 
 use super::numbers::Numbers;
+use super::pending_deletes::Share;
 use super::subscriptions::SubscriptionId;
 use crate::Result;
 use crate::options::Options;
-use crate::store::{self, Position, Store};
+use crate::store::{self, Store};
 use bytes::Bytes;
 use queuecore::owning::read_pool::{ReadPool, Reader};
 use queuecore::owning::{self, Group, Page, PagingPolicy, QueueId, QueueOptions};
@@ -25,8 +26,7 @@ pub struct Queue {
     pub last_sequence: u64,
     /// Whether its name is in the store, or on the way there.
     pub is_stored: bool,
-    /// The writer's position in the lane of deletes, just after this queue's last one.
-    pub last_delete: u64,
+    pub deletes: Share,
     pub subscription_count: usize,
     /// The subscriptions that may be able to take a message, in round-robin order, and some that have ended.
     pub turns: VecDeque<SubscriptionId>,
@@ -127,7 +127,7 @@ impl Queues {
             name: name.clone(),
             last_sequence: self.last_retired_sequence,
             is_stored,
-            last_delete: 0,
+            deletes: Share::default(),
             subscription_count: 0,
             turns: VecDeque::new(),
             is_due: false,
@@ -142,14 +142,14 @@ impl Queues {
 
     /// Removes a queue that has no message and no subscription. That waits until its deletes are durable, or a crash
     /// could leave its messages to the next queue with its number.
-    pub fn remove_if_unused(&mut self, id: QueueId, durable: Position) -> Result {
+    pub fn remove_if_unused(&mut self, id: QueueId) -> Result {
         let (queue, stats) = (self.group.store(id)?, self.group.queue_stats(id)?);
         let is_empty =
             stats.totals.in_memory == 0 && stats.only_stored.is_none() && stats.oldest_open_write.is_none();
         if !is_empty || queue.subscription_count > 0 {
             return Ok(());
         }
-        if queue.last_delete > durable.deletes {
+        if !queue.deletes.is_empty() {
             self.draining.insert(id);
             return Ok(());
         }
@@ -162,8 +162,8 @@ impl Queues {
     }
 
     /// Removes the queues that were only waiting for this commit.
-    pub fn remove_drained(&mut self, durable: Position) -> Result {
-        std::mem::take(&mut self.draining).into_iter().try_for_each(|id| self.remove_if_unused(id, durable))
+    pub fn remove_drained(&mut self) -> Result {
+        std::mem::take(&mut self.draining).into_iter().try_for_each(|id| self.remove_if_unused(id))
     }
 
     /// No message of this queue has had a higher sequence number, even if the queue has been removed.

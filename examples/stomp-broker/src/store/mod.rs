@@ -13,6 +13,7 @@ mod database;
 mod errors;
 mod full_store;
 mod key_log;
+mod pages;
 mod recovery;
 mod sqlite_file;
 mod writer;
@@ -20,15 +21,14 @@ mod writer;
 pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
 pub use errors::{explain, fail_if_corrupt, is_busy, with_io_errors};
 pub use full_store::warn_while_full;
+pub use pages::read_page;
 pub use writer::{Commit, Commits, Writer};
 
 use crate::options::Options;
 use crate::{Result, log};
-use bytes::Bytes;
 use database::Database;
 use key_log::KeyLog;
 use queuecore::history::{Key, Record};
-use queuecore::owning::Page;
 use rusqlite::{Connection, ffi};
 
 const SCHEMA: &str = "
@@ -119,25 +119,6 @@ impl Store {
             Ok(())
         })
     }
-}
-
-pub fn read_page(
-    connection: &Connection,
-    queue_number: u64,
-    page: &mut Page<Bytes, rusqlite::Error>,
-) -> rusqlite::Result<()> {
-    let range =
-        [*page.range().start(), *page.range().end()].map(|sequence| MessageId::new(queue_number, sequence).0);
-    let mut select =
-        connection.prepare_cached("SELECT id, content FROM messages WHERE id BETWEEN ? AND ? ORDER BY id")?;
-    let mut rows = select.query(range)?;
-    while let Some(row) = rows.next()? {
-        let content = Bytes::copy_from_slice(row.get_ref(1)?.as_blob()?);
-        if !page.add(MessageId(row.get(0)?).sequence(), memory_size(content.len()), content) {
-            break;
-        }
-    }
-    Ok(())
 }
 
 /// Uses two index lookups per queue.

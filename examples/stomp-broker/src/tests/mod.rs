@@ -1,6 +1,7 @@
 //! Tests that need the broker's internals, or pipes with less buffering than TCP. The black-box tests are in `tests/`.
 
 mod backpressure;
+mod busy_neighbours;
 #[path = "../../../../tests/common/mod.rs"]
 pub mod common;
 mod paging;
