@@ -48,7 +48,7 @@ class OrderSource {
 
 // Counts the orders that its consumers receive. Only the loop uses it until the broker is destroyed.
 struct OrderSink {
-    void subscribe(Broker& broker) {
+    void subscribe(Broker& broker, ConnectionId connection) {
         const auto id = std::make_shared<ConsumerId>(); // nothing is delivered before subscribe() returns
         const auto deliver = [this, &broker, id](const owning::Delivery<Body>& message) {
             broker.consumers().on_sent(*id, message.sequence);     // a real connection calls this after its socket write,
@@ -56,7 +56,7 @@ struct OrderSink {
             received += 1;
             if (message.body->id == last_id) done.set_value();
         };
-        *id = broker.consumers().subscribe(broker.queues().open("orders"), 20, deliver);
+        *id = broker.consumers().subscribe(broker.queues().open("orders"), 20, deliver, {}, connection);
     }
 
     std::string last_id;
@@ -81,8 +81,8 @@ int main() {
         Broker broker(store, memory, options);
         std::cout << OrderSource(broker, 10'000).run() << " orders confirmed\n";
         broker.post([&] {
-            sink.subscribe(broker);
-            sink.subscribe(broker);
+            sink.subscribe(broker, 1);
+            sink.subscribe(broker, 2);
         });
         sink.done.get_future().wait();
     }

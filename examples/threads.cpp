@@ -24,6 +24,7 @@ void consume(Server& server, int expected) {
     EventLoop connection;
     const auto consumer = std::make_shared<Consumer>();
     consumer->prefetch = 10;
+    consumer->connection = server.connect(); // further subscriptions of this client would share it
     consumer->send = [&](std::uint64_t sequence, const Body& /*body*/) {
         connection.post([&, sequence] {
             server.on_sent(*consumer, sequence);     // a real connection first writes the body to its socket,

@@ -13,7 +13,7 @@ class Broker {
   public:
     /// Recovers the queues in the store, and throws if that fails or the options are invalid.
     Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options = {})
-        : Broker(store, memory, checked(options, store), store.recover()) {}
+        : Broker(store, memory, with_read_limit(checked(options, store), memory.limit()), store.recover()) {}
 
     /// Destroy it on another thread, once the connections no longer post events. It runs all outstanding confirms.
     /// If those keep making calls that need further confirms, it gives up after a million.
@@ -58,7 +58,7 @@ class Broker {
         : core_{store, options, [this](EventLoop::Task event) { post(std::move(event)); },
                 owning::Group<Body, Queue>(memory), Writer(writer_callbacks())},
           deduplication_(store, state.secret), transient_ids_(store.limits, state.secret),
-          transients_(core_, memory, stalls_, writer_callbacks()),
+          transients_(core_, memory, stalls_, writer_callbacks()), send_timeout_(core_, memory),
           queues_(core_, producers_, consumers_, transients_, stalls_, memory.limit()) {
         // [policy]
         core_.group.set_policy(queuecore::PagingPolicy::weighted_quotas); // before the first queue is added
@@ -88,6 +88,9 @@ class Broker {
                 "reserved_sequences must be from 1 to 2^32");
         require(store.limits.max_ids > 0, "max_ids must be positive");
         require(options.release_percent >= 0 && options.release_percent <= 100, "release_percent must be from 0 to 100");
+        require(options.max_evicted_percent >= 0 && options.max_evicted_percent <= 100,
+                "max_evicted_percent must be from 0 to 100");
+        require(options.send_timeout.count() > 0, "send_timeout must be positive");
         // Producers can exceed their quota by one message, which must not use up the headroom.
         const std::uint64_t most = store.capacity() - std::min(store.capacity(), 2 * store.limits.max_message_bytes);
         require(options.disk_quota <= most, "disk_quota can be at most " + std::to_string(most) +
@@ -96,15 +99,23 @@ class Broker {
         return options;
     }
 
+    // All reads together may reserve a quarter of the limit. If that is little, fewer and larger pages use it better.
+    static Options with_read_limit(Options options, std::uint64_t memory_limit) {
+        const bool is_small = memory_limit != 0 && memory_limit < 64 << 20;
+        if (options.max_reads == 0) options.max_reads = (is_small ? 2 : 4) * MessageStore::readers;
+        return options;
+    }
+
     // [loop]
     void start() {
-        core_.group.set_max_reads(Core::max_reads);     // further queues wait without reserving memory
-        core_.group.on_signal([this] { post([] {}); }); // the wake-up callback
-        loop_.start_timer([this] {                      // every 10 ms
+        core_.group.set_max_reads(core_.options.max_reads); // further queues wait without reserving memory
+        core_.group.on_signal([this] { post([] {}); });     // the wake-up callback
+        loop_.start_timer([this] {                          // every 10 ms
             core_.group.tick();
             deduplication_.on_timer();
             transient_ids_.on_timer(); // for transient messages
             transients_.on_timer();    // for transient messages
+            send_timeout_.on_timer();
             stalls_.tick(core_.group);
             dispatch();
         });
@@ -124,8 +135,9 @@ class Broker {
     Writer::Callbacks writer_callbacks() {
         const auto commit = [this](Batch& batch) { core_.store.commit(batch); };
         const auto finish = [this](Batch batch, Outcome outcome) {
-            post([batch = std::move(batch), outcome] {
+            post([this, batch = std::move(batch), outcome] {
                 for (const Change& change : batch) change.on_done(change, outcome);
+                consumers_.after_commit();
             });
         };
         const auto fail = [this](const std::string& reason) {
@@ -149,8 +161,9 @@ class Broker {
     Deduplication deduplication_, transient_ids_;
     StallWatch stalls_;
     Transients transients_;
+    SendTimeout send_timeout_;
     Producers producers_{core_, deduplication_, transients_, transient_ids_};
-    Consumers consumers_{core_, transients_};
+    Consumers consumers_{core_, transients_, send_timeout_};
     Queues queues_;
     bool will_dispatch_ = false;
 };

@@ -7,13 +7,12 @@
 #include "../store/writer.hpp"
 #include "disk_quota.hpp"
 #include "options.hpp"
+#include "pending_deletes.hpp"
 #include "queue.hpp"
 
 namespace example {
 
 struct Core {
-    static constexpr std::size_t max_reads = 4 * MessageStore::readers;
-
     /// Returns null if the queue was deleted.
     std::shared_ptr<Queue> find(qc_queue_id id) const { return group.contains(id) ? group.store(id) : nullptr; }
 
@@ -36,13 +35,13 @@ struct Core {
     Writer writer;                                       // a thread that commits batches of changes
     queuecore::Usage write_budget{options.write_budget}; // limits unfinished writes; it has no parent
     DiskQuota disk{options.disk_quota, store.capacity()};
+    PendingDeletes pending_deletes{options.max_pending_deletes};
     SpillStore spill{store}; // for transient messages
     owning::ReadPool pool{MessageStore::readers, options.read_timeout, [this](std::size_t worker) {
         store.interrupt(worker); // cancels an overdue query
         spill.interrupt(worker); // for transient messages
     }};
     std::uint64_t last_sequence = 0; ///< The highest that any queue has ever used.
-    std::size_t pending_deletes = 0; ///< Acknowledged messages that still have rows.
     bool is_stopping = false;        ///< Nothing more is submitted to the writer, or delivered.
     std::vector<std::pair<Confirm, Outcome>> answers{};
 };

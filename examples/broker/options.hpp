@@ -10,6 +10,9 @@
 
 namespace example {
 
+/// Your server's own number for a connection, other than 0. Reuse it only after Consumers::disconnect().
+using ConnectionId = std::uint64_t;
+
 struct Options {
     /// The bytes of unfinished writes, in addition to the memory limit.
     /// Transient messages that wait for a write have a separate allowance of 1.5 times this.
@@ -17,7 +20,8 @@ struct Options {
     /// Producers wait while this many bytes of messages are stored. The rest of the store's capacity() is headroom for
     /// consumers that publish, and must have room for two of the largest messages.
     std::uint64_t disk_quota = 1ULL << 30;
-    /// Delivery pauses while this many acknowledged messages are not yet deleted. A crash redelivers them.
+    /// Bounds the acknowledged messages that are not yet deleted, apart from the prefetch windows. A crash redelivers them.
+    /// With less than about 10,000, consumers cannot catch up with producers that saturate the store.
     std::size_t max_pending_deletes = 20'000;
     /// The bodies of sent messages are released once this percentage of the memory limit is in use. Above 50, hung
     /// consumers can starve the others.
@@ -30,12 +34,24 @@ struct Options {
     /// Runs on the loop if the store has failed permanently and the broker has stopped. Close the connections and end the
     /// process. Exiting at once loses no confirmed message; for a clean shutdown, destroy the broker on another thread.
     std::function<void(const std::string& reason)> on_failure{};
-    /// A consumer gets no further message while more than this many bytes wait for its socket.
+    /// A connection gets no further message while more than this many bytes wait for its socket.
     std::uint64_t max_unsent_bytes = 256 << 10;
     /// How many sequence numbers are reserved in advance for transient messages. Half of them must outlast the
     /// slowest commit or outage, counting durable messages too, or transient producers pause. A restart skips the unused
     /// ones: the store's numbers last for two million restarts with the default, but only 8,192 with the maximum, 2^32.
     std::uint64_t reserved_sequences = 1 << 24;
+    /// A connection times out when it has had a write pending for this long without completing any, and at least half of
+    /// the memory limit is in use. Allow enough time for the largest message on your slowest link.
+    std::chrono::milliseconds send_timeout{30'000};
+    /// Runs on the loop when a connection has timed out. Close its socket, discard its queued writes, and call
+    /// Consumers::disconnect(), here or in a later event. It must not throw. Without it, the timeout is only logged.
+    std::function<void(ConnectionId)> on_send_timeout{};
+    /// The most store reads in progress. With 0, that is four per read connection, or two below a memory limit of 64 MiB.
+    std::size_t max_reads = 0;
+    /// Transient bodies that the group has evicted or released may use this percentage of the memory limit, in addition to
+    /// it, until they are spilled. If they need more, the group evicts all caches that it can. It refers to the limit that
+    /// the broker's own tracker has at startup.
+    int max_evicted_percent = 25;
 };
 
 } // namespace example

@@ -106,8 +106,8 @@ class Queues {
     // both, if all reads together stay well below a quarter of the memory limit. It is smaller than the default of
     // 1 MiB only if they would otherwise exceed that quarter.
     static qc_queue_options choose_page_size(const Options& options, std::uint64_t memory_limit) {
-        const std::uint64_t affordable = std::min(2 * options.write_budget, memory_limit / 5 / Core::max_reads);
-        const std::uint64_t least = default_page_bytes(memory_limit, Core::max_reads);
+        const std::uint64_t affordable = std::min(2 * options.write_budget, memory_limit / 5 / options.max_reads);
+        const std::uint64_t least = default_page_bytes(memory_limit, options.max_reads);
         const std::uint64_t bytes = std::clamp<std::uint64_t>(affordable, least, 16 << 20);
         qc_queue_options page{};
         page.page_bytes = options.page_bytes != 0 ? options.page_bytes : bytes;

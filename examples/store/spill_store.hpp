@@ -30,9 +30,9 @@ class SpillStore {
     }
 
     /// Call it only after a commit has succeeded.
-    void scan(std::size_t worker, QueueNumber queue, std::uint64_t first, std::uint64_t last,
+    void scan(std::size_t worker, QueueNumber queue, std::uint64_t first, std::uint64_t last, std::uint64_t page_bytes,
               const MessageStore::OnMessage& on_message) {
-        explain_corruption([&] { store_->scan(worker, queue, first, last, on_message); });
+        explain_corruption([&] { store_->scan(worker, queue, first, last, page_bytes, on_message); });
     }
 
     /// Any thread may call it.

@@ -20,6 +20,7 @@ class Sqlite {
         std::uint64_t number(int column) const { return sqlite3_column_int64(statement, column); }
 
         bool is_null(int column) const { return sqlite3_column_type(statement, column) == SQLITE_NULL; }
+        bool is_number(int column) const { return sqlite3_column_type(statement, column) == SQLITE_INTEGER; }
 
         std::string bytes(int column) const {
             const auto* first = static_cast<const char*>(sqlite3_column_blob(statement, column));

@@ -1,16 +1,17 @@
 // Persistent queues for a multi-threaded server. Any thread may call the server, except from one of its callbacks.
 // It shares the store, the writer and the consumer's window with the reference broker in ../broker, which adds
-// competing consumers, deduplication, a disk quota, purging and the deletion of queues.
+// competing consumers, deduplication, a disk quota, a send timeout, purging and the deletion of queues.
 //
 // Invariants:
-// 1. The group's lock guards the queues and their consumers. Nothing blocks under it.
+// 1. The group's lock guards the queues, their consumers and the send budgets. Nothing blocks under it.
 // 2. A message gets its sequence, is pushed and is submitted to the writer under one lock, so all three orders agree.
 // 3. The write budget counts only unfinished writes, so producers wait for the store, but never for a consumer's memory.
-// 4. Nothing is delivered at `max_pending_deletes`, so the pending deletes never exceed that plus all prefetch windows.
+// 4. A call that makes room in a socket serves the subscriptions that wait for it, until it is full again.
 // 5. A message in flight may have no body in memory, so its row stays in the store until it is acknowledged.
 #ifndef EXAMPLE_THREADS_SERVER_HPP
 #define EXAMPLE_THREADS_SERVER_HPP
 
+#include "../broker/pending_deletes.hpp"
 #include "../broker/window.hpp"
 #include "../event_loop.hpp"
 #include "../store/message_store.hpp"
@@ -28,16 +29,19 @@ struct Consumer {
     /// Runs under the group's lock, so it only hands the message to the connection's thread. It must not throw.
     std::function<void(std::uint64_t sequence, const Body& body)> send;
     qc_queue_id queue = 0;
+    /// From Server::connect(), and the same for all subscriptions of a connection. Null gives this one a limit of its own.
+    std::shared_ptr<SendBudget> connection{};
+    std::shared_ptr<Window> window{};
 };
 
 struct ServerOptions {
     std::uint64_t write_budget = 4 << 20;           ///< Bytes of unfinished writes, in addition to the memory limit.
-    std::size_t max_pending_deletes = 20'000;       ///< Delivery pauses at this number. A crash redelivers them.
+    std::size_t max_pending_deletes = 20'000;       ///< The busiest queues pause near this. A crash redelivers them.
     int release_percent = 50;                       ///< Sent bodies are released from this much of the memory limit.
     std::chrono::milliseconds read_timeout{10'000}; ///< Far longer than any healthy read.
     /// Runs on the writer's thread if the store has failed permanently. Have another thread shut the server down.
     std::function<void(const std::string& reason)> on_failure{};
-    std::uint64_t max_unsent_bytes = 256 << 10; ///< A consumer gets no message while more than this waits for its socket.
+    std::uint64_t max_unsent_bytes = 256 << 10; ///< A connection gets no message while more than this is unsent.
     std::uint64_t page_bytes = 0;               ///< The maximum page size. With 0, it is derived from the memory limit.
 };
 
@@ -94,13 +98,18 @@ class Server {
         });
     }
 
+    /// Returns the limit of unsent bytes for a new connection. Only the server may use it.
+    std::shared_ptr<SendBudget> connect() const { return std::make_shared<SendBudget>(options_.max_unsent_bytes); }
+
     /// Replaces the queue's consumer. Unacknowledged messages are redelivered.
     void subscribe(const std::string& name, const std::shared_ptr<Consumer>& consumer) {
         shared_.with([&](Group& group) {
             const qc_queue_id id = consumer->queue = open(group, name);
             Queue& queue = *group.store(id);
+            if (queue.consumer) queue.consumer->window->close();
             queue.consumer = consumer;
-            queue.window = std::make_unique<Window>(id, consumer->prefetch, options_.max_unsent_bytes);
+            if (!consumer->connection) consumer->connection = connect();
+            consumer->window = std::make_shared<Window>(id, consumer->prefetch, consumer->connection, id);
             group.requeue_all(id);
             serve(group, id, queue);
         });
@@ -110,20 +119,23 @@ class Server {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer)) return;
             group.consumers_left(consumer.queue);
+            pending_deletes_.consumers_left(consumer.queue);
+            consumer.window->close();
             group.store(consumer.queue)->consumer = nullptr;
-            group.store(consumer.queue)->window = nullptr;
         });
     }
 
     /// Call it whenever a message's socket write has completed. Deliveries pause while too many are outstanding. An
-    /// acknowledgement counts as a completed write too, and a late call is harmless.
+    /// acknowledgement counts as a completed write too, and a late call is harmless. If a subscription ends while its
+    /// connection stays open, you must still call this for its queued writes, even if you cancel them.
     void on_sent(const Consumer& consumer, std::uint64_t sequence) {
         shared_.with([&](Group& group) {
-            if (!is_subscribed(group, consumer)) return;
-            Queue& queue = *group.store(consumer.queue);
-            const std::size_t credit = queue.window->credit();
-            if (!queue.window->on_sent(group, sequence)) return;
-            if (queue.window->credit() > credit || !queue.window->has_unsent()) serve(group, consumer.queue, queue);
+            if (!consumer.window) return;
+            Window& window = *consumer.window;
+            const std::size_t credit = window.credit();
+            if (!window.on_sent(group, sequence)) return;
+            if (window.credit() > credit || !window.has_unsent()) serve(group, consumer.queue, *group.store(consumer.queue));
+            resume(group, *consumer.connection);
         });
     }
 
@@ -133,11 +145,12 @@ class Server {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer) || group.ack(consumer.queue, sequence) != owning::Settled::done) return;
             Queue& queue = *group.store(consumer.queue);
-            const std::uint64_t disk_bytes = queue.window->remove(sequence).value();
-            pending_deletes_ += 1;
-            const auto on_done = [this](const Erase& /*erase*/, Outcome) { pending_deletes_ -= 1; };
+            const std::uint64_t disk_bytes = consumer.window->remove(sequence).value();
+            pending_deletes_.add(consumer.queue);
+            const auto on_done = [this, id = consumer.queue](const Erase& /*erase*/, Outcome) { pending_deletes_.finish(id); };
             writer_.submit(Erase{queue.number, sequence, disk_bytes}, on_done);
             serve(group, consumer.queue, queue);
+            resume(group, *consumer.connection); // in case the write was still counted as unsent
         });
     }
     // [acknowledge]
@@ -157,27 +170,28 @@ class Server {
         QueueNumber number;
         std::uint64_t last_sequence;
         std::shared_ptr<Consumer> consumer{};
-        std::unique_ptr<Window> window{};
-        bool is_held_back = false;
     };
     using Group = owning::Group<Body, Queue>;
 
     void serve(Group& group, qc_queue_id id, Queue& queue) {
-        if (!queue.consumer || is_stopping_) return;
-        if (pending_deletes_ >= options_.max_pending_deletes) {
-            if (!std::exchange(queue.is_held_back, true)) held_back_.push_back(id);
-            return;
-        }
-        Window& window = *queue.window;
+        if (!queue.consumer || is_stopping_ || !pending_deletes_.admit(id)) return;
+        Window& window = *queue.consumer->window;
         if (window.has_unsent() && group.usage(id)->is_under_pressure(pacing_percent)) return;
         try {
-            group.pull(id, window.credit(), [&](const owning::Delivery<Body>& message) {
+            group.pull(id, window.request_credit(), [&](const owning::Delivery<Body>& message) {
                 window.add(message.sequence, size_of(message.body), disk_size_of(message.body));
                 queue.consumer->send(message.sequence, message.body);
-                return window.credit() > 0 ? owning::Flow::go_on : owning::Flow::stop;
+                return window.request_credit() > 0 ? owning::Flow::go_on : owning::Flow::stop;
             });
         } catch (const std::exception& error) { // a DatabaseError, QC_ERR_TIMEOUT or QC_ERR_STORE
             log_error("read", error.what());    // no message is lost, and the group reads the page again
+        }
+    }
+
+    void resume(Group& group, SendBudget& connection) {
+        while (connection.can_resume()) {
+            const qc_queue_id id = connection.resume_next();
+            serve(group, id, *group.store(id));
         }
     }
 
@@ -185,10 +199,7 @@ class Server {
     void finish(const Batch& batch, Outcome outcome) {
         shared_.with([&](Group& group) {
             for (const Change& change : batch) change.on_done(change, outcome);
-            for (const qc_queue_id id : std::exchange(held_back_, {})) {
-                group.store(id)->is_held_back = false;
-                serve(group, id, *group.store(id));
-            }
+            for (const qc_queue_id id : pending_deletes_.take_paused()) serve(group, id, *group.store(id));
         });
     }
 
@@ -237,8 +248,7 @@ class Server {
     std::map<std::string, qc_queue_id> queues_;
     QueueNumber last_number_ = 0;
     std::uint64_t recovered_sequence_ = 0; // all queues continue above it, so that clients never see a number twice
-    std::size_t pending_deletes_ = 0;
-    std::vector<qc_queue_id> held_back_; // by the pending deletes
+    PendingDeletes pending_deletes_{options_.max_pending_deletes};
     bool is_stopping_ = false;
     queuecore::Usage write_budget_; // not a child of the memory tracker
     EventLoop loop_;

@@ -218,8 +218,45 @@ inline void messages_that_could_block_a_queue_cause_a_warning_at_startup() {
     }
 }
 
+inline void changing_the_prefetch_repeats_no_job() {
+    Rig rig;
+    restart_with_backlog(rig, 9);
+    Client worker(rig, "q", 2);
+    const auto set_prefetch = [&](std::size_t prefetch) {
+        rig.run([&] { rig.broker->consumers().set_prefetch(rig.last_consumer, prefetch); });
+    };
+    worker.forward(1, 2);
+    set_prefetch(5);
+    worker.forward(3, 5);
+    set_prefetch(2);
+    worker.ack(1, 3);
+    worker.expect_nothing();
+    worker.ack(4, 4);
+    worker.forward(6, 6);
+    set_prefetch(0);
+    worker.ack(5, 6);
+    worker.expect_nothing();
+    worker.connection.close();
+    Client(rig, "q", 10).forward(7, 9);
+}
+
+inline void a_small_broker_reads_larger_pages_unless_its_read_limit_is_raised() {
+    for (const auto& [max_reads, page_messages] : {std::pair{0, 200}, {16, 100}, {4, 400}}) {
+        Rig rig;
+        store_backlog(rig, "q", 500);
+        rig.memory.set_limit(6400 * size_of(order(100)));
+        rig.options.max_reads = max_reads;
+        rig.restart();
+        Client(rig, "q", 1).receive(1);
+        rig.run([] {});
+        CHECK_EQUAL(rig.broker->group_stats().loaded, page_messages);
+    }
+}
+
 inline std::vector<Test> consumer_tests() {
     return {
+        TEST(changing_the_prefetch_repeats_no_job),
+        TEST(a_small_broker_reads_larger_pages_unless_its_read_limit_is_raised),
         TEST(messages_that_could_block_a_queue_cause_a_warning_at_startup),
         TEST(competing_consumers_take_turns_within_their_prefetch),
         TEST(a_consumer_that_throws_or_detaches_loses_no_message),

@@ -105,6 +105,7 @@ class ModelRun {
         } else if (!consumers_.empty()) {
             const ConsumerId id = std::next(consumers_.begin(), pick(consumers_.size()))->first;
             if (choice < 48) unsubscribe(id);
+            else if (choice < 51) rig_.broker->consumers().set_prefetch(id, consumers_.at(id).prefetch = pick(8));
             else settle_one(id, choice);
         }
     }
@@ -138,7 +139,7 @@ class ModelRun {
 
     void subscribe(const std::string& queue, std::size_t prefetch) {
         const auto on_message = [this](ConsumerId id, const owning::Delivery<Body>& message) { receive(id, message); };
-        consumers_[rig_.add_consumer(queue, prefetch, on_message)] = {queue, prefetch};
+        consumers_[rig_.add_consumer(queue, prefetch, on_message, pick(3))] = {queue, prefetch};
     }
 
     // A delivery must be the queue's oldest message that nobody holds. One that is expiring may be skipped.
@@ -179,8 +180,13 @@ class ModelRun {
         }
     }
 
+    void complete_writes(ConsumerId id) {
+        for (const auto& message : consumers_.at(id).held) rig_.broker->consumers().on_sent(id, message.first);
+    }
+
     void unsubscribe(ConsumerId id) {
         rig_.broker->consumers().unsubscribe(id);
+        complete_writes(id);
         consumers_.erase(id);
         for (auto& message : messages_) {
             if (message.second.holder == id) message.second.holder = 0;
@@ -218,6 +224,7 @@ class ModelRun {
         rig_.broker->queues().remove(queue, counted([](Outcome) {}));
         erase_messages([&](const Stored& message) { return message.queue == queue; });
         for (auto consumer = consumers_.begin(); consumer != consumers_.end();) {
+            if (consumer->second.queue == queue) complete_writes(consumer->first);
             consumer = consumer->second.queue == queue ? consumers_.erase(consumer) : std::next(consumer);
         }
     }

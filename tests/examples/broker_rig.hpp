@@ -48,6 +48,9 @@ struct Rig : Fixture {
         broker->post([done] { done->set_value(); });
         done->get_future().wait();
     }
+    void pass_ticks(std::uint64_t ticks) const {
+        wait_until([this, end = broker->group_stats().ticks + ticks] { return broker->group_stats().ticks >= end; });
+    }
     qc_queue_id id(const std::string& name) const { return broker->queues().open(name); } // only on the loop
 
     // Publishes on a new connection, and waits for the outcome if the broker applies backpressure.
@@ -98,14 +101,15 @@ struct Rig : Fixture {
         });
     }
     using OnMessage = std::function<void(ConsumerId, const owning::Delivery<Body>&)>;
-    ConsumerId add_consumer(const std::string& name, std::size_t prefetch, const OnMessage& on_message) const { // only on the loop
+    ConsumerId add_consumer(const std::string& name, std::size_t prefetch, const OnMessage& on_message,
+                            ConnectionId connection = 0) const { // only on the loop
         const auto consumer = std::make_shared<ConsumerId>();
         const auto deliver = [consumer, on_message](const owning::Delivery<Body>& message) { on_message(*consumer, message); };
-        return *consumer = broker->consumers().subscribe(id(name), prefetch, deliver);
+        return *consumer = broker->consumers().subscribe(id(name), prefetch, deliver, {}, connection);
     }
-    Connection connect(const std::string& name, std::size_t prefetch, const OnDelivery& on_delivery) {
+    Connection connect(const std::string& name, std::size_t prefetch, const OnDelivery& on_delivery, ConnectionId connection = 0) {
         const auto on_message = [on_delivery](ConsumerId, const auto& message) { on_delivery(message.sequence, message.body); };
-        run([&] { last_consumer = add_consumer(name, prefetch, on_message); });
+        run([&] { last_consumer = add_consumer(name, prefetch, on_message, connection); });
         const ConsumerId consumer = last_consumer;
         return {[=](std::uint64_t sequence) { run([&] { broker->consumers().on_sent(consumer, sequence); }); },
                 [=](std::uint64_t sequence) { run([&] { broker->consumers().acknowledge(consumer, sequence); }); },

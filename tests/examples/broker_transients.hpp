@@ -51,7 +51,7 @@ struct TransientRig : Rig {
         run([&] { bodies = std::count_if(bodies_.begin(), bodies_.end(), [](const auto& body) { return !body.expired(); }); });
         return bodies * size_of(order(1));
     }
-    // The bound that examples/store/README.md states, without the durable writes.
+    // The bound of examples/store/README.md for the transient bodies alone.
     std::uint64_t memory_bound(std::uint64_t queues) const {
         return memory.limit() * 11 / 10 + write_budget * 3 / 2 + 3 * queues * size_of(order(1));
     }

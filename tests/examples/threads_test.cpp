@@ -1,7 +1,8 @@
 // The server of examples/threads.cpp under failures, and the fan-out recipe's publish lock. Link with -lsqlite3.
 #include "../../examples/threads/server.hpp"
+#include "busy_neighbours.hpp"
 #include "publish_lock.hpp"
-#include "unsent_bodies.hpp"
+#include "shared_connections.hpp"
 
 struct Rig : Fixture {
     Rig() { restart(); }
@@ -36,8 +37,9 @@ struct Rig : Fixture {
         server->subscribe(queue, consumers.back());
         return *consumer;
     }
-    Connection connect(const std::string& queue, std::size_t prefetch, const OnDelivery& on_delivery) {
+    Connection connect(const std::string& queue, std::size_t prefetch, const OnDelivery& on_delivery, std::uint64_t connection = 0) {
         const auto consumer = std::make_shared<Consumer>(Consumer{prefetch, on_delivery});
+        if (connection != 0) consumer->connection = send_budgets.try_emplace(connection, server->connect()).first->second;
         server->subscribe(queue, consumer);
         return {[this, consumer](std::uint64_t sequence) { server->on_sent(*consumer, sequence); },
                 [this, consumer](std::uint64_t sequence) { server->acknowledge(*consumer, sequence); },
@@ -45,6 +47,7 @@ struct Rig : Fixture {
     }
 
     std::vector<std::shared_ptr<Consumer>> consumers;
+    std::map<std::uint64_t, std::shared_ptr<SendBudget>> send_budgets;
     std::unique_ptr<EventLoop> connections;
     std::unique_ptr<Server> server;
 };
@@ -97,6 +100,8 @@ int main(int /*count*/, char** arguments) {
     run_tests(arguments, store_fault_tests<Rig>());
     run_tests(arguments, memory_pressure_tests<Rig>());
     run_tests(arguments, unsent_body_tests<Rig>());
+    run_tests(arguments, shared_connection_tests<Rig>());
+    run_tests(arguments, busy_neighbour_tests<Rig>());
     run_tests(arguments, {
         TEST(a_former_consumer_cannot_acknowledge),
         TEST(shutdown_releases_producers_that_wait_for_the_budget),

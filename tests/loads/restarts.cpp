@@ -1,4 +1,4 @@
-// Compares the recommended setup with that of 0.2.8, whose unsent bodies filled the memory and shortened the pages.
+// Compares the recommended settings with others, in seeded restarts.
 #include "restarts.hpp"
 
 #include "case.hpp"
@@ -7,9 +7,8 @@ namespace {
 
 double ratio(Count count, Count base) { return static_cast<double>(count) / static_cast<double>(base); }
 
-} // namespace
-
-int main() {
+// In 0.2.8, unsent bodies filled the memory and shortened the pages.
+bool beats_the_setup_of_0_2_8() {
     const DeliveryRules of_0_2_8{UINT64_MAX, false};
     const Count seeds = seed_count(200);
     Cost before, after;
@@ -26,5 +25,42 @@ int main() {
     }
     const double reads = ratio(after.reads, before.reads), time = ratio(after.time, before.time);
     std::printf("%lu restarts: %.3f of the reads in %.3f of the time; the worst have %.2f and %.2f\n", seeds, reads, time, most_reads, most_time);
-    return reads <= 0.85 && time <= 1.01 ? 0 : 1;
+    return reads <= 0.85 && time <= 1.01;
 }
+
+// All reads together can reserve a quarter of the limit, as in the reference broker.
+Cost drain_with_reads(Restart restart, Count per_connection) {
+    restart.load.max_reads = 4 * per_connection;
+    restart.load.page_bytes = restart.load.limit / 4 / restart.load.max_reads;
+    restart.load.page_messages = 4096;
+    return drain(restart, PagingPolicy::weighted_quotas, {});
+}
+
+// Compares two reads per store connection with four, below 64 MiB. They should save reads if the store is the bottleneck, and
+// cost nothing otherwise.
+bool gains_under_small_limits(bool is_store_bottleneck) {
+    Cost four, fewer;
+    Count restarts = 0;
+    double most_reads = 0, most_time = 0;
+    const auto add = [](Cost& sum, const Cost& one) { sum = {sum.reads + one.reads, sum.time + one.time, sum.last_start + one.last_start}; };
+    for (std::uint64_t seed = 0; restarts < seed_count(40); ++seed) {
+        const Restart restart(seed);
+        if (restart.load.limit >= 64 * MiB || (restart.bottleneck == Bottleneck::store) != is_store_bottleneck) continue;
+        const Cost base = drain_with_reads(restart, 4), cost = drain_with_reads(restart, 2);
+        add(four, base);
+        add(fewer, cost);
+        most_reads = std::max(most_reads, ratio(cost.reads, base.reads));
+        most_time = std::max(most_time, ratio(cost.time, base.time));
+        restarts += 1;
+    }
+    const double reads = ratio(fewer.reads, four.reads), time = ratio(fewer.time, four.time);
+    std::printf("%lu small restarts %s, with 2 reads per connection instead of 4: %.3f of the reads in %.3f of the time;"
+                " the worst have %.2f and %.2f; the last consumer starts after %.2f of the time\n",
+                restarts, is_store_bottleneck ? "that the store limits" : "with another bottleneck", reads, time, most_reads, most_time,
+                ratio(fewer.last_start, four.last_start));
+    return reads <= (is_store_bottleneck ? 0.95 : 1.02) && time <= 1.01;
+}
+
+} // namespace
+
+int main() { return beats_the_setup_of_0_2_8() && gains_under_small_limits(true) && gains_under_small_limits(false) ? 0 : 1; }

@@ -97,6 +97,7 @@ struct Restart {
 struct Cost {
     Count reads = 0;
     Nanoseconds time = 0;
+    Nanoseconds last_start = 0; // when the last backlog made its first delivery
 };
 
 // Runs until all working consumers have drained their backlogs.
@@ -106,13 +107,18 @@ inline Cost drain(const Restart& restart, PagingPolicy policy, const DeliveryRul
     Network network(run.world.schedule, restart.bandwidth);
     Sockets sockets(run, rules);
     for (std::size_t at = 0; at < clients.size(); ++at) sockets.connect(*run.queues[at], restart.socket_of(clients[at], network));
+    const auto run_a_moment = [&] {
+        run.run(millisecond);
+        CHECK_AT_MOST(run.world.schedule.now(), restart.load.duration);
+    };
     for (std::size_t at = 0; at < clients.size(); ++at) {
-        while (clients[at].work != paging::never && run.queues[at]->counts.acknowledged < clients[at].backlog) {
-            run.run(millisecond);
-            CHECK_AT_MOST(run.world.schedule.now(), restart.load.duration);
-        }
+        while (clients[at].work != paging::never && clients[at].backlog > 0 && run.queues[at]->counts.delivered == 0) run_a_moment();
     }
-    return {run.totals().reads, run.world.schedule.now()};
+    const Nanoseconds last_start = run.world.schedule.now();
+    for (std::size_t at = 0; at < clients.size(); ++at) {
+        while (clients[at].work != paging::never && run.queues[at]->counts.acknowledged < clients[at].backlog) run_a_moment();
+    }
+    return {run.totals().reads, run.world.schedule.now(), last_start};
 }
 
 #endif

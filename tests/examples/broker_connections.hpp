@@ -1,0 +1,146 @@
+// Disconnects and the send timeout in the reference broker.
+#ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_CONNECTIONS_HPP
+#define QUEUECORE_TESTS_EXAMPLES_BROKER_CONNECTIONS_HPP
+
+#include "broker_rig.hpp"
+#include "shared_connections.hpp"
+
+// Closes the connections that time out, after its next restart.
+struct ClosingRig : Rig {
+    explicit ClosingRig(std::chrono::milliseconds timeout) {
+        options.send_timeout = timeout;
+        options.on_send_timeout = [this](ConnectionId connection) {
+            broker->consumers().disconnect(connection);
+            last_closed = connection;
+            closed += 1;
+        };
+    }
+    ~ClosingRig() { stop(); }
+
+    std::atomic<int> closed{0};
+    std::atomic<ConnectionId> last_closed{0};
+};
+
+inline void a_completed_write_does_not_visit_all_subscriptions() {
+    Connections connections(0);
+    Connections::Pointer connection;
+    for (ConsumerId id = 1; id <= 1000; ++id) connection = connections.join(1, id, id, 10);
+    connection->windows.at(1)->add(1, 100, 0);
+    for (const auto& window : connection->windows) CHECK_EQUAL(window.second->request_credit(), 0);
+    connection->windows.at(1)->remove(1);
+    connections.after_write(connection);
+    CHECK_EQUAL(connections.resume_next(), 2);
+    connection->windows.at(2)->add(1, 100, 0);
+    CHECK_EQUAL(connections.resume_next(), 0);
+}
+
+inline void the_writes_of_a_closed_connection_do_not_block_the_next_one_with_its_id() {
+    Rig rig;
+    restart_with_cached_queues(rig, 2, 10);
+    SharedSocket first(rig, 7), second(rig, 7);
+    for (const char* queue : {"0", "1"}) first.subscribe(queue);
+    first.subscriptions[0].close();
+    rig.run([&] { rig.broker->consumers().disconnect(7); });
+    second.subscribe("1");
+    first.complete(); // a late completion makes no room
+    second.expect_unsent(4);
+    for (int i = 0; i < 10; ++i) second.complete();
+}
+
+inline void deleting_queues_neither_blocks_nor_overfills_their_connection() {
+    Rig rig;
+    restart_with_cached_queues(rig, 3, 10);
+    SharedSocket socket(rig, 1);
+    for (const char* queue : {"0", "1", "2"}) socket.subscribe(queue);
+    for (const char* queue : {"0", "1"}) rig.remove_queue(queue);
+    socket.expect_unsent(4);
+    for (int i = 0; i < 14; ++i) CHECK_EQUAL(socket.complete().subscription, i < 4 ? 0 : 2);
+}
+
+inline void a_send_timeout_closes_only_a_frozen_connection_and_only_when_memory_is_short() {
+    ClosingRig rig(1500ms);
+    restart_with_cached_queues(rig, 4, 3);
+    publish_orders(rig, "slow", 1, 100);
+    SharedSocket frozen(rig, 1), idle(rig, 2), slow(rig, 3), without_id(rig, 0);
+    for (const char* queue : {"0", "1", "empty"}) frozen.subscribe(queue);
+    idle.subscribe("2");
+    for (int i = 0; i < 3; ++i) idle.complete(); // but it never acknowledges
+    slow.subscribe("slow");
+    without_id.subscribe("3");
+    const auto read_slowly = [&](int messages) {
+        for (; messages > 0; --messages, rig.pass_ticks(20)) slow.complete();
+    };
+    read_slowly(10);
+    CHECK_EQUAL(rig.closed, 0);
+    const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 2);
+    read_slowly(2);
+    CHECK_EQUAL(rig.closed, 1);
+    CHECK_EQUAL(rig.last_closed, 1);
+    CHECK(rig.has_logged("it holds messages of \"0\", \"1\"\n"));
+    Client(rig, "0", 10).forward(1, 3);
+}
+
+inline void a_pause_of_the_loop_causes_no_send_timeout() {
+    ClosingRig rig(2s);
+    restart_with_cached_queues(rig, 1, 1);
+    const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 2);
+    SharedSocket socket(rig, 1);
+    socket.subscribe("0");
+    rig.pass_ticks(12);
+    rig.run([] { std::this_thread::sleep_for(2s); });
+    socket.complete();
+    CHECK_EQUAL(rig.closed, 0);
+}
+
+// It counts ticks of 10 ms, because those slow down with the machine. SEND_TIMEOUT_MS=30000 runs it with the default.
+inline void a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out() {
+    constexpr int sockets = 1000, batch = 200;
+    const int timeout_ms = setting("SEND_TIMEOUT_MS", 1000);
+    ClosingRig rig{std::chrono::milliseconds(timeout_ms)};
+    Batch backlogs;
+    const Body body = order(1, 4000);
+    for (QueueNumber queue = 1; queue < sockets; ++queue) {
+        backlogs.push_back({NameQueue{queue, std::to_string(queue), 1}, nullptr});
+        for (std::uint64_t sequence = 1; sequence <= 10; ++sequence) backlogs.push_back({Insert{queue, sequence, body, std::nullopt}, nullptr});
+    }
+    rig.stop();
+    rig.store->commit(backlogs);
+    store_backlog(rig, std::to_string(sockets), 2 * batch, 4000); // the worker competes with the last frozen socket
+    rig.memory.set_limit(16 << 20);
+    rig.restart();
+    std::set<ConnectionId> frozen;
+    std::atomic<int> received{0}, closed_before_resuming{0};
+    std::atomic<std::uint64_t> first_tick{0}, last_tick{0};
+    const auto on_message = [&](ConsumerId consumer, const auto& message) {
+        rig.broker->consumers().on_sent(consumer, message.sequence);
+        last_tick = rig.broker->group_stats().ticks;
+        closed_before_resuming = rig.closed.load();
+        received += 1;
+    };
+    rig.run([&] {
+        for (ConnectionId id = 1; id <= sockets; ++id) {
+            rig.add_consumer(std::to_string(id), 100, [&, id](ConsumerId, const auto& /*message*/) {
+                if (!frozen.insert(id).second || frozen.size() < sockets) return;
+                first_tick = rig.broker->group_stats().ticks;
+                rig.add_consumer(std::to_string(sockets), batch, on_message, sockets + 1);
+            }, id);
+        }
+    });
+    wait_until([&] { return received == batch; });
+    rig.stop();
+    CHECK(closed_before_resuming > 0); // so it was blocked until then
+    CHECK_AT_MOST(last_tick - first_tick, timeout_ms / 10 + 200);
+}
+
+inline std::vector<Test> connection_tests() {
+    return {
+        TEST(a_completed_write_does_not_visit_all_subscriptions),
+        TEST(the_writes_of_a_closed_connection_do_not_block_the_next_one_with_its_id),
+        TEST(deleting_queues_neither_blocks_nor_overfills_their_connection),
+        TEST(a_send_timeout_closes_only_a_frozen_connection_and_only_when_memory_is_short),
+        TEST(a_pause_of_the_loop_causes_no_send_timeout),
+        TEST(a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out),
+    };
+}
+
+#endif
