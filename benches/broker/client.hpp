@@ -38,6 +38,9 @@ class Client {
         broker_.consumers().subscribe(queue_, 1, [](const owning::Delivery<Body>& /*message*/) {});
     }
 
+    /// For a client that both produces and consumes.
+    std::uint64_t lag() const { return consumer_ != 0 ? confirmed - acknowledged : 0; }
+
     std::uint64_t confirmed = 0, acknowledged = 0;
     std::vector<float> confirm_seconds; ///< Of every 16th message.
 

@@ -84,6 +84,7 @@ void print_row(const Workload& workload, const std::vector<Result>& results, con
     print_cell(column(&Result::transactions_per_message), 4);
     print_cell(column(&Result::confirm_p99_ms), 0);
     print_cell(column(&Result::percent_read), 1);
+    print_cell(column(&Result::lag, 1e-3), 1);
     std::puts("");
 }
 
@@ -114,7 +115,7 @@ void measure_throughput(const std::vector<Workload>& all, const std::string& fil
         }
     }
     std::puts("\n| Workload | Thousand messages/s | Relative to the store alone | Relative to no IDs | Transactions per message |"
-              " Confirm p99, ms | Read from the store, % |\n|---|---:|---:|---:|---:|---:|---:|");
+              " Confirm p99, ms | Read from the store, % | Highest consumer lag, thousands |\n|---|---:|---:|---:|---:|---:|---:|---:|");
     for (std::size_t i = 0; i < all.size(); ++i) {
         if (is_selected(all[i])) print_row(all[i], results[i], all[i].has_ids ? &results[i - 1] : nullptr);
     }

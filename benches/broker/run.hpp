@@ -29,6 +29,7 @@ struct Workload {
 /// A negative value means that the workload does not measure it.
 struct Result {
     double per_second = -1, ratio_to_store = -1, transactions_per_message = -1, percent_read = -1, confirm_p99_ms = -1;
+    double lag = -1; ///< The most messages that were confirmed but not yet acknowledged, sampled every 100 ms.
 };
 
 class Run {
@@ -72,7 +73,7 @@ class Run {
             broker_.emplace(store, memory_, options);
             drain(store);
         } else {
-            run_live(store);
+            result.lag = run_live(store);
         }
         const auto loaded = static_cast<double>(broker_->group_stats().loaded - loaded_before_);
         result.percent_read = 100 * loaded / static_cast<double>(broker_->delivery_stats().delivered - delivered_before_);
@@ -81,7 +82,8 @@ class Run {
         return std::move(store.commits);
     }
 
-    void run_live(const RecordingStore& store) {
+    // Returns the highest lag.
+    double run_live(const RecordingStore& store) {
         start_clients("queue", workload_.queues, [this](Client& client) {
             client.consume();
             client.produce({UINT64_MAX, workload_.window, workload_.bytes, workload_.has_ids});
@@ -91,8 +93,17 @@ class Run {
         loaded_before_ = broker_->group_stats().loaded;
         delivered_before_ = broker_->delivery_stats().delivered;
         from_ = store.progress();
-        std::this_thread::sleep_for(std::chrono::duration<double>(workload_.seconds));
+        std::uint64_t highest_lag = 0;
+        for (const auto start = Clock::now(); seconds_since(start) < workload_.seconds;) {
+            on_loop([&] {
+                std::uint64_t lag = 0;
+                for (const Client& client : clients_) lag += client.lag();
+                highest_lag = std::max(highest_lag, lag);
+            });
+            std::this_thread::sleep_for(std::chrono::milliseconds(100));
+        }
         to_ = store.progress();
+        return static_cast<double>(highest_lag);
     }
 
     void drain(const RecordingStore& store) {
