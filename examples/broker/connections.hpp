@@ -25,7 +25,7 @@ class Connections {
         std::shared_ptr<SendBudget> budget;
         std::map<ConsumerId, std::shared_ptr<Window>> windows{}; ///< Includes closed ones with unsent messages.
         bool is_due = false;
-        bool is_watched = false; ///< By the send timeout.
+        bool is_watched = false, has_timed_out = false; ///< For the send timeout.
     };
     using Pointer = std::shared_ptr<Connection>;
 

@@ -43,7 +43,7 @@ struct Options {
     /// A connection times out when it has had a write pending for this long without completing any, and at least half of
     /// the memory limit is in use. Allow enough time for the largest message on your slowest link.
     std::chrono::milliseconds send_timeout{30'000};
-    /// Runs on the loop when a connection has timed out. Close its socket, discard its queued writes, and call
+    /// Runs once on the loop when a connection has timed out. Close its socket, discard its queued writes, and call
     /// Consumers::disconnect(), here or in a later event. It must not throw. Without it, the timeout is only logged.
     std::function<void(ConnectionId)> on_send_timeout{};
     /// The most store reads in progress. With 0, that is four per read connection, or two below a memory limit of 64 MiB.

@@ -33,8 +33,8 @@ class SendTimeout {
             const std::uint64_t sent = connection.budget->sent_bytes();
             const bool is_stalled = std::exchange(watched.sent_bytes, sent) == sent;
             watched.stalled_for = is_stalled ? watched.stalled_for + std::min(elapsed, max_step) : Milliseconds(0);
-            if (is_memory_short && watched.stalled_for >= core_.options.send_timeout) {
-                report(connection, std::exchange(watched.stalled_for, {}));
+            if (is_memory_short && watched.stalled_for >= core_.options.send_timeout && !std::exchange(connection.has_timed_out, true)) {
+                report(connection, watched.stalled_for);
             }
             watched_.push_back(std::move(watched));
         }

@@ -80,6 +80,26 @@ inline void a_send_timeout_closes_only_a_frozen_connection_and_only_when_memory_
     Client(rig, "0", 10).forward(1, 3);
 }
 
+inline void a_connection_that_is_slow_to_close_times_out_only_once() {
+    ClosingRig rig(1ms);
+    rig.options.on_send_timeout = [&](ConnectionId) { rig.closed += 1; };
+    restart_with_cached_queues(rig, 1, 1);
+    const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 2);
+    SharedSocket(rig, 1).subscribe("0");
+    rig.pass_ticks(50);
+    CHECK_EQUAL(rig.closed, 1);
+}
+
+inline void a_delivery_that_throws_does_not_block_its_connection() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 1, 0);
+    rig.connect("q", 1, [](std::uint64_t, const Body&) { throw std::runtime_error("injected"); }, 1);
+    rig.wait_for_log("injected");
+    SharedSocket socket(rig, 1);
+    socket.subscribe("q");
+    socket.expect_unsent(1);
+}
+
 inline void a_pause_of_the_loop_causes_no_send_timeout() {
     ClosingRig rig(2s);
     restart_with_cached_queues(rig, 1, 1);
@@ -138,6 +158,8 @@ inline std::vector<Test> connection_tests() {
         TEST(the_writes_of_a_closed_connection_do_not_block_the_next_one_with_its_id),
         TEST(deleting_queues_neither_blocks_nor_overfills_their_connection),
         TEST(a_send_timeout_closes_only_a_frozen_connection_and_only_when_memory_is_short),
+        TEST(a_connection_that_is_slow_to_close_times_out_only_once),
+        TEST(a_delivery_that_throws_does_not_block_its_connection),
         TEST(a_pause_of_the_loop_causes_no_send_timeout),
         TEST(a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out),
     };
