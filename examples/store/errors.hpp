@@ -33,7 +33,7 @@ inline void (*log_error)(const char* operation, const char* reason) = [](const c
     std::fprintf(stderr, "%s failed: %s\n", operation, reason);
 };
 
-/// The same for a setting that works, but is risky.
+/// The same for something that is no failure, but needs attention.
 inline void (*log_warning)(const std::string& text) = [](const std::string& text) {
     std::fprintf(stderr, "warning: %s\n", text.c_str());
 };

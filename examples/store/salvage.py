@@ -13,6 +13,8 @@ import bisect
 import contextlib
 import errno
 import fcntl
+import functools
+import itertools
 import os
 import signal
 import sqlite3
@@ -142,10 +144,16 @@ def children_of(page: bytes, low: int, high: int) -> list[tuple[int, int, int]]:
     return []
 
 
-def read_log(log: int) -> tuple[dict[int, int], bool]:
-    """Returns the offset of each page's last committed version, and whether a commit follows a corrupt frame."""
+class Frame(NamedTuple):
+    page: int
+    offset: int  # of its contents
+    ends_commit: bool
+    is_intact: bool
+
+
+def read_frames(log: int) -> Iterator[Frame]:
+    """Checks each frame against its predecessor's stored checksum, so that one corrupt frame does not hide the rest."""
     header = read(log, 0, 32).ljust(32, b"\0")
-    pairs = struct.Struct(">II" if header[3] & 1 else "<II")
 
     def checksum(data: bytes, previous: bytes) -> bytes:
         first, second = struct.unpack(">II", previous)
@@ -154,32 +162,43 @@ def read_log(log: int) -> tuple[dict[int, int], bool]:
             second = (second + other + first) & 0xFFFFFFFF
         return struct.pack(">II", first, second)
 
-    is_valid = has_header = header.startswith(b"\x37\x7f\x06") and checksum(header[:24], bytes(8)) == header[24:]
-    committed: dict[int, int] = {}
-    pending, previous = {}, header[24:]
+    pairs, salt, previous = struct.Struct(">II" if header[3] & 1 else "<II"), header[16:24], header[24:]
+    if not header.startswith(b"\x37\x7f\x06") or checksum(header[:24], bytes(8)) != previous:
+        pairs, salt = struct.Struct("=II"), b""
+        yield Frame(0, 0, False, False)  # a corrupt header counts as a corrupt first frame
     for offset in range(32, os.fstat(log).st_size - PAGE - 23, 24 + PAGE):
         frame = read(log, offset, 24 + PAGE).ljust(24 + PAGE, b"\xff")
-        is_current = frame[8:16] == header[16:24]  # older frames, which are already in the database, have another salt
-        is_valid = is_valid and is_current and checksum(frame[:8] + frame[24:], previous) == frame[16:24]
-        pending[number_at(frame, 0)], previous = offset + 24, frame[16:24]
-        if number_at(frame, 4) and is_valid:
-            committed.update(pending)
-            pending.clear()
-        elif number_at(frame, 4) and (is_current or not has_header):
-            return committed, True
-    return committed, False
+        is_current = salt in (b"", frame[8:16])  # older frames, which are already in the database, have another salt
+        page = number_at(frame, 0) if is_current else 0
+        is_intact = page > 0 and checksum(frame[:8] + frame[24:], previous) == frame[16:24]
+        salt, previous = frame[8:16] if is_intact else salt, frame[16:24]
+        yield Frame(page, offset + 24, is_current and number_at(frame, 4) > 0, is_intact)
+
+
+def read_commits(log: int) -> Iterator[list[Frame]]:
+    commit = []
+    for frame in read_frames(log):
+        commit.append(frame)
+        if frame.ends_commit:
+            yield commit
+            commit = []
+
+
+def is_intact(commit: list[Frame]) -> bool:
+    return all(frame.is_intact for frame in commit)
 
 
 class Source:
-    """The damaged database, with the committed pages of its log applied."""
+    """The damaged database, with the intact frames of these commits applied."""
 
-    def __init__(self, file: int, log: int | None, skip_zeros: bool) -> None:
-        self.file, self.log, self.skip_zeros = file, log, skip_zeros
-        self.in_log, self.has_corrupt_log = ({}, False) if log is None else read_log(log)
-        self.page_count = os.fstat(file).st_size // PAGE + len(self.in_log)  # an upper bound
+    def __init__(self, file: int, log: int | None, commits: list[list[Frame]], skip_zeros: bool) -> None:
+        self.file, self.log, self.commits, self.skip_zeros = file, log, commits, skip_zeros
+        self.in_log = {frame.page: frame.offset for commit in commits for frame in commit if frame.is_intact}
+        self.page_count = os.fstat(file).st_size // PAGE + sum(map(len, commits))  # an upper bound
         self.damaged: set[str] = set()  # the tables with unreadable pages or rows
-        self.zeroed: Counter[str] = Counter()  # the rows with a block of zeros, which may or may not be damage
-        self.may_have_stale_rows = False
+        self.zeroed: set[tuple[str, int]] = set()  # the rows with a block of zeros, which may or may not be damage
+        self.large_rows: dict[tuple[str, int], int] = {}  # a hash of each one with overflow pages
+        self.may_have_stale_rows = self.has_orphans = False
 
     def page(self, number: int) -> bytes:
         """Returns nothing if the page is missing or incomplete."""
@@ -224,6 +243,7 @@ class Source:
         # A leaf that no tree refers to has lost its parent, unless it is free. Free pages still hold acknowledged
         # messages, so where the freelist cannot tell, accept only the leaves that fit below a lost interior page.
         free, last = self.free_pages()
+        orphans: dict[str, list[tuple[int, int, int, int]]] = {name: [] for name in tables}
         names = {table.shape: name for name, table in tables.items()}
         for number in range(2, self.page_count + 1):
             cells = [] if number in reached or number in free else sample_cells(self.page(number))
@@ -231,10 +251,32 @@ class Source:
                 ranges = [ALL_KEYS] if number <= last else gaps[names[cell.shape]]
                 index = bisect.bisect_left(ranges, (cell.key,)) - 1
                 if index >= 0 and cell.key <= ranges[index][1]:
-                    leaves[names[cell.shape]].append((cell.key, *ranges[index], number))
-                    self.may_have_stale_rows |= number > last
+                    orphans[names[cell.shape]].append((cell.key, *ranges[index], number))
+
+        # If the tree has all the bytes of the saved total, it is the freelist that has lost those leaves. But an outdated
+        # parent can add up by chance. It then refers to a free leaf, and hides newer messages of the same queue.
+        if orphans["messages"] and self.matches_total(tables, [leaf[1:] for leaf in leaves["messages"]]):
+            freed = [sample_cells(self.page(leaf[3]))[-1].key for leaf in leaves["messages"] if leaf[3] in free]
+            orphans["messages"] = [
+                leaf for leaf in orphans["messages"] if any(key < leaf[0] <= key | MAX_SEQUENCE for key in freed)
+            ]
+        self.has_orphans = bool(orphans["messages"])
+        self.may_have_stale_rows = any(leaf[3] > last for found in orphans.values() for leaf in found)
         # Inserting in order fills the new file's pages.
-        return {name: [leaf[1:] for leaf in sorted(found)] for name, found in leaves.items()}
+        return {name: [leaf[1:] for leaf in sorted(found + orphans[name])] for name, found in leaves.items()}
+
+    def totals(self, tables: dict[str, Table]) -> list[Any]:
+        """Returns the saved bytes, the last sequence number and the writer's two counters, or -1 for each."""
+        leaf = [(*ALL_KEYS, tables["totals"].root)]
+        return next((values[:4] for _, values in self.rows("totals", tables["totals"].shape, leaf)), [-1] * 4)
+
+    def matches_total(self, tables: dict[str, Table], leaves: list[tuple[int, int, int]]) -> bool:
+        size = sum(disk_size(values) for _, values in self.rows("messages", tables["messages"].shape, leaves))
+        return size == self.totals(tables)[0] and "messages" not in self.damaged
+
+    def accepts_large_row(self, row: tuple[str, int], record: bytes, _leaf: int, _chain: set[int]) -> bool:
+        self.large_rows[row] = hash(record)
+        return True
 
     def rows(self, name: str, shape: str, leaves: list[tuple[int, int, int]]) -> Iterator[tuple[int, list[Any]]]:
         """Yields the ID and the values of each complete row."""
@@ -247,12 +289,12 @@ class Source:
                 # The damage that destroyed the start of the following cell has probably begun within this one.
                 cell = cells[offset] if offset not in following or cells[following[offset]] else None
                 is_plausible = cell and cell.shape == shape and low < cell.key <= high
-                if cell and is_plausible and (values := self.values(name, page, cell)):
+                if cell and is_plausible and (values := self.values(name, number, page, cell)):
                     yield cell.key, values
                 else:
                     self.damaged.add(name)
 
-    def values(self, name: str, page: bytes, cell: Cell) -> list[Any] | None:
+    def values(self, name: str, leaf: int, page: bytes, cell: Cell) -> list[Any] | None:
         """Returns the columns that are not null, with text as bytes, or None if the row is incomplete."""
         parts, remaining = [(page, cell.start, cell.end)], cell.overflow_bytes
         number, chain = number_at(page, cell.end) if remaining else 0, set()
@@ -265,10 +307,12 @@ class Source:
         # The last byte does not count, because every STOMP frame ends with a zero.
         blocks = ((page, at) for page, start, end in parts for at in range(start - start % BLOCK, end - 1, BLOCK))
         if any(page.startswith(ZEROS, at) for page, at in blocks):
-            self.zeroed[name] += 1
+            self.zeroed.add((name, cell.key))
             if self.skip_zeros:
                 return None
         record, offset = b"".join(page[start:end] for page, start, end in parts), 0
+        if chain and not self.accepts_large_row((name, cell.key), record, leaf, chain):
+            return None
         values: list[Any] = []
         for serial_type in filter(None, cell.types):
             data = record[offset : (offset := offset + width_of(serial_type))]
@@ -276,7 +320,62 @@ class Source:
         return values
 
 
+class LaterSource(Source):
+    """Also has the commits from the first corrupt frame on, so a page that no later frame replaces is out of date."""
+
+    def __init__(self, earlier: Source, commits: list[list[Frame]], valid: int) -> None:
+        super().__init__(earlier.file, earlier.log, commits, earlier.skip_zeros)
+        self.earlier = earlier
+        numbered = enumerate(commits[valid:], 1)
+        # The last of those commits that wrote each page, or 0 if that frame is corrupt.
+        self.versions = {frame.page: number * frame.is_intact for number, commit in numbered for frame in commit}
+
+    def matches_total(self, tables: dict[str, Table], leaves: list[tuple[int, int, int]]) -> bool:
+        return super().matches_total(tables, leaves) and all(self.versions.get(leaf[2]) != 0 for leaf in leaves)
+
+    def accepts_large_row(self, row: tuple[str, int], record: bytes, leaf: int, chain: set[int]) -> bool:
+        """An outdated leaf or overflow page would join the parts of two different messages."""
+        if row in self.earlier.large_rows:
+            return self.earlier.large_rows[row] == hash(record)
+        return all(0 < self.versions.get(page, 0) <= self.versions.get(leaf, 0) for page in chain)
+
+
 # ---- Rebuilding a store
+
+
+def disk_size(values: list[Any]) -> int:
+    """What a message counts in the saved total. It has one column in the STOMP store, and two in the C++ store."""
+    return sum(map(len, values)) + (16 if len(values) == 1 else 32)
+
+
+def choose_sources(recovered: Source, commits: list[list[Frame]], tables: dict[str, Table]) -> list[Source]:
+    """Returns the states of the store to copy, from the newest back to the first one that is complete.
+
+    `recovered` has the commits that SQLite would apply. After a checkpoint, the file alone can be newer than that.
+    """
+
+    def position(source: Source) -> int:
+        return sum(source.totals(tables)[2:])
+
+    @functools.cache
+    def is_complete(source: Source) -> bool:
+        return source.matches_total(tables, source.find_leaves(tables)["messages"])
+
+    def rank(source: Source) -> tuple[int, bool]:
+        return position(source), is_complete(source)
+
+    alone, valid = Source(recovered.file, recovered.log, [], recovered.skip_zeros), len(recovered.commits)
+    if valid == len(commits) and position(alone) <= position(recovered):
+        return [recovered]
+    if valid == len(commits) and is_complete(recovered):
+        return [alone, recovered]  # either the log has lost its end, or the file's counters are corrupt
+    sources = [recovered, alone]
+    # The remains of a failed commit can follow the last intact one.
+    end = max((number for number, commit in enumerate(commits, 1) if is_intact(commit)), default=0)
+    if end > valid:
+        sources.append(LaterSource(max(sources, key=rank), commits[:end], valid))
+    sources.sort(key=rank, reverse=True)
+    return sources[: next((count for count, source in enumerate(sources, 1) if is_complete(source)), None)]
 
 
 def identify(source: Source) -> dict[str, Table]:
@@ -304,11 +403,14 @@ def is_whole_frame(content: bytes) -> bool:
     return rest.endswith(b"\0") and (b"\n" + headers).endswith(b"\ncontent-length:%d" % (len(rest) - 1))
 
 
-def rebuild(source: Source, tables: dict[str, Table], new: sqlite3.Connection) -> list[str]:
+def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Table], new: sqlite3.Connection) -> list[str]:
     """Fills the new database, and returns the lines of the report."""
     is_stomp = tables["messages"].sql == STOMP["messages"].sql
-    leaves = source.find_leaves(tables)
-    rows = {name: source.rows(name, table.shape, leaves[name]) for name, table in tables.items()}
+    source, leaves = sources[0], {each: each.find_leaves(tables) for each in sources}
+    rows = {
+        name: itertools.chain(*(each.rows(name, table.shape, leaves[each][name]) for each in sources))
+        for name, table in tables.items()
+    }
     report, notes = [], []
     new.executescript(f"PRAGMA page_size = {PAGE}; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN")
     for table in tables.values():
@@ -316,13 +418,13 @@ def rebuild(source: Source, tables: dict[str, Table], new: sqlite3.Connection) -
 
     # Queue numbers start at 1 in the C++ store, where an empty name marks a deleted queue.
     numbers = range(0 if is_stomp else 1, 1 << 63 - SEQUENCE_BITS)
-    queues = {number: values for number, values in rows["queues"] if number in numbers}
+    queues = {number: values for number, values in reversed(list(rows["queues"])) if number in numbers}
     counts, oldest = Counter[int](), dict[int, int]()
     saved_bytes = deleted_bytes = deleted = highest = 0
     insert = f"INSERT OR IGNORE INTO messages VALUES (?, {'?' if is_stomp else '?, ?'})"
     for key, values in rows["messages"]:
         number, sequence = divmod(key, 1 << SEQUENCE_BITS)
-        size, highest = sum(map(len, values)) + (16 if is_stomp else 32), max(highest, sequence)
+        size, highest = disk_size(values), max(highest, sequence)
         if number not in numbers or sequence == 0 or is_stomp and not is_whole_frame(values[0]):
             source.damaged.add("messages")
         elif not is_stomp and number in queues and not queues[number][0]:
@@ -354,15 +456,20 @@ def rebuild(source: Source, tables: dict[str, Table], new: sqlite3.Connection) -
     totals = next((values for _, values in rows["totals"] if 0 <= values[1] <= MAX_SEQUENCE), None)
     total_bytes, last_sequence, _, _, secret = totals or (None, 0, 0, 0, b"")
     missing = None if total_bytes is None else total_bytes - saved_bytes - deleted_bytes
-    if missing is None or missing < 0:
+    is_exact = missing == 0 and len(sources) == 1 and not source.has_orphans and "messages" not in source.damaged
+    if has_corrupt_log and is_exact:
+        notes.append("The log is corrupt. The messages add up to the last readable total, but later ones may be lost.")
+    elif has_corrupt_log:
+        notes.append("The log is corrupt, so it is unknown how many bytes are missing.")
+    elif missing is None or missing < 0:
         notes.append("The saved total is lost or out of date, so it is unknown how many bytes are missing.")
     else:
         notes.append(f"Missing: {missing} of the {total_bytes} bytes in the saved total.")
-    if totals is None or highest > last_sequence or source.has_corrupt_log:
+    if totals is None or highest > last_sequence or has_corrupt_log:
         last_sequence = max(last_sequence, highest)
         last_sequence += min(1 << 40, (MAX_SEQUENCE - last_sequence) // 2)  # 127 days at 100,000 messages per second
         notes.append(f"The last sequence number is unknown, so new messages are numbered from {last_sequence + 1}.")
-    may_have_lost = missing != 0 or source.has_corrupt_log or source.may_have_stale_rows or has_renamed
+    may_have_lost = missing != 0 or has_corrupt_log or source.may_have_stale_rows or has_renamed
     if may_have_lost or len(secret) != 16:
         secret = os.urandom(16)
         notes.append("Dropped the deduplication keys, so that resending a lost message stores it again.")
@@ -376,11 +483,10 @@ def rebuild(source: Source, tables: dict[str, Table], new: sqlite3.Connection) -
 
     if source.damaged:
         notes.append(f"Corrupt tables: {', '.join(sorted(source.damaged))}.")
-    if source.has_corrupt_log:
-        notes.append("The log is corrupt. Its later transactions are lost, and are not counted as missing.")
-    if source.may_have_stale_rows:
-        notes.append("The list of free pages is corrupt, so some saved messages may already have been acknowledged.")
-    if (zeroed := source.zeroed["messages"]) and source.skip_zeros:
+    if has_corrupt_log or not is_exact:
+        notes.append("Some of the saved messages may already have been acknowledged.")
+    zeroed = len({key for each in sources for name, key in each.zeroed if name == "messages"})
+    if zeroed and source.skip_zeros:
         notes.append(f"Skipped {zeroed} messages with a block of zeros.")
     elif zeroed:
         notes.append(f"{zeroed} messages have a block of zeros. If yours cannot, they are corrupt: use --skip-zeros.")
@@ -408,23 +514,27 @@ def salvage(damaged: Path, new: Path, skip_zeros: bool, store: str | None) -> li
             raise Refusal(f"{taken} already exists")
     with contextlib.ExitStack() as stack:
         file, log = stack.enter_context(path.open("rb")), Path(f"{path.resolve()}-wal")
-        locks = [Path(f"{path}.lock"), *[path.with_name("lock")] * (path.name == "queues.db")]
+        names = path, path.resolve()
+        locks = [Path(f"{name}.lock") for name in names]
+        locks += [name.with_name("lock") for name in names if name.name == "queues.db"]
         for lock in filter(Path.exists, locks):
             try:
                 fcntl.flock(stack.enter_context(lock.open("rb")), fcntl.LOCK_SH | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise Refusal(f"a broker is using {damaged}; stop it first") from None
         log_file = stack.enter_context(log.open("rb")).fileno() if log.exists() else None
-        source = Source(file.fileno(), log_file, skip_zeros)
+        commits = [] if log_file is None else list(read_commits(log_file))
+        recovered = Source(file.fileno(), log_file, list(itertools.takewhile(is_intact, commits)), skip_zeros)
         try:
-            tables = identify(source)
+            tables = identify(Source(file.fileno(), log_file, commits, skip_zeros))
         except Refusal as refusal:
             if not store:
                 raise Refusal(f"{refusal}. If that is due to corruption, name the broker with --store") from None
             tables = STORES[store]
+        sources = choose_sources(recovered, commits, tables)
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=f"{new.name}.partial-", dir=new.parent)))
         with contextlib.closing(sqlite3.connect(work / "partial", isolation_level=None)) as database:
-            report = rebuild(source, tables, database)
+            report = rebuild(sources, recovered.commits != commits or sources != [recovered], tables, database)
         flush(work / "partial")
         if is_directory:
             (work / "partial").rename(work / "queues.db")

@@ -5,7 +5,9 @@
 #include "errors.hpp"
 #include <sqlite3.h>
 
+#include <cerrno>
 #include <cstdint>
+#include <cstring>
 #include <functional>
 #include <map>
 #include <memory>
@@ -53,6 +55,7 @@ class Sqlite {
 
     template <typename... Values>
     void query(const char* sql, const OnRow& on_row, const Values&... values) {
+        errno = 0; // for check()
         sqlite3_stmt* statement = prepared(sql);
         const Statement reset_after_exception(statement, sqlite3_reset);
         [[maybe_unused]] int place = 0;
@@ -79,6 +82,10 @@ class Sqlite {
     void check(int status, const char* context = "") {
         if (status == SQLITE_OK) return;
         if (status == SQLITE_TOOBIG) throw Unstorable(sqlite3_errstr(status));
+        // SQLite reports a read that fails with one of these errors as corruption; see unixRead() in its source.
+        if (const int cause = errno; status == SQLITE_CORRUPT && (cause == EIO || cause == ENXIO || cause == ERANGE)) {
+            throw TemporaryError(context + std::string("disk I/O error: ") + std::strerror(cause));
+        }
         const std::string reason = context + std::string(sqlite3_errmsg(handle()));
         if (status == SQLITE_BUSY || status == SQLITE_FULL || status == SQLITE_IOERR) throw TemporaryError(reason);
         if (status != SQLITE_CORRUPT && status != SQLITE_NOTADB) throw DatabaseError(reason);

@@ -67,7 +67,12 @@ async fn run(options: Options) -> Result {
                 lock_waits.warn(format_args!("recovery has to wait: {error}"))
             }
             Err(error) => {
-                return Err(format!("cannot open {}: {}", data.display(), store::explain(&*error)).into());
+                return Err(format!(
+                    "cannot open {}: {}",
+                    data.display(),
+                    store::explain_at_startup(&*error)
+                )
+                .into());
             }
         }
         tokio::select! {

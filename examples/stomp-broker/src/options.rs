@@ -1,12 +1,16 @@
 //! The command line.
 
 use crate::store::MessageId;
+use bytesize::ByteSize;
 use clap::{Parser, value_parser};
 use std::path::PathBuf;
 
+const SIZES: &str = "BYTES is a number with an optional unit, in upper or lower case, such as 8M or 1.5GiB. \
+    M and MB mean 1,000,000 bytes, whereas Mi and MiB mean 1,048,576. K, G and T follow the same rule.";
+
 /// A durable queue broker that speaks STOMP 1.0 to 1.2. It is an example of queuecore, and has no authentication.
 #[derive(Parser, Clone)]
-#[command(version)]
+#[command(version, after_help = SIZES)]
 pub struct Options {
     /// The address and port to listen on
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:61613")]
@@ -73,9 +77,19 @@ fn parse_header_limit(text: &str) -> Result<u64, &'static str> {
 }
 
 fn parse_size(text: &str) -> Result<u64, &'static str> {
-    let units = [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40)];
-    let with_unit = units.into_iter().find_map(|(name, bytes)| Some((text.strip_suffix(name)?, bytes)));
-    let (number, unit) = with_unit.unwrap_or((text, 1));
-    let number: u64 = number.trim().parse().map_err(|_| "expected a size such as 65536, 64MiB or 1GiB")?;
-    Ok(number.saturating_mul(unit))
+    let size = text.trim().trim_start_matches('+').parse::<ByteSize>();
+    size.map(|size| size.as_u64()).map_err(|_| "expected a size such as 65536, 64MiB, 1.5GiB or 500M")
+}
+
+#[test]
+fn sizes_have_their_usual_meanings() {
+    for text in ["8388608", " 8388608 ", "+8MiB", " 8 MiB", "8\tMiB", "008MiB", "8192KiB", "8Mi", "8mib"] {
+        assert_eq!(parse_limit(text), Ok(8 << 20), "{text}");
+    }
+    for (text, bytes) in [("8M", 8_000_000), ("8mb", 8_000_000), ("1.5GiB", 3 << 29), ("1024TiB", 1 << 50)] {
+        assert_eq!(parse_limit(text), Ok(bytes), "{text}");
+    }
+    for text in ["", "M", "-8M", "1,5GiB", "8 MiB free", "1.2.3G", "inf", "99999999999999999999TiB"] {
+        assert!(parse_limit(text).is_err(), "{text}");
+    }
 }

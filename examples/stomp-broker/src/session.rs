@@ -87,7 +87,7 @@ impl<'a> Session<'a> {
             "UNSUBSCRIBE" => server.broker().unsubscribe(client, &subscription_name(frame)?),
             "ACK" => server.broker().answer(client, message_id(frame)?, Verdict::Acknowledge),
             "NACK" if frame.header("requeue").is_some_and(|value| value.eq_ignore_ascii_case("false")) => {
-                server.broker().answer(client, message_id(frame)?, Verdict::Acknowledge)
+                server.broker().discard(client, message_id(frame)?)
             }
             "NACK" => server.broker().answer(client, message_id(frame)?, Verdict::Requeue),
             "DISCONNECT" => server.broker().unsubscribe_all(client),

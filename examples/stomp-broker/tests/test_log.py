@@ -29,6 +29,14 @@ class Log(BrokerTest):
         self.assertIn("raise --memory-limit to 3MiB", self.start_broker(memory=2 * MIB).stderr)
         self.assertNotIn("--memory-limit", self.start_broker(memory=3 * MIB).stderr)
 
+    def test_discarded_messages_are_logged_without_flooding_the_log(self) -> None:
+        broker, queue = self.start_broker(), new_queue()
+        client = broker.connect().publish(queue, range(20)).subscribe(queue, "client")
+        for message in [client.receive() for _ in range(20)][4:]:
+            client.call("NACK", {"id": message.headers["ack"], "requeue": "false"})
+        self.assertIn(f'requeue:false has discarded 5 of the messages in "{queue}"', broker.stderr)
+        self.assertLessEqual(broker.stderr.count("discarded"), 2)
+
     def test_a_full_store_names_its_largest_queues_on_one_line_even_after_a_restart(self) -> None:
         broker, producer_queue = self.start_broker(disk=8 * MIB), new_queue()
         broker.connect().publish(escape("/queue/odrers\nerror: \x1b[2J"), range(9000), 256, window=1000)

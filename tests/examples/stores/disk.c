@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 // disk.py has the same definitions, and explains them.
-enum Call { WRITE = 1, FLUSH = 2 };
+enum Call { WRITE = 1, FLUSH = 2, READ = 4 };
 enum Target { DATABASE = 1, LOG = 2, OTHER = 4 };
 enum Event { WRITTEN, TRUNCATED, FLUSHED, FLUSH_FAILED, DIRECTORY_FLUSHED, DELETED };
 struct Control {
@@ -99,6 +99,14 @@ static bool allocate(const struct File* file, int64_t new_size) {
     return true;
 }
 
+ssize_t pread64(int descriptor, void* bytes, size_t size, off_t offset) {
+    struct File file;
+    const int earlier_error = errno; // realpath() changes it, whereas a successful read does not
+    if ((control->calls & READ) && enter(&file, descriptor) && leave(must_fail(READ, &file) ? EIO : 0) != 0) return -1;
+    errno = earlier_error;
+    return syscall(SYS_pread64, descriptor, bytes, size, offset);
+}
+
 ssize_t pwrite64(int descriptor, const void* bytes, size_t size, off_t offset) {
     struct File file;
     if (!enter(&file, descriptor)) return syscall(SYS_pwrite64, descriptor, bytes, size, offset);
@@ -171,6 +179,7 @@ int fsync(int descriptor) {
 }
 
 int fdatasync(int descriptor) __attribute__((alias("fsync")));
+ssize_t pread(int descriptor, void* bytes, size_t size, off_t offset) __attribute__((alias("pread64")));
 ssize_t pwrite(int descriptor, const void* bytes, size_t size, off_t offset) __attribute__((alias("pwrite64")));
 int ftruncate(int descriptor, off_t size) __attribute__((alias("ftruncate64")));
 int truncate(const char* path, off_t size) __attribute__((alias("truncate64")));

@@ -32,7 +32,8 @@ _HEAD = struct.Struct("4q")
 class Call(enum.IntFlag):
     WRITE = 1
     FLUSH = 2
-    ANY = 3
+    ANY = 3  # that changes the disk
+    READ = 4
 
 
 class Target(enum.IntFlag):

@@ -364,6 +364,8 @@ class Seeds(unittest.TestCase):
         for seed in range(first, first + count):
             with self.subTest(seed=seed), simulate(kind, 1 + seed % 3, seed) as simulation:
                 Seed(simulation, seed, tally).play()
+                tally["torn log"] += "unreadable commit" in simulation.broker.stderr
+                self.assertNotIn("is corrupt", simulation.broker.stderr)
                 tally["confirmed messages"] += sum(queue.confirmed for queue in simulation.queues)
         summary = ", ".join(f"{what}: {number}" for what, number in sorted(tally.items()))
         print(f"\n{kind}, {count} seeds: {summary}", file=sys.stderr)

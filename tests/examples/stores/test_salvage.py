@@ -256,6 +256,28 @@ class SalvageTest(StoreTest):
         self.assert_saves(without(lost))
 
     @for_both_brokers
+    def test_a_wrong_entry_in_the_freelist_restores_no_acknowledged_message(self) -> None:
+        image = self.old.database.read_bytes()
+        trunk = (int.from_bytes(image[32:36], "big") - 1) * PAGE
+        entry = next(at for at in range(trunk + 11, trunk + PAGE, 4) if b"100 xxx" in image[(image[at] - 1) * PAGE :][:PAGE])
+        self.overwrite(entry, bytes([self.middle_leaf() // PAGE + 1]))
+        self.assert_saves(STORED)
+        self.assertNotIn("acknowledged", self.report)
+
+    @for_both_brokers
+    def test_an_outdated_root_loses_nothing_and_causes_a_warning(self) -> None:
+        root = self.old.database.read_bytes()[self.root_of("messages") :][:PAGE]
+        self.old.start()
+        client = self.old.connect().publish(ORDERS, range(600, 700), SIZES[ORDERS], with_id=True).subscribe(ORDERS)
+        client.consume(100)
+        client.disconnect()
+        self.old.stop()
+        self.overwrite(self.root_of("messages"), root)
+        self.salvage()
+        self.assertIn("may already have been acknowledged", self.report)
+        self.assertEqual(set(range(300, 700)) - set(self.deliveries()[ORDERS]), set())
+
+    @for_both_brokers
     def test_the_operator_is_warned_if_acknowledged_messages_may_return(self) -> None:
         self.overwrite(0)
         self.overwrite(self.root_of("messages"))
@@ -346,11 +368,11 @@ class SalvageTest(StoreTest):
         self.assertNotIn("log is corrupt", self.report)
 
     @for_both_brokers
-    def test_a_corrupt_log_is_not_applied_or_passed_over_in_silence(self) -> None:
+    def test_a_corrupt_frame_is_not_applied_or_passed_over_in_silence(self) -> None:
         self.kill_after_publishing(range(600, 601), range(601, 602), range(602, 603))
         self.overwrite(Path(f"{self.old.database}-wal").read_bytes().index(b"601 xxx") + 10, b"y", "-wal")
         self.last_sequence += 3
-        self.assert_saves({**STORED, ORDERS: list(range(ACKNOWLEDGED, 601))})
+        self.assert_saves({**STORED, ORDERS: list(range(ACKNOWLEDGED, 603))})
         self.assertIn("The log is corrupt", self.report)
 
     @for_both_brokers

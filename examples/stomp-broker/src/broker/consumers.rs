@@ -113,6 +113,21 @@ impl Broker {
         }
     }
 
+    /// Handles a NACK with `requeue:false`. There is no dead-letter queue, so only the log shows these messages.
+    pub fn discard(&mut self, client: ClientId, message: MessageId) -> Result {
+        let Some(&id) = self.clients[client].held.get(&message) else { return Ok(()) };
+        let before = self.writer.submitted().deletes;
+        self.return_credit(id, message, Verdict::Acknowledge)?;
+        let count = self.writer.submitted().deletes - before;
+        self.discarded += count;
+        let queue = &self.queues.group.store(self.subscriptions.get(id)?.queue)?.name;
+        self.discards.warn(format_args!(
+            "a NACK with requeue:false has discarded {count} of the messages in {queue:?} ({} in all queues since the start)",
+            self.discarded
+        ));
+        Ok(())
+    }
+
     /// Does nothing if the subscription has ended, or no longer has the message.
     pub(super) fn return_credit(
         &mut self,

@@ -46,6 +46,8 @@ pub struct Broker {
     /// The writer has committed all changes before this position.
     durable: Position,
     read_failures: log::Throttled,
+    discards: log::Throttled,
+    discarded: u64,
     pub crowding: log::Throttled,
 }
 
@@ -72,6 +74,8 @@ impl Broker {
             pending_deletes: PendingDeletes::default(),
             durable: totals.position,
             read_failures: log::Throttled::default(),
+            discards: log::Throttled::default(),
+            discarded: 0,
             crowding: log::Throttled::default(),
         };
         Ok((broker, commits))

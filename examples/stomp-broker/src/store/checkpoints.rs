@@ -9,7 +9,7 @@
 //!   those pages, and no retry copies them again. So a failed flush stops the store, which keeps the log for its restart.
 
 use super::allocation::{PAGE_BYTES, keep_only_allocated_space};
-use super::errors::error;
+use super::errors::{error, with_io_errors};
 use super::sqlite_file::SqliteFile;
 use crate::Result;
 use rusqlite::hooks::Wal;
@@ -78,11 +78,11 @@ impl Checkpoints {
     /// Moves all data to the main file, as closing the database would. Instead of deleting the log, it leaves a file of
     /// zeros, which SQLite treats as an empty log. Even a delete needs that space, and others may fill the disk.
     pub fn empty_log(&mut self, connection: &Connection) -> Result {
-        if !self.checkpoint(connection, "TRUNCATE")? {
+        if !with_io_errors(|| self.checkpoint(connection, "TRUNCATE"))? {
             return Err("a read is still using the log".into());
         }
         // Otherwise, a power loss could leave a part of the old log, which SQLite would apply again.
-        SqliteFile::log_of(connection)?.flush()?;
+        with_io_errors(|| SqliteFile::log_of(connection)?.flush())?;
         let mut log = File::options().append(true).open(&self.log_path)?; // SQLite has no locks on this file
         _ = io::copy(&mut io::repeat(0).take(MIN_LOG_BYTES), &mut log); // as much as fits
         Ok(())

@@ -2,14 +2,15 @@
 
 use super::allocation::{PAGE_BYTES, allocate_new_pages, allocate_recovered_pages, used_bytes};
 use super::checkpoints::Checkpoints;
+use super::files::{lock_database, with_suffix};
+use super::log_check::check_log;
 use super::recovery::make_durable;
 use crate::Result;
 use crate::options::Options;
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
-use std::fs::{DirBuilder, File, TryLockError};
-use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::{DirBuilder, File};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
@@ -19,8 +20,7 @@ pub struct Database {
     connection: Connection,
     path: PathBuf,
     checkpoints: Checkpoints,
-    /// SQLite would let a second broker in, which would deliver the same messages.
-    _lock: File,
+    _locks: Vec<File>,
 }
 
 impl Database {
@@ -29,15 +29,9 @@ impl Database {
     pub fn open(options: &Options, schema: &str) -> Result<Database> {
         let directory = path::absolute(&options.data)?;
         DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
-        let lock = create_private(&directory.join("lock"))?;
-        match lock.try_lock() {
-            Err(TryLockError::WouldBlock) => return Err("another broker is using this directory".into()),
-            result => result?,
-        }
-        let (path, log_path) = (directory.join("queues.db"), directory.join("queues.db-wal"));
-        if !path.exists() {
-            create_private(&path)?; // SQLite gives the log and its index the same permissions
-        }
+        let (path, locks) = lock_database(&directory)?;
+        let log_path = with_suffix(&path, "-wal");
+        check_log(&log_path)?;
         let mut connection = connect(&path)?;
         connection.busy_timeout(Duration::from_secs(1))?;
         connection.pragma_update(None, "page_size", PAGE_BYTES)?;
@@ -49,7 +43,7 @@ impl Database {
             (options.memory_limit / 4).min(32 << 20) / PAGE_BYTES,
         )?;
         connection.pragma_update(None, "temp_store", "MEMORY")?; // the clients may have used up the file descriptors
-        make_durable(&connection, &directory)?;
+        make_durable(&connection, &directory, &path)?;
         let checkpoints = Checkpoints::new(&mut connection, log_path, options.disk_limit)?;
         match connection.pragma_query_value(None, "user_version", |row| row.get(0))? {
             0 => connection
@@ -58,7 +52,7 @@ impl Database {
             _ => return Err("the database has a format that this broker cannot read".into()),
         }
         allocate_recovered_pages(&connection);
-        Ok(Database { connection, path, checkpoints, _lock: lock })
+        Ok(Database { connection, path, checkpoints, _locks: locks })
     }
 
     pub fn connection(&self) -> &Connection {
@@ -102,9 +96,4 @@ fn connect(path: &Path) -> rusqlite::Result<Connection> {
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?; // see `checkpoints`
     connection.pragma_update(None, "fullfsync", "ON")?; // on macOS, a plain fsync leaves the data in the drive's cache
     Ok(connection)
-}
-
-/// Opens a file for writing. If it is new, only its owner can read it.
-fn create_private(path: &Path) -> io::Result<File> {
-    File::options().append(true).create(true).mode(0o600).open(path)
 }

@@ -23,14 +23,23 @@ pub fn is_busy(error: &(dyn std::error::Error + 'static)) -> bool {
 
 /// SQLite reports an I/O error during a read as corruption. This tells them apart, because a retry may fix the former.
 /// The three error numbers are those that SQLite's `unixRead` treats that way.
-pub fn with_io_errors(query: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
+pub fn with_io_errors<T>(query: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
     errno::set_errno(errno::Errno(0));
-    query().map_err(|failure| match errno::errno() {
-        cause @ errno::Errno(libc::EIO | libc::ENXIO | libc::ERANGE) => {
-            error(ffi::SQLITE_IOERR_READ, &format!("{cause}; if that persists, {SALVAGE_ADVICE}"))
-        }
-        _ => failure,
+    query().map_err(|failure| io_error_behind(&failure).unwrap_or(failure))
+}
+
+fn io_error_behind(failure: &Error) -> Option<Error> {
+    let cause = errno::errno();
+    let is_read_error = failure.sqlite_error_code() == Some(ErrorCode::DatabaseCorrupt)
+        && matches!(cause.0, libc::EIO | libc::ENXIO | libc::ERANGE);
+    is_read_error.then(|| {
+        error(ffi::SQLITE_IOERR_READ, &format!("{cause}; check the disk if this I/O error persists"))
     })
+}
+
+/// Like `explain`, for an error that this thread has just got while opening the store.
+pub fn explain_at_startup(error: &(dyn std::error::Error + 'static)) -> String {
+    error.downcast_ref().and_then(io_error_behind).map_or_else(|| explain(error), |cause| cause.to_string())
 }
 
 /// Call it for every failed pull. A retry cannot read a corrupt page, and may silently skip its rows.

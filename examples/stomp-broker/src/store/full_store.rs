@@ -1,7 +1,7 @@
 //! Warns about a full store, and names the queues that fill it. It scans their messages, so that commits need not
 //! maintain a size for each queue.
 
-use super::{disk_size, read_queues};
+use super::{disk_size, read_queues, with_io_errors};
 use crate::log;
 use crate::server::Server;
 use rusqlite::{Connection, Result};
@@ -30,7 +30,8 @@ pub fn warn_while_full(server: &Server, reader: Connection) {
         // The scan sees only committed messages, so wait up to a second for the others.
         (0..20).take_while(|_| server.write_budget.bytes() > 0).for_each(|_| sleep(POLL_INTERVAL));
         let start = Instant::now();
-        let largest = largest_queues(&reader).unwrap_or_else(|error| format!("unknown: {error}"));
+        let largest =
+            with_io_errors(|| largest_queues(&reader)).unwrap_or_else(|error| format!("unknown: {error}"));
         log::write(format_args!("warning: {problem}; the largest queues are {largest}"));
         sleep(log::WARNING_INTERVAL.max(20 * start.elapsed())); // so that the scans take at most 5 % of the time
     }

@@ -11,15 +11,17 @@ mod change;
 mod checkpoints;
 mod database;
 mod errors;
+mod files;
 mod full_store;
 mod key_log;
+mod log_check;
 mod pages;
 mod recovery;
 mod sqlite_file;
 mod writer;
 
 pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
-pub use errors::{explain, fail_if_corrupt, is_busy, with_io_errors};
+pub use errors::{explain_at_startup, fail_if_corrupt, is_busy, with_io_errors};
 pub use full_store::warn_while_full;
 pub use pages::read_page;
 pub use writer::{Commit, Commits, Writer};

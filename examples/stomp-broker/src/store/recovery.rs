@@ -11,9 +11,10 @@ use std::fs::File;
 use std::io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
 use std::path::Path;
 
-pub fn make_durable(connection: &Connection, directory: &Path) -> Result {
+pub fn make_durable(connection: &Connection, directory: &Path, database: &Path) -> Result {
     rewrite_log(connection)?;
     flush_directories(directory)?;
+    database.parent().filter(|linked| *linked != directory).map(flush_directories).transpose()?;
     Ok(SqliteFile::database_of(connection)?.flush()?) // it may have just been copied from a backup
 }
 

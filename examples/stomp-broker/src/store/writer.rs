@@ -7,7 +7,7 @@
 //! 3. The thread shares nothing with the broker except two channels. The write budget bounds the inserts in them, and
 //!    the broker bounds the deletes.
 
-use super::errors::{explain, is_temporary};
+use super::errors::{explain, is_temporary, with_io_errors};
 use super::full_store::IS_DISK_FULL;
 use super::{Insert, Position, Row, Store};
 use crate::{Result, log};
@@ -154,7 +154,8 @@ impl Lanes {
 
     /// Commits this many changes from the front of each lane. Returns false after an error that may be temporary.
     fn try_commit(&mut self, inserts: usize, deletes: usize) -> rusqlite::Result<bool> {
-        match self.store.commit(self.durable, &self.inserts[..inserts], &self.deletes[..deletes]) {
+        let commit = || self.store.commit(self.durable, &self.inserts[..inserts], &self.deletes[..deletes]);
+        match with_io_errors(commit) {
             Ok(()) => {
                 self.durable.inserts += inserts as u64;
                 self.durable.deletes += deletes as u64;

@@ -1,0 +1,123 @@
+//! Refuses a corrupt write-ahead log. SQLite takes the first invalid frame for the end of the log, and silently drops all
+//! commits from there on. See "The Write-Ahead Log" in <https://sqlite.org/fileformat2.html>.
+//!
+//! A crash or a failed commit leaves invalid frames too, even with intact ones behind them. But each frame's checksum
+//! continues from its predecessor's, and nothing is appended to a commit before its flush has succeeded. So an intact
+//! commit frame with an intact successor proves that everything before it was once on disk.
+
+use super::allocation::PAGE_BYTES;
+use super::errors::SALVAGE_ADVICE;
+use super::files::with_suffix;
+use crate::{Result, log};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+
+enum State {
+    Intact,
+    Torn,
+    Corrupt,
+}
+
+/// Call it before the first connection. SQLite has no locks on the log, so a second descriptor does no harm here.
+pub fn check_log(path: &Path) -> Result {
+    let name = path.display();
+    match File::options().read(true).write(true).open(path).and_then(examine) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(format!("cannot check {name}: {error}"))?,
+        Ok(State::Corrupt) => {
+            Err(format!("{name} is corrupt, and starting would lose confirmed messages; {SALVAGE_ADVICE}"))?
+        }
+        Ok(State::Torn) => log::write(format_args!(
+            "warning: {name} ends with an unreadable commit. A power loss or a failed write can leave an unconfirmed \
+             one; otherwise, confirmed messages may be lost; {}",
+            keep_copy(path)
+        )),
+        Ok(State::Intact) | Err(_) => {}
+    }
+    Ok(())
+}
+
+/// Writes to the log only to repair its header, and only if it is not corrupt otherwise.
+fn examine(mut log: File) -> io::Result<State> {
+    let mut read = |bytes: &mut [u8]| match log.read_exact(bytes) {
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(false),
+        result => result.map(|()| true),
+    };
+    let (mut header, mut state) = ([0; 32], State::Intact);
+    if !read(&mut header)? {
+        return Ok(state);
+    }
+    let mut previous = numbers(&header[24..]);
+    let repaired = repair_counter(header);
+    let has_header = repaired.is_some();
+    let ([page_bytes], header_salt) = (numbers(&header[8..]), Some(numbers::<2>(&header[16..])));
+    let mut salt = header_salt.filter(|_| has_header); // frames with another one are left from an earlier log
+    let mut frame = vec![0; 24 + if has_header { page_bytes as usize } else { PAGE_BYTES as usize }];
+    let (mut is_valid, mut follows_lost_commit) = (has_header, false);
+    while read(&mut frame)? {
+        let [[page, pages_after_commit], own_salt, stored] = [0, 8, 16].map(|at| numbers(&frame[at..]));
+        let is_current = salt.is_none_or(|salt| salt == own_salt);
+        let is_intact =
+            is_current && page != 0 && extend(extend(previous, &frame[..8]), &frame[24..]) == stored;
+        salt = salt.or(is_intact.then_some(own_salt));
+        if is_intact && follows_lost_commit {
+            return Ok(State::Corrupt);
+        }
+        is_valid &= is_intact;
+        let is_lost_commit = !is_valid && is_current && pages_after_commit != 0;
+        if is_lost_commit {
+            state = State::Torn;
+        }
+        (follows_lost_commit, previous) = (is_lost_commit && is_intact, stored);
+    }
+    if let Some(repaired) = repaired.filter(|repaired| *repaired != header) {
+        log.write_all_at(&repaired, 0)?; // the recovery flushes it
+    }
+    Ok(state)
+}
+
+/// Returns the valid header, or `None` if anything other than its checkpoint counter is wrong.
+///
+/// When SQLite reuses the log, a partial write can leave the new counter in the old header. That looks like corruption,
+/// but the first half of the checksum is off by just that difference, and the second half confirms it.
+fn repair_counter(mut header: [u8; 32]) -> Option<[u8; 32]> {
+    let stored: [u32; 2] = numbers(&header[24..]);
+    let difference = stored[0].wrapping_sub(extend([0, 0], &header[..24])[0]);
+    let counter = &mut header.as_chunks_mut().0[3];
+    *counter = u32::from_ne_bytes(*counter).wrapping_add(difference).to_ne_bytes();
+    let has_magic = matches!(numbers(&header), [0x377f_0682 | 0x377f_0683]);
+    (has_magic && extend([0, 0], &header[..24]) == stored).then_some(header)
+}
+
+/// A failure is no error, because the broker has to start on a full disk.
+fn keep_copy(path: &Path) -> String {
+    let copy = with_suffix(path, ".torn");
+    _ = fs::remove_file(&copy);
+    match write_copy(path, &copy).inspect_err(|_| _ = fs::remove_file(&copy)) {
+        Ok(()) => format!("a copy is in {}", copy.display()),
+        Err(error) => format!("copying it has failed: {error}"),
+    }
+}
+
+fn write_copy(from: &Path, to: &Path) -> io::Result<()> {
+    let (mut log, copy) =
+        (File::open(from)?, File::options().write(true).create_new(true).mode(0o600).open(to)?);
+    let (mut block, mut size) = (vec![0; 1 << 20], 0);
+    while let count @ 1.. = log.read(&mut block)? {
+        copy.write_all_at(&block[..count], size)?;
+        size += count as u64;
+    }
+    copy.write_all_at(&block, size)?; // fails if the copy would leave SQLite no room for its index
+    copy.set_len(size)?;
+    copy.sync_all()
+}
+
+fn numbers<const N: usize>(bytes: &[u8]) -> [u32; N] {
+    std::array::from_fn(|index| u32::from_be_bytes(bytes.as_chunks().0[index]))
+}
+
+fn extend(checksum: [u32; 2], bytes: &[u8]) -> [u32; 2] {
+    let words = bytes.as_chunks().0.iter().map(|word| u32::from_ne_bytes(*word));
+    words.fold(checksum, |[older, newer], word| [newer, older.wrapping_add(newer).wrapping_add(word)])
+}

@@ -1,0 +1,179 @@
+"""Damages the write-ahead log of a killed broker, and then restarts or salvages it."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import functools
+import os
+import random
+import subprocess
+import sys
+from pathlib import Path
+
+from brokers import KINDS, StoreBroker, StoreTest
+from client import TIMEOUT, number_of
+from disk import Disk
+from test_salvage import PAGE, TOOL, query, snapshot
+
+QUEUE = "/queue/a"
+HEADER, FRAME = 32, 24 + PAGE
+
+
+@dataclasses.dataclass
+class Crash:
+    """The files of a killed broker, and what its clients know."""
+
+    kind: str
+    database: bytes
+    log: bytes
+    published: set[bytes]
+    unacknowledged: set[bytes]
+
+    def commit_ends(self) -> list[int]:
+        return [at + FRAME for at in range(HEADER, len(self.log), FRAME) if any(self.log[at + 4 : at + 8])]
+
+
+@functools.cache
+def crash_of(kind: str, messages: int, sizes: tuple[int, ...] = (1000,), acknowledges: bool = False) -> Crash:
+    """Each message has a commit of its own, and all of them are only in the log."""
+    chance, acknowledged = random.Random(1), set()
+    bodies = [b"%d " % number + chance.randbytes(chance.choice(sizes) // 2).hex().encode() for number in range(messages)]
+    with contextlib.closing(StoreBroker(kind)) as broker:
+        broker.start()
+        producer, consumer = broker.connect(), broker.connect().subscribe(QUEUE)
+        for body in bodies:
+            producer.call("SEND", {"destination": QUEUE, "content-length": len(body)}, body)
+            if acknowledges and chance.random() < 0.6:
+                consumer.ack(message := consumer.receive())
+                consumer.flush()
+                acknowledged.add(message.body)
+        consumer.disconnect()
+        broker.kill()
+        files = broker.database.read_bytes(), log_of(broker).read_bytes()
+        return Crash(kind, *files, set(bodies), set(bodies) - acknowledged)
+
+
+def log_of(broker: StoreBroker) -> Path:
+    return Path(f"{broker.database}-wal")
+
+
+def flip(log: bytes, at: int) -> bytes:
+    return log[:at] + bytes([log[at] ^ 1]) + log[at + 1 :]
+
+
+def erase(log: bytes, at: int, size: int = 4096) -> bytes:
+    return (log[:at] + bytes(size) + log[at + size :])[: len(log)]
+
+
+def bodies_in(database: Path) -> set[bytes]:
+    return {row[-1].rpartition(b"\n\n")[2].rstrip(b"\0") for row in query(database, "SELECT * FROM messages")}
+
+
+class CorruptLog(StoreTest):
+    def lay_out(self, crash: Crash, log: bytes) -> StoreBroker:
+        broker = self.new_store_broker(crash.kind)
+        broker.database.write_bytes(crash.database)
+        log_of(broker).write_bytes(log)
+        (broker.data / ("lock" if crash.kind == "STOMP_BROKER" else "queues.db.lock")).touch()
+        return broker
+
+    def salvage(self, broker: StoreBroker) -> tuple[set[bytes], str]:
+        command = [sys.executable, str(TOOL), str(broker.database), str(broker.data / "new")]
+        report = subprocess.check_output(command, text=True, timeout=TIMEOUT)
+        return bodies_in(broker.data / "new"), report
+
+    def test_a_broker_refuses_to_drop_flushed_commits_and_changes_no_file(self) -> None:
+        for crash in (crash_of(kind, 20) for kind in KINDS):
+            ends = crash.commit_ends()
+            fields = [0, 3, 7, 10, 16, 23, 24, 31, *(ends[9] - FRAME + at for at in (3, 7, 8, 16, 5000)), ends[-3] + 99]
+            logs = [flip(crash.log, at) for at in fields] + [erase(crash.log, 0), erase(crash.log, ends[5], 9 * FRAME)]
+            for index, log in enumerate(logs):
+                with self.subTest(crash.kind, index=index):
+                    broker = self.lay_out(crash, log)
+                    before = snapshot(broker.data)
+                    self.assertFalse(broker.try_start())
+                    self.assertRegex(broker.stderr, "-wal is corrupt.*salvage.py")
+                    self.assertEqual(snapshot(broker.data), before)
+
+    def test_a_broker_starts_with_a_torn_commit_and_keeps_a_copy(self) -> None:
+        for crash in (crash_of(kind, 20) for kind in KINDS):
+            with self.subTest(crash.kind):
+                broker = self.lay_out(crash, log := flip(crash.log, crash.commit_ends()[-2] + 5000))
+                broker.start()
+                consumer = broker.connect().publish(QUEUE, [99]).subscribe(QUEUE)
+                self.assertEqual([number_of(consumer.receive()) for _ in range(20)], [*range(19), 99])
+                self.assertIn(f"a copy is in {log_of(broker)}.torn", broker.stderr)
+                copy = Path(f"{log_of(broker)}.torn")
+                self.assertTrue(copy.read_bytes() == log)
+                self.assertEqual(copy.stat().st_mode & 0o077, 0)
+
+    def test_the_remains_of_failed_commits_are_neither_refused_nor_salvaged(self) -> None:
+        for crash in (crash_of(kind, 20) for kind in KINDS):
+            log = b""
+            for size in 300_000, 150_000, 10:  # each attempt overwrites the start of the previous one
+                attempt = self.lay_out(crash, crash.log)
+                attempt.start()
+                attempt.connect().publish(QUEUE, [99], size)
+                attempt.kill()
+                log = (written := log_of(attempt).read_bytes()) + log[len(written) :]
+            broker = self.lay_out(crash, log)
+            self.assertTrue(self.salvage(broker)[0] == crash.published | {b"99 xxxxxxx"})
+            self.assertTrue(broker.try_start())
+
+    def test_a_torn_commit_does_not_prevent_a_start_on_a_full_disk(self) -> None:
+        for crash in (crash_of(kind, 20) for kind in KINDS):
+            with self.subTest(crash.kind), contextlib.closing(Disk()) as disk:
+                broker = self.lay_out(crash, flip(crash.log, len(crash.log) - 1))
+                broker.data, broker.environment = broker.data.rename(disk.root / "data"), disk.environment()
+                disk.fill(100_000)
+                broker.start()
+                self.assertIn("unreadable commit", broker.stderr)
+                self.assertEqual(disk.control.free_bytes, 100_000)
+
+    def test_a_commit_that_a_kill_has_cut_short_causes_no_warning(self) -> None:
+        for crash in (crash_of(kind, 20) for kind in KINDS):
+            broker = self.lay_out(crash, crash.log[:-100])
+            broker.start()
+            self.assertNotIn("-wal", broker.stderr)
+
+    def test_a_wrong_counter_in_the_header_loses_nothing(self) -> None:
+        for crash in (crash_of(kind, 20) for kind in KINDS):
+            broker = self.lay_out(crash, flip(crash.log, 15))
+            broker.start()
+            self.assertTrue(bodies_in(broker.database) == crash.published)
+
+    def test_salvage_loses_nothing_if_a_later_frame_replaces_the_corrupt_one(self) -> None:
+        for crash in (crash_of(kind, 20) for kind in KINDS):
+            for log in flip(crash.log, crash.commit_ends()[5] + 5000), flip(crash.log, 3), flip(crash.log, 20):
+                saved, report = self.salvage(self.lay_out(crash, log))
+                self.assertTrue(saved == crash.published, report)
+                self.assertNotIn("Missing: 0", report)
+
+    def test_salvage_keeps_what_the_file_has_and_invents_nothing(self) -> None:
+        """Each seed checkpoints a part of the log, and then damages it. Large messages reuse each other's pages."""
+        for seed in range(int(os.environ.get("SEEDS", 25))):
+            chance = random.Random(seed)
+            sizes = chance.choice([(1000,), (30_000,), (300, 5000, 20_000, 40_000)])
+            crash = crash_of(chance.choice(KINDS), 50, sizes, acknowledges=True)
+            ends = crash.commit_ends()
+            copied = chance.choice([ends[0], chance.choice(ends), ends[-1]])
+            with self.subTest(seed=seed), contextlib.closing(self.lay_out(crash, crash.log[:copied])) as broker:
+                in_file, log = bodies_in(broker.database), crash.log
+                for _ in range(chance.choice([1, 1, 3])):
+                    at = chance.randrange(len(log))
+                    log = chance.choice([flip(log, at), erase(log, at), erase(log, at, 5 * FRAME), log[: at + 1]])
+                log_of(broker).write_bytes(log)
+                saved, report = self.salvage(broker)
+                self.assertEqual(len(in_file & crash.unacknowledged - saved), 0, f"messages were lost: {report}")
+                self.assertEqual(len(saved - crash.published), 0, f"messages were altered: {report}")
+                if copied == ends[-1] and saved != in_file:
+                    self.assertIn("may already have been acknowledged", report)
+
+    def test_salvage_does_not_lay_a_corrupt_log_over_its_own_checkpoint(self) -> None:
+        for crash in (crash_of(kind, 50, (30_000,), acknowledges=True) for kind in KINDS):
+            broker = self.lay_out(crash, crash.log)
+            in_file = bodies_in(broker.database)
+            log_of(broker).write_bytes(flip(flip(crash.log, len(crash.log) // 4), len(crash.log) - 1))
+            saved, report = self.salvage(broker)
+            self.assertTrue(saved == in_file, report)
