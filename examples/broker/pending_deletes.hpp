@@ -38,8 +38,9 @@ class PendingDeletes {
         if (account.share.used == 0 && !account.is_paused) accounts_.erase(queue);
     }
 
-    /// Without this call, a consumer that moves from queue to queue could leave an uncharged window in each.
-    void consumers_left(qc_queue_id queue) {
+    /// Call it when a consumer leaves or lowers its prefetch. Otherwise, one that moves from queue to queue
+    /// could leave an uncharged window in each.
+    void after_window_shrinks(qc_queue_id queue) {
         if (const auto found = accounts_.find(queue); found != accounts_.end()) limit_.charge(found->second.share);
     }
 

@@ -104,12 +104,13 @@ class Server {
     /// Replaces the queue's consumer. Unacknowledged messages are redelivered.
     void subscribe(const std::string& name, const std::shared_ptr<Consumer>& consumer) {
         shared_.with([&](Group& group) {
+            if (consumer->window && consumer->connection) throw std::invalid_argument("each subscription needs a new Consumer");
             const qc_queue_id id = consumer->queue = open(group, name);
             Queue& queue = *group.store(id);
-            if (queue.consumer) queue.consumer->window->close();
+            if (queue.consumer) detach(id, queue);
             queue.consumer = consumer;
-            if (!consumer->connection) consumer->connection = connect();
-            consumer->window = std::make_shared<Window>(id, consumer->prefetch, consumer->connection, id);
+            const auto budget = consumer->connection ? consumer->connection : connect();
+            queue.window = consumer->window = std::make_shared<Window>(id, consumer->prefetch, budget, id);
             group.requeue_all(id);
             serve(group, id, queue);
         });
@@ -119,9 +120,7 @@ class Server {
         shared_.with([&](Group& group) {
             if (!is_subscribed(group, consumer)) return;
             group.consumers_left(consumer.queue);
-            pending_deletes_.consumers_left(consumer.queue);
-            consumer.window->close();
-            group.store(consumer.queue)->consumer = nullptr;
+            detach(consumer.queue, *group.store(consumer.queue));
         });
     }
 
@@ -135,7 +134,7 @@ class Server {
             const std::size_t credit = window.credit();
             if (!window.on_sent(group, sequence)) return;
             if (window.credit() > credit || !window.has_unsent()) serve(group, consumer.queue, *group.store(consumer.queue));
-            resume(group, *consumer.connection);
+            resume(group, consumer.connection);
         });
     }
 
@@ -150,7 +149,7 @@ class Server {
             const auto on_done = [this, id = consumer.queue](const Erase& /*erase*/, Outcome) { pending_deletes_.finish(id); };
             writer_.submit(Erase{queue.number, sequence, disk_bytes}, on_done);
             serve(group, consumer.queue, queue);
-            resume(group, *consumer.connection); // in case the write was still counted as unsent
+            resume(group, consumer.connection); // in case the write was still counted as unsent
         });
     }
     // [acknowledge]
@@ -170,12 +169,13 @@ class Server {
         QueueNumber number;
         std::uint64_t last_sequence;
         std::shared_ptr<Consumer> consumer{};
+        std::shared_ptr<Window> window{};
     };
     using Group = owning::Group<Body, Queue>;
 
     void serve(Group& group, qc_queue_id id, Queue& queue) {
         if (!queue.consumer || is_stopping_ || !pending_deletes_.admit(id)) return;
-        Window& window = *queue.consumer->window;
+        Window& window = *queue.window;
         if (window.has_unsent() && group.usage(id)->is_under_pressure(pacing_percent)) return;
         try {
             group.pull(id, window.request_credit(), [&](const owning::Delivery<Body>& message) {
@@ -188,9 +188,15 @@ class Server {
         }
     }
 
-    void resume(Group& group, SendBudget& connection) {
-        while (connection.can_resume()) {
-            const qc_queue_id id = connection.resume_next();
+    void detach(qc_queue_id id, Queue& queue) {
+        pending_deletes_.after_window_shrinks(id);
+        std::exchange(queue.window, nullptr)->close();
+        queue.consumer = nullptr;
+    }
+
+    void resume(Group& group, const std::shared_ptr<SendBudget>& connection) {
+        while (connection && connection->can_resume()) {
+            const qc_queue_id id = connection->resume_next();
             serve(group, id, *group.store(id));
         }
     }

@@ -64,12 +64,12 @@ class SharedSocket {
     const std::shared_ptr<Outbox> outbox_ = std::make_shared<Outbox>();
 };
 
-// Restarts the broker with cached messages in the queues "0", "1" and so on. A socket is full with four of them.
+// Restarts the broker with cached messages in the queues "0", "1" and so on. A socket is full with `unsent` of them.
 template <typename Rig>
-void restart_with_cached_queues(Rig& rig, int queues, int messages) {
+void restart_with_cached_queues(Rig& rig, int queues, int messages, int unsent = 4) {
     rig.write_budget = 1 << 20;
     rig.memory.set_limit(64 << 20);
-    rig.max_unsent_bytes = 3 * size_of(order(1000));
+    rig.max_unsent_bytes = (unsent - 1) * size_of(order(1000));
     rig.restart();
     for (int i = 0; i < queues; ++i) publish_orders(rig, std::to_string(i), 1, messages);
     rig.wait_for_stored(queues * messages);
@@ -116,11 +116,12 @@ template <typename Rig>
 void a_queue_whose_read_hangs_does_not_block_its_connection() {
     Rig rig;
     store_backlog(rig, "stored", 5);
-    restart_with_cached_queues(rig, 1, 20);
+    restart_with_cached_queues(rig, 2, 20, 1); // so that no second completion follows
     SharedSocket socket(rig, 1);
     disk::reads_hang = true;
-    for (const char* queue : {"0", "stored"}) socket.subscribe(queue);
-    for (int i = 0; i < 20; ++i) CHECK_EQUAL(socket.complete().subscription, 0);
+    socket.subscribe("0", 1);
+    for (const char* queue : {"stored", "1"}) socket.subscribe(queue);
+    for (int i = 0; i < 21; ++i) CHECK(socket.complete().subscription != 1);
     disk::reads_hang = false;
     for (int i = 0; i < 5; ++i) CHECK_EQUAL(socket.complete().subscription, 1);
 }

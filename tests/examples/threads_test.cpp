@@ -65,6 +65,15 @@ void a_former_consumer_cannot_acknowledge() {
     CHECK_EQUAL(rig.count_rows(), 1);
 }
 
+void a_reused_consumer_is_not_blocked_by_its_earlier_writes() {
+    Rig rig;
+    restart_with_unsent_limit(rig, 1, 0);
+    rig.subscribe("q", Acks::none);
+    rig.expect_deliveries("q", 1, 1);
+    rig.server->subscribe("q", rig.consumers.back());
+    rig.expect_deliveries("q", 1, 1);
+}
+
 void shutdown_releases_producers_that_wait_for_the_budget() {
     Rig rig;
     rig.fail_inserts();
@@ -104,6 +113,7 @@ int main(int /*count*/, char** arguments) {
     run_tests(arguments, busy_neighbour_tests<Rig>());
     run_tests(arguments, {
         TEST(a_former_consumer_cannot_acknowledge),
+        TEST(a_reused_consumer_is_not_blocked_by_its_earlier_writes),
         TEST(shutdown_releases_producers_that_wait_for_the_budget),
         TEST(shutdown_sends_nothing_to_a_closed_connection),
         TEST(a_write_that_completes_during_shutdown_loses_no_message),

@@ -30,8 +30,12 @@ pub struct Throttled {
 }
 
 impl Throttled {
+    pub fn is_due(&self) -> bool {
+        self.last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL)
+    }
+
     pub fn warn(&mut self, message: Arguments) {
-        if self.last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
+        if self.is_due() {
             (self.last_warning, self.is_unresolved) = (Some(Instant::now()), true);
             write(format_args!("warning: {message}"));
         }

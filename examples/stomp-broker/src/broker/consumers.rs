@@ -97,10 +97,10 @@ impl Broker {
         let queue = self.queues.group.store_mut(ended.queue)?;
         queue.subscription_count -= 1;
         self.subscriptions.prune(&mut queue.turns, queue.subscription_count);
+        self.pending_deletes.charge(&mut queue.deletes);
         if queue.subscription_count > 0 {
             return self.queues.make_due(ended.queue);
         }
-        self.pending_deletes.charge(&mut queue.deletes);
         self.queues.group.consumers_left(ended.queue)?; // so that other queues can have its cache
         self.queues.remove_if_unused(ended.queue)
     }
@@ -118,14 +118,18 @@ impl Broker {
         let Some(&id) = self.clients[client].held.get(&message) else { return Ok(()) };
         let before = self.writer.submitted().deletes;
         self.return_credit(id, message, Verdict::Acknowledge)?;
-        let count = self.writer.submitted().deletes - before;
-        self.discarded += count;
-        let queue = &self.queues.group.store(self.subscriptions.get(id)?.queue)?.name;
-        self.discards.warn(format_args!(
-            "a NACK with requeue:false has discarded {count} of the messages in {queue:?} ({} in all queues since the start)",
-            self.discarded
-        ));
+        let earlier = self.unlogged_discards.take().map_or(0, |(count, _)| count);
+        let queue = self.queues.group.store(self.subscriptions.get(id)?.queue)?.name.clone();
+        self.unlogged_discards = Some((earlier + self.writer.submitted().deletes - before, queue));
+        self.log_discards();
         Ok(())
+    }
+
+    pub(super) fn log_discards(&mut self) {
+        if let Some((count, queue)) = self.unlogged_discards.take_if(|_| self.discards.is_due()) {
+            self.discards
+                .warn(format_args!("requeue:false has discarded {count} messages, the last from {queue:?}"));
+        }
     }
 
     /// Does nothing if the subscription has ended, or no longer has the message.

@@ -29,6 +29,7 @@ use pending_deletes::PendingDeletes;
 use queuecore::Shared;
 use queuecore::usage::Usage;
 use queues::Queues;
+use std::sync::Arc;
 use subscriptions::Subscriptions;
 use tokio::sync::oneshot;
 
@@ -47,7 +48,7 @@ pub struct Broker {
     durable: Position,
     read_failures: log::Throttled,
     discards: log::Throttled,
-    discarded: u64,
+    unlogged_discards: Option<(u64, Arc<str>)>,
     pub crowding: log::Throttled,
 }
 
@@ -75,7 +76,7 @@ impl Broker {
             durable: totals.position,
             read_failures: log::Throttled::default(),
             discards: log::Throttled::default(),
-            discarded: 0,
+            unlogged_discards: None,
             crowding: log::Throttled::default(),
         };
         Ok((broker, commits))
@@ -106,6 +107,7 @@ impl Broker {
     pub fn tick(&mut self) -> Result {
         self.queues.group.tick();
         self.deduplication.tick();
+        self.log_discards();
         while let Some(id) = self.subscriptions.resume_next() {
             self.queues.offer(self.subscriptions.get(id)?.queue, id)?;
         }

@@ -59,7 +59,7 @@ impl PendingDeletes {
         self.owners.push_back(queue);
     }
 
-    /// Charges all of a queue's deletes. Call it when its last subscription ends, or a consumer that moves from queue to
+    /// Charges all of a queue's deletes. Call it whenever a subscription ends, or a consumer that moves from queue to
     /// queue could leave an uncharged window in each.
     pub fn charge(&mut self, share: &mut Share) {
         self.charged = self.charged - share.charged + share.pending;

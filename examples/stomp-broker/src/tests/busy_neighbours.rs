@@ -63,12 +63,15 @@ fn draining_queues_leave_pending_deletes_for_a_quiet_one() -> Result {
 fn a_consumer_that_moves_between_queues_cannot_exceed_the_pending_deletes() -> Result {
     let data = TempDir::new()?;
     run_in(&data, "", async |server| {
-        publish_backlogs(server, 22, 1000).await?;
+        publish_backlogs(server, 22, 1001).await?;
         let outage = block_commits(&data)?;
         let mut client = Client::connect(server).await?;
+        let mut hung = Client::connect(server).await?;
         for queue in 0..21 {
+            hung.subscribe(&queue.to_string(), "client", 1).await?;
+            hung.receive(0..1).await?;
             client.subscribe(&queue.to_string(), "client", 1000).await?;
-            let messages = client.receive(0..1000).await?;
+            let messages = client.receive(1..1001).await?;
             let last = messages[999].header("ack").unwrap();
             client.write(&format!("ACK\nid:{last}\n\n\0UNSUBSCRIBE\nid:{queue}\n\n\0")).await?;
         }
