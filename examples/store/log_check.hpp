@@ -34,10 +34,13 @@ class LogCheck {
         if (!log.is_open() || log.bad()) throw TemporaryError("cannot read " + path + ": " + std::strerror(errno));
         if (state == State::corrupt) throw DatabaseError(path + " is corrupt, and starting would lose confirmed messages" + salvage_advice);
         if (is_repaired) write_header(path, header);
-        if (state == State::intact) return;
+        is_log_torn = state == State::torn;
+        if (!is_log_torn) return;
         log_warning(path + " ends with an unreadable commit. A power loss or a failed write can leave an unconfirmed one;"
                     " otherwise, confirmed messages may be lost; " + keep_copy(path));
     }
+
+    bool is_log_torn = false;
 
   private:
     enum class State { intact, torn, corrupt };
@@ -71,9 +74,10 @@ class LogCheck {
         State state = State::intact;
         for (bool is_valid = has_header, follows_lost_commit = false; read(log, frame);) {
             const Checksum stored = stored_checksum(frame, 16);
-            const bool is_current = salt.empty() || frame.compare(8, 8, salt) == 0;
-            const bool is_intact = is_current && field(frame, 0) != 0 &&
-                                   extend(extend(previous, frame, 0, 8), frame, 24, frame.size()) == stored;
+            const bool has_salt = salt.empty() || frame.compare(8, 8, salt) == 0;
+            const bool has_checksum = (has_salt || is_valid) && field(frame, 0) != 0 && // it does not cover the salt
+                                      extend(extend(previous, frame, 0, 8), frame, 24, frame.size()) == stored;
+            const bool is_intact = has_salt && has_checksum, is_current = has_salt || has_checksum;
             if (is_intact) salt = frame.substr(8, 8);
             if (is_intact && follows_lost_commit) return State::corrupt;
             is_valid = is_valid && is_intact;

@@ -166,7 +166,7 @@ def read_frames(log: int) -> Iterator[Frame]:
     if not header.startswith(b"\x37\x7f\x06") or checksum(header[:24], bytes(8)) != previous:
         pairs, salt = struct.Struct("=II"), b""
         yield Frame(0, 0, False, False)  # a corrupt header counts as a corrupt first frame
-    for offset in range(32, os.fstat(log).st_size - PAGE - 23, 24 + PAGE):
+    for offset in range(32, os.fstat(log).st_size - 23, 24 + PAGE):
         frame = read(log, offset, 24 + PAGE).ljust(24 + PAGE, b"\xff")
         is_current = salt in (b"", frame[8:16])  # older frames, which are already in the database, have another salt
         page = number_at(frame, 0) if is_current else 0
@@ -175,9 +175,9 @@ def read_frames(log: int) -> Iterator[Frame]:
         yield Frame(page, offset + 24, is_current and number_at(frame, 4) > 0, is_intact)
 
 
-def read_commits(log: int) -> Iterator[list[Frame]]:
+def commits_of(frames: list[Frame]) -> Iterator[list[Frame]]:
     commit = []
-    for frame in read_frames(log):
+    for frame in frames:
         commit.append(frame)
         if frame.ends_commit:
             yield commit
@@ -198,7 +198,9 @@ class Source:
         self.damaged: set[str] = set()  # the tables with unreadable pages or rows
         self.zeroed: set[tuple[str, int]] = set()  # the rows with a block of zeros, which may or may not be damage
         self.large_rows: dict[tuple[str, int], int] = {}  # a hash of each one with overflow pages
+        self.verified: dict[tuple[str, int], int] = {}  # likewise, if the log has all of it; sources share this
         self.may_have_stale_rows = self.has_orphans = False
+        self.has_priority = False  # over other sources that have different messages with the same IDs
 
     def page(self, number: int) -> bytes:
         """Returns nothing if the page is missing or incomplete."""
@@ -274,9 +276,15 @@ class Source:
         size = sum(disk_size(values) for _, values in self.rows("messages", tables["messages"].shape, leaves))
         return size == self.totals(tables)[0] and "messages" not in self.damaged
 
-    def accepts_large_row(self, row: tuple[str, int], record: bytes, _leaf: int, _chain: set[int]) -> bool:
+    def accepts_large_row(self, row: tuple[str, int], record: bytes, leaf: int, chain: set[int]) -> bool:
+        """After an interrupted checkpoint, the file can have a row's leaf, but outdated overflow pages."""
         self.large_rows[row] = hash(record)
-        return True
+        if self.is_all_in_log(leaf, chain):
+            self.verified.setdefault(row, hash(record))
+        return self.verified.get(row) in (None, hash(record))
+
+    def is_all_in_log(self, leaf: int, chain: set[int]) -> bool:
+        return chain | {leaf} <= self.in_log.keys()
 
     def rows(self, name: str, shape: str, leaves: list[tuple[int, int, int]]) -> Iterator[tuple[int, list[Any]]]:
         """Yields the ID and the values of each complete row."""
@@ -325,7 +333,7 @@ class LaterSource(Source):
 
     def __init__(self, earlier: Source, commits: list[list[Frame]], valid: int) -> None:
         super().__init__(earlier.file, earlier.log, commits, earlier.skip_zeros)
-        self.earlier = earlier
+        self.earlier, self.verified = earlier, earlier.verified
         numbered = enumerate(commits[valid:], 1)
         # The last of those commits that wrote each page, or 0 if that frame is corrupt.
         self.versions = {frame.page: number * frame.is_intact for number, commit in numbered for frame in commit}
@@ -335,8 +343,10 @@ class LaterSource(Source):
 
     def accepts_large_row(self, row: tuple[str, int], record: bytes, leaf: int, chain: set[int]) -> bool:
         """An outdated leaf or overflow page would join the parts of two different messages."""
-        if row in self.earlier.large_rows:
-            return self.earlier.large_rows[row] == hash(record)
+        is_known = self.is_all_in_log(leaf, chain) or self.earlier.large_rows.get(row) == hash(record)
+        return is_known and super().accepts_large_row(row, record, leaf, chain)
+
+    def is_all_in_log(self, leaf: int, chain: set[int]) -> bool:
         return all(0 < self.versions.get(page, 0) <= self.versions.get(leaf, 0) for page in chain)
 
 
@@ -361,21 +371,37 @@ def choose_sources(recovered: Source, commits: list[list[Frame]], tables: dict[s
     def is_complete(source: Source) -> bool:
         return source.matches_total(tables, source.find_leaves(tables)["messages"])
 
-    def rank(source: Source) -> tuple[int, bool]:
-        return position(source), is_complete(source)
+    def messages(source: Source) -> Iterator[tuple[int, list[Any]]]:
+        return source.rows("messages", tables["messages"].shape, source.find_leaves(tables)["messages"])
+
+    def is_copied(commit: list[Frame]) -> bool:
+        after = Source(alone.file, alone.log, [commit], False)
+        return tables["totals"].root in after.in_log and position(after) <= position(alone)
 
     alone, valid = Source(recovered.file, recovered.log, [], recovered.skip_zeros), len(recovered.commits)
+    alone.verified = recovered.verified
     if valid == len(commits) and position(alone) <= position(recovered):
         return [recovered]
     if valid == len(commits) and is_complete(recovered):
         return [alone, recovered]  # either the log has lost its end, or the file's counters are corrupt
-    sources = [recovered, alone]
     # The remains of a failed commit can follow the last intact one.
     end = max((number for number, commit in enumerate(commits, 1) if is_intact(commit)), default=0)
-    if end > valid:
-        sources.append(LaterSource(max(sources, key=rank), commits[:end], valid))
-    sources.sort(key=rank, reverse=True)
-    return sources[: next((count for count, source in enumerate(sources, 1) if is_complete(source)), None)]
+    sources = [recovered, LaterSource(recovered, commits[:end], valid)] if end > valid else [recovered]
+    for source in sources:
+        is_complete(source)  # verifies the large rows, before those of the file are compared with them
+    if position(alone) > position(recovered) and is_complete(alone):
+        # Skip the commits that the file has, because their pages could hide its newer ones.
+        copied = max((number for number, commit in enumerate(commits, 1) if is_copied(commit)), default=0)
+        sources = [LaterSource(alone, commits[copied:end], 0)] if end > copied else []
+    elif position(alone) <= position(recovered) and end > valid and not commits[valid][0].is_intact:
+        # If a broker has ignored the corruption and overwritten the log from there, the later commits are really older.
+        # They then start with an invalid frame, and lack the messages that it has added.
+        newest = dict({key >> SEQUENCE_BITS: (key, values) for key, values in messages(recovered)}.values())
+        recovered.has_priority = sum(newest.get(key) == values for key, values in messages(sources[1])) < len(newest)
+    sources.append(alone)
+    sources.sort(key=lambda source: (position(source), is_complete(source)), reverse=True)
+    count = next((count for count, source in enumerate(sources, 1) if is_complete(source)), None)
+    return [source for source in sources if source in sources[:count] or source.has_priority]
 
 
 def identify(source: Source) -> dict[str, Table]:
@@ -407,10 +433,10 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
     """Fills the new database, and returns the lines of the report."""
     is_stomp = tables["messages"].sql == STOMP["messages"].sql
     source, leaves = sources[0], {each: each.find_leaves(tables) for each in sources}
-    rows = {
-        name: itertools.chain(*(each.rows(name, table.shape, leaves[each][name]) for each in sources))
-        for name, table in tables.items()
-    }
+
+    def rows(name: str, of: Source = source) -> Iterator[tuple[int, list[Any]]]:
+        return of.rows(name, tables[name].shape, leaves[of][name])
+
     report, notes = [], []
     new.executescript(f"PRAGMA page_size = {PAGE}; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN")
     for table in tables.values():
@@ -418,16 +444,32 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
 
     # Queue numbers start at 1 in the C++ store, where an empty name marks a deleted queue.
     numbers = range(0 if is_stomp else 1, 1 << 63 - SEQUENCE_BITS)
-    queues = {number: values for number, values in reversed(list(rows["queues"])) if number in numbers}
+    queues = {number: values for each in sources[::-1] for number, values in rows("queues", each) if number in numbers}
+
+    def messages() -> Iterator[tuple[int, list[Any]]]:
+        """Renumbers an older source's queue if another one has its number now, so that they stay apart."""
+        spare_numbers = (number for number in reversed(numbers) if number not in queues)
+        for each in sorted(sources, key=lambda each: not each.has_priority):
+            own, moved = dict(rows("queues", each)), dict[int, int]()
+            for key, values in rows("messages", each):
+                number = key >> SEQUENCE_BITS
+                if isinstance(each, LaterSource) and any(key & MAX_SEQUENCE < first for first in own.get(number, [])[1:]):
+                    continue  # an outdated page has kept it from a deleted queue with the same number
+                if number not in moved and number in own and queues.get(number, own[number]) != own[number]:
+                    moved[number] = next(spare_numbers, number)
+                    queues.setdefault(moved[number], own[number])
+                yield moved.get(number, number) << SEQUENCE_BITS | key & MAX_SEQUENCE, values
+
     counts, oldest = Counter[int](), dict[int, int]()
     saved_bytes = deleted_bytes = deleted = highest = 0
     insert = f"INSERT OR IGNORE INTO messages VALUES (?, {'?' if is_stomp else '?, ?'})"
-    for key, values in rows["messages"]:
+    for key, values in messages():
         number, sequence = divmod(key, 1 << SEQUENCE_BITS)
         size, highest = disk_size(values), max(highest, sequence)
         if number not in numbers or sequence == 0 or is_stomp and not is_whole_frame(values[0]):
             source.damaged.add("messages")
-        elif not is_stomp and number in queues and not queues[number][0]:
+        # After a corrupt frame, the mark of a deleted queue may be out of date.
+        elif not is_stomp and number in queues and not queues[number][0] and not isinstance(source, LaterSource):
             deleted, deleted_bytes = deleted + 1, deleted_bytes + size
         elif new.execute(insert, (key, *values)).rowcount:
             counts[number], saved_bytes = counts[number] + 1, saved_bytes + size
@@ -453,14 +495,14 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
         if number in counts:
             report.append(f"  {name.decode(errors='replace')!r}: {counts[number]}" + " (its name was lost)" * is_lost)
 
-    totals = next((values for _, values in rows["totals"] if 0 <= values[1] <= MAX_SEQUENCE), None)
+    totals = next((values for _, values in rows("totals") if 0 <= values[1] <= MAX_SEQUENCE), None)
     total_bytes, last_sequence, _, _, secret = totals or (None, 0, 0, 0, b"")
     missing = None if total_bytes is None else total_bytes - saved_bytes - deleted_bytes
     is_exact = missing == 0 and len(sources) == 1 and not source.has_orphans and "messages" not in source.damaged
     if has_corrupt_log and is_exact:
-        notes.append("The log is corrupt. The messages add up to the last readable total, but later ones may be lost.")
+        notes.append("The log is corrupt or torn. The messages match the last readable total; later ones may be lost.")
     elif has_corrupt_log:
-        notes.append("The log is corrupt, so it is unknown how many bytes are missing.")
+        notes.append("The log is corrupt or torn, so it is unknown how many bytes are missing.")
     elif missing is None or missing < 0:
         notes.append("The saved total is lost or out of date, so it is unknown how many bytes are missing.")
     else:
@@ -474,7 +516,7 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
         secret = os.urandom(16)
         notes.append("Dropped the deduplication keys, so that resending a lost message stores it again.")
     else:
-        new.executemany("INSERT OR IGNORE INTO keys VALUES (?, ?, ?)", ((key, *rest) for key, rest in rows["keys"]))
+        new.executemany("INSERT OR IGNORE INTO keys VALUES (?, ?, ?)", ((key, *rest) for key, rest in rows("keys")))
     inserts = counts.total() if is_stomp else 0  # its status line derives the backlog from inserts minus deletes
     new.execute("INSERT INTO totals VALUES (?, ?, ?, 0, ?)", (saved_bytes, last_sequence, inserts, secret))
     new.execute("PRAGMA user_version = 1")
@@ -523,7 +565,8 @@ def salvage(damaged: Path, new: Path, skip_zeros: bool, store: str | None) -> li
             except BlockingIOError:
                 raise Refusal(f"a broker is using {damaged}; stop it first") from None
         log_file = stack.enter_context(log.open("rb")).fileno() if log.exists() else None
-        commits = [] if log_file is None else list(read_commits(log_file))
+        frames = [] if log_file is None else list(read_frames(log_file))
+        commits = list(commits_of(frames))
         recovered = Source(file.fileno(), log_file, list(itertools.takewhile(is_intact, commits)), skip_zeros)
         try:
             tables = identify(Source(file.fileno(), log_file, commits, skip_zeros))
@@ -532,9 +575,11 @@ def salvage(damaged: Path, new: Path, skip_zeros: bool, store: str | None) -> li
                 raise Refusal(f"{refusal}. If that is due to corruption, name the broker with --store") from None
             tables = STORES[store]
         sources = choose_sources(recovered, commits, tables)
+        # An unfinished commit at the end may have lost its last frame to damage.
+        has_unused_frames = any(frame.page for frame in frames[sum(map(len, recovered.commits)) :])
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=f"{new.name}.partial-", dir=new.parent)))
         with contextlib.closing(sqlite3.connect(work / "partial", isolation_level=None)) as database:
-            report = rebuild(sources, recovered.commits != commits or sources != [recovered], tables, database)
+            report = rebuild(sources, has_unused_frames or sources != [recovered], tables, database)
         flush(work / "partial")
         if is_directory:
             (work / "partial").rename(work / "queues.db")

@@ -108,6 +108,38 @@ class CorruptLog(StoreTest):
                 self.assertTrue(copy.read_bytes() == log)
                 self.assertEqual(copy.stat().st_mode & 0o077, 0)
 
+    def test_a_corrupt_salt_in_the_last_frame_is_reported(self) -> None:
+        for crash in (crash_of(kind, 20) for kind in KINDS):
+            broker = self.lay_out(crash, flip(crash.log, len(crash.log) - FRAME + 8))
+            self.assertNotIn("Missing: 0", self.salvage(broker)[1])
+            broker.start()
+            self.assertIn("unreadable commit", broker.stderr)
+
+    def test_salvage_keeps_what_an_earlier_release_has_written_over_a_corrupt_log(self) -> None:
+        for crash in (crash_of(kind, 20) for kind in KINDS):
+            earlier = self.lay_out(crash, crash.log[: crash.commit_ends()[5]])
+            earlier.start()
+            earlier.connect().publish(QUEUE, [99], 10)
+            earlier.kill()
+            log = log_of(earlier).read_bytes()
+            self.assertTrue(b"99 xxxxxxx" in self.salvage(self.lay_out(crash, log + crash.log[len(log) :]))[0])
+
+    def test_salvage_neither_drops_nor_mixes_queues_that_have_had_the_same_number(self) -> None:
+        old = self.new_store_broker("CPP_BROKER")
+        old.start()
+        client = old.connect().publish("old", range(3), 9000)
+        client.call("DELETE", {"destination": "old"})
+        start = log_of(old).stat().st_size
+        client.publish("new", range(10, 16), 9000, window=1)
+        old.kill()
+        crash = Crash(old.kind, old.database.read_bytes(), log_of(old).read_bytes(), set(), set())
+        for at in range(start - 4 * FRAME, crash.commit_ends()[-3], FRAME):
+            broker = self.lay_out(crash, flip(crash.log, at + 5000))
+            saved, report = self.salvage(broker)
+            self.assertIn(b"15", {body[:2] for body in saved}, report)
+            kinds = "SELECT count(DISTINCT substr(body, 2, 1) = x'20') FROM messages GROUP BY key >> 45"
+            self.assertEqual(set(query(broker.data / "new", kinds)), {(1,)}, report)
+
     def test_the_remains_of_failed_commits_are_neither_refused_nor_salvaged(self) -> None:
         for crash in (crash_of(kind, 20) for kind in KINDS):
             log = b""
@@ -119,7 +151,11 @@ class CorruptLog(StoreTest):
                 log = (written := log_of(attempt).read_bytes()) + log[len(written) :]
             broker = self.lay_out(crash, log)
             self.assertTrue(self.salvage(broker)[0] == crash.published | {b"99 xxxxxxx"})
-            self.assertTrue(broker.try_start())
+            broker.start()
+            broker.connect().publish(QUEUE, [100])
+            broker.kill()
+            broker.start()
+            self.assertEqual(broker.stderr.count("unreadable commit"), 1, "the second start has replaced the copy")
 
     def test_a_torn_commit_does_not_prevent_a_start_on_a_full_disk(self) -> None:
         for crash in (crash_of(kind, 20) for kind in KINDS):
@@ -177,3 +213,12 @@ class CorruptLog(StoreTest):
             log_of(broker).write_bytes(flip(flip(crash.log, len(crash.log) // 4), len(crash.log) - 1))
             saved, report = self.salvage(broker)
             self.assertTrue(saved == in_file, report)
+
+    def test_salvage_prefers_the_log_to_the_outdated_pages_of_an_interrupted_checkpoint(self) -> None:
+        for crash in (crash_of(kind, 50, (30_000,), acknowledges=True) for kind in KINDS):
+            broker = self.lay_out(crash, crash.log)
+            page = query(broker.database, "SELECT max(pageno) FROM dbstat WHERE pagetype = 'overflow'")[0][0]
+            broker.database.write_bytes(erase(broker.database.read_bytes(), (page - 1) * PAGE, PAGE))
+            log_of(broker).write_bytes(flip(crash.log, crash.commit_ends()[0] + 5000))
+            saved, report = self.salvage(broker)
+            self.assertTrue(saved == crash.unacknowledged, report)

@@ -31,7 +31,7 @@ impl Database {
         DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
         let (path, locks) = lock_database(&directory)?;
         let log_path = with_suffix(&path, "-wal");
-        check_log(&log_path)?;
+        let is_log_torn = check_log(&log_path)?;
         let mut connection = connect(&path)?;
         connection.busy_timeout(Duration::from_secs(1))?;
         connection.pragma_update(None, "page_size", PAGE_BYTES)?;
@@ -44,7 +44,10 @@ impl Database {
         )?;
         connection.pragma_update(None, "temp_store", "MEMORY")?; // the clients may have used up the file descriptors
         make_durable(&connection, &directory, &path)?;
-        let checkpoints = Checkpoints::new(&mut connection, log_path, options.disk_limit)?;
+        let mut checkpoints = Checkpoints::new(&mut connection, log_path, options.disk_limit)?;
+        if is_log_torn {
+            checkpoints.note_failure(); // starts a new log, so that new commits are not mixed with the lost ones
+        }
         match connection.pragma_query_value(None, "user_version", |row| row.get(0))? {
             0 => connection
                 .execute_batch(&format!("BEGIN; {schema} PRAGMA user_version = {FORMAT}; COMMIT"))?,

@@ -20,8 +20,10 @@ enum State {
     Corrupt,
 }
 
+/// Returns whether the log has a torn end.
+///
 /// Call it before the first connection. SQLite has no locks on the log, so a second descriptor does no harm here.
-pub fn check_log(path: &Path) -> Result {
+pub fn check_log(path: &Path) -> Result<bool> {
     let name = path.display();
     match File::options().read(true).write(true).open(path).and_then(examine) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(format!("cannot check {name}: {error}"))?,
@@ -33,9 +35,9 @@ pub fn check_log(path: &Path) -> Result {
              one; otherwise, confirmed messages may be lost; {}",
             keep_copy(path)
         )),
-        Ok(State::Intact) | Err(_) => {}
+        Ok(State::Intact) | Err(_) => return Ok(false),
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Writes to the log only to repair its header, and only if it is not corrupt otherwise.
@@ -57,9 +59,10 @@ fn examine(mut log: File) -> io::Result<State> {
     let (mut is_valid, mut follows_lost_commit) = (has_header, false);
     while read(&mut frame)? {
         let [[page, pages_after_commit], own_salt, stored] = [0, 8, 16].map(|at| numbers(&frame[at..]));
-        let is_current = salt.is_none_or(|salt| salt == own_salt);
-        let is_intact =
-            is_current && page != 0 && extend(extend(previous, &frame[..8]), &frame[24..]) == stored;
+        let has_salt = salt.is_none_or(|salt| salt == own_salt);
+        let has_checksum = || page != 0 && extend(extend(previous, &frame[..8]), &frame[24..]) == stored;
+        let is_intact = has_salt && has_checksum();
+        let is_current = has_salt || is_valid && has_checksum(); // the checksum does not cover the salt
         salt = salt.or(is_intact.then_some(own_salt));
         if is_intact && follows_lost_commit {
             return Ok(State::Corrupt);
