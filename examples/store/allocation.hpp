@@ -26,10 +26,11 @@ inline bool try_allocate(Sqlite& connection, int chunk_bytes) {
 }
 
 /// Call it at startup, because a power loss can undo an allocation. It takes no spare space, which the log may need.
-inline void allocate_recovered_pages(Sqlite& connection) {
-    if (!try_allocate(connection, static_cast<int>(connection.number("PRAGMA page_size")))) {
-        log_error("extending the database file", "checkpoints will fail until the disk has room");
-    }
+/// Returns whether a checkpoint has room.
+inline bool allocate_recovered_pages(Sqlite& connection) {
+    if (try_allocate(connection, static_cast<int>(connection.number("PRAGMA page_size")))) return true;
+    log_error("extending the database file", "checkpoints will fail until the disk has room");
+    return false;
 }
 
 /// Call it before the commit, with used_bytes() from the start of the transaction.

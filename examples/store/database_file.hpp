@@ -24,8 +24,9 @@ class DatabaseFile : LockFile, LogCheck, LogReserve, public Sqlite {
         run("PRAGMA secure_delete = OFF"); // some distributions overwrite deleted rows by default
         run("PRAGMA cache_size = -32000"); // in KiB, so that a whole batch fits
         run(("PRAGMA max_page_count = " + std::to_string(max_pages)).c_str());
-        allocate_recovered_pages(*this);
-        if (is_log_torn) checkpoints_.note_failure(); // starts a new log, so that new commits are not mixed with the lost ones
+        const bool has_room = allocate_recovered_pages(*this);
+        // A checkpoint lets SQLite start a new log, so that new commits are not mixed with the torn ones.
+        if (is_log_torn && has_room) checkpoints_.note_failure();
         // This is no error, because a broker has to start on a full disk in order to be drained.
         const char* file = sqlite3_db_filename(handle(), "main");
         if (std::filesystem::space(file).available + std::filesystem::file_size(file) < max_bytes) {

@@ -448,7 +448,8 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
 
     def messages() -> Iterator[tuple[int, list[Any]]]:
         """Renumbers an older source's queue if another one has its number now, so that they stay apart."""
-        spare_numbers = (number for number in reversed(numbers) if number not in queues)
+        in_use = {key >> SEQUENCE_BITS for each in sources for key, _ in rows("messages", each)} if sources[1:] else ()
+        spare_numbers = (number for number in numbers if number not in queues and number not in in_use)
         for each in sorted(sources, key=lambda each: not each.has_priority):
             own, moved = dict(rows("queues", each)), dict[int, int]()
             for key, values in rows("messages", each):

@@ -34,8 +34,9 @@ class Log(BrokerTest):
         client = broker.connect().publish(queue, range(20)).subscribe(queue, "client")
         for message in [client.receive() for _ in range(20)][4:]:
             client.call("NACK", {"id": message.headers["ack"], "requeue": "false"})
-        self.assertIn(f'requeue:false has discarded 5 messages, the last from "{queue}"', broker.stderr)
-        broker.wait_for_log("discarded 15 messages")
+        self.assertIn(f'requeue:false has discarded 5 message(s), the last from "{queue}"', broker.stderr)
+        broker.stop()
+        broker.wait_for_log("discarded 15 message(s)")
 
     def test_a_full_store_names_its_largest_queues_on_one_line_even_after_a_restart(self) -> None:
         broker, producer_queue = self.start_broker(disk=8 * MIB), new_queue()

@@ -139,6 +139,7 @@ class CorruptLog(StoreTest):
             self.assertIn(b"15", {body[:2] for body in saved}, report)
             kinds = "SELECT count(DISTINCT substr(body, 2, 1) = x'20') FROM messages GROUP BY key >> 45"
             self.assertEqual(set(query(broker.data / "new", kinds)), {(1,)}, report)
+            self.assertLessEqual(query(broker.data / "new", "SELECT max(number) FROM queues")[0][0], 2)
 
     def test_the_remains_of_failed_commits_are_neither_refused_nor_salvaged(self) -> None:
         for crash in (crash_of(kind, 20) for kind in KINDS):
@@ -160,12 +161,16 @@ class CorruptLog(StoreTest):
     def test_a_torn_commit_does_not_prevent_a_start_on_a_full_disk(self) -> None:
         for crash in (crash_of(kind, 20) for kind in KINDS):
             with self.subTest(crash.kind), contextlib.closing(Disk()) as disk:
-                broker = self.lay_out(crash, flip(crash.log, len(crash.log) - 1))
+                broker = self.lay_out(crash, flip(crash.log, len(crash.log) - 1) + bytes(9 * FRAME))
                 broker.data, broker.environment = broker.data.rename(disk.root / "data"), disk.environment()
-                disk.fill(100_000)
+                os.truncate(broker.database, PAGE)  # the power loss has also undone its allocation
+                disk.fill(40_000)
                 broker.start()
                 self.assertIn("unreadable commit", broker.stderr)
-                self.assertEqual(disk.control.free_bytes, 100_000)
+                self.assertFalse(Path(f"{log_of(broker)}.torn").exists())
+                consumer = broker.connect().subscribe(QUEUE)
+                consumer.consume(1)
+                consumer.disconnect()  # waits for the delete
 
     def test_a_commit_that_a_kill_has_cut_short_causes_no_warning(self) -> None:
         for crash in (crash_of(kind, 20) for kind in KINDS):

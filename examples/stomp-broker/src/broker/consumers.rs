@@ -125,10 +125,17 @@ impl Broker {
         Ok(())
     }
 
+    /// Call it at shutdown, to log the discards that the rate limit has held back.
+    pub fn log_last_discards(&mut self) {
+        self.discards = Default::default();
+        self.log_discards();
+    }
+
     pub(super) fn log_discards(&mut self) {
         if let Some((count, queue)) = self.unlogged_discards.take_if(|_| self.discards.is_due()) {
-            self.discards
-                .warn(format_args!("requeue:false has discarded {count} messages, the last from {queue:?}"));
+            self.discards.warn(format_args!(
+                "requeue:false has discarded {count} message(s), the last from {queue:?}"
+            ));
         }
     }
 

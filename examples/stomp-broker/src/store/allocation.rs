@@ -17,10 +17,13 @@ pub fn used_bytes(connection: &Connection) -> Result<i64> {
 }
 
 /// Call it at startup, because a power loss can undo an allocation. It takes no spare space, which the log may need.
-pub fn allocate_recovered_pages(connection: &Connection) {
+/// Returns whether a checkpoint has room.
+pub fn allocate_recovered_pages(connection: &Connection) -> bool {
     if let Err(error) = allocate(connection, PAGE_BYTES as i32) {
         log::write(format_args!("warning: {error}; checkpoints will fail until the disk has room"));
+        return false;
     }
+    true
 }
 
 /// Call it before the commit, with `used_bytes` from the start of the transaction.

@@ -45,16 +45,17 @@ impl Database {
         connection.pragma_update(None, "temp_store", "MEMORY")?; // the clients may have used up the file descriptors
         make_durable(&connection, &directory, &path)?;
         let mut checkpoints = Checkpoints::new(&mut connection, log_path, options.disk_limit)?;
-        if is_log_torn {
-            checkpoints.note_failure(); // starts a new log, so that new commits are not mixed with the lost ones
-        }
         match connection.pragma_query_value(None, "user_version", |row| row.get(0))? {
             0 => connection
                 .execute_batch(&format!("BEGIN; {schema} PRAGMA user_version = {FORMAT}; COMMIT"))?,
             FORMAT => {}
             _ => return Err("the database has a format that this broker cannot read".into()),
         }
-        allocate_recovered_pages(&connection);
+        let has_room = allocate_recovered_pages(&connection);
+        // A checkpoint lets SQLite start a new log, so that new commits are not mixed with the torn ones.
+        if is_log_torn && has_room {
+            checkpoints.note_failure();
+        }
         Ok(Database { connection, path, checkpoints, _locks: locks })
     }
 
