@@ -89,11 +89,11 @@ class LogCheck {
         return state;
     }
 
-    // The broker has to start on a full disk, and needs the last free space more than this copy does.
+    // The copy must leave room for a checkpoint of the whole log and for SQLite's index, or deletes would fail.
     static std::string keep_copy(const std::string& path) {
         namespace fs = std::filesystem;
         const std::string copy = path + ".torn";
-        if (fs::space(path).available < 2 * fs::file_size(path)) return "the disk has no room for a copy";
+        if (fs::space(path).available < 2 * fs::file_size(path) + (1 << 20)) return "the disk has no room for a copy";
         unlink(copy.c_str());
         const int file = open(copy.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
         std::ifstream log(path, std::ios::binary);

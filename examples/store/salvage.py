@@ -449,7 +449,8 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
     def messages() -> Iterator[tuple[int, list[Any]]]:
         """Renumbers an older source's queue if another one has its number now, so that they stay apart."""
         in_use = {key >> SEQUENCE_BITS for each in sources for key, _ in rows("messages", each)} if sources[1:] else ()
-        spare_numbers = (number for number in numbers if number not in queues and number not in in_use)
+        # The STOMP broker avoids the number 0, whose message IDs resemble the counters of producers.
+        spare_numbers = (number for number in numbers if number and number not in queues and number not in in_use)
         for each in sorted(sources, key=lambda each: not each.has_priority):
             own, moved = dict(rows("queues", each)), dict[int, int]()
             for key, values in rows("messages", each):
@@ -477,7 +478,9 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
             oldest[number] = min(oldest.get(number, sequence), sequence)
 
     names, has_renamed = set(), False
-    for number in sorted(queues.keys() | counts.keys(), key=lambda number: (number not in queues, number)):
+    # If a queue was deleted and created again, the one in the newest source keeps the name.
+    age = {number: sources.index(each) for each in sources[::-1] for number, _ in rows("queues", each)}
+    for number in sorted({*queues, *counts}, key=lambda n: (n not in queues, age.get(n, len(sources)), n)):
         name, *first_sequence = queues.get(number, [b""])
         if is_stomp and not (name.startswith(b"/queue/") and name.decode(errors="ignore").encode() == name):
             name = b""

@@ -126,7 +126,6 @@ impl Server {
             }
         };
         _ = timeout(FLUSH_TIMEOUT, flushed).await;
-        self.broker().log_last_discards();
         if self.broker().is_flushed() {
             let checkpoint = self.broker().checkpoint();
             if timeout(CHECKPOINT_TIMEOUT, checkpoint).await.is_err() {

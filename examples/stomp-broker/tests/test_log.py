@@ -35,8 +35,11 @@ class Log(BrokerTest):
         for message in [client.receive() for _ in range(20)][4:]:
             client.call("NACK", {"id": message.headers["ack"], "requeue": "false"})
         self.assertIn(f'requeue:false has discarded 5 message(s), the last from "{queue}"', broker.stderr)
-        broker.stop()
         broker.wait_for_log("discarded 15 message(s)")
+        broker.connect().publish(queue, [20])
+        client.call("NACK", {"id": client.receive().headers["ack"], "requeue": "false"})
+        broker.stop()
+        broker.wait_for_log("discarded 1 message(s)")
 
     def test_a_full_store_names_its_largest_queues_on_one_line_even_after_a_restart(self) -> None:
         broker, producer_queue = self.start_broker(disk=8 * MIB), new_queue()

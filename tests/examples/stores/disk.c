@@ -17,6 +17,7 @@
 #include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -155,6 +156,13 @@ int unlink(const char* path) {
     return leave(error);
 }
 
+// The brokers ask only about the file system of their store.
+int statvfs(const char* path, struct statvfs* status) {
+    const fsblkcnt_t bytes = (fsblkcnt_t)control->free_bytes;
+    *status = (struct statvfs){.f_bsize = 1, .f_frsize = 1, .f_blocks = bytes, .f_bfree = bytes, .f_bavail = bytes};
+    return access(path, F_OK);
+}
+
 static void record_entries(const struct File* directory) {
     char list[4096] = "";
     DIR* entries = opendir(directory->path);
@@ -184,3 +192,4 @@ ssize_t pwrite(int descriptor, const void* bytes, size_t size, off_t offset) __a
 int ftruncate(int descriptor, off_t size) __attribute__((alias("ftruncate64")));
 int truncate(const char* path, off_t size) __attribute__((alias("truncate64")));
 int posix_fallocate(int descriptor, off_t offset, off_t size) __attribute__((alias("posix_fallocate64")));
+int statvfs64(const char* path, struct statvfs64* status) __attribute__((alias("statvfs")));

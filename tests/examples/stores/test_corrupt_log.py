@@ -143,6 +143,21 @@ class CorruptLog(StoreTest):
             self.assertEqual(set(query(broker.data / "new", kinds)), {(1,)}, report)
             self.assertLessEqual(query(broker.data / "new", "SELECT max(number) FROM queues")[0][0], 2)
 
+    def test_salvage_does_not_give_a_deleted_queue_the_name_of_its_successor(self) -> None:
+        old = self.new_store_broker("CPP_BROKER")
+        old.start()
+        client = old.connect().subscribe("idle").publish("jobs", range(4), 9000)  # the lowest number is never stored
+        client.call("DELETE", {"destination": "jobs"})
+        client.publish("jobs", range(10, 16), 9000, window=1)
+        old.kill()
+        crash = Crash(old.kind, old.database.read_bytes(), log_of(old).read_bytes(), set(), set())
+        for at in range(crash.commit_ends()[0], crash.commit_ends()[-3], FRAME):
+            broker = self.lay_out(crash, flip(crash.log, at + 5000))
+            report = self.salvage(broker)[1]
+            rows = query(broker.data / "new", "SELECT name, body FROM messages JOIN queues ON number = key >> 45")
+            if jobs := {body[:2] for name, body in rows if name == b"jobs"}:
+                self.assertIn(b"15", jobs, report)
+
     def test_the_remains_of_failed_commits_are_neither_refused_nor_salvaged(self) -> None:
         for crash in (crash_of(kind, 20) for kind in KINDS):
             log = b""
@@ -174,6 +189,21 @@ class CorruptLog(StoreTest):
                 consumer.consume(1)
                 consumer.disconnect()  # waits for the delete
 
+    def test_the_copy_of_a_torn_log_leaves_room_for_a_checkpoint_or_keeps_the_earlier_copy(self) -> None:
+        for crash in (crash_of(kind, 40, (100_000,)) for kind in KINDS):
+            with self.subTest(crash.kind), contextlib.closing(Disk()) as disk:
+                broker = self.lay_out(crash, flip(crash.log, len(crash.log) - 1))
+                broker.data, broker.environment = broker.data.rename(disk.root / "data"), disk.environment()
+                os.truncate(broker.database, PAGE)
+                Path(f"{log_of(broker)}.torn").write_bytes(b"earlier")
+                disk.fill(len(crash.log) + 1_200_000)
+                broker.start()
+                self.assertNotIn("checkpoints will fail", broker.stderr)
+                self.assertEqual([path.read_bytes()[:9] for path in broker.data.glob("*.torn*")], [b"earlier"])
+                consumer = broker.connect().subscribe(QUEUE)
+                consumer.consume(39)
+                consumer.disconnect()
+
     def test_a_commit_that_a_kill_has_cut_short_causes_no_warning(self) -> None:
         for crash in (crash_of(kind, 20) for kind in KINDS):
             broker = self.lay_out(crash, crash.log[:-100])
@@ -196,7 +226,7 @@ class CorruptLog(StoreTest):
     def test_salvage_keeps_what_the_file_has_and_invents_nothing(self) -> None:
         """Each seed checkpoints a part of the log, and then damages it. Large messages reuse each other's pages."""
         for seed in range(int(os.environ.get("SEEDS", 25))):
-            signal.alarm(int(TEST_TIMEOUT))  # for each seed
+            signal.setitimer(signal.ITIMER_REAL, TEST_TIMEOUT, 5)  # for each seed
             chance = random.Random(seed)
             sizes = chance.choice([(1000,), (30_000,), (300, 5000, 20_000, 40_000)])
             crash = crash_of(chance.choice(KINDS), 50, sizes, acknowledges=True)

@@ -9,8 +9,10 @@ use super::allocation::PAGE_BYTES;
 use super::errors::SALVAGE_ADVICE;
 use super::files::with_suffix;
 use crate::{Result, log};
+use std::ffi::CString;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
+use std::mem::MaybeUninit;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
@@ -95,12 +97,28 @@ fn repair_counter(mut header: [u8; 32]) -> Option<[u8; 32]> {
 
 /// A failure is no error, because the broker has to start on a full disk.
 fn keep_copy(path: &Path) -> String {
+    if let Ok(false) = has_room_for_copy(path) {
+        return "the disk has no room for a copy".into();
+    }
     let copy = with_suffix(path, ".torn");
     _ = fs::remove_file(&copy);
     match write_copy(path, &copy).inspect_err(|_| _ = fs::remove_file(&copy)) {
         Ok(()) => format!("a copy is in {}", copy.display()),
         Err(error) => format!("copying it has failed: {error}"),
     }
+}
+
+/// The copy must leave room for a checkpoint of the whole log and for SQLite's index, or deletes would fail.
+fn has_room_for_copy(path: &Path) -> io::Result<bool> {
+    let (name, mut status) = (CString::new(path.as_os_str().as_encoded_bytes())?, MaybeUninit::uninit());
+    // SAFETY: `name` ends with a zero, and `status` has room for the result.
+    if unsafe { libc::statvfs(name.as_ptr(), status.as_mut_ptr()) } != 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: the successful call has initialized it.
+    let status = unsafe { status.assume_init() };
+    let available = u128::from(status.f_bavail) * u128::from(status.f_frsize);
+    Ok(available >= u128::from(2 * path.metadata()?.len() + (1 << 20)))
 }
 
 fn write_copy(from: &Path, to: &Path) -> io::Result<()> {
@@ -111,8 +129,6 @@ fn write_copy(from: &Path, to: &Path) -> io::Result<()> {
         copy.write_all_at(&block[..count], size)?;
         size += count as u64;
     }
-    copy.write_all_at(&block, size)?; // fails if the copy would leave SQLite no room for its index
-    copy.set_len(size)?;
     copy.sync_all()
 }
 
