@@ -444,14 +444,15 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
 
     # Queue numbers start at 1 in the C++ store, where an empty name marks a deleted queue.
     numbers = range(0 if is_stomp else 1, 1 << 63 - SEQUENCE_BITS)
-    queues = {number: values for each in sources[::-1] for number, values in rows("queues", each) if number in numbers}
+    ranked = sorted(sources, key=lambda each: not each.has_priority)
+    queues = {number: values for each in ranked[::-1] for number, values in rows("queues", each) if number in numbers}
 
     def messages() -> Iterator[tuple[int, list[Any]]]:
         """Renumbers an older source's queue if another one has its number now, so that they stay apart."""
         in_use = {key >> SEQUENCE_BITS for each in sources for key, _ in rows("messages", each)} if sources[1:] else ()
         # The STOMP broker avoids the number 0, whose message IDs resemble the counters of producers.
         spare_numbers = (number for number in numbers if number and number not in queues and number not in in_use)
-        for each in sorted(sources, key=lambda each: not each.has_priority):
+        for each in ranked:
             own, moved = dict(rows("queues", each)), dict[int, int]()
             for key, values in rows("messages", each):
                 number = key >> SEQUENCE_BITS
@@ -478,12 +479,13 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
             oldest[number] = min(oldest.get(number, sequence), sequence)
 
     names, has_renamed = set(), False
-    # If a queue was deleted and created again, the one in the newest source keeps the name.
-    age = {number: sources.index(each) for each in sources[::-1] for number, _ in rows("queues", each)}
+    # If a queue was created twice, the one in the source that appears to be the newest keeps the name.
+    age = {number: ranked.index(each) for each in ranked[::-1] for number, _ in rows("queues", each)}
     for number in sorted({*queues, *counts}, key=lambda n: (n not in queues, age.get(n, len(sources)), n)):
         name, *first_sequence = queues.get(number, [b""])
         if is_stomp and not (name.startswith(b"/queue/") and name.decode(errors="ignore").encode() == name):
             name = b""
+        reason = f" (it was also named {name.decode(errors='replace')!r})" if name else " (its name was lost)"
         if is_lost := not name or name in names:
             if number not in counts:
                 continue
@@ -497,7 +499,7 @@ def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Tabl
             first = max(1, min(*first_sequence, oldest.get(number, MAX_SEQUENCE), MAX_SEQUENCE))
             new.execute("INSERT INTO queues VALUES (?, ?, ?)", (number, name, first))
         if number in counts:
-            report.append(f"  {name.decode(errors='replace')!r}: {counts[number]}" + " (its name was lost)" * is_lost)
+            report.append(f"  {name.decode(errors='replace')!r}: {counts[number]}" + reason * is_lost)
 
     totals = next((values for _, values in rows("totals") if 0 <= values[1] <= MAX_SEQUENCE), None)
     total_bytes, last_sequence, _, _, secret = totals or (None, 0, 0, 0, b"")

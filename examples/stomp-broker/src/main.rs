@@ -125,7 +125,6 @@ async fn run(options: Options) -> Result {
         () = serve_until_signal => Ok(()),
         result = server.dispatch(&mut commits) => result,
     };
-    server.broker().log_last_discards();
     match &result {
         Ok(()) => status_line.log(&server),
         Err(error) => {

@@ -114,6 +114,7 @@ impl Server {
     pub async fn abort(&self, reason: String) {
         self.stop_reason.send_replace(Some(Stop::Failure(reason)));
         _ = timeout(ABORT_TIMEOUT, self.stop_reason.closed()).await;
+        self.broker().log_last_discards();
     }
 
     /// Stops reading from the clients, and waits until they have the receipts for all that they have sent so far.
@@ -126,6 +127,7 @@ impl Server {
             }
         };
         _ = timeout(FLUSH_TIMEOUT, flushed).await;
+        self.broker().log_last_discards();
         if self.broker().is_flushed() {
             let checkpoint = self.broker().checkpoint();
             if timeout(CHECKPOINT_TIMEOUT, checkpoint).await.is_err() {

@@ -143,7 +143,7 @@ class CorruptLog(StoreTest):
             self.assertEqual(set(query(broker.data / "new", kinds)), {(1,)}, report)
             self.assertLessEqual(query(broker.data / "new", "SELECT max(number) FROM queues")[0][0], 2)
 
-    def test_salvage_does_not_give_a_deleted_queue_the_name_of_its_successor(self) -> None:
+    def test_a_recreated_queue_keeps_its_name_unless_the_log_is_ambiguous(self) -> None:
         old = self.new_store_broker("CPP_BROKER")
         old.start()
         client = old.connect().subscribe("idle").publish("jobs", range(4), 9000)  # the lowest number is never stored
@@ -155,8 +155,32 @@ class CorruptLog(StoreTest):
             broker = self.lay_out(crash, flip(crash.log, at + 5000))
             report = self.salvage(broker)[1]
             rows = query(broker.data / "new", "SELECT name, body FROM messages JOIN queues ON number = key >> 45")
-            if jobs := {body[:2] for name, body in rows if name == b"jobs"}:
-                self.assertIn(b"15", jobs, report)
+            jobs = {body[:2] for name, body in rows if name == b"jobs"}
+            if jobs and b"15" not in jobs:
+                self.assertIn(at, crash.commit_ends(), report)  # only that looks like a log that was overwritten
+                self.assertIn(": 6 (it was also named 'jobs')", report)
+
+    def test_a_queue_that_was_created_over_a_corrupt_log_keeps_its_name(self) -> None:
+        for others in ["idle"], []:  # it gets a different number than the first time, or the same one
+            old = self.new_store_broker("CPP_BROKER")
+            old.start()
+            client = old.connect().publish("a", range(3), window=1)
+            damage = log_of(old).stat().st_size
+            client.publish("a", range(3, 9), window=1)
+            for queue in others:
+                client.subscribe(queue)
+            client.publish("jobs", range(10, 16), window=1)
+            old.kill()
+            crash = Crash(old.kind, old.database.read_bytes(), log_of(old).read_bytes(), set(), set())
+            earlier = self.lay_out(crash, crash.log[:damage])
+            earlier.start()
+            earlier.connect().publish("jobs", [99], 10)
+            earlier.kill()
+            log = log_of(earlier).read_bytes()
+            saved, report = self.salvage(broker := self.lay_out(crash, log + crash.log[len(log) :]))
+            rows = query(broker.data / "new", "SELECT name, body FROM messages JOIN queues ON number = key >> 45")
+            self.assertTrue((b"jobs", b"99 xxxxxxx") in rows, report)
+            self.assertIn(b"15", {body[:2] for body in saved}, report)
 
     def test_the_remains_of_failed_commits_are_neither_refused_nor_salvaged(self) -> None:
         for crash in (crash_of(kind, 20) for kind in KINDS):
