@@ -161,14 +161,14 @@ class CorruptLog(StoreTest):
                 self.assertIn(": 6 (it was also named 'jobs')", report)
 
     def test_a_queue_that_was_created_over_a_corrupt_log_keeps_its_name(self) -> None:
-        for others in ["idle"], []:  # it gets a different number than the first time, or the same one
+        for gets_another_number in True, False:
             old = self.new_store_broker("CPP_BROKER")
             old.start()
             client = old.connect().publish("a", range(3), window=1)
             damage = log_of(old).stat().st_size
             client.publish("a", range(3, 9), window=1)
-            for queue in others:
-                client.subscribe(queue)
+            if gets_another_number:
+                client.subscribe("idle")
             client.publish("jobs", range(10, 16), window=1)
             old.kill()
             crash = Crash(old.kind, old.database.read_bytes(), log_of(old).read_bytes(), set(), set())
