@@ -55,7 +55,7 @@ run_suite() {
             run "$1"
             ;;
         fan_out)
-            build fan_out -lsqlite3
+            build fan_out
             run fan_out 0 "${LOADS:-300}"
             ;;
         reservations) judge_producers "$1" "${LOADS:-700}" ;;

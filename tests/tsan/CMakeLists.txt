@@ -10,7 +10,7 @@ find_package(queuecore REQUIRED)
 find_package(SQLite3 REQUIRED)
 
 # Optimizing the fault tests of the examples would take longer than it saves.
-file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp)
+file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp ../examples/fan_out_test.cpp)
 set_source_files_properties(${example_tests} PROPERTIES COMPILE_OPTIONS -O0)
 
 file(GLOB sources CONFIGURE_DEPENDS *.cpp)

@@ -1,0 +1,158 @@
+// The log cache, subscriptions and connections of examples/fan_out, with a simulated store.
+#ifndef QUEUECORE_TESTS_EXAMPLES_FAN_OUT_CACHE_HPP
+#define QUEUECORE_TESTS_EXAMPLES_FAN_OUT_CACHE_HPP
+
+#include "fan_out_rig.hpp"
+#include "runner.hpp"
+
+inline void subscribers_do_not_read_or_count_the_same_body_twice() {
+    Rig rig(8 * MiB);
+    Topic& topic = rig.add_topic(30, 16 * KiB);
+    for (int i = 0; i < 100; ++i) rig.subscribe(topic);
+    rig.publish(topic, 30, 16 * KiB);
+    rig.drain();
+    CHECK_EQUAL(rig.started_reads, 1);
+    CHECK_AT_MOST(rig.memory.bytes(), 60 * 17 * KiB);
+}
+
+inline void an_unreadable_message_stalls_only_those_who_need_it() {
+    Rig rig(MiB, {1});
+    Topic& topic = rig.add_topic(100);
+    topic.unreadable = 10;
+    const Client& before = rig.subscribe(topic);
+    const Client& after = rig.subscribe(topic, rig.add_socket(), 11);
+    for (int i = 0; i < 1'000; ++i) rig.step();
+    CHECK_EQUAL(before.received, 9);
+    CHECK_EQUAL(after.received, 90);
+    CHECK_AT_MOST(rig.started_reads, 12); // the retries back off
+    topic.unreadable = 0;
+    rig.drain();
+}
+
+inline void a_read_that_never_returns_is_retried_in_another_slot() {
+    Rig rig(MiB, {2, 50});
+    const Client& client = rig.subscribe(rig.add_topic(100));
+    const auto hung = std::exchange(rig.reads, {});
+    rig.drain();
+    CHECK(rig.cancellations > 0);
+    rig.reads = hung;
+    rig.end_read();
+    rig.cache.finish(*hung.front());
+    CHECK_EQUAL(client.received, 100);
+}
+
+inline void a_store_that_is_slower_than_the_timeout_still_delivers() {
+    Rig rig(MiB, {1, 5});
+    const Client& client = rig.subscribe(rig.add_topic(6));
+    for (int i = 0; i < 3; ++i) {
+        rig.tick(8);
+        rig.end_read(0, 2);
+    }
+    CHECK_EQUAL(client.received, 6);
+}
+
+inline void the_cache_follows_a_changed_limit() {
+    Rig rig(4 * MiB);
+    Topic& topic = rig.add_topic();
+    for (const Bytes limit : {4 * MiB, MiB, 8 * MiB}) {
+        rig.memory.set_limit(limit);
+        rig.tick();
+        CHECK_AT_MOST(rig.memory.bytes(), limit * 9 / 10);
+        rig.publish(topic, limit / (8 * KiB), 8 * KiB);
+        CHECK_AT_MOST(limit * 8 / 10, rig.memory.bytes());
+    }
+}
+
+template <bool has_older_request>
+void a_full_cache_does_not_starve_a_large_reservation() {
+    bool is_granted = false;
+    Rig rig(MiB);
+    queuecore::Usage full_queue(100, &rig.memory);
+    full_queue.increase(100);
+    if (has_older_request) full_queue.reserve_async(1, [](qc_status) {});
+    rig.publish(rig.add_topic(), 1'000, KiB);
+    rig.memory.reserve_async(MiB / 2, [&](qc_status status) { is_granted = status == QC_OK; });
+    CHECK(!is_granted);
+    if (has_older_request) usleep(1'100'000); // so that it counts as stuck
+    rig.tick(has_older_request ? 1'000 : 1);
+    CHECK(is_granted);
+}
+
+inline void idle_neighbours_do_not_keep_the_pages_small() {
+    Rig rig(8 * MiB);
+    rig.memory.increase(5 * MiB);
+    rig.subscribe(rig.add_topic(1'000, 4 * KiB));
+    rig.drain();
+    CHECK_AT_MOST(rig.started_reads, 20);
+}
+
+inline void hung_subscribers_do_not_keep_the_pages_small() {
+    Rig rig(4 * MiB);
+    Socket& socket = rig.add_socket();
+    for (int i = 0; i < 100; ++i) rig.subscribe(rig.add_topic(20, 4 * KiB), socket, 1, 1).is_hung = true;
+    for (int i = 0; i < 1'100; ++i) rig.step();
+    rig.started_reads = 0;
+    rig.subscribe(rig.add_topic(1'000, 4 * KiB));
+    rig.drain();
+    CHECK_AT_MOST(rig.started_reads, 12);
+}
+
+inline void frozen_sockets_do_not_fill_the_memory() {
+    Rig rig(8 * MiB);
+    for (int i = 0; i < 20; ++i) {
+        Socket& socket = rig.add_socket();
+        for (int j = 0; j < 20; ++j) rig.subscribe(rig.add_topic(20, 16 * KiB), socket);
+    }
+    while (!rig.reads.empty()) rig.end_read();
+    Bytes unsent = 0;
+    for (const Socket& socket : rig.sockets) unsent += socket.unsent_bytes;
+    CHECK_AT_MOST(unsent, 8 * MiB / 16 + 20 * 2 * 17 * KiB);
+}
+
+inline void subscriptions_on_one_socket_do_not_evict_each_others_pages() {
+    Rig rig(4 * MiB);
+    Socket& socket = rig.add_socket();
+    for (int i = 0; i < 100; ++i) rig.subscribe(rig.add_topic(100, 4 * KiB), socket, 1, 2);
+    rig.subscribe(rig.add_topic(), socket);
+    rig.publish(rig.topics.rbegin()->second, 1, 300 * KiB); // fills the socket before any read ends
+    while (!rig.reads.empty()) rig.end_read();
+    rig.started_reads = 0;
+    for (int i = 0; i < 10; ++i) socket.flush();
+    while (rig.tick(), !rig.reads.empty()) rig.end_read();
+    CHECK_AT_MOST(rig.started_reads, 50);
+}
+
+inline void a_live_topic_does_not_starve_a_backlog_on_the_same_socket() {
+    Rig rig(MiB);
+    Socket& socket = rig.add_socket();
+    Topic& live = rig.add_topic();
+    const Client& backlog = rig.subscribe(rig.add_topic(5, 100 * KiB), socket);
+    rig.subscribe(live, socket);
+    for (int i = 0; i < 5; ++i) {
+        rig.publish(live, 1, 300 * KiB); // fills the socket during the read
+        rig.end_read();
+        rig.memory.increase(MiB); // evicts the page before the socket has room
+        rig.tick();
+        rig.memory.decrease(MiB);
+        socket.flush();
+        rig.tick();
+    }
+    CHECK_EQUAL(backlog.received, 5);
+}
+
+inline const std::vector<Test> cache_tests{
+    TEST(subscribers_do_not_read_or_count_the_same_body_twice),
+    TEST(an_unreadable_message_stalls_only_those_who_need_it),
+    TEST(a_read_that_never_returns_is_retried_in_another_slot),
+    TEST(a_store_that_is_slower_than_the_timeout_still_delivers),
+    TEST(the_cache_follows_a_changed_limit),
+    TEST(a_full_cache_does_not_starve_a_large_reservation<false>),
+    TEST(a_full_cache_does_not_starve_a_large_reservation<true>),
+    TEST(idle_neighbours_do_not_keep_the_pages_small),
+    TEST(hung_subscribers_do_not_keep_the_pages_small),
+    TEST(frozen_sockets_do_not_fill_the_memory),
+    TEST(subscriptions_on_one_socket_do_not_evict_each_others_pages),
+    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket),
+};
+
+#endif
