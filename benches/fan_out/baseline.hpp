@@ -104,11 +104,13 @@ class Baseline : public Design {
 template <typename Contender>
 Result simulate_best(const Workload& workload) {
     std::optional<Result> best;
+    double fewest_reads = INFINITY;
     for (const SocketLimit sockets : {SocketLimit{4, 0}, SocketLimit{16, 4 * KiB}}) {
         for (const long page_kib : {0, 16, 64, 256, 1'024}) {
             const Result result = simulate<Contender>(workload, page_kib * KiB, sockets);
             if (result.reads == 0) return result;
             if (!best || result.store_seconds < best->store_seconds) best = result;
+            best->fewest_reads = fewest_reads = std::min(fewest_reads, result.reads);
         }
     }
     return *best;

@@ -15,6 +15,9 @@ inline const std::pair<const char*, void (*)(Workload&)> cases[] = {
     {"Slow and hung subscribers among fast ones", [](Workload& w) {
          w.publish(w.topic(120, [&](Client& client, long i) { w.impair(client, i % 12, 2 * second); }), 2'000, 16 * KiB, ms, ms);
      }},
+    {"48 × 256 KiB to 1,000 slow sockets", [](Workload& w) {
+         w.publish(w.topic(1'000, [&](Client& client, long) { w.impair(client, 1, 0); }), 48, 256 * KiB, ms);
+     }},
     {"1,000 subscribers reconnect", [](Workload& w) {
          const auto scatter = [&](Client& client, long) {
              client.connects_at = w.dice.below(second);

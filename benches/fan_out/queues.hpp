@@ -8,7 +8,9 @@
 
 class Queues : public Design {
   public:
-    explicit Queues(Simulation& world, bool serves_topics = true) : world_(world), memory_(std::uint64_t(world.limit)) {
+    explicit Queues(Simulation& world, long reads_per_connection = 4, bool serves_topics = true)
+        : world_(world), memory_(std::uint64_t(world.limit)) {
+        const long max_reads = reads_per_connection * store_connections;
         group_.set_policy(queuecore::PagingPolicy::weighted_quotas);
         group_.set_max_reads(max_reads);
         for (int c = 0; c < int(world.clients.size()); ++c) {
@@ -52,8 +54,6 @@ class Queues : public Design {
     queuecore::Usage memory_;
 
   private:
-    static constexpr long max_reads = 4 * store_connections;
-
     struct Store {
         void read(queuecore::owning::Page<Body>& page) { design.read(client, page); }
         Queues& design;

@@ -30,6 +30,7 @@ struct Design {
 
 struct Result {
     double reads = 0, queue_reads = 0, store_seconds = 0, mean_seconds = 0, peak_mib = 0;
+    double fewest_reads = 0; // of all settings that a baseline has tried
 };
 
 class Simulation {

@@ -6,7 +6,8 @@
 // 1. While a subscription is in `blocked_`, a write is unfinished, and its completion resumes the blocked ones.
 // 2. Others can fill the socket while a subscription waits for a store read, and its page could be evicted before there
 //    is room again. So that this cannot repeat indefinitely, the lowest turn in `reading_` may send one message beyond
-//    the limit. That happens only once until the socket has drained to its limit.
+//    the limit. That happens only once until the socket has drained to its limit. A subscription whose read fails
+//    leaves `reading_`, so that it does not keep this right from the others.
 #ifndef FAN_OUT_CONNECTION_HPP
 #define FAN_OUT_CONNECTION_HPP
 
@@ -62,7 +63,8 @@ class Connection {
         std::uint64_t turn = 0;
     };
 
-    bool has_room() const { return unsent_bytes_ <= memory_.max_unsent_bytes(); }
+    // The number is limited too, because the references to tiny messages could outweigh their shared bodies.
+    bool has_room() const { return unsent_bytes_ <= memory_.max_unsent_bytes() && unsent_.size() < 128; }
 
     // Returns whether the sender may send one message now.
     bool admit(const Sender& sender) {

@@ -25,6 +25,7 @@ class Topics {
 
     /// Creates a durable subscription to the messages that are published from now on, unless it exists with this filter.
     /// A filter is the name of a topic, or "a/b/#" for all names that start with "a/b/", or "#" for all topics.
+    /// Names have 1 to 255 bytes, and may contain any character except '#'.
     void subscribe(SubscriptionId id, const std::string& filter) {
         const bool is_wildcard = filter.substr(filter.rfind('/') + 1) == "#";
         if (filter != "#") check_name(is_wildcard ? filter.substr(0, filter.size() - 1) : filter);
@@ -61,6 +62,8 @@ class Topics {
     /// Starts the deliveries to a connection, which takes over from any other. Destroy the connection to end them.
     void attach(Connection& connection, SubscriptionId id, std::size_t prefetch) {
         require(subscribers_.count(id) > 0, "the subscription does not exist");
+        // Acknowledgements out of order make the saved position grow with the prefetch.
+        require(prefetch <= 65'535, "the prefetch must not exceed 65,535");
         subscribers_.at(id).subscription.attach(connection, prefetch);
     }
 
@@ -105,7 +108,7 @@ class Topics {
     }
     static void check_name(const std::string& name) {
         require(!name.empty() && name.size() <= 255, "a topic or filter must have 1 to 255 bytes");
-        require(name.find('#') == std::string::npos, "'#' is allowed only as the last level of a filter");
+        require(name.find('#') == std::string::npos, "a topic cannot contain '#', and a filter only as its last level");
     }
 
     Log& add(SavedLog saved) {

@@ -88,7 +88,7 @@ inline void bad_input_is_refused_and_changes_nothing() {
         CHECK(is_refused([&] { server.topics.publish("#", "x"); }));
         CHECK(is_refused([&] { server.topics.publish("t", std::string(2 << 20, 'x')); }));
         CHECK(is_refused([&] { server.topics.attach(*server.connection, 2, 1); }));
-        CHECK(is_refused([&] { server.topics.attach(*server.connection, 1, 0); }));
+        for (const int prefetch : {0, 65'536}) CHECK(is_refused([&] { server.topics.attach(*server.connection, 1, prefetch); }));
         CHECK(!server.topics.ack(*server.broker.connect([](const auto&) {}).lock(), 1, 1));
         server.topics.publish("t", "2");
     });

@@ -20,6 +20,7 @@ inline void an_unreadable_message_stalls_only_those_who_need_it() {
     Topic& topic = rig.add_topic(100);
     topic.unreadable = 10;
     const Client& before = rig.subscribe(topic);
+    rig.end_read(); // it returns nine rows, and the next read starts at the unreadable one
     const Client& after = rig.subscribe(topic, rig.add_socket(), 11);
     for (int i = 0; i < 1'000; ++i) rig.step();
     CHECK_EQUAL(before.received, 9);
@@ -122,9 +123,14 @@ inline void subscriptions_on_one_socket_do_not_evict_each_others_pages() {
     CHECK_AT_MOST(rig.started_reads, 50);
 }
 
-inline void a_live_topic_does_not_starve_a_backlog_on_the_same_socket() {
+template <bool has_unreadable_sibling>
+void a_live_topic_does_not_starve_a_backlog_on_the_same_socket() {
     Rig rig(MiB);
     Socket& socket = rig.add_socket();
+    if (has_unreadable_sibling) {
+        rig.subscribe(rig.add_topic(1), socket).topic.unreadable = 1;
+        rig.end_read();
+    }
     Topic& live = rig.add_topic();
     const Client& backlog = rig.subscribe(rig.add_topic(5, 100 * KiB), socket);
     rig.subscribe(live, socket);
@@ -140,6 +146,62 @@ inline void a_live_topic_does_not_starve_a_backlog_on_the_same_socket() {
     CHECK_EQUAL(backlog.received, 5);
 }
 
+inline void an_evicted_body_is_not_copied_while_a_socket_holds_it() {
+    Rig rig(MiB);
+    Topic& topic = rig.add_topic(2);
+    topic.stored[2] = MiB;
+    for (int i = 0; i < 20; ++i) { // each needs a read for the first message, which returns the second one too
+        Socket& socket = *rig.subscribe(topic).socket;
+        rig.end_read();
+        socket.flush(1);
+    }
+    CHECK_AT_MOST(rig.memory.bytes(), MiB + 10 * KiB);
+    CHECK_EQUAL(rig.subscribe(topic, rig.add_socket(), 2).received, 1);
+}
+
+inline void retention_does_not_starve_a_subscriber_that_it_overtakes() {
+    Rig rig(MiB);
+    const Client& client = rig.subscribe(rig.add_topic(1'000, 64 * KiB));
+    for (int i = 0; i < 50; ++i) {
+        rig.publish(client.topic, 10, 64 * KiB); // several pages during each read
+        client.topic.trim(client.topic.last - 1'000);
+        rig.step();
+    }
+    CHECK_AT_MOST(50, client.received);
+}
+
+inline void an_outage_does_not_cost_a_read_per_subscriber() {
+    Rig rig(8 * MiB);
+    Topic& topic = rig.add_topic(300);
+    for (Sequence i = 0; i < 200; ++i) rig.subscribe(topic, rig.add_socket(), 1 + i * 77 % 200);
+    for (int i = 0; i < 200; ++i, rig.tick()) {
+        while (!rig.reads.empty()) rig.end_read(0, 0);
+    }
+    rig.started_reads = 0;
+    rig.drain();
+    CHECK_AT_MOST(rig.started_reads, 4);
+}
+
+inline void retries_of_hung_reads_do_not_take_all_slots() {
+    Rig rig(MiB, {4, 100});
+    for (int i = 0; i < 10; ++i) {
+        Topic& topic = rig.add_topic(10);
+        for (Sequence first = 1; first <= 10; ++first) rig.subscribe(topic, rig.add_socket(), first);
+    }
+    for (int i = 0; i < 1'000; ++i, rig.tick()) {
+        for (; rig.cancellations > 0; --rig.cancellations) rig.end_read(0, 0);
+    }
+    const Client& healthy = rig.subscribe(rig.add_topic(10));
+    CHECK_EQUAL(rig.reads.back()->log, healthy.topic.id);
+}
+
+inline void references_to_tiny_messages_do_not_fill_the_heap() {
+    Rig rig(8 * MiB);
+    const Client& client = rig.subscribe(rig.add_topic(), rig.add_socket(), 1, 1'000);
+    rig.publish(client.topic, 500, 1);
+    CHECK_EQUAL(client.received, 128);
+}
+
 inline const std::vector<Test> cache_tests{
     TEST(subscribers_do_not_read_or_count_the_same_body_twice),
     TEST(an_unreadable_message_stalls_only_those_who_need_it),
@@ -152,7 +214,13 @@ inline const std::vector<Test> cache_tests{
     TEST(hung_subscribers_do_not_keep_the_pages_small),
     TEST(frozen_sockets_do_not_fill_the_memory),
     TEST(subscriptions_on_one_socket_do_not_evict_each_others_pages),
-    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket),
+    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<false>),
+    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<true>),
+    TEST(an_evicted_body_is_not_copied_while_a_socket_holds_it),
+    TEST(retention_does_not_starve_a_subscriber_that_it_overtakes),
+    TEST(an_outage_does_not_cost_a_read_per_subscriber),
+    TEST(retries_of_hung_reads_do_not_take_all_slots),
+    TEST(references_to_tiny_messages_do_not_fill_the_heap),
 };
 
 #endif
