@@ -20,7 +20,7 @@ void run(Broker& broker, const Broker::Task& event) {
 }
 
 // The messages come from the cache if they fit in its 8 MiB, and otherwise from the store. Each acknowledgement is an
-// event of its own, and positions are committed continuously.
+// event of its own.
 double nanoseconds_per_delivery(std::size_t message_kib, std::size_t subscribers) {
     const example::TemporaryFile file;
     const queuecore::Usage memory(8 << 20);

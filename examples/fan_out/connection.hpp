@@ -13,7 +13,7 @@
 
 #include "log_store.hpp"
 
-#include <deque>
+#include <algorithm>
 #include <map>
 #include <set>
 
@@ -46,10 +46,12 @@ class Connection {
 
     /// Reports that the socket has taken the oldest `count` deliveries, and sends more.
     void on_sent(std::size_t count) {
-        for (; count > 0 && !unsent_.empty(); --count, unsent_.pop_front()) {
-            unsent_bytes_ -= unsent_.front()->memory.bytes();
-            memory_.end_send(*unsent_.front());
+        const auto end = unsent_.begin() + std::min(count, unsent_.size());
+        for (auto body = unsent_.begin(); body != end; ++body) {
+            unsent_bytes_ -= (*body)->memory.bytes();
+            memory_.end_send(**body);
         }
+        unsent_.erase(unsent_.begin(), end);
         while (!blocked_.empty() && has_room()) blocked_.begin()->second->pull();
     }
 
@@ -92,7 +94,7 @@ class Connection {
 
     TopicMemory& memory_;
     const Send send_;
-    std::deque<Body> unsent_;
+    std::vector<Body> unsent_;
     std::size_t unsent_bytes_ = 0;
     std::set<Sender*> senders_;
     std::map<std::uint64_t, Sender*> blocked_; // by turn

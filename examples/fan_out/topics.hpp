@@ -35,7 +35,7 @@ class Topics {
         const auto found = filters_.find(filter);
         const Log& log = found != filters_.end() ? *found->second : add(SavedLog{last_log_ + 1, filter});
         add(SavedSubscription{id, log.id, Position::at(log.last + 1)});
-        changed_subscribers_.insert(id);
+        changed_subscribers_.push_back(id);
     }
 
     /// Deletes the subscription and its backlog, if it exists.
@@ -45,7 +45,7 @@ class Topics {
         Subscriber& subscriber = found->second;
         subscriber.log.release(subscriber.saved_first);
         changed_logs_.insert(subscriber.log.id);
-        changed_subscribers_.insert(id);
+        changed_subscribers_.push_back(id);
         subscribers_.erase(found);
     }
 
@@ -73,7 +73,7 @@ class Topics {
         if (found == subscribers_.end()) return false;
         Subscription& subscription = found->second.subscription;
         if (!subscription.is_attached_to(connection) || !subscription.ack(sequence)) return false;
-        changed_subscribers_.insert(id);
+        if (!std::exchange(found->second.has_unsaved_acks, true)) changed_subscribers_.push_back(id);
         return true;
     }
 
@@ -100,6 +100,7 @@ class Topics {
             : log(log), saved_first(saved.position.first()), subscription(saved.id, log.cached, std::move(saved.position)) {}
         Log& log;
         Sequence saved_first;
+        bool has_unsaved_acks = false;
         Subscription subscription;
     };
 
@@ -137,7 +138,8 @@ class Topics {
 
     // ---- Commits, of which the broker runs one at a time
 
-    bool has_changes() const { return !changed_logs_.empty() || !changed_subscribers_.empty(); }
+    bool has_changed_logs() const { return !changed_logs_.empty(); }
+    bool has_changed_positions() const { return !changed_subscribers_.empty(); }
 
     Batch take_batch() {
         for (const SubscriptionId id : std::exchange(changed_subscribers_, {})) save_subscriber(id);
@@ -148,7 +150,8 @@ class Topics {
     void save_subscriber(SubscriptionId id) {
         const auto found = subscribers_.find(id);
         if (found == subscribers_.end()) return batch_.removed_subscriptions.push_back(id);
-        auto& [log, saved_first, subscription] = found->second;
+        auto& [log, saved_first, has_unsaved_acks, subscription] = found->second;
+        has_unsaved_acks = false;
         log.release(std::exchange(saved_first, subscription.position().first()));
         log.needed_from[saved_first] += 1;
         changed_logs_.insert(log.id);
@@ -182,7 +185,7 @@ class Topics {
     std::unordered_map<std::string, Log*> filters_;
     std::unordered_map<SubscriptionId, Subscriber> subscribers_;
     std::unordered_set<LogId> changed_logs_;
-    std::unordered_set<SubscriptionId> changed_subscribers_;
+    std::vector<SubscriptionId> changed_subscribers_; // duplicates are harmless
     Batch batch_;
     LogId last_log_ = 0;
 };

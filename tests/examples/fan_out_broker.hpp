@@ -132,6 +132,19 @@ inline void a_deleted_backlog_neither_delays_confirms_nor_stays_on_disk() {
     CHECK_EQUAL(observer.number("SELECT count(*) FROM subscriptions"), 0);
 }
 
+inline void acknowledgements_are_saved_even_if_nobody_waits_for_them() {
+    const example::TemporaryFile file;
+    Server server(file.path());
+    server.fill(2);
+    server.attach();
+    example::Sqlite observer(file.path());
+    for (const fan_out::Sequence sequence : {1, 2}) {
+        server.broker.post([&server, sequence] { CHECK(server.topics.ack(*server.connection, 1, sequence)); });
+        while (observer.number("SELECT first FROM logs") <= sequence) usleep(1000);
+        CHECK_EQUAL(observer.number("SELECT count(*) FROM log_messages"), 2 - sequence);
+    }
+}
+
 // Replaces the table with a view whose queries fail, or run until they are interrupted.
 template <bool hangs>
 void a_store_outage_loses_no_message() {
@@ -182,6 +195,7 @@ inline const std::vector<Test> broker_tests{
     TEST(bad_input_is_refused_and_changes_nothing),
     TEST(missed_messages_are_reported_until_acknowledged_even_after_restarts),
     TEST(a_deleted_backlog_neither_delays_confirms_nor_stays_on_disk),
+    TEST(acknowledgements_are_saved_even_if_nobody_waits_for_them),
     TEST(a_store_outage_loses_no_message<false>),
     TEST(a_store_outage_loses_no_message<true>),
     TEST(a_log_is_not_trimmed_if_the_position_cannot_be_saved),

@@ -7,6 +7,8 @@
 #include "../check.h"
 #include "../harness/units.hpp"
 
+#include <deque>
+
 using fan_out::LogCache, fan_out::Position, fan_out::Sequence;
 
 struct Topic {
