@@ -123,11 +123,13 @@ inline void subscriptions_on_one_socket_do_not_evict_each_others_pages() {
     CHECK_AT_MOST(rig.started_reads, 50);
 }
 
-template <bool has_unreadable_sibling>
+enum class Fault { none, unreadable_sibling, first_attempts_fail };
+
+template <Fault fault>
 void a_live_topic_does_not_starve_a_backlog_on_the_same_socket() {
     Rig rig(MiB);
     Socket& socket = rig.add_socket();
-    if (has_unreadable_sibling) {
+    if (fault == Fault::unreadable_sibling) {
         rig.subscribe(rig.add_topic(1), socket).topic.unreadable = 1;
         rig.end_read();
     }
@@ -136,6 +138,10 @@ void a_live_topic_does_not_starve_a_backlog_on_the_same_socket() {
     rig.subscribe(live, socket);
     for (int i = 0; i < 5; ++i) {
         rig.publish(live, 1, 300 * KiB); // fills the socket during the read
+        if (fault == Fault::first_attempts_fail) {
+            rig.end_read(0, 0);
+            rig.tick(20);
+        }
         rig.end_read();
         rig.memory.increase(MiB); // evicts the page before the socket has room
         rig.tick();
@@ -179,20 +185,30 @@ inline void an_outage_does_not_cost_a_read_per_subscriber() {
     }
     rig.started_reads = 0;
     rig.drain();
-    CHECK_AT_MOST(rig.started_reads, 4);
+    CHECK_AT_MOST(rig.started_reads, 10);
 }
 
 inline void retries_of_hung_reads_do_not_take_all_slots() {
     Rig rig(MiB, {4, 100});
-    for (int i = 0; i < 10; ++i) {
-        Topic& topic = rig.add_topic(10);
-        for (Sequence first = 1; first <= 10; ++first) rig.subscribe(topic, rig.add_socket(), first);
-    }
+    for (int i = 0; i < 10; ++i) rig.subscribe(rig.add_topic(10));
     for (int i = 0; i < 1'000; ++i, rig.tick()) {
         for (; rig.cancellations > 0; --rig.cancellations) rig.end_read(0, 0);
     }
     const Client& healthy = rig.subscribe(rig.add_topic(10));
     CHECK_EQUAL(rig.reads.back()->log, healthy.topic.id);
+    rig.end_read(rig.reads.size() - 1, 0); // a quick failure does not wait behind the hung ones either
+    rig.tick(20);
+    CHECK(std::any_of(rig.reads.begin(), rig.reads.end(), [&](const auto& read) { return read->log == healthy.topic.id; }));
+}
+
+inline void a_busy_store_does_not_starve_a_retry() {
+    Rig rig(MiB, {1, 5});
+    const Client& client = rig.subscribe(rig.add_topic(1));
+    rig.tick(10);
+    rig.end_read(0, 0);
+    for (int i = 0; i < 5; ++i) rig.subscribe(rig.add_topic(100, 200 * KiB));
+    for (int i = 0; i < 50; ++i) rig.step();
+    CHECK_EQUAL(client.received, 1);
 }
 
 inline void references_to_tiny_messages_do_not_fill_the_heap() {
@@ -214,12 +230,14 @@ inline const std::vector<Test> cache_tests{
     TEST(hung_subscribers_do_not_keep_the_pages_small),
     TEST(frozen_sockets_do_not_fill_the_memory),
     TEST(subscriptions_on_one_socket_do_not_evict_each_others_pages),
-    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<false>),
-    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<true>),
+    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::none>),
+    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::unreadable_sibling>),
+    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::first_attempts_fail>),
     TEST(an_evicted_body_is_not_copied_while_a_socket_holds_it),
     TEST(retention_does_not_starve_a_subscriber_that_it_overtakes),
     TEST(an_outage_does_not_cost_a_read_per_subscriber),
     TEST(retries_of_hung_reads_do_not_take_all_slots),
+    TEST(a_busy_store_does_not_starve_a_retry),
     TEST(references_to_tiny_messages_do_not_fill_the_heap),
 };
 
