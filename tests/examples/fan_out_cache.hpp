@@ -165,12 +165,14 @@ inline void an_evicted_body_is_not_copied_while_a_socket_holds_it() {
     CHECK_EQUAL(rig.subscribe(topic, rig.add_socket(), 2).received, 1);
 }
 
-inline void retention_does_not_starve_a_subscriber_that_it_overtakes() {
+// With the shorter retention, all but a few of the retained messages are cached.
+template <Count retained>
+void retention_does_not_starve_a_subscriber_that_it_overtakes() {
     Rig rig(MiB);
-    const Client& client = rig.subscribe(rig.add_topic(1'000, 64 * KiB));
+    const Client& client = rig.subscribe(rig.add_topic(retained, 64 * KiB));
     for (int i = 0; i < 50; ++i) {
         rig.publish(client.topic, 10, 64 * KiB); // several pages during each read
-        client.topic.trim(client.topic.last - 1'000);
+        client.topic.trim(client.topic.last - retained);
         rig.step();
     }
     CHECK_AT_MOST(50, client.received);
@@ -190,7 +192,10 @@ inline void an_outage_does_not_cost_a_read_per_subscriber() {
 
 inline void retries_of_hung_reads_do_not_take_all_slots() {
     Rig rig(MiB, {4, 100});
-    for (int i = 0; i < 10; ++i) rig.subscribe(rig.add_topic(10));
+    for (int i = 0; i < 10; ++i) {
+        Topic& topic = rig.add_topic(10);
+        for (Sequence first = 1; first <= 10; ++first) rig.subscribe(topic, rig.add_socket(), first);
+    }
     for (int i = 0; i < 1'000; ++i, rig.tick()) {
         for (; rig.cancellations > 0; --rig.cancellations) rig.end_read(0, 0);
     }
@@ -234,7 +239,8 @@ inline const std::vector<Test> cache_tests{
     TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::unreadable_sibling>),
     TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::first_attempts_fail>),
     TEST(an_evicted_body_is_not_copied_while_a_socket_holds_it),
-    TEST(retention_does_not_starve_a_subscriber_that_it_overtakes),
+    TEST(retention_does_not_starve_a_subscriber_that_it_overtakes<1'000>),
+    TEST(retention_does_not_starve_a_subscriber_that_it_overtakes<15>),
     TEST(an_outage_does_not_cost_a_read_per_subscriber),
     TEST(retries_of_hung_reads_do_not_take_all_slots),
     TEST(a_busy_store_does_not_starve_a_retry),
