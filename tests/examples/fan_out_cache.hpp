@@ -178,6 +178,18 @@ void retention_does_not_starve_a_subscriber_that_it_overtakes() {
     CHECK_AT_MOST(50, client.received);
 }
 
+inline void a_later_read_does_not_void_one_that_retention_has_overtaken() {
+    Rig rig(MiB);
+    const Client& client = rig.subscribe(rig.add_topic(1'000, 64 * KiB));
+    client.topic.trim(500);
+    rig.subscribe(client.topic, rig.add_socket(), 500);
+    client.topic.trim(600);
+    CHECK_EQUAL(rig.reads.size(), 2);
+    rig.end_read();
+    CHECK(client.received > 0);
+    rig.drain();
+}
+
 inline void an_outage_does_not_cost_a_read_per_subscriber() {
     Rig rig(8 * MiB);
     Topic& topic = rig.add_topic(300);
@@ -241,6 +253,7 @@ inline const std::vector<Test> cache_tests{
     TEST(an_evicted_body_is_not_copied_while_a_socket_holds_it),
     TEST(retention_does_not_starve_a_subscriber_that_it_overtakes<1'000>),
     TEST(retention_does_not_starve_a_subscriber_that_it_overtakes<15>),
+    TEST(a_later_read_does_not_void_one_that_retention_has_overtaken),
     TEST(an_outage_does_not_cost_a_read_per_subscriber),
     TEST(retries_of_hung_reads_do_not_take_all_slots),
     TEST(a_busy_store_does_not_starve_a_retry),
