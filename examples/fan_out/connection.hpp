@@ -7,7 +7,7 @@
 // 2. Others can fill the socket while a subscription waits for a store read, and its page could be evicted before there
 //    is room again. So that this cannot repeat indefinitely, the lowest turn in `reading_` may send one message beyond
 //    the limit. That happens only once until the socket has drained to its limit. A subscription whose read fails
-//    leaves `reading_` until a retry succeeds, so that it does not keep this right from the others.
+//    leaves `reading_` until a retry succeeds, so that an unreadable log cannot starve the others.
 #ifndef FAN_OUT_CONNECTION_HPP
 #define FAN_OUT_CONNECTION_HPP
 

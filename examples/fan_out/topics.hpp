@@ -59,7 +59,7 @@ class Topics {
         for (std::size_t end = 0; (end = topic.find('/', end)) != std::string::npos;) append(topic.substr(0, ++end) + '#', body);
     }
 
-    /// Starts the deliveries to a connection, which takes over from any other. Destroy the connection to end them.
+    /// Starts the deliveries to a connection, which takes over from any other. They end with Broker::disconnect().
     void attach(Connection& connection, SubscriptionId id, std::size_t prefetch) {
         require(subscribers_.count(id) > 0, "the subscription does not exist");
         // Acknowledgements out of order make the saved position grow with the prefetch.
@@ -109,7 +109,7 @@ class Topics {
     }
     static void check_name(const std::string& name) {
         require(!name.empty() && name.size() <= 255, "a topic or filter must have 1 to 255 bytes");
-        require(name.find('#') == std::string::npos, "a topic cannot contain '#', and a filter only as its last level");
+        require(name.find('#') == std::string::npos, "'#' is not allowed in a topic, and must be the last level of a filter");
     }
 
     Log& add(SavedLog saved) {
