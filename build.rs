@@ -51,8 +51,8 @@ mod header {
     use super::*;
 
     /// In the order of the header.
-    const PARTS: [&str; 7] =
-        ["common", "history", "usage", "cursor", "group", "delivery_stats", "diagnostics"];
+    const PARTS: [&str; 8] =
+        ["common", "history", "usage", "cursor", "group", "delivery_stats", "diagnostics", "read_causes"];
 
     pub fn write() -> Result<(), Box<dyn Error>> {
         println!("cargo::rerun-if-changed=cbindgen.toml");

@@ -95,10 +95,10 @@ check_calls() {
     LD_LIBRARY_PATH=$target/release "$with_timeout" "$calls/wrappers" >"$calls/accepted.txt"
     tests/compat/compare_calls.py "$calls/accepted.txt" "$calls/today" "${folders[@]}"
     # An explicit instantiation compiles methods that the program never calls, and eager binding requires their functions.
-    g++ -std=c++17 -Iinclude -include tests/owning/host.hpp -x c++ -c - -o "$calls/instantiated.o" \
-        <<<'template class queuecore::owning::Group<Body, Journal>;'
+    g++ -std=c++17 -Iinclude -include tests/owning/host.hpp -include queuecore/shared_group.hpp -x c++ -c - -o "$calls/instantiated.o" \
+        <<<'template class queuecore::owning::Group<Body, Journal>; template class queuecore::owning::SharedGroup<Body, Journal>;'
     nm --undefined-only "$calls/instantiated.o" | grep -oP ' \Kqc_\w+' | while read -r name; do
-        grep --quiet "$name(" "$calls/0.2.9/queuecore.h" || { echo "Instantiating owning::Group requires $name" >&2 && exit 1; }
+        grep --quiet "$name(" "$calls/0.2.9/queuecore.h" || { echo "Instantiating a group requires $name" >&2 && exit 1; }
     done
     pass "existing methods call no function that their library may lack"
 }

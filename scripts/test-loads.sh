@@ -50,7 +50,7 @@ judge_producers() {
 
 run_suite() {
     case $1 in
-        cases | paging | read_ahead | read_limit | release_body | restarts | shared_sockets | steps | weighted_quotas)
+        cases | paging | read_ahead | read_causes | read_limit | release_body | restarts | seeded_read_causes | shared_sockets | steps | weighted_quotas)
             build "$1"
             run "$1"
             ;;
@@ -76,10 +76,10 @@ run_suites() {
         case $name in
             *+weighted) WEIGHTED=1 run_suites "${name%+weighted}" ;;
             *+ahead) READ_AHEAD=1 run_suites "${name%+ahead}" ;;
-            all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers}+ahead ;;
+            all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers,seeded_read_causes}+ahead ;;
             both_policies) run_suites {without_ahead,all_ahead}{,+weighted} ;;
             sample) run_suites without_ahead {two_groups,cases,release_body,shared_sockets}+weighted weighted_quotas restarts ;;
-            without_ahead) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead read_limit release_body shared_sockets steps fan_out ;;
+            without_ahead) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead {,seeded_}read_causes read_limit release_body shared_sockets steps fan_out ;;
             producers) run_suites cases beside_caches standing_notices reservations admissions stalls slow_disk idle_queues ;;
             *) run_suite "$name" ;;
         esac

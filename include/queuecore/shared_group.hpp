@@ -138,6 +138,19 @@ class SharedGroup {
     /// pages. It takes no lock, so you can call it from any thread or callback.
     qc_catch_up_stats catch_up_stats() const { return group_.catch_up_stats(); }
 
+    /// Returns how many of the group's completed store reads had each ReadCause, which shows why pages are short.
+    /// It takes no lock, so you can call it from any thread or callback.
+    ///
+    /// The counts include queues that have been removed, and never decrease. They add up to `fetches` in stats(), minus
+    /// the reads that are in progress or whose queue was removed before they completed.
+    ///
+    /// Throws an Error with QC_ERR_MISUSE if the loaded library is older than 0.2.10.
+    template <typename = void>
+    ReadCauses read_causes() const {
+        // This is a template, so that an explicit instantiation of the class does not require 0.2.10.
+        return group_.read_causes();
+    }
+
     /// Returns the number of queues whose read is waiting for its turn under Group::set_max_reads(), not counting reads
     /// in progress. It takes no lock, so you can call it from any thread or callback.
     std::uint64_t queued_reads() const { return group_.queued_reads(); }

@@ -6,9 +6,10 @@
 
 use super::backlog::Range;
 use super::end_of_call::Notify;
-use super::policy::{lending, reading};
+use super::policy::lending;
+use super::policy::reading::{self, Bound};
 use super::pull::NextRange;
-use super::{Cursor, Message, Store};
+use super::{Cursor, Message, ReadCause, Store};
 use crate::usage::Source;
 
 /// What the next read would ask for, if memory were no concern. It holds until the cursor changes.
@@ -28,13 +29,12 @@ pub(crate) struct NextPage {
 }
 
 impl<S: Store> Cursor<S> {
-    /// Returns `None` if no read can start, or the size of the messages is unknown. `page_bytes` is the broker's
-    /// option, which a quota may have replaced in the cursor.
-    pub(crate) fn next_page(&self, page_bytes: u64) -> Option<NextPage> {
+    /// Returns `None` if no read can start, or the size of the messages is unknown.
+    pub(crate) fn next_page(&self) -> Option<NextPage> {
         let NextRange::Readable(range) = self.next_range() else { return None };
         let message_bytes = self.reader.largest_bytes()?.max(1);
         let messages = self.options.page_messages as u64;
-        let max_bytes = message_bytes.saturating_mul(messages).min(page_bytes);
+        let max_bytes = message_bytes.saturating_mul(messages).min(self.full_page_bytes);
         Some(NextPage {
             messages,
             bytes: max_bytes.max(message_bytes),
@@ -61,9 +61,10 @@ impl<S: Store> Cursor<S> {
             if !is_reserved {
                 return;
             }
-            let max_messages = page.messages.min(page.range.sequences()) as usize;
+            let messages = Bound::full_page(page.messages.min(page.range.sequences()));
             let reads_before = cursor.reader.totals().reads;
-            let read = cursor.new_read(page.range, max_messages, page.max_bytes).ahead(spare_bytes);
+            let read =
+                cursor.new_read(page.range, messages, Bound::full_page(page.max_bytes)).ahead(spare_bytes);
             // If an allocation has failed before the store was asked, there was no read.
             if let Err(error) = cursor.ask_store(read, cursor.account.reserved())
                 && cursor.reader.totals().reads > reads_before
@@ -73,11 +74,21 @@ impl<S: Store> Cursor<S> {
         });
     }
 
-    /// Returns whether a page that nobody needs yet is paid for. It never borrows.
-    pub(super) fn reserve_rest_if_free(&mut self, page: &[Message], spare_bytes: u64) -> bool {
+    /// Pays for a page that nobody needs yet, or returns why it has to be dropped. It never borrows.
+    pub(super) fn reserve_rest_if_free(
+        &mut self,
+        page: &[Message],
+        spare_bytes: u64,
+    ) -> Result<(), ReadCause> {
         let bytes: u64 = page.iter().map(|message| u64::from(message.size_bytes)).sum();
         let missing = bytes.saturating_sub(self.account.reserved().bytes());
-        bytes <= spare_bytes
-            && (missing == 0 || self.account.try_reserve(Source::Free, lending::free_page_goal(missing)))
+        if bytes > spare_bytes {
+            // One message has outgrown the whole page, which can happen at any usage.
+            return Err(ReadCause::FullPage);
+        }
+        if missing > 0 && !self.account.try_reserve(Source::Free, lending::free_page_goal(missing)) {
+            return Err(ReadCause::Memory);
+        }
+        Ok(())
     }
 }

@@ -18,4 +18,5 @@ mod group;
 mod history;
 mod object;
 mod per_message;
+mod read_causes;
 mod usage;

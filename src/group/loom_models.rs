@@ -284,6 +284,24 @@ fn a_scraper_sees_no_result_without_its_read() {
 }
 
 #[test]
+fn a_scraper_sees_no_cause_without_its_read() {
+    group_model(2, || {
+        let (mut group, queue) = group_with_queue(&tracker(0, None));
+        group.open(queue, 1, 1).expect("a valid range");
+        let monitor = group.monitor();
+        let completed = || monitor.read_causes().iter().map(|(_, reads)| reads).sum::<u64>();
+        let dispatcher = spawn(move || {
+            _ = group.pull(queue, 1, |_| {});
+            group
+        });
+        let (seen_completed, seen_reads) = (completed(), monitor.detailed_stats().fetches);
+        dispatcher.join().expect("no panic");
+        assert!(seen_completed <= seen_reads, "{seen_completed} of {seen_reads} reads have completed");
+        assert_eq!(completed(), 1);
+    });
+}
+
+#[test]
 fn a_scraper_sees_no_acknowledgement_without_its_delivery() {
     group_model(2, || {
         let (mut group, queue) = group_with_queue(&tracker(0, None));

@@ -36,7 +36,8 @@
 //!   that.
 //! - **No cost without memory pressure.** While every tracker is below 70 % of its limit, the group evicts nothing and
 //!   shortens no page to save memory, unless a producer or a read lacks memory, or a low-watermark notification
-//!   (`notify_below`) is pending or was within the last 1,000 ticks.
+//!   (`notify_below`) is pending or was within the last 1,000 ticks. Failed reads and growing messages shorten pages at
+//!   any usage.
 //!
 //! The group also evicts cached messages for a producer whose reservation is waiting or was refused, and for a pending
 //! low-watermark notification. The manual describes which caches are evicted and how far, and states the guarantees in
@@ -135,7 +136,9 @@ pub use policy::PagingPolicy;
 pub use slots::QueueId;
 #[cfg(all(feature = "capi", not(loom)))]
 pub(crate) use slots::unknown_queue;
-pub use stats::{DetailedGroupStats, Monitor, Stats};
+pub use stats::{DetailedGroupStats, Monitor, ReadCauses, Stats};
+
+pub use crate::cursor::ReadCause;
 
 use crate::cursor::{self, Message, Store};
 use crate::error::{Error, Result};
@@ -454,6 +457,23 @@ impl<S: Store> Group<S> {
     /// threading rules.
     pub fn detailed_stats(&self) -> DetailedGroupStats {
         self.index.counters().detailed_stats()
+    }
+
+    /// Returns how many of the group's completed store reads had each [`ReadCause`], which shows why pages are short.
+    ///
+    /// It runs no callbacks. Other threads can get the same counts from a [`monitor`](Group::monitor).
+    pub fn read_causes(&self) -> ReadCauses {
+        self.index.counters().read_causes()
+    }
+
+    /// Returns why the queue's last completed store read did not load more messages, or `None` if none has completed.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue is not in this group.
+    pub fn last_read_cause(&self, queue: QueueId) -> Result<Option<ReadCause>> {
+        Ok(self.queues.get(queue)?.cursor.last_read_cause())
     }
 
     /// Returns a handle through which any thread can read the group's statistics, even during a call of the group.

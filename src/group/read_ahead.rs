@@ -104,7 +104,7 @@ impl<S: Store> Group<S> {
     #[inline(never)]
     pub(super) fn read_ahead(&mut self, slot: Slot, in_flight_bytes_before: u64) {
         let Some(queue) = self.queues.at(slot).filter(|queue| queue.has_delivered()) else { return };
-        let Some(page) = queue.cursor.next_page(queue.page_bytes) else { return };
+        let Some(page) = queue.cursor.next_page() else { return };
         let cached_bytes = queue.cursor.evictable_bytes();
         if !is_due(&page, queue.cursor.cached_messages(), cached_bytes) {
             return;

@@ -37,7 +37,7 @@ use super::lists::{Lists, Slot, grow_to};
 use super::queue::Queue;
 use super::rules::MAX_STEPS_PER_CALL;
 use super::stats::Counters;
-use crate::cursor::{ReadGate, ReadTotals, Store, Wait};
+use crate::cursor::{CauseCounts, ReadGate, ReadTotals, Store, Wait};
 use crate::error::Result;
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
@@ -57,6 +57,7 @@ pub struct ReadLine {
 #[derive(Clone, Copy)]
 pub struct ReadState {
     totals: ReadTotals,
+    causes: CauseCounts,
     has_read_slot: bool,
 }
 
@@ -69,7 +70,11 @@ impl<S: Store> Queue<S> {
 
     #[inline]
     pub fn read_state(&self) -> ReadState {
-        ReadState { totals: self.cursor.read_totals(), has_read_slot: self.cursor.is_reading_first_attempt() }
+        ReadState {
+            totals: self.cursor.read_totals(),
+            causes: self.cursor.cause_counts(),
+            has_read_slot: self.cursor.is_reading_first_attempt(),
+        }
     }
 }
 
@@ -145,6 +150,7 @@ impl ReadLine {
         let after = queue.read_state();
         self.running = self.running + u64::from(after.has_read_slot) - u64::from(before.has_read_slot);
         counters.count_reads(before.totals, after.totals);
+        counters.count_causes(before.causes, after.causes);
     }
 
     /// A queue is removed. Its read no longer counts, because the broker will not report its end.

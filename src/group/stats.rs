@@ -4,11 +4,11 @@
 //! # Invariants
 //! 1. Only the group's thread writes. It updates a counter where the event happens, instead of copying all of them
 //!    after each call, which keeps a cached message cheap.
-//! 2. A thread that sees the failure or the messages of a read also sees the read. Otherwise a scraper could subtract
-//!    more failures than there are reads, or divide by zero reads.
+//! 2. A thread that sees the failure, the cause or the messages of a read also sees the read. Otherwise a scraper could
+//!    subtract more failures than there are reads, or divide by zero reads.
 //! 3. Likewise, a thread that sees the end of a delivery also sees the delivery.
 
-use crate::cursor::{DeliveryStats, Evicted, ReadTotals};
+use crate::cursor::{CauseCounts, DeliveryStats, Evicted, READ_CAUSES, ReadCause, ReadTotals};
 use crate::memory::Shared;
 use crate::sync::{AtomicU64, Ordering::*};
 
@@ -68,6 +68,32 @@ pub struct DetailedGroupStats {
     pub queued_reads: u64,
 }
 
+/// A snapshot of a group's completed store reads, each counted under exactly one [`ReadCause`].
+///
+/// The counts start at the group's creation, include queues that have been removed, and never decrease. They add up to
+/// [`fetches`](DetailedGroupStats::fetches), minus the reads that are in progress or whose queue was removed before
+/// they completed.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub struct ReadCauses([u64; READ_CAUSES]);
+
+impl ReadCauses {
+    /// Returns the number of reads with this cause.
+    pub fn get(&self, cause: ReadCause) -> u64 {
+        self.0[cause as usize]
+    }
+
+    /// Returns each cause in [`ReadCause::ALL`] with its number of reads, even if that is 0.
+    pub fn iter(&self) -> impl Iterator<Item = (ReadCause, u64)> + use<> {
+        ReadCause::ALL.iter().copied().zip(self.0)
+    }
+}
+
+impl std::fmt::Debug for ReadCauses {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
+    }
+}
+
 /// Reads a group's statistics from any thread, for example for a metrics exporter, without waiting for the event loop.
 ///
 /// Get one from the group's `monitor`, and clone it as needed. It may outlive its group, and then reports no queues and
@@ -91,6 +117,14 @@ impl Monitor {
     /// nor a delivery later than its acknowledgement.
     pub fn detailed_stats(&self) -> DetailedGroupStats {
         self.0.detailed_stats()
+    }
+
+    /// Returns how many of the group's completed store reads had each [`ReadCause`], which shows why pages are short.
+    ///
+    /// Any thread may call it at any time. The counts are read one by one, but their sum never exceeds the `fetches`
+    /// that the same thread reads afterwards.
+    pub fn read_causes(&self) -> ReadCauses {
+        self.0.read_causes()
     }
 }
 
@@ -151,6 +185,7 @@ pub(super) struct Counters {
     loaded: Counter,
     catch_up_reads: Counter,
     catch_up_loaded: Counter,
+    read_causes: [Counter; READ_CAUSES],
 }
 
 impl Counters {
@@ -171,6 +206,20 @@ impl Counters {
             self.catch_up_reads.add(after.reads - after.failed_reads);
             self.catch_up_loaded.add(after.loaded);
         }
+    }
+
+    /// Adds the reads that one queue has completed in a call. It must follow `count_reads`, for invariant 2.
+    #[inline]
+    pub fn count_causes(&self, before: CauseCounts, after: CauseCounts) {
+        for (cause, counter) in self.read_causes.iter().enumerate() {
+            if after[cause] != before[cause] {
+                counter.add(after[cause].wrapping_sub(before[cause]).into());
+            }
+        }
+    }
+
+    pub fn read_causes(&self) -> ReadCauses {
+        ReadCauses(self.read_causes.each_ref().map(Counter::get))
     }
 
     /// Sets the numbers of queues to 0, for a monitor that outlives its group.

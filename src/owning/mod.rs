@@ -92,7 +92,9 @@ mod queue;
 pub mod read_pool;
 
 pub use crate::cursor::MESSAGE_OVERHEAD_BYTES;
-pub use crate::group::{DetailedGroupStats, Monitor, PagingPolicy, QueueId, QueueOptions, Stats};
+pub use crate::group::{
+    DetailedGroupStats, Monitor, PagingPolicy, QueueId, QueueOptions, ReadCause, ReadCauses, Stats,
+};
 pub use deliveries::{Deliveries, Delivery, MessageRef};
 pub use outcomes::{PullError, PushError, Pushed, Settled, Write};
 pub use page::Page;
@@ -395,6 +397,21 @@ impl<S: Store> Group<S> {
     /// at the [read limit](Group::set_max_reads).
     pub fn detailed_stats(&self) -> DetailedGroupStats {
         self.raw.detailed_stats()
+    }
+
+    /// Returns how many of the group's completed store reads had each [`ReadCause`], which shows why pages are short.
+    ///
+    /// Other threads can get the same counts from a [`monitor`](Group::monitor).
+    pub fn read_causes(&self) -> ReadCauses {
+        self.raw.read_causes()
+    }
+
+    /// Returns why the queue's last completed store read did not load more messages, or `None` if none has completed.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
+    pub fn last_read_cause(&self, queue: QueueId) -> Result<Option<ReadCause>> {
+        self.raw.last_read_cause(queue)
     }
 
     /// Returns a handle through which any thread can read the group's statistics, for example to export metrics.

@@ -355,6 +355,30 @@ static void test_a_short_backlog_is_no_memory_shortage(void) {
     finish(broker);
 }
 
+static void test_an_exporter_can_list_the_causes_of_reads_without_knowing_them(void) {
+    qc_usage *broker = new_broker();
+    queue reader = {0};
+    qc_message message;
+    size_t count = 0;
+    uint64_t reads = 0;
+    int cause = -1;
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&reader, NULL) == QC_OK);
+    CHECK(qc_group_open(group, reader.id, 1, 2) == QC_OK && qc_group_pull(group, reader.id, 1, &message, &count) == QC_OK);
+    CHECK_EQUAL(qc_group_consumers_left(group, reader.id), QC_OK);
+    CHECK_EQUAL(qc_group_get_last_read_cause(group, reader.id, NULL), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_get_last_read_cause(group, reader.id, &cause), QC_OK);
+    CHECK_EQUAL(cause, QC_READ_CAUSE_END_OF_BACKLOG);
+    CHECK_EQUAL(qc_group_get_read_cause_count(group, cause, NULL), QC_ERR_MISUSE);
+    for (cause = 1; qc_read_cause_name(cause) != NULL; ++cause) {
+        CHECK_EQUAL(qc_group_get_read_cause_count(group, cause, &reads), QC_OK);
+        CHECK_EQUAL(reads, strcmp(qc_read_cause_name(cause), "end_of_backlog") == 0);
+    }
+    CHECK(cause > QC_READ_CAUSE_STORE_STOPPED);
+    CHECK_EQUAL(qc_group_get_read_cause_count(group, cause, &reads), QC_ERR_INVALID);
+    CHECK_EQUAL(qc_group_get_read_cause_count(group, QC_READ_CAUSE_NONE, &reads), QC_ERR_INVALID);
+    finish(broker);
+}
+
 static void test_a_released_body_is_freed_once_and_never_returned(void) {
     qc_usage *broker = new_broker(), *usage = NULL;
     queue orders = {.calls_group = 1};
@@ -459,6 +483,7 @@ int main(void) {
     test_a_released_body_is_freed_once_and_never_returned();
     test_a_queued_read_starts_in_next_ready();
     test_a_short_backlog_is_no_memory_shortage();
+    test_an_exporter_can_list_the_causes_of_reads_without_knowing_them();
     test_a_removed_message_is_no_acknowledgement();
     test_read_ahead_and_its_refusal();
     test_queues_are_listed_once_while_others_are_removed();

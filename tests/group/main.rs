@@ -17,6 +17,7 @@ mod pages;
 mod producers;
 mod queues;
 mod random;
+mod read_causes;
 mod read_limit;
 mod readiness;
 mod reclaim;

@@ -124,6 +124,7 @@ impl Drop for Queue {
 
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
 struct Reads {
+    completed: u64,
     fetches: u64,
     failed_fetches: u64,
     loaded: u64,
@@ -446,6 +447,7 @@ impl Dispatcher {
     fn add_reads(&self, sum: Reads, id: QueueId) -> Reads {
         let model = self.group.store(id).unwrap();
         Reads {
+            completed: sum.completed + model.fetches - u64::from(model.started.is_some()),
             fetches: sum.fetches + model.fetches,
             failed_fetches: sum.failed_fetches + model.failed_fetches,
             loaded: sum.loaded + self.group.queue_stats(id).unwrap().totals.loaded,
@@ -456,7 +458,8 @@ impl Dispatcher {
         let DetailedGroupStats { fetches, failed_fetches, loaded, .. } =
             self.group.monitor().detailed_stats();
         let of_all = self.queues.iter().fold(self.reads_of_removed, |sum, id| self.add_reads(sum, *id));
-        assert_eq!(Reads { fetches, failed_fetches, loaded }, of_all);
+        let completed = self.group.read_causes().iter().map(|(_, reads)| reads).sum();
+        assert_eq!(Reads { completed, fetches, failed_fetches, loaded }, of_all);
     }
 
     fn check_list(&self) {

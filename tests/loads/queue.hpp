@@ -39,6 +39,9 @@ class Connections {
     std::vector<Nanoseconds> busy_until_;
 };
 
+// Why the store has ended a page.
+enum class PageEnd { no_more_rows, no_room, stopped_early, failed };
+
 struct World {
     Schedule schedule;
     Dice dice{7};
@@ -48,6 +51,8 @@ struct World {
     bool releases_manually = false; // instead: release_body() when a write completes, from 50 % usage
     Nanoseconds send_time = network_delay;
     bool reads_ahead = std::getenv("READ_AHEAD") != nullptr;
+    // Runs inside each read. If that is asynchronous, the event that it returns runs once the group has its result.
+    std::function<Schedule::Event(qc_queue_id, PageEnd)> on_read = [](qc_queue_id /*queue*/, PageEnd /*end*/) { return [] {}; };
 
     // Returns a time, give or take a quarter.
     Nanoseconds about(Nanoseconds time) { return time * (750 + dice.below(501)) / 1000; }
@@ -362,25 +367,33 @@ class BasicQueue : public queuecore::Store {
         if (reads_fail_after > 0) return fail_after(reads_fail_after);
         if (first + max_messages > first_unreadable) return fail_after(world_.disk.read_time);
         // Such a store stops at the end of each block of 32 messages.
-        if (world_.disk.returns_short_pages) max_messages = std::min(max_messages, 32 - row_from(first) % 32);
+        const std::size_t rest_of_block = world_.disk.returns_short_pages ? 32 - row_from(first) % 32 : SIZE_MAX;
         Page page(max_messages, max_bytes);
-        for (std::size_t at = row_from(first); at < rows_.size() && rows_[at].sequence <= last; ++at) {
+        PageEnd end = PageEnd::no_more_rows;
+        for (std::size_t at = row_from(first); end == PageEnd::no_more_rows && at < rows_.size() && rows_[at].sequence <= last; ++at) {
             const Row& row = rows_[at];
             CHECK(!row.is_uncommitted);
-            if (!row.is_deleted && !page.add({row.sequence, 0, row.bytes, 0})) break;
+            if (!row.is_deleted && !page.add({row.sequence, 0, row.bytes, 0})) end = PageEnd::no_room;
+            if (page.messages.size() > rest_of_block) {
+                page.messages.pop_back();
+                end = PageEnd::stopped_early;
+            }
         }
+        const Schedule::Event on_end = world_.on_read(id_, end);
         counts.reads += 1;
         counts.loaded += page.messages.size();
         if (world_.disk.read_time == 0 || answers_at_once) return page.copy_to(out);
         Nanoseconds time = world_.about(world_.disk.read_time);
         for (const qc_message& row : page.messages) time += world_.disk.time_per_row + world_.disk.time_per_mib * row.size_bytes / MiB;
-        return start_read(time, [this, page] { group_.fetched(id_, page.messages.data(), page.messages.size()); });
+        return start_read(time, [this, page] { group_.fetched(id_, page.messages.data(), page.messages.size()); }, on_end);
     }
 
-    std::size_t start_read(Nanoseconds time, const Schedule::Event& finish) {
+    std::size_t start_read(Nanoseconds time, const Schedule::Event& finish, const Schedule::Event& on_end) {
         if (connections != nullptr) time = connections->occupy(world_.schedule.now(), time);
-        world_.schedule.after(time, [this, finish] {
-            if (!is_removed_) finish();
+        world_.schedule.after(time, [this, finish, on_end] {
+            if (is_removed_) return;
+            finish();
+            on_end();
         });
         return QC_FETCH_STARTED;
     }
@@ -389,7 +402,7 @@ class BasicQueue : public queuecore::Store {
 
     std::size_t fail_after(Nanoseconds time) {
         has_failed_read_ = true;
-        return start_read(time, [this] { group_.fetch_failed(id_); });
+        return start_read(time, [this] { group_.fetch_failed(id_); }, world_.on_read(id_, PageEnd::failed));
     }
 
     // The index of the first row from a sequence on.

@@ -36,6 +36,7 @@ TESTS_OF_FILE = {
     "read_ahead.txt": READ_AHEAD_LOADS,
     "weights.txt": WEIGHTED_LOADS,
     "reclaim.txt": RECLAIM_TESTS,
+    "read_causes.txt": {"read_causes.rs": "timeout 600 cargo test --locked --quiet --test group read_causes::"},
 }
 
 

@@ -6,19 +6,22 @@
 //!
 //! # Why a page has fewer messages than `page_messages`
 //! The store gets a range, a maximum number of messages and a maximum number of bytes. `Cursor::start_read` combines
-//! these bounds, and the smallest wins:
+//! these bounds, and the smallest wins. Each has a [`ReadCause`], which `cursor/read_diagnosis.rs` reports if the page
+//! reaches that bound.
 //!
-//! | Bound | Applies | Where |
-//! |---|---|---|
-//! | The next message that is in memory or uncommitted | Always. A queue that releases bodies may read up to a page past those in memory | `Cursor::next_range` |
-//! | A quarter of what a failed read requested, multiplied by 4 after each success | Until that reaches a whole page, or with a read limit, until [`ends_outage`] | [`next_max_retry_messages`] |
-//! | The pull's credit | With `lazy_dispatch`, and from 90 % while the message size is unknown, as after a restart | [`plan_page`] |
-//! | The option `page_bytes` | Always | [`plan_page`] |
-//! | The quota, or four weighted quotas | In a group, from 70 %. The group lowers `page_bytes` to it beforehand | `Group::size_page` |
-//! | Twice the expected bytes | If messages have grown | [`plan_page`] |
-//! | `page_bytes`, reduced like the number of messages | In a group, after a failed read, while the message size is unknown | [`plan_page`] |
-//! | The free bytes within the queue's own limit | If it has one | [`queue_free_bytes`] |
-//! | What the parents have free or can lend | If the page does not fit below 95 % | `lending::borrowed_page_bytes`, which has examples |
+//! | Bound | Applies | Cause | Where |
+//! |---|---|---|---|
+//! | The next message that is in memory or uncommitted | Always. A queue that releases bodies may read up to a page past those in memory | `EndOfBacklog` or `Reread` | `Cursor::next_range` |
+//! | A quarter of what a failed read requested, multiplied by 4 after each success | Until that reaches a whole page, or with a read limit, until [`ends_outage`] | `ReadFailure` | [`next_max_retry_messages`] |
+//! | The pull's credit | With `lazy_dispatch` | `FullPage` | [`plan_page`] |
+//! | The pull's credit | From 90 % while the message size is unknown, as after a restart | `Memory` | [`plan_page`] |
+//! | The option `page_bytes` | Always | `FullPage` | [`plan_page`] |
+//! | The quota or four weighted quotas, but at least the prefetch window | In a group, from 70 %, and at any usage for 1,000 ticks after a queue with consumers has evicted for a low-watermark notification (`Parent::limits_pages`). The group lowers `page_bytes` to it beforehand | `Quota` | `Queue::apply_quota` |
+//! | Twice the expected bytes | If messages have grown | That of the number of messages | [`plan_page`] |
+//! | `page_bytes`, reduced like the number of messages | In a group, after a failed read, while the message size is unknown | `ReadFailure` | [`plan_page`] |
+//! | The free bytes within the queue's own limit | If it has one | `QueueLimit` | [`queue_free_bytes`] |
+//! | What the parents have free or can lend | If the page does not fit below 95 % | `Memory` | `lending::borrowed_page_bytes`, which has examples |
+//! | `page_messages` times the largest recent message | To a read-ahead. Its only other bounds are the range and the two options, because it does not start unless a whole page fits | `FullPage` | `Cursor::next_page` |
 //!
 //! The store may return less. When the page arrives, [`fit_page`] cuts it if producers have used the queue's bytes
 //! meanwhile, and the statistic `loaded` counts only what is left.
@@ -28,7 +31,7 @@ use super::thresholds::{
     RESUME_GAP_DIVISOR, RETRY_PAGE_DIVISOR,
 };
 use super::{Demand, Options, bytes_below, percent_to_fit};
-use crate::cursor::Message;
+use crate::cursor::{Message, ReadCause};
 
 /// Whether a queue is full, with hysteresis.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -127,13 +130,35 @@ pub struct PageFacts {
     /// See [`queue_free_bytes`].
     pub queue_free_bytes: u64,
     pub is_in_group: bool,
+    /// The group has lowered the option `page_bytes` to a quota.
+    pub has_quota: bool,
+}
+
+/// The most messages or bytes that a page may have, and why.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct Bound {
+    pub max: u64,
+    pub cause: ReadCause,
+}
+
+impl Bound {
+    /// A bound that follows from the queue's options.
+    pub fn full_page(max: u64) -> Bound {
+        Bound { max, cause: ReadCause::FullPage }
+    }
+
+    /// Applies another bound. In a tie, the earlier one keeps its cause, since lifting the later would gain nothing.
+    #[must_use]
+    pub fn at_most(self, max: u64, cause: ReadCause) -> Bound {
+        if max < self.max { Bound { max, cause } } else { self }
+    }
 }
 
 /// A page, before the parents have been asked for its bytes.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct PagePlan {
-    pub max_messages: usize,
-    pub max_bytes: u64,
+    pub messages: Bound,
+    pub bytes: Bound,
     /// The part that consumers ask for now. `None`: it is unknown. `u64::MAX`: all of it, whatever its size.
     pub wanted_bytes: Option<u64>,
 }
@@ -146,19 +171,24 @@ pub fn plan_page(
 ) -> PagePlan {
     let prefetches =
         !options.lazy_dispatch && (facts.largest_bytes.is_some() || are_parents_below(FIRST_PAGE_PERCENT));
-    let mut messages = facts.range_sequences.min(options.page_messages.min(facts.max_retry_messages) as u64);
+    // The range needs no cause here, because a page with that many messages has reached its end.
+    let mut messages = Bound::full_page(facts.range_sequences.min(options.page_messages as u64));
     if !prefetches {
-        messages = messages.min(facts.credit);
+        let cause = if options.lazy_dispatch { ReadCause::FullPage } else { ReadCause::Memory };
+        messages = messages.at_most(facts.credit, cause);
     }
+    messages = messages.at_most(facts.max_retry_messages as u64, ReadCause::ReadFailure);
 
-    let mut max_bytes = options.page_bytes.min(facts.queue_free_bytes);
+    let cause = if facts.has_quota { ReadCause::Quota } else { ReadCause::FullPage };
+    let mut bytes =
+        Bound { max: options.page_bytes, cause }.at_most(facts.queue_free_bytes, ReadCause::QueueLimit);
     if let Some(largest) = facts.largest_bytes {
-        let expected_messages = messages.min(facts.range_max_messages);
-        max_bytes = max_bytes.min(largest.saturating_mul(PAGE_HEADROOM_FACTOR * expected_messages));
+        let expected = messages.at_most(facts.range_max_messages, ReadCause::FullPage);
+        bytes = bytes.at_most(largest.saturating_mul(PAGE_HEADROOM_FACTOR * expected.max), expected.cause);
     } else if facts.is_in_group && facts.max_retry_messages < options.page_messages {
         // Otherwise the retries at a store that times out would fill the broker with empty pages.
         let message_bytes = options.page_bytes.div_ceil(options.page_messages as u64);
-        max_bytes = max_bytes.min(message_bytes * facts.max_retry_messages as u64);
+        bytes = bytes.at_most(message_bytes * facts.max_retry_messages as u64, ReadCause::ReadFailure);
     }
 
     let wanted_bytes = match facts.largest_bytes {
@@ -166,7 +196,7 @@ pub fn plan_page(
         None if prefetches => None,
         None => Some(u64::MAX),
     };
-    PagePlan { max_messages: messages as usize, max_bytes, wanted_bytes }
+    PagePlan { messages, bytes, wanted_bytes }
 }
 
 /// How many bytes a queue evicts, if later messages have the memory that the read of a range needs.

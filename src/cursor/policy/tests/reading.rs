@@ -4,6 +4,7 @@ use super::*;
 use crate::Heap;
 use crate::cursor::backlog::Position;
 use crate::cursor::policy::reading::*;
+use crate::cursor::read_diagnosis::ReadBounds;
 use crate::cursor::reader::{Read, Reader};
 use crate::cursor::{Fetch, Message};
 
@@ -16,6 +17,7 @@ const FACTS: PageFacts = PageFacts {
     largest_bytes: Some(100),
     queue_free_bytes: u64::MAX,
     is_in_group: false,
+    has_quota: false,
 };
 
 /// For a queue with a limit of 1,000 bytes.
@@ -60,16 +62,16 @@ fn a_queue_that_producers_fill_may_read_a_tenth_more() {
 fn after_a_restart_a_nearly_full_broker_prefetches_nothing() {
     let first = PageFacts { largest_bytes: None, ..FACTS };
     let messages = |usage_percent| {
-        plan_page(&Options::default(), &first, |percent| usage_percent < percent).max_messages
+        plan_page(&Options::default(), &first, |percent| usage_percent < percent).messages.max
     };
     assert_eq!([89, 90].map(messages), [200, 10]);
-    assert_eq!(plan_page(&Options::default(), &FACTS, |_| false).max_messages, 200, "later pages are whole");
+    assert_eq!(plan_page(&Options::default(), &FACTS, |_| false).messages.max, 200, "later pages are whole");
 }
 
 /// `PAGE_HEADROOM_FACTOR`
 #[test]
 fn a_page_stays_whole_if_its_messages_are_twice_as_large_as_the_last_ones() {
-    assert_eq!(plan_page(&Options::default(), &FACTS, |_| true).max_bytes, 200 * 200);
+    assert_eq!(plan_page(&Options::default(), &FACTS, |_| true).bytes.max, 200 * 200);
 }
 
 /// `RETRY_PAGE_DIVISOR`
@@ -88,7 +90,14 @@ fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
         let mut reader = Reader::new();
         let end = Position { previous: 1 << 40, not_cached: 0 };
         reader.begin_read(&Heap::default()).unwrap();
-        reader.keep(Read::new(Fetch { first: 1, last: 1 << 40, max_bytes: 1 }, 1, end, &Heap::default()));
+        let one = Bound::full_page(1);
+        let bounds = ReadBounds { last_sequence: 1 << 40, is_reread: false, messages: one, bytes: one };
+        reader.keep(Read::new(
+            Fetch { first: 1, last: 1 << 40, max_bytes: 1 },
+            bounds,
+            end,
+            &Heap::default(),
+        ));
         (1..=removed).for_each(|sequence| reader.note_deleted(sequence));
         reader.take_read().unwrap().is_stale()
     };
@@ -118,7 +127,7 @@ fn how_much_its_own_limit_lets_a_queue_read() {
 fn a_retry_in_a_group_reserves_no_whole_page_for_a_few_messages() {
     let bytes = |is_in_group, max_retry_messages| {
         let facts = PageFacts { largest_bytes: None, max_retry_messages, is_in_group, ..FACTS };
-        plan_page(&Options { page_bytes: 200_000, ..Options::default() }, &facts, |_| true).max_bytes
+        plan_page(&Options { page_bytes: 200_000, ..Options::default() }, &facts, |_| true).bytes.max
     };
     assert_eq!([1, 50, 200].map(|messages| bytes(true, messages)), [1_000, 50_000, 200_000]);
     assert_eq!(bytes(false, 1), 200_000);

@@ -1,0 +1,78 @@
+//! The public names for what can limit the size of a page. `read_diagnosis.rs` chooses one for each completed read.
+
+use std::ffi::CStr;
+use std::fmt;
+
+/// Why a completed store read did not load more messages.
+///
+/// The cause is the bound that actually ended the page. For example, a read that a quota limited, but that reached the
+/// end of its backlog anyway, has the cause [`EndOfBacklog`](ReadCause::EndOfBacklog). The manual's troubleshooting
+/// page has a fix for each cause. Later versions may add causes, which then take over some reads from the existing ones.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum ReadCause {
+    /// The page reached `page_messages`, `page_bytes`, or with `lazy_dispatch`, the pull's credit. A page is also full
+    /// if its messages have outgrown the bytes that were reserved for it, based on the size of earlier messages.
+    FullPage,
+    /// The read reached the end of the backlog, or a message that is cached or uncommitted.
+    EndOfBacklog,
+    /// The page filled the queue's quota, which is its share of the memory for caches under memory pressure.
+    Quota,
+    /// The group's tracker, or one above it, had too little free memory for a larger page.
+    Memory,
+    /// The queue's own limit had no room for a larger page.
+    QueueLimit,
+    /// The read only filled gaps between other messages. They were left by messages that were requeued after their
+    /// bodies were released, or that were evicted.
+    Reread,
+    /// The read failed, or its page was reduced after a failure in order to isolate an unreadable message.
+    ReadFailure,
+    /// The store stopped before the end of the range, although the page had room for more messages.
+    ///
+    /// A store does not say why it stops, so this cause is inferred. A queue can also report it once in a while for an
+    /// unusually large next message, or if the rest of the range has no rows.
+    StoreStopped,
+}
+
+/// The length of an array that is indexed by `cause as usize`.
+pub(crate) const READ_CAUSES: usize = ReadCause::ALL.len();
+
+impl ReadCause {
+    /// Every cause that this version knows. Later versions add theirs at the end.
+    pub const ALL: &[ReadCause] = &[
+        ReadCause::FullPage,
+        ReadCause::EndOfBacklog,
+        ReadCause::Quota,
+        ReadCause::Memory,
+        ReadCause::QueueLimit,
+        ReadCause::Reread,
+        ReadCause::ReadFailure,
+        ReadCause::StoreStopped,
+    ];
+
+    /// Returns the name for metric labels and logs, such as `"end_of_backlog"`. It is the same in every version, and
+    /// `Display` prints it too.
+    pub fn name(self) -> &'static str {
+        // The names are ASCII, so the conversion cannot fail.
+        self.c_name().to_str().unwrap_or_default()
+    }
+
+    pub(crate) fn c_name(self) -> &'static CStr {
+        match self {
+            ReadCause::FullPage => c"full_page",
+            ReadCause::EndOfBacklog => c"end_of_backlog",
+            ReadCause::Quota => c"quota",
+            ReadCause::Memory => c"memory",
+            ReadCause::QueueLimit => c"queue_limit",
+            ReadCause::Reread => c"reread",
+            ReadCause::ReadFailure => c"read_failure",
+            ReadCause::StoreStopped => c"store_stopped",
+        }
+    }
+}
+
+impl fmt::Display for ReadCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}

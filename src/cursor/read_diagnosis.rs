@@ -1,0 +1,127 @@
+//! Finds the [`ReadCause`] of each completed read. It only feeds statistics, and no paging decision depends on it.
+//!
+//! A store gets three bounds: a range, a number of messages and a number of bytes. The code that chooses a bound also
+//! returns its cause (`reading::Bound`), so this file knows nothing of the policy. It only determines which of the
+//! three the page has reached.
+//!
+//! # Pages that reach no bound
+//! A store does not say why it stops. If a page has no room for another message as large as its largest, we take it to
+//! have reached its bytes. If it does have room, there are three [explanations](Explanation), and only the next page
+//! shows which was right. A counter can neither wait for that page nor be corrected, so the queue assumes the
+//! explanation that was right the last time. Always blaming the store would be simpler, but would be wrong for a large
+//! part of the short reads wherever message sizes vary widely.
+
+use super::policy::reading::Bound;
+use super::{Message, ReadCause};
+
+/// The bounds of a read, each with its cause.
+#[derive(Clone, Copy)]
+pub(super) struct ReadBounds {
+    /// The last sequence number of the range that can have a message. If sequence numbers have gaps, a range that ends
+    /// before an uncommitted write extends beyond it.
+    pub last_sequence: u64,
+    /// The range consists of evicted entries, and is not part of the backlog.
+    pub is_reread: bool,
+    pub messages: Bound,
+    pub bytes: Bound,
+}
+
+/// A valid page that has arrived.
+pub(super) struct Arrival<'a> {
+    /// All that the store has returned.
+    pub rows: &'a [Message],
+    /// How many of those the queue has cached.
+    pub loaded: usize,
+    /// Why the queue had to drop messages that it needs, if it did.
+    pub cut_by: Option<ReadCause>,
+}
+
+/// The queue's options `page_messages` and `page_bytes`, as the broker has set them.
+#[derive(Clone, Copy)]
+pub(super) struct FullPage {
+    pub messages: usize,
+    pub bytes: u64,
+}
+
+/// Why a store has returned a page that seemed to have room for more.
+#[derive(Clone, Copy, Default)]
+enum Explanation {
+    #[default]
+    StoreStopped,
+    NextMessageWasLarger,
+    /// The broker has deleted the last rows of the range, or has passed too wide a range to `open`.
+    NoMoreRows,
+}
+
+/// Packed, so that it fits into the cursor's padding.
+#[derive(Default)]
+#[repr(Rust, packed(2))]
+pub(super) struct ReadDiagnosis {
+    /// The bytes that the last page of the backlog left unused, if the next page has yet to explain why; otherwise 0.
+    unexplained_bytes: u32,
+    last_explanation: Explanation,
+    pub last_cause: Option<ReadCause>,
+}
+
+impl ReadDiagnosis {
+    /// Returns the cause of a successful read.
+    pub fn diagnose(&mut self, bounds: &ReadBounds, page: &Arrival<'_>, full: FullPage) -> ReadCause {
+        if !bounds.is_reread {
+            self.explain_previous_page(page.rows.first());
+        }
+        if let Some(cause) = page.cut_by {
+            return cause;
+        }
+        if page.loaded >= full.messages {
+            return ReadCause::FullPage;
+        }
+        // A reread discards the rows between its messages. If they make up half of the page, the gaps are the problem,
+        // whichever bound the store has reached.
+        if bounds.is_reread && 2 * page.loaded <= page.rows.len() {
+            return ReadCause::Reread;
+        }
+        let end_of_range = if bounds.is_reread { ReadCause::Reread } else { ReadCause::EndOfBacklog };
+        if page.rows.last().is_none_or(|row| row.sequence >= bounds.last_sequence) {
+            return end_of_range;
+        }
+        if page.rows.len() as u64 >= bounds.messages.max {
+            return bounds.messages.cause;
+        }
+
+        let sizes = page.rows.iter().map(|row| u64::from(row.size_bytes));
+        let (bytes, largest) = sizes.fold((0, 0), |(sum, largest), size| (sum + size, size.max(largest)));
+        // Large messages can fill `page_bytes` too, and then lifting a lower bound would gain nothing.
+        if bytes + bytes / page.rows.len() as u64 > full.bytes {
+            return ReadCause::FullPage;
+        }
+        if bytes + largest > bounds.bytes.max {
+            return bounds.bytes.cause;
+        }
+        if !bounds.is_reread {
+            self.unexplained_bytes = (bounds.bytes.max - bytes).try_into().unwrap_or(u32::MAX);
+        }
+        match self.last_explanation {
+            Explanation::StoreStopped => ReadCause::StoreStopped,
+            Explanation::NextMessageWasLarger => bounds.bytes.cause,
+            Explanation::NoMoreRows => end_of_range,
+        }
+    }
+
+    /// Call it if the next page may not begin where the last one ended, as after an eviction.
+    pub fn forget_previous_page(&mut self) {
+        self.unexplained_bytes = 0;
+    }
+
+    fn explain_previous_page(&mut self, next: Option<&Message>) {
+        let unused_bytes = self.unexplained_bytes;
+        if unused_bytes == 0 {
+            return;
+        }
+        self.last_explanation = match next {
+            Some(next) if next.size_bytes <= unused_bytes => Explanation::StoreStopped,
+            Some(_) => Explanation::NextMessageWasLarger,
+            None => Explanation::NoMoreRows,
+        };
+        self.forget_previous_page();
+    }
+}

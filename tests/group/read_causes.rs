@@ -1,0 +1,240 @@
+//! The cause of a read, where several bounds compete. `tests/loads/read_causes.cpp` checks the fix for each cause.
+
+use crate::broker::{KIB, MIB, filled};
+use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Options, Store};
+use queuecore::group::ReadCause::{self, *};
+use queuecore::group::{Group, QueueId, QueueOptions};
+use queuecore::usage::Usage;
+use queuecore::{Heap, Shared};
+use std::collections::BTreeMap;
+
+/// A store whose messages have different sizes.
+#[derive(Default)]
+struct Table {
+    sizes: BTreeMap<u64, u64>,
+    max_rows: Option<usize>,
+    answers_at_once: bool,
+    started: Option<Vec<Message>>,
+}
+
+fn message(sequence: u64, bytes: u64) -> Message {
+    Message { sequence, size_bytes: bytes as u32, ..Message::default() }
+}
+
+impl Store for Table {
+    fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
+        let (mut count, mut bytes) = (0, 0);
+        for (sequence, size) in self.sizes.range(fetch.first..=fetch.last).take(page.len()) {
+            bytes += size;
+            if count > 0 && bytes > fetch.max_bytes || Some(count) == self.max_rows {
+                break;
+            }
+            page[count] = message(*sequence, *size);
+            count += 1;
+        }
+        self.started = Some(page[..count].to_vec());
+        Ok(if self.answers_at_once { count } else { FETCH_STARTED })
+    }
+}
+
+/// One queue under a limit of 3 MiB, so that its quota is 768 KiB.
+struct Broker {
+    group: Group<Table>,
+    queue: QueueId,
+    memory: Shared<Usage>,
+}
+
+impl Broker {
+    /// The backlog consists of `runs`, each with a number of messages and their size.
+    fn with_options(used_percent: u64, runs: &[(usize, u64)], options: QueueOptions) -> Broker {
+        let sizes = BTreeMap::from_iter((1..).zip(runs.iter().flat_map(|(count, size)| vec![*size; *count])));
+        let (last, memory) = (sizes.len() as u64, filled(3 * MIB, used_percent));
+        let mut group = Group::new(memory.clone(), &Heap::default()).unwrap();
+        let queue = group.add_queue(Table { sizes, ..Table::default() }, options).unwrap();
+        group.open(queue, 1, last).unwrap();
+        Broker { group, queue, memory }
+    }
+
+    fn new(used_percent: u64, runs: &[(usize, u64)]) -> Broker {
+        Broker::with_options(used_percent, runs, QueueOptions::default())
+    }
+
+    /// Another queue with a backlog halves the quota, which then fits into the free memory.
+    fn with_quota(runs: &[(usize, u64)]) -> Broker {
+        let mut broker = Broker::new(70, runs);
+        let other = broker.group.add_queue(Table::default(), QueueOptions::default().with_limit(1)).unwrap();
+        broker.group.open(other, 1, 1).unwrap();
+        broker.group.pull(other, 1, |_| {}).unwrap();
+        broker
+    }
+
+    fn table(&mut self) -> &mut Table {
+        self.group.store_mut(self.queue).unwrap()
+    }
+
+    /// Consumes one message at a time until a read starts.
+    fn start_read(&mut self) {
+        while self.table().started.is_none() {
+            let mut sequence = None;
+            self.group.pull(self.queue, 1, |message| sequence = Some(message.sequence)).unwrap();
+            match sequence {
+                Some(sequence) => _ = self.group.ack(self.queue, sequence).unwrap(),
+                None => assert!(self.table().started.is_some(), "the queue does not read"),
+            }
+        }
+    }
+
+    fn complete_read(&mut self, succeeds: bool) -> ReadCause {
+        self.start_read();
+        let page = self.table().started.take().unwrap();
+        self.group.fetched(self.queue, if succeeds { Ok(&page) } else { Err(5) }).unwrap();
+        self.group.last_read_cause(self.queue).unwrap().unwrap()
+    }
+
+    fn read<const N: usize>(&mut self) -> [ReadCause; N] {
+        std::array::from_fn(|_| self.complete_read(true))
+    }
+
+    fn counts(&self) -> Vec<(ReadCause, u64)> {
+        self.group.monitor().read_causes().iter().filter(|(_, reads)| *reads > 0).collect()
+    }
+}
+
+#[test]
+fn a_quota_is_not_blamed_for_the_end_of_a_backlog() {
+    assert_eq!(Broker::with_quota(&[(96, 8 * KIB)]).read(), [Quota, EndOfBacklog]);
+}
+
+#[test]
+fn a_quota_is_not_blamed_for_pages_that_the_options_would_end_too() {
+    assert_eq!(Broker::with_quota(&[(400, KIB)]).read(), [FullPage; 2]);
+    assert_eq!(Broker::with_quota(&[(3, 600 * KIB)]).read(), [FullPage; 2]);
+}
+
+#[test]
+fn a_page_of_one_pull_blames_memory_only_if_the_broker_has_not_asked_for_it() {
+    assert_eq!(Broker::new(90, &[(1000, 10)]).read(), [Memory, FullPage]);
+    let lazy =
+        QueueOptions::default().with_cursor_options(Options { lazy_dispatch: true, ..Options::default() });
+    assert_eq!(Broker::with_options(90, &[(1000, 10)], lazy).read(), [FullPage; 2]);
+}
+
+#[test]
+fn a_borrowed_page_blames_memory_although_a_quota_applies_too() {
+    assert_eq!(Broker::new(100, &[(1000, 8 * KIB)]).read(), [Memory; 3]);
+}
+
+#[test]
+fn growing_messages_blame_neither_memory_nor_the_store() {
+    assert_eq!(Broker::new(0, &[(200, 10), (1000, KIB)]).read(), [FullPage; 3]);
+}
+
+#[test]
+fn a_page_that_is_cut_on_arrival_is_not_full() {
+    let mut broker = Broker::with_options(0, &[(1000, KIB)], QueueOptions::default().with_limit(MIB));
+    broker.start_read();
+    broker.group.usage(broker.queue).unwrap().increase(900 * KIB).unwrap();
+    assert_eq!(broker.read(), [QueueLimit; 2]);
+}
+
+#[test]
+fn a_message_that_no_parent_has_room_for_blames_memory() {
+    let options = QueueOptions::default().with_hard_limit(true);
+    assert_eq!(Broker::with_options(60, &[(1, 2 * MIB)], options).read(), [Memory]);
+}
+
+#[test]
+fn a_dropped_read_ahead_blames_memory_only_if_that_is_short() {
+    for (large_bytes, other_bytes, cause) in [(900 * KIB, 0, FullPage), (100 * KIB, 3 * MIB, Memory)] {
+        let mut broker = Broker::new(0, &[(200, 10), (1000, large_bytes)]);
+        broker.group.set_read_ahead(broker.queue, true).unwrap();
+        broker.read::<1>();
+        broker.start_read();
+        broker.memory.increase(other_bytes).unwrap();
+        assert_eq!(broker.read(), [cause]);
+        assert_eq!(broker.group.detailed_stats().loaded, 200, "the page was dropped");
+    }
+}
+
+#[test]
+fn a_failure_is_blamed_until_pages_are_whole_again() {
+    let mut broker = Broker::new(0, &[(1000, KIB)]);
+    for _ in 0..2 {
+        assert_eq!(broker.complete_read(false), ReadFailure);
+        broker.group.pull(broker.queue, 1, |_| {}).unwrap_err();
+    }
+    assert_eq!(broker.read(), [ReadFailure, ReadFailure, ReadFailure, FullPage]);
+}
+
+#[test]
+fn a_reread_that_discards_most_of_its_rows_is_not_a_full_page() {
+    let mut broker = Broker::new(0, &[(400, 100)]);
+    for _ in 0..2 {
+        broker.read::<1>();
+        broker.group.pull(broker.queue, 200, |_| {}).unwrap();
+    }
+    for sequence in (1..400).step_by(10) {
+        broker.group.release_body(broker.queue, sequence).unwrap();
+        broker.group.requeue(broker.queue, sequence).unwrap();
+    }
+    assert_eq!(broker.read(), [Reread; 2]);
+}
+
+#[test]
+fn gaps_before_an_uncommitted_write_do_not_blame_the_store() {
+    let mut broker = Broker::new(80, &[(3, KIB)]);
+    assert_eq!(broker.group.push(broker.queue, message(50, KIB), true), Ok(false));
+    assert_eq!(broker.read(), [EndOfBacklog]);
+}
+
+#[test]
+fn a_store_is_blamed_only_once_for_large_messages_and_again_when_it_does_stop_early() {
+    let mut runs = [(10, KIB), (1, 380 * KIB)].repeat(3);
+    runs.push((1000, KIB));
+    let mut broker = Broker::with_quota(&runs);
+    assert_eq!(broker.read(), [StoreStopped, Quota, Quota, Quota, Quota, Quota]);
+    broker.table().max_rows = Some(10);
+    assert_eq!(broker.read(), [Quota, StoreStopped, StoreStopped]);
+}
+
+#[test]
+fn an_evicted_message_is_not_mistaken_for_one_that_the_store_has_left_out() {
+    let mut broker = Broker::with_quota(&[(10, KIB), (1, 380 * KIB)].repeat(100));
+    assert_eq!(broker.read(), [StoreStopped, Quota, Quota]);
+    broker.group.consumers_left(broker.queue).unwrap();
+    broker.memory.increase(MIB).unwrap();
+    broker.group.tick();
+    broker.memory.decrease(MIB).unwrap();
+    assert_ne!(broker.group.stats().evicted, 0);
+    assert_eq!(broker.read(), [Quota]);
+}
+
+#[test]
+fn a_store_is_blamed_only_once_for_ranges_that_are_too_wide() {
+    let mut broker = Broker::new(0, &[]);
+    for (first, cause) in [(100, StoreStopped), (200, EndOfBacklog)] {
+        broker.table().sizes.insert(first, KIB);
+        broker.group.open(broker.queue, first, first + 50).unwrap();
+        assert_eq!(broker.read(), [cause, EndOfBacklog]);
+    }
+}
+
+#[test]
+fn every_read_of_one_pull_counts_and_stays_counted() {
+    let mut broker = Broker::new(0, &[]);
+    assert_eq!(broker.group.last_read_cause(broker.queue), Ok(None));
+    broker.table().answers_at_once = true;
+    broker.table().sizes.extend((100..1000).map(|sequence| (sequence, KIB)));
+    for (first, last) in [(1, 9), (10, 99), (100, 999)] {
+        broker.group.open(broker.queue, first, last).unwrap();
+    }
+    broker.group.pull(broker.queue, 200, |_| {}).unwrap();
+    assert_eq!(broker.counts(), [(FullPage, 1), (EndOfBacklog, 2)]);
+
+    // The queue becomes idle, and frees its own counts.
+    (0..200).for_each(|_| broker.group.tick());
+    assert_eq!(broker.group.last_read_cause(broker.queue), Ok(Some(FullPage)));
+    broker.group.pull(broker.queue, 200, |_| {}).unwrap();
+    broker.group.remove_queue(broker.queue).unwrap();
+    assert_eq!(broker.counts(), [(FullPage, 2), (EndOfBacklog, 2)]);
+}

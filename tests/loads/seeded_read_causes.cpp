@@ -1,0 +1,108 @@
+// Compares the causes that seeded brokers report with what their stores have seen, without knowing the paging policy.
+// LOADS sets the number of seeds.
+#include "case.hpp"
+#include "ordinary.hpp"
+#include "paging_workloads.hpp"
+
+namespace {
+
+using queuecore::ReadCause;
+
+struct Totals {
+    Count completed = 0;
+    Count without_pressure = 0;
+    Count blamed_on_pressure = 0;
+    Count compared = 0; // the asynchronous reads, whose causes can be inspected one by one
+    Count misjudged = 0; // of those: a store was blamed although it did not stop early, or the reverse
+};
+
+bool blames_pressure(ReadCause cause) { return cause == ReadCause::quota || cause == ReadCause::memory; }
+
+// Watches the reads of a broker with one group. Create it before the first read.
+class Witness {
+  public:
+    Witness(Broker& broker, Totals& totals) : broker_(broker), totals_(totals) {
+        broker.world.on_read = [this](qc_queue_id queue, PageEnd end) {
+            // The usage includes the bytes that are reserved for this read.
+            const bool has_pressure = broker_.memory.is_under_pressure(70);
+            under_pressure_ += has_pressure ? 1 : 0;
+            totals_.without_pressure += has_pressure ? 0 : 1;
+            if (broker_.world.disk.read_time == 0) completed_ += 1;
+            return [=] { compare(broker_.first_group().last_read_cause(queue).value(), end, has_pressure); };
+        };
+    }
+
+    void check_counts() {
+        Count sum = 0;
+        Count blamed = 0;
+        for (const auto& [cause, reads] : broker_.first_group().read_causes()) {
+            sum += reads;
+            if (blames_pressure(cause)) blamed += reads;
+        }
+        CHECK_EQUAL(sum, completed_);
+        CHECK_AT_MOST(blamed, under_pressure_);
+        totals_.completed += sum;
+        totals_.blamed_on_pressure += blamed;
+    }
+
+  private:
+    void compare(ReadCause cause, PageEnd end, bool had_pressure) {
+        completed_ += 1;
+        totals_.compared += 1;
+        if (!had_pressure) CHECK(!blames_pressure(cause));
+        if (end == PageEnd::no_more_rows) CHECK(cause != ReadCause::quota);
+        if (cause == ReadCause::end_of_backlog) CHECK(end == PageEnd::no_more_rows);
+        // No queue of these brokers has a limit, and no read fails.
+        CHECK(cause != ReadCause::queue_limit);
+        CHECK(cause != ReadCause::read_failure);
+        if ((cause == ReadCause::store_stopped) != (end == PageEnd::stopped_early)) totals_.misjudged += 1;
+    }
+
+    Broker& broker_;
+    Totals& totals_;
+    Count completed_ = 0;
+    Count under_pressure_ = 0;
+};
+
+template <ordinary::Variant variant>
+void play_ordinary(std::uint64_t seed, Totals& totals) {
+    const ordinary::Load load(seed, variant);
+    Broker broker(load.limit, 1);
+    Witness witness(broker, totals);
+    broker.world.disk = load.disk;
+    add_empty_queues(broker, load);
+    add_neighbours(broker, load);
+    run_busy_queues(broker, load);
+    witness.check_counts();
+}
+
+void play_recommended(std::uint64_t seed, Totals& totals) {
+    const paging::Workload load = paging::seeded_workload(seed);
+    paging::Run<queuecore::Group> broker(load, {policy_under_test()});
+    Witness witness(broker, totals);
+    broker.run(load.duration);
+    witness.check_counts();
+}
+
+void check(const char* name, void (*play)(std::uint64_t, Totals&)) {
+    const Count seeds = seed_count(100);
+    Totals totals;
+    for (std::uint64_t seed = 0; seed < seeds; ++seed) play(seed, totals);
+    std::cout << name << ": " << totals.completed << " reads, " << totals.without_pressure << " without memory pressure, "
+              << totals.blamed_on_pressure << " blamed on it; store_stopped is wrong or missing for " << totals.misjudged
+              << " of " << totals.compared << std::endl;
+    // A few seeds need not be representative.
+    if (seeds < 50) return;
+    CHECK_AT_MOST(1'000, totals.without_pressure);
+    CHECK_AT_MOST(100, totals.blamed_on_pressure);
+    CHECK_AT_MOST(totals.misjudged, totals.compared / 50);
+}
+
+} // namespace
+
+int main() {
+    check("ordinary brokers", play_ordinary<ordinary::Variant::plain>);
+    check("with mixed message sizes", play_ordinary<ordinary::Variant::mixed_sizes>);
+    check("with stores that stop early", play_ordinary<ordinary::Variant::short_pages>);
+    check("brokers that follow the guide", play_recommended);
+}
