@@ -51,6 +51,7 @@ struct Broker {
         write_groups(text, {{"dispatcher-1", group.stats()}});
         write_deliveries(text, {{"dispatcher-1", group.delivery_stats()}});
         write_catch_up_reads(text, {{"dispatcher-1", group.catch_up_stats()}});
+        write_read_causes(text, {{"dispatcher-1", group.read_causes()}});
         write_queued_reads(text, {{"dispatcher-1", group.queued_reads()}});
         write_stalls(text, {{"dispatcher-1", stalls.longest()}});
         write_consumer_stalls(text, {{"dispatcher-1", stalls.longest_consumer_stall()}});
@@ -154,6 +155,16 @@ int main() {
 // prints: # HELP queuecore_group_catch_up_messages_total Messages loaded by catch-up reads.
 // prints: # TYPE queuecore_group_catch_up_messages_total counter
 // prints: queuecore_group_catch_up_messages_total{group="dispatcher-1"} 0
+// prints: # HELP queuecore_group_completed_reads_total Completed store reads, by what limited their page.
+// prints: # TYPE queuecore_group_completed_reads_total counter
+// prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="full_page"} 98
+// prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="end_of_backlog"} 2
+// prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="quota"} 0
+// prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="memory"} 0
+// prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="queue_limit"} 0
+// prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="reread"} 0
+// prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="read_failure"} 4
+// prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="store_stopped"} 0
 // prints: # HELP queuecore_group_queued_reads Queues waiting for their turn at the read limit.
 // prints: # TYPE queuecore_group_queued_reads gauge
 // prints: queuecore_group_queued_reads{group="dispatcher-1"} 0

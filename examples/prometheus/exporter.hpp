@@ -95,6 +95,16 @@ inline void write_catch_up_reads(std::ostream& out, const std::map<std::string, 
     metrics.write("counter", "catch_up_messages_total", &qc_catch_up_stats::loaded, "Messages loaded by catch-up reads.");
 }
 
+inline void write_read_causes(std::ostream& out, const std::map<std::string, queuecore::ReadCauses>& groups) {
+    const char* metric = "queuecore_group_completed_reads_total";
+    out << "# HELP " << metric << " Completed store reads, by what limited their page.\n# TYPE " << metric << " counter\n";
+    for (const auto& [group, causes] : groups) {
+        for (const auto& [cause, reads] : causes) {
+            out << metric << "{group=\"" << escaped(group) << "\",cause=\"" << read_cause_name(cause) << "\"} " << reads << '\n';
+        }
+    }
+}
+
 inline void write_queued_reads(std::ostream& out, const std::map<std::string, std::uint64_t>& groups) {
     const Metrics<std::uint64_t> metrics{out, "group", groups};
     const auto count = [](std::uint64_t queues) { return queues; };

@@ -93,6 +93,18 @@ INCIDENTS: dict[str, list[str]] = {
 }
 # In these incidents, ConsumerStalled must have resolved by minute 12. In all others, it must fire without a gap from then on.
 RESOLVED = {"hung_consumer_recovers", "hung_consumer_is_disconnected", "rejecting_consumer_leaves"}
+# For each broker that raises ShortPages, the cause that the troubleshooting page tells an operator to start with.
+MAIN_CAUSES = {
+    "large_messages": "full_page",
+    "rare_polls": "end_of_backlog",
+    "short_pages": "memory",
+    "short_pages_at_slow_store": "queue_limit",
+    "short_pages_at_own_limits": "queue_limit",
+    "short_pages_beside_offline_subscribers": "queue_limit",
+    "short_pages_of_offline_subscribers": "memory",
+    "one_read_per_live_message": "end_of_backlog",
+}
+[CAUSE_QUERY] = re.findall(r"```promql\n(.*)\n```", (Path(__file__).parents[2] / "docs/troubleshooting.md").read_text())
 FIRED = 'count_over_time(ALERTS{alertstate="firing"%s}[1h])'
 
 
@@ -122,6 +134,11 @@ def test_of(broker: str, series: dict[str, list[str]]) -> dict[str, object]:
         evaluations = 'sum by (queue) (count_over_time(ALERTS{alertname="QueuecoreConsumerStalled"}[7m59s]))'
         samples = [] if broker in RESOLVED else [{"labels": '{queue="victim"}', "value": 32}]
         checks.append({"expr": evaluations, "eval_time": "20m", "exp_samples": samples})
+    if "ShortPages" in alerts:
+        samples = [{"labels": f'{{cause="{MAIN_CAUSES[broker]}"}}', "value": 1}]
+        unhealthy = f'{CAUSE_QUERY} > 0 unless on (cause) {{cause=~"full_page|end_of_backlog"}}'
+        first = f"topk(1, {unhealthy}) or on () topk(1, {CAUSE_QUERY})"
+        checks.append({"expr": f"group by (cause) ({first})", "eval_time": "20m", "exp_samples": samples})
     if broker in HEALTHY:
         checks.append(expect_alerts(', severity!="warning"', []))
     inputs = [{"series": name, "values": " ".join(values)} for name, values in series.items()]
@@ -130,7 +147,7 @@ def test_of(broker: str, series: dict[str, list[str]]) -> dict[str, object]:
 
 def main() -> int:
     rules, scrapes = Path(sys.argv[1]).resolve(), Path(sys.argv[2])
-    brokers = read_series(scrapes, set(re.findall(r"queuecore_\w+", rules.read_text())))
+    brokers = read_series(scrapes, set(re.findall(r"queuecore_\w+", rules.read_text() + CAUSE_QUERY)))
     if unknown := brokers.keys() ^ (HEALTHY | INCIDENTS).keys():
         sys.exit(f"These brokers are not both simulated and judged: {unknown}")
 

@@ -3,12 +3,17 @@
 use crate::log::{self, mib};
 use crate::server::Server;
 use crate::store::Position;
+use queuecore::owning::{ReadCause, ReadCauses};
+
+/// From this many messages per read, the cost of a read is amortized even if pages could be larger.
+const LONG_PAGE_MESSAGES: f64 = 100.0;
 
 /// Remembers the counters of the previous line.
 #[derive(Clone, Copy, PartialEq)]
 pub struct StatusLine {
     changes: Position,
     reads: u64,
+    causes: ReadCauses,
     loaded: u64,
     evicted: u64,
     memory: u64,
@@ -21,6 +26,7 @@ impl StatusLine {
         StatusLine {
             changes,
             reads: stats.fetches,
+            causes: broker.read_causes(),
             loaded: stats.loaded,
             evicted: stats.totals.evicted,
             memory,
@@ -33,16 +39,28 @@ impl StatusLine {
         let (accepted, removed) =
             (now.changes.inserts - before.changes.inserts, now.changes.deletes - before.changes.deletes);
         let (reads, evicted) = (now.reads - before.reads, now.evicted - before.evicted);
+        let page_messages = (now.loaded - before.loaded) as f64 / reads.max(1) as f64;
+        let cause = main_cause(&before.causes, &now.causes).filter(|_| page_messages < LONG_PAGE_MESSAGES);
         if now != before && server.options.status_interval > 0 {
             log::write(format_args!(
                 "status: {accepted} messages in, {removed} out, backlog {} ({:.1} MiB), memory {:.1} of {:.1} MiB, \
-                 {reads} store reads, {:.1} messages per read, {evicted} evicted",
+                 {reads} store reads, {page_messages:.1} messages per read, {evicted} evicted{}",
                 now.changes.inserts.saturating_sub(now.changes.deletes),
                 mib(server.disk.bytes()),
                 mib(now.memory),
                 mib(server.options.memory_limit),
-                (now.loaded - before.loaded) as f64 / reads.max(1) as f64,
+                cause.map_or(String::new(), |cause| format!(", main cause of short pages: {cause}")),
             ));
         }
     }
+}
+
+/// Returns the most frequent cause of the pages that were not full, if those are the majority.
+fn main_cause(before: &ReadCauses, now: &ReadCauses) -> Option<ReadCause> {
+    let reads = |cause| now.get(cause) - before.get(cause);
+    let causes = || ReadCause::ALL.iter().copied().filter(|cause| *cause != ReadCause::FullPage);
+    if causes().map(reads).sum::<u64>() <= reads(ReadCause::FullPage) {
+        return None;
+    }
+    causes().max_by_key(|cause| reads(*cause))
 }

@@ -25,6 +25,17 @@ class Log(BrokerTest):
         time.sleep(2.2)
         self.assertEqual(broker.stderr, log)
 
+    def test_the_status_line_names_a_cause_only_if_pages_are_short(self) -> None:
+        short = ", main cause of short pages: memory"
+        for memory, size, ending in [(MIB, 20_000, short), (MIB, 4000, ""), (64 * MIB, 20_000, "")]:
+            broker, queue = self.start_broker("--status-interval", "3600", memory=memory), new_queue()
+            broker.connect().publish(queue, range(600), size, window=10)
+            broker.kill()
+            broker.start()
+            broker.connect().subscribe(queue, prefetch=2).consume(600)
+            broker.stop()
+            broker.wait_for_log(f" evicted{ending}\n")
+
     def test_a_memory_limit_below_two_messages_causes_a_warning(self) -> None:
         self.assertIn("raise --memory-limit to 3MiB", self.start_broker(memory=2 * MIB).stderr)
         self.assertNotIn("--memory-limit", self.start_broker(memory=3 * MIB).stderr)

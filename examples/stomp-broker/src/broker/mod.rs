@@ -122,6 +122,10 @@ impl Broker {
         self.queues.group.detailed_stats()
     }
 
+    pub fn read_causes(&self) -> queuecore::owning::ReadCauses {
+        self.queues.group.read_causes()
+    }
+
     #[cfg(test)]
     pub fn any_queue_id(&mut self) -> Result<queuecore::owning::QueueId> {
         self.queues.find_or_add("/queue/any")
