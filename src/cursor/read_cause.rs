@@ -29,8 +29,8 @@ pub enum ReadCause {
     ReadFailure,
     /// The store stopped before the end of the range, although the page had room for more messages.
     ///
-    /// A store does not say why it stops, so this cause is inferred. A queue can also report it once in a while for an
-    /// unusually large next message, or if the rest of the range has no rows.
+    /// A store does not say why it stops, so a queue reports this only after a page has begun with a row that would
+    /// have fit into the previous one. Its first such page therefore counts as the end of the backlog.
     StoreStopped,
 }
 

@@ -8,8 +8,9 @@
 //! A store does not say why it stops. If a page has no room for another message as large as its largest, we take it to
 //! have reached its bytes. If it does have room, there are three [explanations](Explanation), and only the next page
 //! shows which was right. A counter can neither wait for that page nor be corrected, so the queue assumes the
-//! explanation that was right the last time. Always blaming the store would be simpler, but would be wrong for a large
-//! part of the short reads wherever message sizes vary widely.
+//! explanation that was right the last time. At first, it assumes that the range has no more rows, which calls for no
+//! fix. If it blamed the store without evidence, large and expired messages would send operators after a fault that
+//! does not exist.
 
 use super::policy::reading::Bound;
 use super::{Message, ReadCause};
@@ -46,19 +47,21 @@ pub(super) struct FullPage {
 /// Why a store has returned a page that seemed to have room for more.
 #[derive(Clone, Copy, Default)]
 enum Explanation {
-    #[default]
     StoreStopped,
     NextMessageWasLarger,
     /// The broker has deleted the last rows of the range, or has passed too wide a range to `open`.
+    #[default]
     NoMoreRows,
 }
 
-/// Packed, so that it fits into the cursor's padding.
+/// Packed, so that it needs no padding of its own in each queue.
 #[derive(Default)]
 #[repr(Rust, packed(2))]
 pub(super) struct ReadDiagnosis {
     /// The bytes that the last page of the backlog left unused, if the next page has yet to explain why; otherwise 0.
     unexplained_bytes: u32,
+    /// The end of that page's range. The store cannot have left out a later message.
+    unexplained_through: u64,
     last_explanation: Explanation,
     pub last_cause: Option<ReadCause>,
 }
@@ -99,6 +102,7 @@ impl ReadDiagnosis {
         }
         if !bounds.is_reread {
             self.unexplained_bytes = (bounds.bytes.max - bytes).try_into().unwrap_or(u32::MAX);
+            self.unexplained_through = bounds.last_sequence;
         }
         match self.last_explanation {
             Explanation::StoreStopped => ReadCause::StoreStopped,
@@ -107,17 +111,17 @@ impl ReadDiagnosis {
         }
     }
 
-    /// Call it if the next page may not begin where the last one ended, as after an eviction.
+    /// Call it if the next page may repeat earlier rows, which would look like rows that the store has left out.
     pub fn forget_previous_page(&mut self) {
         self.unexplained_bytes = 0;
     }
 
     fn explain_previous_page(&mut self, next: Option<&Message>) {
-        let unused_bytes = self.unexplained_bytes;
+        let (unused_bytes, last_sequence) = (self.unexplained_bytes, self.unexplained_through);
         if unused_bytes == 0 {
             return;
         }
-        self.last_explanation = match next {
+        self.last_explanation = match next.filter(|next| next.sequence <= last_sequence) {
             Some(next) if next.size_bytes <= unused_bytes => Explanation::StoreStopped,
             Some(_) => Explanation::NextMessageWasLarger,
             None => Explanation::NoMoreRows,

@@ -31,8 +31,8 @@ pub const QC_READ_CAUSE_REREAD: c_int = 6;
 pub const QC_READ_CAUSE_READ_FAILURE: c_int = 7;
 /// The store stopped before the end of the range, although the page had room for more messages.
 ///
-/// A store does not say why it stops, so this cause is inferred. A queue can also report it once in a while for an
-/// unusually large next message, or if the rest of the range has no rows.
+/// A store does not say why it stops, so a queue reports this only after a page has begun with a row that would have
+/// fit into the previous one. Its first such page therefore counts as the end of the backlog.
 pub const QC_READ_CAUSE_STORE_STOPPED: c_int = 8;
 
 fn number_of(cause: ReadCause) -> c_int {

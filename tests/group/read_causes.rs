@@ -181,18 +181,18 @@ fn a_reread_that_discards_most_of_its_rows_is_not_a_full_page() {
 }
 
 #[test]
-fn gaps_before_an_uncommitted_write_do_not_blame_the_store() {
-    let mut broker = Broker::new(80, &[(3, KIB)]);
-    assert_eq!(broker.group.push(broker.queue, message(50, KIB), true), Ok(false));
+fn gaps_before_an_uncommitted_write_do_not_hide_the_end_of_a_backlog() {
+    let mut broker = Broker::with_quota(&[(48, 8 * KIB)]);
+    assert_eq!(broker.group.push(broker.queue, message(500, 8 * KIB), true), Ok(false));
     assert_eq!(broker.read(), [EndOfBacklog]);
 }
 
 #[test]
-fn a_store_is_blamed_only_once_for_large_messages_and_again_when_it_does_stop_early() {
+fn a_store_is_not_blamed_for_large_messages_but_only_once_it_has_left_out_a_row() {
     let mut runs = [(10, KIB), (1, 380 * KIB)].repeat(3);
     runs.push((1000, KIB));
     let mut broker = Broker::with_quota(&runs);
-    assert_eq!(broker.read(), [StoreStopped, Quota, Quota, Quota, Quota, Quota]);
+    assert_eq!(broker.read(), [EndOfBacklog, Quota, Quota, Quota, Quota, Quota]);
     broker.table().max_rows = Some(10);
     assert_eq!(broker.read(), [Quota, StoreStopped, StoreStopped]);
 }
@@ -200,7 +200,7 @@ fn a_store_is_blamed_only_once_for_large_messages_and_again_when_it_does_stop_ea
 #[test]
 fn an_evicted_message_is_not_mistaken_for_one_that_the_store_has_left_out() {
     let mut broker = Broker::with_quota(&[(10, KIB), (1, 380 * KIB)].repeat(100));
-    assert_eq!(broker.read(), [StoreStopped, Quota, Quota]);
+    assert_eq!(broker.read(), [EndOfBacklog, Quota, Quota]);
     broker.group.consumers_left(broker.queue).unwrap();
     broker.memory.increase(MIB).unwrap();
     broker.group.tick();
@@ -210,13 +210,38 @@ fn an_evicted_message_is_not_mistaken_for_one_that_the_store_has_left_out() {
 }
 
 #[test]
-fn a_store_is_blamed_only_once_for_ranges_that_are_too_wide() {
-    let mut broker = Broker::new(0, &[]);
-    for (first, cause) in [(100, StoreStopped), (200, EndOfBacklog)] {
+fn a_range_that_is_too_wide_blames_neither_the_store_nor_a_quota() {
+    let mut broker = Broker::with_quota(&[]);
+    for first in [100, 200] {
         broker.table().sizes.insert(first, KIB);
         broker.group.open(broker.queue, first, first + 50).unwrap();
-        assert_eq!(broker.read(), [cause, EndOfBacklog]);
+        assert_eq!(broker.read(), [EndOfBacklog; 2]);
     }
+}
+
+#[test]
+fn a_new_message_is_not_mistaken_for_one_that_the_store_has_left_out() {
+    let uncached = Options { bypass_cache: true, ..Options::default() };
+    let mut broker = Broker::with_options(0, &[], QueueOptions::default().with_cursor_options(uncached));
+    for (stored, expired) in [(1, 2), (3, 4), (5, 6)] {
+        broker.table().sizes.insert(stored, KIB);
+        for sequence in [stored, expired] {
+            broker.group.push(broker.queue, message(sequence, KIB), false).unwrap();
+        }
+        broker.group.remove_message(broker.queue, expired).unwrap();
+        assert_eq!(broker.read(), [EndOfBacklog]);
+    }
+}
+
+#[test]
+fn a_page_that_is_read_again_after_a_sweep_does_not_blame_the_store() {
+    let mut broker = Broker::new(0, &[(70_000, KIB)]);
+    broker.table().sizes.split_off(&10);
+    broker.start_read();
+    (10..=70_000).for_each(|sequence| broker.group.remove_message(broker.queue, sequence).unwrap());
+    assert_eq!(broker.read(), [EndOfBacklog]);
+    assert_eq!(broker.group.detailed_stats().loaded, 0, "the page was dropped");
+    assert_eq!(broker.read(), [EndOfBacklog]);
 }
 
 #[test]

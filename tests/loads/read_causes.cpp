@@ -74,7 +74,7 @@ void check_full_pages() {
 }
 
 void check_short_backlogs() {
-    check(ReadCause::end_of_backlog, "raise the limit that prevents caching", [](Broker& broker, bool is_fixed) {
+    check(ReadCause::end_of_backlog, "raise the queue's limit", [](Broker& broker, bool is_fixed) {
         broker.world.queue_options.limit_bytes = is_fixed ? MiB : KiB;
         Queue* queue = drain(broker, 1, 2 * KiB, 0).front();
         broker.world.schedule.every(50 * millisecond, [queue] { queue->push_committed(1); });

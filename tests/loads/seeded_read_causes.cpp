@@ -13,7 +13,8 @@ struct Totals {
     Count without_pressure = 0;
     Count blamed_on_pressure = 0;
     Count compared = 0; // the asynchronous reads, whose causes can be inspected one by one
-    Count misjudged = 0; // of those: a store was blamed although it did not stop early, or the reverse
+    Count misjudged = 0; // of those: an early stop was missed, or a backlog had not ended
+    Count misjudged_again = 0; // the same, without the first error of each queue
 };
 
 bool blames_pressure(ReadCause cause) { return cause == ReadCause::quota || cause == ReadCause::memory; }
@@ -28,7 +29,7 @@ class Witness {
             under_pressure_ += has_pressure ? 1 : 0;
             totals_.without_pressure += has_pressure ? 0 : 1;
             if (broker_.world.disk.read_time == 0) completed_ += 1;
-            return [=] { compare(broker_.first_group().last_read_cause(queue).value(), end, has_pressure); };
+            return [=] { compare(queue, end, has_pressure); };
         };
     }
 
@@ -46,20 +47,27 @@ class Witness {
     }
 
   private:
-    void compare(ReadCause cause, PageEnd end, bool had_pressure) {
+    void compare(qc_queue_id queue, PageEnd end, bool had_pressure) {
+        const ReadCause cause = broker_.first_group().last_read_cause(queue).value();
         completed_ += 1;
         totals_.compared += 1;
         if (!had_pressure) CHECK(!blames_pressure(cause));
         if (end == PageEnd::no_more_rows) CHECK(cause != ReadCause::quota);
-        if (cause == ReadCause::end_of_backlog) CHECK(end == PageEnd::no_more_rows);
+        if (cause == ReadCause::store_stopped) CHECK(end == PageEnd::stopped_early);
         // No queue of these brokers has a limit, and no read fails.
         CHECK(cause != ReadCause::queue_limit);
         CHECK(cause != ReadCause::read_failure);
-        if ((cause == ReadCause::store_stopped) != (end == PageEnd::stopped_early)) totals_.misjudged += 1;
+        const bool misses_early_stop = end == PageEnd::stopped_early && cause != ReadCause::store_stopped;
+        if (misses_early_stop || (cause == ReadCause::end_of_backlog && end != PageEnd::no_more_rows)) {
+            // A queue is wrong until its next page shows why the store stopped, which an eviction can delay.
+            totals_.misjudged += 1;
+            totals_.misjudged_again += misjudged_queues_.insert(queue).second ? 0 : 1;
+        }
     }
 
     Broker& broker_;
     Totals& totals_;
+    std::set<qc_queue_id> misjudged_queues_;
     Count completed_ = 0;
     Count under_pressure_ = 0;
 };
@@ -89,13 +97,13 @@ void check(const char* name, void (*play)(std::uint64_t, Totals&)) {
     Totals totals;
     for (std::uint64_t seed = 0; seed < seeds; ++seed) play(seed, totals);
     std::cout << name << ": " << totals.completed << " reads, " << totals.without_pressure << " without memory pressure, "
-              << totals.blamed_on_pressure << " blamed on it; store_stopped is wrong or missing for " << totals.misjudged
-              << " of " << totals.compared << std::endl;
+              << totals.blamed_on_pressure << " blamed on it; " << totals.misjudged << " of " << totals.compared
+              << " are misjudged, " << totals.misjudged_again << " of them after a queue's first error" << std::endl;
     // A few seeds need not be representative.
     if (seeds < 50) return;
     CHECK_AT_MOST(1'000, totals.without_pressure);
     CHECK_AT_MOST(100, totals.blamed_on_pressure);
-    CHECK_AT_MOST(totals.misjudged, totals.compared / 50);
+    CHECK_AT_MOST(totals.misjudged_again, totals.compared / 100);
 }
 
 } // namespace

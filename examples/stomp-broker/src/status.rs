@@ -3,7 +3,8 @@
 use crate::log::{self, mib};
 use crate::server::Server;
 use crate::store::Position;
-use queuecore::owning::{ReadCause, ReadCauses};
+use queuecore::owning::ReadCause::{self, EndOfBacklog, FullPage};
+use queuecore::owning::ReadCauses;
 
 /// From this many messages per read, the cost of a read is amortized even if pages could be larger.
 const LONG_PAGE_MESSAGES: f64 = 100.0;
@@ -55,12 +56,18 @@ impl StatusLine {
     }
 }
 
-/// Returns the most frequent cause of the pages that were not full, if those are the majority.
+/// Returns the main cause of the pages that were not full, if those are the majority. Every backlog ends with a short
+/// page, so a cause that an operator can fix takes precedence, unless such causes are rare.
 fn main_cause(before: &ReadCauses, now: &ReadCauses) -> Option<ReadCause> {
     let reads = |cause| now.get(cause) - before.get(cause);
-    let causes = || ReadCause::ALL.iter().copied().filter(|cause| *cause != ReadCause::FullPage);
-    if causes().map(reads).sum::<u64>() <= reads(ReadCause::FullPage) {
-        return None;
+    let fixable = || ReadCause::ALL.iter().copied().filter(|cause| !matches!(cause, FullPage | EndOfBacklog));
+    let fixable_reads: u64 = fixable().map(reads).sum();
+    let short_reads = fixable_reads + reads(EndOfBacklog);
+    if short_reads <= reads(FullPage) {
+        None
+    } else if 4 * fixable_reads < short_reads {
+        Some(EndOfBacklog)
+    } else {
+        fixable().max_by_key(|cause| reads(*cause))
     }
-    causes().max_by_key(|cause| reads(*cause))
 }

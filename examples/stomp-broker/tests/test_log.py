@@ -26,15 +26,22 @@ class Log(BrokerTest):
         self.assertEqual(broker.stderr, log)
 
     def test_the_status_line_names_a_cause_only_if_pages_are_short(self) -> None:
-        short = ", main cause of short pages: memory"
-        for memory, size, ending in [(MIB, 20_000, short), (MIB, 4000, ""), (64 * MIB, 20_000, "")]:
-            broker, queue = self.start_broker("--status-interval", "3600", memory=memory), new_queue()
-            broker.connect().publish(queue, range(600), size, window=10)
+        for memory, size, backlogs, cause in [
+            (MIB, 20_000, [200, *[1] * 6], "memory"),  # although more reads reach the end of a backlog
+            (MIB, 20_000, [60, *[1] * 6], "end_of_backlog"),
+            (MIB, 4000, [600], None),  # the pages are not full, but long
+            (64 * MIB, 20_000, [200], None),
+        ]:
+            broker = self.start_broker("--status-interval", "3600", memory=memory)
+            queues = {new_queue(): count for count in backlogs}
+            for queue, count in queues.items():
+                broker.connect().publish(queue, range(count), size, window=10)
             broker.kill()
             broker.start()
-            broker.connect().subscribe(queue, prefetch=2).consume(600)
+            for queue, count in queues.items():
+                broker.connect().subscribe(queue, prefetch=2).consume(count)
             broker.stop()
-            broker.wait_for_log(f" evicted{ending}\n")
+            broker.wait_for_log(f" evicted, main cause of short pages: {cause}\n" if cause else " evicted\n")
 
     def test_a_memory_limit_below_two_messages_causes_a_warning(self) -> None:
         self.assertIn("raise --memory-limit to 3MiB", self.start_broker(memory=2 * MIB).stderr)
