@@ -8,7 +8,8 @@ groups:
       # The `unless` clauses apply both thresholds again without catch-up reads, which load the whole backlog of a
       # subscriber that has just connected. They have no effect if you do not export those counters.
       # False alarms: messages over 200 KiB (raise `page_bytes`), or thousands of consumers that poll infrequently while
-      # memory usage is above 70 %. The `cause` label of queuecore_group_completed_reads_total shows why pages are short.
+      # memory usage is above 70 % (raise the 10 if your store copes).
+      # The `cause` label of queuecore_group_completed_reads_total shows why pages are short.
       - alert: QueuecoreShortPages
         expr: |
           rate(queuecore_group_loaded_messages_total[5m])

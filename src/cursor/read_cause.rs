@@ -14,7 +14,8 @@ pub enum ReadCause {
     /// The page reached `page_messages`, `page_bytes`, or with `lazy_dispatch`, the pull's credit. A page is also full
     /// if its messages have outgrown the bytes that were reserved for it, based on the size of earlier messages.
     FullPage,
-    /// The read reached the end of the backlog, or a message that is cached or uncommitted.
+    /// The read reached the end of the backlog, or a message that is cached or uncommitted. A queue also assumes this
+    /// for a page with room to spare, until a later page shows another reason.
     EndOfBacklog,
     /// The page filled the queue's quota, which is its share of the memory for caches under memory pressure.
     Quota,
@@ -30,7 +31,7 @@ pub enum ReadCause {
     /// The store stopped before the end of the range, although the page had room for more messages.
     ///
     /// A store does not say why it stops, so a queue reports this only after a page has begun with a row that would
-    /// have fit into the previous one. Its first such page therefore counts as the end of the backlog.
+    /// have fit into the previous one. Until then, such pages usually count as the end of the backlog.
     StoreStopped,
 }
 

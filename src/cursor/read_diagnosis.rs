@@ -12,6 +12,7 @@
 //! fix. If it blamed the store without evidence, large and expired messages would send operators after a fault that
 //! does not exist.
 
+use super::backlog::Backlog;
 use super::policy::reading::Bound;
 use super::{Message, ReadCause};
 
@@ -60,7 +61,8 @@ enum Explanation {
 pub(super) struct ReadDiagnosis {
     /// The bytes that the last page of the backlog left unused, if the next page has yet to explain why; otherwise 0.
     unexplained_bytes: u32,
-    /// The end of that page's range. The store cannot have left out a later message.
+    /// The end of that page's range, or the first message of its rest that the broker has deleted since. A later message
+    /// proves nothing about the store.
     unexplained_through: u64,
     last_explanation: Explanation,
     pub last_cause: Option<ReadCause>,
@@ -114,6 +116,14 @@ impl ReadDiagnosis {
     /// Call it if the next page may repeat earlier rows, which would look like rows that the store has left out.
     pub fn forget_previous_page(&mut self) {
         self.unexplained_bytes = 0;
+    }
+
+    /// The broker has deleted a message. If it was in the backlog, it may be the one that did not fit into the last page.
+    #[inline]
+    pub fn note_deleted(&mut self, sequence: u64, backlog: &Backlog) {
+        if self.unexplained_bytes > 0 && sequence >= backlog.first_sequence() {
+            self.unexplained_through = sequence.min(self.unexplained_through);
+        }
     }
 
     fn explain_previous_page(&mut self, next: Option<&Message>) {

@@ -16,7 +16,8 @@ pub const QC_READ_CAUSE_NONE: c_int = 0;
 /// The page reached `page_messages`, `page_bytes`, or with `lazy_dispatch`, the pull's credit. A page is also full
 /// if its messages have outgrown the bytes that were reserved for it, based on the size of earlier messages.
 pub const QC_READ_CAUSE_FULL_PAGE: c_int = 1;
-/// The read reached the end of the backlog, or a message that is cached or uncommitted.
+/// The read reached the end of the backlog, or a message that is cached or uncommitted. A queue also assumes this for a
+/// page with room to spare, until a later page shows another reason.
 pub const QC_READ_CAUSE_END_OF_BACKLOG: c_int = 2;
 /// The page filled the queue's quota, which is its share of the memory for caches under memory pressure.
 pub const QC_READ_CAUSE_QUOTA: c_int = 3;
@@ -32,7 +33,7 @@ pub const QC_READ_CAUSE_READ_FAILURE: c_int = 7;
 /// The store stopped before the end of the range, although the page had room for more messages.
 ///
 /// A store does not say why it stops, so a queue reports this only after a page has begun with a row that would have
-/// fit into the previous one. Its first such page therefore counts as the end of the backlog.
+/// fit into the previous one. Until then, such pages usually count as the end of the backlog.
 pub const QC_READ_CAUSE_STORE_STOPPED: c_int = 8;
 
 fn number_of(cause: ReadCause) -> c_int {

@@ -234,6 +234,33 @@ fn a_new_message_is_not_mistaken_for_one_that_the_store_has_left_out() {
 }
 
 #[test]
+fn a_store_is_not_blamed_if_the_message_that_did_not_fit_expires() {
+    for expires_during_read in [false, true] {
+        let mut broker = Broker::new(0, &[(10, KIB), (1, MIB)].repeat(100));
+        broker.start_read();
+        if !expires_during_read {
+            broker.read::<1>();
+        }
+        broker.table().sizes.remove(&11);
+        broker.group.remove_message(broker.queue, 11).unwrap();
+        broker.read::<2>();
+        assert_eq!(broker.group.read_causes().get(StoreStopped), 0, "{expires_during_read}");
+    }
+}
+
+#[test]
+fn other_expiring_messages_do_not_hide_a_store_that_stops_early() {
+    let mut broker = Broker::new(0, &[(1000, KIB)]);
+    broker.table().max_rows = Some(10);
+    broker.read::<1>();
+    for sequence in [10, 12] {
+        broker.table().sizes.remove(&sequence);
+        broker.group.remove_message(broker.queue, sequence).unwrap();
+    }
+    assert_eq!(broker.read(), [StoreStopped]);
+}
+
+#[test]
 fn a_page_that_is_read_again_after_a_sweep_does_not_blame_the_store() {
     let mut broker = Broker::new(0, &[(70_000, KIB)]);
     broker.table().sizes.split_off(&10);

@@ -79,6 +79,16 @@ void check_short_backlogs() {
         Queue* queue = drain(broker, 1, 2 * KiB, 0).front();
         broker.world.schedule.every(50 * millisecond, [queue] { queue->push_committed(1); });
     });
+    check(ReadCause::end_of_backlog, "push transactions when they commit", [](Broker& broker, bool is_fixed) {
+        Queue& queue = broker.add({KiB}, 1'000);
+        for (Count pair = 0; pair < 500; ++pair) {
+            const Nanoseconds commit = second + pair * 10 * millisecond;
+            queue.push_committed(1);
+            if (is_fixed) broker.world.schedule.at(commit, [&queue] { queue.push_committed(1); });
+            else queue.write(commit);
+        }
+        queue.consume(10, millisecond);
+    });
     const Workload rare_polls = [](Broker& broker, bool /*is_fixed*/) {
         fill_with_idle_cache(broker);
         for (Queue* queue : broker.add_many(100, {KiB})) {
@@ -123,6 +133,11 @@ void check_memory() {
         for (Queue* queue : broker.add_many(50, {2 * KiB}, 1'000)) queue->stall(1'000);
         broker.run(3 * second);
         drain(broker, 10, 4 * KiB, 10'000);
+    });
+    check(ReadCause::memory, "raise the memory limit", [](Broker& broker, bool is_fixed) {
+        broker.memory.increase(62 * MiB);
+        if (is_fixed) broker.memory.set_limit(256 * MiB);
+        drain(broker, 100, 4 * KiB, 1'000);
     });
     check(ReadCause::queue_limit, "raise the queue's limit", [](Broker& broker, bool is_fixed) {
         broker.world.queue_options.limit_bytes = is_fixed ? MiB : 16 * KiB;

@@ -92,7 +92,7 @@ void play_recommended(std::uint64_t seed, Totals& totals) {
     witness.check_counts();
 }
 
-void check(const char* name, void (*play)(std::uint64_t, Totals&)) {
+void check(const char* name, void (*play)(std::uint64_t, Totals&), Count max_misjudged_percent = 1) {
     const Count seeds = seed_count(100);
     Totals totals;
     for (std::uint64_t seed = 0; seed < seeds; ++seed) play(seed, totals);
@@ -103,6 +103,7 @@ void check(const char* name, void (*play)(std::uint64_t, Totals&)) {
     if (seeds < 50) return;
     CHECK_AT_MOST(1'000, totals.without_pressure);
     CHECK_AT_MOST(100, totals.blamed_on_pressure);
+    CHECK_AT_MOST(totals.misjudged, totals.compared * max_misjudged_percent / 100);
     CHECK_AT_MOST(totals.misjudged_again, totals.compared / 100);
 }
 
@@ -111,6 +112,6 @@ void check(const char* name, void (*play)(std::uint64_t, Totals&)) {
 int main() {
     check("ordinary brokers", play_ordinary<ordinary::Variant::plain>);
     check("with mixed message sizes", play_ordinary<ordinary::Variant::mixed_sizes>);
-    check("with stores that stop early", play_ordinary<ordinary::Variant::short_pages>);
+    check("with stores that stop early", play_ordinary<ordinary::Variant::short_pages>, 10);
     check("brokers that follow the guide", play_recommended);
 }
