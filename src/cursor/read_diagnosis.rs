@@ -61,8 +61,8 @@ enum Explanation {
 pub(super) struct ReadDiagnosis {
     /// The bytes that the last page of the backlog left unused, if the next page has yet to explain why; otherwise 0.
     unexplained_bytes: u32,
-    /// The end of that page's range, or the first message of its rest that the broker has deleted since. A later message
-    /// proves nothing about the store.
+    /// The end of that page's range, or the first unread message in it that the broker has deleted since. A later
+    /// message proves nothing about the store.
     unexplained_through: u64,
     last_explanation: Explanation,
     pub last_cause: Option<ReadCause>,
@@ -121,8 +121,17 @@ impl ReadDiagnosis {
     /// The broker has deleted a message. If it was in the backlog, it may be the one that did not fit into the last page.
     #[inline]
     pub fn note_deleted(&mut self, sequence: u64, backlog: &Backlog) {
-        if self.unexplained_bytes > 0 && sequence >= backlog.first_sequence() {
-            self.unexplained_through = sequence.min(self.unexplained_through);
+        if self.unexplained_bytes == 0
+            || sequence < backlog.first_sequence()
+            || sequence > self.unexplained_through
+        {
+            return;
+        }
+        match self.last_explanation {
+            // An earlier row can still explain the page, and a later one leaves this explanation as it is.
+            Explanation::NoMoreRows => self.unexplained_through = sequence,
+            // Expiry must not erase what the queue has learned.
+            Explanation::StoreStopped | Explanation::NextMessageWasLarger => self.forget_previous_page(),
         }
     }
 

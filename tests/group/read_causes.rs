@@ -253,11 +253,14 @@ fn other_expiring_messages_do_not_hide_a_store_that_stops_early() {
     let mut broker = Broker::new(0, &[(1000, KIB)]);
     broker.table().max_rows = Some(10);
     broker.read::<1>();
-    for sequence in [10, 12] {
-        broker.table().sizes.remove(&sequence);
-        broker.group.remove_message(broker.queue, sequence).unwrap();
+    // The first round spares the row that proves it. The second removes the head of the backlog.
+    for expired in [[10, 12], [22, 23]] {
+        for sequence in expired {
+            broker.table().sizes.remove(&sequence);
+            broker.group.remove_message(broker.queue, sequence).unwrap();
+        }
+        assert_eq!(broker.read(), [StoreStopped], "{expired:?}");
     }
-    assert_eq!(broker.read(), [StoreStopped]);
 }
 
 #[test]
