@@ -5,9 +5,9 @@
 //! three the page has reached.
 //!
 //! # Pages that reach no bound
-//! A store does not say why it stops. If a page has no room for another message as large as its largest, we take it to
-//! have reached its bytes. If it does have room, there are three [explanations](Explanation), and only the next page
-//! shows which was right. A counter can neither wait for that page nor be corrected, so the queue assumes the
+//! A store does not say why it stops. If a page has no room for another message as large as its largest, we assume that
+//! the bound on its bytes has ended it. If it does have room, there are three [explanations](Explanation), and only the
+//! next page shows which was right. A counter can neither wait for that page nor be corrected, so the queue assumes the
 //! explanation that was right the last time. At first, it assumes that the range has no more rows, which calls for no
 //! fix. If it blamed the store without evidence, large and expired messages would send operators after a fault that
 //! does not exist.
