@@ -58,7 +58,7 @@ impl Usage {
     #[inline(always)]
     pub(crate) fn add_to_shard(&self, change: i64, unit: i64) -> Next<'_> {
         let Some(processor) = sync::known_processor() else { return Next::WithCalls(self) };
-        match self.counter.add_on_credit(change, unit, processor) {
+        match self.counter.add_sharded(change, unit, processor) {
             Some(slow_path) => Next::Finish(self, slow_path),
             None => self.parent.as_deref().map_or(Next::Done, Next::Totals),
         }
@@ -77,7 +77,7 @@ impl Usage {
     pub(crate) fn first_possibly_full(&self) -> Option<&Usage> {
         let mut level = self;
         for _ in 0..LEVELS {
-            if !level.counter.clearly_has_room() {
+            if !level.counter.is_clearly_below_limit() {
                 break;
             }
             level = level.parent.as_deref()?;

@@ -14,7 +14,7 @@ use super::common::{fail, qc_status};
 use super::usage::{arguments, call_usage, qc_usage, tracker};
 use crate::error::Error;
 use crate::memory::Shared;
-use crate::usage::{Next, Service, SlowPath, Usage};
+use crate::usage::{Next, SlowPath, Usage, Wakeups};
 
 /// Calls the step that a [`Next`] names. It is a macro because a function would have to take the level by reference.
 macro_rules! take_step {
@@ -84,7 +84,7 @@ unsafe extern "C" fn finish(
     slow_path: SlowPath,
 ) -> qc_status {
     // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.
-    unsafe { serve_if(usage, (*level).finish_adding(change, slow_path)) }
+    unsafe { run_wakeups_if_needed(usage, (*level).finish_adding(change, slow_path)) }
 }
 
 /// # Safety
@@ -92,15 +92,15 @@ unsafe extern "C" fn finish(
 #[inline(never)]
 unsafe extern "C" fn add_with_calls(usage: *const qc_usage, change: i64, level: *const Usage) -> qc_status {
     // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.
-    unsafe { serve_if(usage, (*level).add_with_calls(change)) }
+    unsafe { run_wakeups_if_needed(usage, (*level).add_with_calls(change)) }
 }
 
 /// # Safety
 /// As for `count`.
 #[inline(always)]
-unsafe fn serve_if(usage: *const qc_usage, service: Service) -> qc_status {
+unsafe fn run_wakeups_if_needed(usage: *const qc_usage, wakeups: Wakeups) -> qc_status {
     // SAFETY: the caller guarantees the pointer.
-    if service == Service::Needed { unsafe { serve(usage) } } else { qc_status::QC_OK }
+    if wakeups == Wakeups::Needed { unsafe { run_wakeups(usage) } } else { qc_status::QC_OK }
 }
 
 /// Grants waiting requests and runs callbacks.
@@ -109,9 +109,9 @@ unsafe fn serve_if(usage: *const qc_usage, service: Service) -> qc_status {
 /// As for `count`.
 #[cold]
 #[inline(never)]
-unsafe extern "C" fn serve(usage: *const qc_usage) -> qc_status {
+unsafe extern "C" fn run_wakeups(usage: *const qc_usage) -> qc_status {
     // SAFETY: the caller guarantees the pointer.
-    unsafe { call_usage(usage, |usage| Ok(usage.serve(Service::Needed))) }
+    unsafe { call_usage(usage, |usage| Ok(usage.run_wakeups(Wakeups::Needed))) }
 }
 
 /// Reports what is wrong with the arguments.

@@ -61,14 +61,14 @@ fn chain(limits: &[i64]) -> Vec<Level> {
 
 #[test]
 fn no_level_misses_a_change_or_its_limit_at_any_depth() {
-    let (mut on_credit, mut exact, mut full) = (0, 0, 0);
+    let (mut sharded, mut exact, mut full) = (0, 0, 0);
     for seed in 0..unless_miri(60 * rounds(), 6) {
         let mut random = Random::new(seed);
         let limits: Vec<i64> = (0..=seed % 6).map(|_| 50_000_000 + random.below(50_000_000) as i64).collect();
         let levels = chain(&limits);
         for level in &levels {
             if random.one_in(2) {
-                level.usage.put_on_credit();
+                level.usage.make_sharded();
             }
         }
         let watched = random.below(limits.len() as u64) as usize;
@@ -84,7 +84,7 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
             let size = random.below(most) as i64;
             let is_increase = bytes[origin] < 0 || (bytes[0] < 150_000_000 && random.one_in(2));
             let change = if is_increase { size } else { -size };
-            *(if levels[origin].usage.is_on_credit() { &mut on_credit } else { &mut exact }) += 1;
+            *(if levels[origin].usage.is_sharded() { &mut sharded } else { &mut exact }) += 1;
             levels[origin].change(change);
             bytes[..=origin].iter_mut().for_each(|bytes| *bytes += change);
 
@@ -96,7 +96,7 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
             }
             let percent = bytes[watched].max(0) * 100 / limits[watched];
             assert_eq!(reported.load(Relaxed), percent, "seed {seed}, step {step}");
-            // Polling the percentage keeps a tracker from going on credit, so this is rare.
+            // Polling the percentage keeps a tracker out of sharded mode, so this is rare.
             if random.one_in(unless_miri(500, 5)) {
                 let percent = bytes[origin].max(0) * 100 / limits[origin];
                 assert_eq!(levels[origin].percent(), percent, "seed {seed}, step {step}");
@@ -104,14 +104,14 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
             full += u64::from(is_full);
         }
     }
-    assert!(on_credit.min(exact).min(full) > unless_miri(10_000, 0), "{on_credit}, {exact}, {full}");
+    assert!(sharded.min(exact).min(full) > unless_miri(10_000, 0), "{sharded}, {exact}, {full}");
 }
 
 #[test]
 fn concurrent_changes_are_not_lost() {
     for depth in 1..=unless_miri(5, 3) as usize {
         let levels = chain(&vec![1 << 24; depth]);
-        levels.iter().step_by(2).for_each(|level| level.usage.put_on_credit());
+        levels.iter().step_by(2).for_each(|level| level.usage.make_sharded());
         let leaf = &levels[depth - 1];
         let work = |thread: usize| {
             PLAYED.set(Some(thread));
@@ -129,7 +129,7 @@ fn concurrent_changes_are_not_lost() {
 }
 
 /// ThreadSanitizer and Miri report a race on the data unless the tracker orders the two threads. The change crosses no bound,
-/// because the service for that would order them anyway.
+/// because the wake-ups for that would order them anyway.
 #[test]
 fn a_thread_that_sees_a_change_also_sees_the_writes_before_it() {
     struct Data(UnsafeCell<usize>);
@@ -177,7 +177,7 @@ fn a_callback_may_free_every_level_during_the_call() {
         let destroy = move |_, _| unsafe { qc_usage_destroy(owned.swap(std::ptr::null_mut(), SeqCst)) };
         levels[depth - 1].usage.listen(destroy).unwrap();
         if path == Path::Shards {
-            levels.iter().for_each(|level| level.usage.put_on_credit());
+            levels.iter().for_each(|level| level.usage.make_sharded());
         }
         let level: *const Usage = &*levels[depth - 1].usage;
         // From here on, only `leaf` keeps the trackers alive.

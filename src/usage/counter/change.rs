@@ -1,6 +1,6 @@
 //! How one change is counted: by one atomic operation, and now and then a slow path.
 
-use super::{CAPACITY, Counter, LARGEST_CHANGE, Service};
+use super::{CAPACITY, Counter, LARGEST_CHANGE, Wakeups};
 use crate::sync::{self, Ordering::*};
 
 /// What is left to do after the one atomic operation that most calls need.
@@ -10,7 +10,7 @@ pub(crate) enum SlowPath {
     /// The shard is empty or full, or another thread came first.
     NotCounted,
     /// The change is in a shard that had been emptied.
-    Reclaim,
+    Drain,
     /// The change is in `total`, which is out of the bounds or due for a review.
     Check,
 }
@@ -18,12 +18,12 @@ pub(crate) enum SlowPath {
 impl Counter {
     /// Counts a change. Service is needed by invariant 4, and also if `is_contended` has been set.
     #[inline(always)]
-    pub(in crate::usage) fn add(&self, change: i64, processor: usize) -> Service {
+    pub(in crate::usage) fn add(&self, change: i64, processor: usize) -> Wakeups {
         let slow_path = match self.unit_for(change) {
-            Some(unit) => self.add_on_credit(change, unit, processor),
+            Some(unit) => self.add_sharded(change, unit, processor),
             None => self.add_to_total(change),
         };
-        slow_path.map_or(Service::NotNeeded, |slow_path| self.finish(change, slow_path))
+        slow_path.map_or(Wakeups::NotNeeded, |slow_path| self.finish(change, slow_path))
     }
 
     /// The unit of the shards, if they take a change of this size.
@@ -35,22 +35,17 @@ impl Counter {
     #[inline(always)]
     pub(in crate::usage) fn add_to_total(&self, change: i64) -> Option<SlowPath> {
         let total = self.total.fetch_add(change, AcqRel).wrapping_add(change);
-        (!self.contains(total) || self.is_review_due()).then_some(SlowPath::Check)
+        (!self.is_in_bounds(total) || self.is_rebalance_due()).then_some(SlowPath::Check)
     }
 
     #[inline(always)]
-    pub(in crate::usage) fn add_on_credit(
-        &self,
-        change: i64,
-        unit: i64,
-        processor: usize,
-    ) -> Option<SlowPath> {
+    pub(in crate::usage) fn add_sharded(&self, change: i64, unit: i64, processor: usize) -> Option<SlowPath> {
         match self.add_to_shard(change, unit, processor) {
             None => Some(SlowPath::NotCounted),
             // Another thread may have emptied the shards since this one read `unit`. Then this decrease would stay in its shard,
             // and `total` would be too high for ever.
-            Some(credit) => {
-                (change < 0 && credit > self.unit.load(Acquire) * CAPACITY).then_some(SlowPath::Reclaim)
+            Some(precharge) => {
+                (change < 0 && precharge > self.unit.load(Acquire) * CAPACITY).then_some(SlowPath::Drain)
             }
         }
     }
@@ -67,10 +62,10 @@ impl Counter {
     }
 
     #[cold]
-    pub(in crate::usage) fn finish(&self, change: i64, slow_path: SlowPath) -> Service {
+    pub(in crate::usage) fn finish(&self, change: i64, slow_path: SlowPath) -> Wakeups {
         match slow_path {
             SlowPath::NotCounted => _ = self.total.fetch_add(change, AcqRel),
-            SlowPath::Reclaim => _ = self.reclaim_now(),
+            SlowPath::Drain => _ = self.drain_and_read(),
             SlowPath::Check => {}
         }
         self.after_change(self.total.load(Acquire), change)
@@ -78,31 +73,31 @@ impl Counter {
 
     /// Must follow a change of `total`.
     #[inline]
-    pub(in crate::usage) fn after_change(&self, total: i64, change: i64) -> Service {
-        if self.keeps_room() {
+    pub(in crate::usage) fn after_change(&self, total: i64, change: i64) -> Wakeups {
+        if self.has_reservation_in_line() {
             // In a burst, not each change has to read the clock.
             self.countdown.store(if self.pauses.record(change < 0) { 0 } else { 30 }, Relaxed);
-            return Service::needed_if(!self.contains(total));
+            return Wakeups::needed_if(!self.is_in_bounds(total));
         }
-        if !self.contains(total) {
-            return Service::Needed;
+        if !self.is_in_bounds(total) {
+            return Wakeups::Needed;
         }
-        let is_due = self.is_review_due();
+        let is_due = self.is_rebalance_due();
         if !is_due && change.abs() >= self.unit.load(Relaxed) * LARGEST_CHANGE {
-            return Service::NotNeeded;
+            return Wakeups::NotNeeded;
         }
         // If the lock is taken this can wait, since the change has been counted.
-        let Some(mut state) = sync::try_lock(&self.state) else { return Service::NotNeeded };
+        let Some(mut state) = sync::try_lock(&self.state) else { return Wakeups::NotNeeded };
         if is_due {
-            self.review(&mut state, change)
+            self.rebalance(&mut state, change)
         } else {
             self.refill(change)
         }
-        Service::needed_if(self.is_contended.load(Relaxed) || self.needs_service())
+        Wakeups::needed_if(self.is_contended.load(Relaxed) || self.needs_wakeups())
     }
 
     #[inline(always)]
-    pub(super) fn is_review_due(&self) -> bool {
+    pub(super) fn is_rebalance_due(&self) -> bool {
         let left = self.countdown.load(Relaxed);
         if left > 0 {
             self.countdown.store(left - 1, Relaxed);

@@ -9,10 +9,10 @@ use std::num::NonZeroU8;
 /// With the sample's own two counts a prime number, so that samples meet each position in a repeating pattern of calls.
 pub(super) const BETWEEN_SAMPLES: i32 = 59;
 /// The same after many samples without a move: a tracker that one thread uses should hardly pay for them.
-const BETWEEN_CALM_SAMPLES: i32 = 1019;
+const BETWEEN_UNCONTENDED_SAMPLES: i32 = 1019;
 /// So many samples with a move, within so many milliseconds.
-const MOVES: u8 = 16;
-const WITHIN: u32 = 500;
+const CONTENDED_MOVES: u8 = 16;
+const WINDOW_MILLISECONDS: u32 = 500;
 
 #[derive(Default)]
 #[repr(Rust, packed)] // Fits into the cache line of the counter.
@@ -21,14 +21,14 @@ pub(super) struct Contention {
     first: Option<NonZeroU8>,
     moves: u8,
     /// Samples since the last move.
-    calm: u8,
+    samples_without_move: u8,
     /// When the first of these moves was seen.
     since: u32,
 }
 
 impl Contention {
     pub(super) fn counts_to_next_sample(&self) -> i32 {
-        if self.calm == u8::MAX { BETWEEN_CALM_SAMPLES } else { BETWEEN_SAMPLES }
+        if self.samples_without_move == u8::MAX { BETWEEN_UNCONTENDED_SAMPLES } else { BETWEEN_SAMPLES }
     }
 
     /// Takes one count of a sample. After the second one, returns whether the tracker is contended.
@@ -39,15 +39,15 @@ impl Contention {
             return None;
         };
         if first == processor {
-            self.calm = self.calm.saturating_add(1);
+            self.samples_without_move = self.samples_without_move.saturating_add(1);
             return Some(false);
         }
-        self.calm = 0;
+        self.samples_without_move = 0;
         let now = sync::milliseconds();
-        if self.moves == 0 || now.wrapping_sub(self.since) > WITHIN {
+        if self.moves == 0 || now.wrapping_sub(self.since) > WINDOW_MILLISECONDS {
             (self.moves, self.since) = (0, now);
         }
-        self.moves = (self.moves + 1) % MOVES;
+        self.moves = (self.moves + 1) % CONTENDED_MOVES;
         Some(self.moves == 0)
     }
 }

@@ -29,7 +29,7 @@
 //!    `make_exact` sets the capacity to 0 before it empties a shard, so a decrease is either included or sees that.
 //! 3. `low` is the real lower bound plus the capacity of all shards, and of one more for credit on its way. So while
 //!    `low <= total < high`, the usage is within `State::bounds`, `percents` and `percent`.
-//! 4. A call that moves `total` out of the bounds returns [`Service::Needed`]. The service *settles*: it sets new
+//! 4. A call that moves `total` out of the bounds returns [`Wakeups::Needed`]. The service *settles*: it sets new
 //!    bounds.
 //! 5. Whoever sets bounds first shuts or narrows them, and then reads `total` by a read-modify-write. A change of
 //!    `total` either comes before that, and is included; or it comes after it, and sees these bounds or later ones.
@@ -41,16 +41,16 @@
 mod bounds;
 mod change;
 mod contention;
-mod credit;
+mod limit;
 mod pauses;
 pub(super) mod percent;
-mod room;
+mod precharge;
 mod shards;
 
 pub(super) use bounds::Interest;
-pub(crate) use bounds::Service;
+pub(crate) use bounds::Wakeups;
 pub(crate) use change::SlowPath;
-pub(super) use room::Attempt;
+pub(super) use limit::Attempt;
 pub(super) use shards::Shard;
 
 use crate::memory::Heap;
@@ -59,7 +59,7 @@ use crate::sync::{
 };
 use contention::{BETWEEN_SAMPLES, Contention};
 use pauses::Pauses;
-use percent::{EVERY_STEP, Marks, NEVER, percent_of, step_around};
+use percent::{EVERY_STEP, NEVER, Thresholds, percent_of, step_around};
 use shards::Shards;
 use std::ops::Range;
 
@@ -70,7 +70,7 @@ pub(super) const CAPACITY: i64 = 8;
 pub(super) const LARGEST_CHANGE: i64 = 2;
 
 /// The lowest bit of `percent` and of `epoch`.
-const ON_CREDIT: i32 = 1;
+const SHARDED: i32 = 1;
 /// `percent` and `percents` while the bounds do not tell them.
 const NO_PERCENT: i32 = i32::MIN;
 const ALL_PERCENTS: u64 = u32::MAX as u64;
@@ -78,7 +78,7 @@ const ALL_PERCENTS: u64 = u32::MAX as u64;
 #[repr(C)]
 pub(super) struct Counter {
     pub(super) total: AtomicI64,
-    pub(super) marks: Marks,
+    pub(super) thresholds: Thresholds,
     /// Changes of `total` until the next review. Threads may overwrite each other's steps.
     pub(super) countdown: sync::Hint,
     /// The caller of `add` is to allocate the shards.
@@ -92,7 +92,7 @@ pub(super) struct Counter {
     pub(super) shards: Shards,
     /// The lowest possible percentage in the upper half, the highest one in the lower half.
     pub(super) percents: AtomicU64,
-    /// Twice the percentage, rounded to its step, or `NO_PERCENT`; and `ON_CREDIT`.
+    /// Twice the percentage, rounded to its step, or `NO_PERCENT`; and `SHARDED`.
     pub(super) percent: AtomicI32,
     /// Rises with each change of the state.
     pub(super) epoch: AtomicU32,
@@ -115,7 +115,7 @@ struct State {
     /// The usage within which the last `settle` needs no other.
     bounds: Range<i64>,
     /// These bounds are within one step of the percentage.
-    keeps_percent: bool,
+    caches_percent: bool,
     contention: Contention,
 }
 
@@ -123,12 +123,12 @@ impl Counter {
     pub(super) fn new(limit: i64, step: u8, heap: &Heap) -> Counter {
         Counter {
             total: AtomicI64::new(0),
-            marks: Marks::new(),
+            thresholds: Thresholds::new(),
             countdown: sync::Hint::new(BETWEEN_SAMPLES),
             is_contended: AtomicBool::new(false),
             state: Mutex::new(State {
                 bounds: -NEVER..NEVER,
-                keeps_percent: false,
+                caches_percent: false,
                 contention: Contention::default(),
             }),
             high: AtomicI64::new(NEVER),
@@ -157,7 +157,7 @@ impl Counter {
     #[inline]
     pub(super) fn exact(&self) -> Option<i64> {
         let epoch = self.epoch.load(Acquire);
-        if epoch as i32 & ON_CREDIT != 0 {
+        if epoch as i32 & SHARDED != 0 {
             return None;
         }
         let total = self.total.load(Acquire);
@@ -174,7 +174,7 @@ impl Counter {
 
     #[inline]
     pub(super) fn is_full(&self) -> bool {
-        if self.clearly_has_room() {
+        if self.is_clearly_below_limit() {
             return false;
         }
         std::hint::cold_path();
@@ -183,7 +183,7 @@ impl Counter {
 
     /// Whether the counter is below its limit. A false result is inconclusive, because `total` may have included credit.
     #[inline(always)]
-    pub(super) fn clearly_has_room(&self) -> bool {
+    pub(super) fn is_clearly_below_limit(&self) -> bool {
         // A counter on credit is below its limit, and reading its `total` would contend with other processors.
         if self.unit.load(Relaxed) != 0 {
             // This case is common. The hint only keeps jumps out of the path of a tracker without contention.
@@ -197,7 +197,9 @@ impl Counter {
     pub(super) fn is_below(&self, percent: u32) -> bool {
         self.known_below(percent).unwrap_or_else(|| match self.limit() {
             NEVER => true,
-            limit => i128::from(self.ask(percent)) * 100 < i128::from(limit) * i128::from(percent),
+            limit => {
+                i128::from(self.exact_usage_for(percent)) * 100 < i128::from(limit) * i128::from(percent)
+            }
         })
     }
 
@@ -228,7 +230,7 @@ impl Counter {
     #[cold]
     #[inline(never)]
     fn compute_percent(&self) -> i32 {
-        self.step_at(self.ask(EVERY_STEP)).start as i32
+        self.step_at(self.exact_usage_for(EVERY_STEP)).start as i32
     }
 
     /// The step of the percentage that a usage is in.
@@ -239,13 +241,13 @@ impl Counter {
 
     /// The exact usage, for a question that the bounds do not answer. The next ones will.
     #[inline]
-    fn ask(&self, mark: u32) -> i64 {
+    fn exact_usage_for(&self, threshold: u32) -> i64 {
         let exact = self.exact();
         // A host that only shows the percentage now and then should not get a mark at every step.
-        if mark != EVERY_STEP || exact.is_some() {
-            self.marks.insert(mark);
+        if threshold != EVERY_STEP || exact.is_some() {
+            self.thresholds.insert(threshold);
         }
-        exact.unwrap_or_else(|| self.reclaim_now())
+        exact.unwrap_or_else(|| self.drain_and_read())
     }
 }
 
@@ -255,10 +257,10 @@ impl Counter {
     pub(super) fn check(&self, usage: i64) {
         let state = sync::lock(&self.state);
         let [total, high, unit] = [&self.total, &self.high, &self.unit].map(|number| number.load(Relaxed));
-        let credit: i64 = self.shards.iter().map(|shard| shard.load(Relaxed)).sum();
-        assert_eq!(total - credit, usage, "1");
+        let precharge: i64 = self.shards.iter().map(|shard| shard.load(Relaxed)).sum();
+        assert_eq!(total - precharge, usage, "1");
         assert!(self.shards.iter().all(|shard| (0..=unit * CAPACITY).contains(&shard.load(Relaxed))), "2");
-        assert!(state.bounds.contains(&usage) && (unit == 0 || self.contains(total)), "3 and 4");
+        assert!(state.bounds.contains(&usage) && (unit == 0 || self.is_in_bounds(total)), "3 and 4");
         assert!(unit == 0 || high <= self.reservable.load(Relaxed), "6");
     }
 }

@@ -20,7 +20,7 @@ pub(in crate::usage) fn percent_of(usage: i64, limit: i64) -> u32 {
 }
 
 /// The lowest usage that has this percentage.
-pub(in crate::usage) fn first_of(percent: u32, limit: i64) -> i64 {
+pub(in crate::usage) fn lowest_usage_at(percent: u32, limit: i64) -> i64 {
     match (percent, limit) {
         (0, _) => -NEVER,
         (_, NEVER) => NEVER,
@@ -37,26 +37,26 @@ pub(in crate::usage) fn step_around(percent: u32, step: u8) -> Range<u32> {
 
 /// The percentages below 100 that the usage was compared with lately, one bit each. A lost mark only costs time.
 #[repr(transparent)]
-pub(in crate::usage) struct Marks([AtomicU64; 2]);
+pub(in crate::usage) struct Thresholds([AtomicU64; 2]);
 
 /// In place of a mark: the percentage itself was read.
 pub(in crate::usage) const EVERY_STEP: u32 = 0;
 
-impl Marks {
-    pub(in crate::usage) fn new() -> Marks {
-        Marks([AtomicU64::new(0), AtomicU64::new(0)])
+impl Thresholds {
+    pub(in crate::usage) fn new() -> Thresholds {
+        Thresholds([AtomicU64::new(0), AtomicU64::new(0)])
     }
 
     #[inline]
-    pub(in crate::usage) fn contains(&self, mark: u32) -> bool {
+    pub(in crate::usage) fn contains(&self, threshold: u32) -> bool {
         // Credit never spans the limit, so no higher mark needs a bit.
-        mark >= 100 || self.0[mark as usize / 64].load(Relaxed) >> (mark % 64) & 1 == 1
+        threshold >= 100 || self.0[threshold as usize / 64].load(Relaxed) >> (threshold % 64) & 1 == 1
     }
 
     #[inline]
-    pub(in crate::usage) fn insert(&self, mark: u32) {
-        if !self.contains(mark) {
-            self.0[mark as usize / 64].fetch_or(1 << (mark % 64), Relaxed);
+    pub(in crate::usage) fn insert(&self, threshold: u32) {
+        if !self.contains(threshold) {
+            self.0[threshold as usize / 64].fetch_or(1 << (threshold % 64), Relaxed);
         }
     }
 

@@ -15,7 +15,7 @@
 use super::cursors::{PerSource, PoolOwner, ReservedBytes, Source};
 use crate::memory::Shared;
 use crate::sync::{self, AtomicU64, Mutex, Ordering::*};
-use crate::usage::counter::Service;
+use crate::usage::counter::Wakeups;
 use crate::usage::tracker::Usage;
 use crate::usage::waiting::keys::QUEUED;
 use std::mem::{replace, take};
@@ -127,11 +127,11 @@ impl PoolOwner {
             }
             let Some(first) = list.pop() else { return };
             // The broker knows nothing of this thread at that tracker, and may be destroying it.
-            let visited = root.enter(Some(first.tracker(Source::Free)));
+            let pinned = root.pin(Some(first.tracker(Source::Free)));
             drop(list);
             // Each level is served on the way up, whatever the subtraction reports.
-            _ = root.work_below(visited, move || ((), first.subtract_abandoned()), serve_with_pool);
-            _ = serve_with_pool(root);
+            _ = root.run_pinned(pinned, move || ((), first.subtract_abandoned()), run_wakeups_with_pool);
+            _ = run_wakeups_with_pool(root);
         }
     }
 
@@ -141,12 +141,12 @@ impl PoolOwner {
     }
 
     /// Like `release_abandoned`, but leaves the callbacks to the caller.
-    fn subtract_abandoned(&self) -> Service {
-        let (taken, mut service) = (self.take_abandoned(), Service::NotNeeded);
+    fn subtract_abandoned(&self) -> Wakeups {
+        let (taken, mut wakeups) = (self.take_abandoned(), Wakeups::NotNeeded);
         for source in Source::ALL.into_iter().filter(|source| taken[*source] > 0) {
-            service |= self.tracker(source).add(-(taken[source] as i64));
+            wakeups |= self.tracker(source).add(-(taken[source] as i64));
         }
-        service
+        wakeups
     }
 
     fn join_list(&self) {
@@ -162,10 +162,10 @@ impl PoolOwner {
 }
 
 /// Serves one level at each [`Source`].
-fn serve_with_pool(level: &Shared<Usage>) -> Service {
-    let mut service = level.serve_level();
+fn run_wakeups_with_pool(level: &Shared<Usage>) -> Wakeups {
+    let mut wakeups = level.run_wakeups_here();
     for tracker in level.cursors.pool_trackers() {
-        service |= tracker.serve_level();
+        wakeups |= tracker.run_wakeups_here();
     }
-    service
+    wakeups
 }

@@ -20,9 +20,9 @@ use super::refusals::Refusals;
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
-use crate::usage::counter::percent::first_of;
+use crate::usage::counter::percent::lowest_usage_at;
 use crate::usage::tracker::Usage;
-use crate::usage::waiting::keys::{ADMIT, DROWSY, Keys, LOW_WATERMARK, NO_PLACE};
+use crate::usage::waiting::keys::{ADMIT, COALESCING, Keys, LOW_WATERMARK, NO_PLACE};
 use crate::usage::waiting::{Asker, Goal, Request};
 use allocator_api2::boxed::Box;
 
@@ -257,12 +257,12 @@ impl Drop for GroupOffer {
 
 /// Calling the watchers.
 impl Usage {
-    fn for_each_watcher(&self, visit: impl Fn(&Watcher)) {
+    fn for_each_watcher(&self, action: impl Fn(&Watcher)) {
         let Some(watchers) = self.groups.watchers.get() else { return };
         for place in 0.. {
             let Some(watcher) = sync::lock(&watchers.places).get(place).cloned() else { return };
             if let Some(watcher) = watcher {
-                visit(&watcher);
+                action(&watcher);
             }
         }
     }
@@ -336,11 +336,11 @@ impl Usage {
     }
 
     /// Skips the reservations that need more than `max_need` free bytes. A thread that has just begun to sleep counts
-    /// at any size, since its keys overstate its need: see `DROWSY`.
+    /// at any size, since its keys overstate its need: see `COALESCING`.
     fn shortage_of_oldest_up_to(&self, max_need: i64) -> Option<Shortage> {
         let locked = self.lock();
         let oldest = locked.waiters.requests.oldest(|keys: &Keys| {
-            keys.place != NO_PLACE && (keys.need <= max_need || keys.has(DROWSY)) || keys.has(ADMIT)
+            keys.place != NO_PLACE && (keys.need <= max_need || keys.has(COALESCING)) || keys.has(ADMIT)
         })?;
         self.shortage_of(Some(oldest.ticket), least_free_bytes(oldest.value.goal)?)
     }
@@ -360,7 +360,7 @@ impl Usage {
 
     /// How many bytes have to be freed until the usage is below a percentage.
     fn bytes_above(&self, percent: u32) -> u64 {
-        (self.counter.usage() + 1 - first_of(percent, self.counter.limit())).max(0) as u64
+        (self.counter.usage() + 1 - lowest_usage_at(percent, self.counter.limit())).max(0) as u64
     }
 }
 

@@ -48,24 +48,25 @@ struct Model {
     free: u64,
     line: Vec<(u64, Grant)>,
     passed: u64,
-    sets_aside: bool,
+    is_setting_aside: bool,
     last_change: u64,
     longest_pause: u64,
     cooldown_until: u64,
 }
 
 impl Model {
-    fn serve(&mut self) {
+    fn grant_waiting(&mut self) {
         let mut at = 0;
         while let Some(&(bytes, _)) = self.line.get(at) {
-            let is_crowded = bytes > self.free && bytes < self.line[0].0;
-            self.sets_aside |= now() >= self.cooldown_until && (is_crowded || self.passed >= LIMIT / 2);
-            if bytes > self.free || (self.sets_aside && at > 0) {
+            let is_smaller_refused = bytes > self.free && bytes < self.line[0].0;
+            self.is_setting_aside |=
+                now() >= self.cooldown_until && (is_smaller_refused || self.passed >= LIMIT / 2);
+            if bytes > self.free || (self.is_setting_aside && at > 0) {
                 at += 1;
                 continue;
             }
             self.passed = if at == 0 { 0 } else { self.passed + bytes };
-            (self.free, self.last_change, self.sets_aside) = (self.free - bytes, now(), false);
+            (self.free, self.last_change, self.is_setting_aside) = (self.free - bytes, now(), false);
             self.line.remove(at).1.store(now(), Relaxed);
         }
         if self.line.is_empty() {
@@ -78,24 +79,24 @@ impl Engine for Model {
     fn request(&mut self, bytes: u64) -> Grant {
         let grant = Arc::new(AtomicU64::new(u64::MAX));
         self.line.push((bytes, grant.clone()));
-        self.serve();
+        self.grant_waiting();
         grant
     }
 
     fn release(&mut self, bytes: u64) {
         self.longest_pause = self.longest_pause.max(now() - self.last_change);
         (self.free, self.last_change) = (self.free + bytes, now());
-        self.serve();
+        self.grant_waiting();
     }
 
     fn on_timer(&mut self) {
         let timeout = (4 * self.longest_pause).clamp(10, 10_000);
-        let is_in_the_way = self.sets_aside && self.line.iter().any(|(bytes, _)| *bytes <= self.free);
+        let is_in_the_way = self.is_setting_aside && self.line.iter().any(|(bytes, _)| *bytes <= self.free);
         if is_in_the_way && now() - self.last_change >= timeout {
-            (self.sets_aside, self.passed, self.longest_pause) = (false, 0, 0);
+            (self.is_setting_aside, self.passed, self.longest_pause) = (false, 0, 0);
             self.cooldown_until = now() + 20 * timeout;
             self.line.rotate_left(1);
-            self.serve();
+            self.grant_waiting();
         }
     }
 }
@@ -217,7 +218,7 @@ fn a_paced_poll_is_seldom_refused_beside_a_request_that_cannot_fit() {
 }
 
 #[test]
-fn bytes_that_come_and_go_do_not_prolong_a_hold() {
+fn bytes_that_come_and_go_do_not_prolong_setting_aside() {
     let mut usage = using(LIMIT);
     let (_hopeless, small) = (usage.request(30 * MIB), usage.request(KIB));
     for _ in 0..20 {
@@ -239,7 +240,7 @@ fn a_trim_keeps_the_cooldown_after_a_stall() {
     usage.release(KIB);
     pass_time(10);
     usage.tick();
-    assert_eq!(small.load(Relaxed), now(), "the hold has stalled");
+    assert_eq!(small.load(Relaxed), now(), "the large request has stalled");
     usage.cancel(large).unwrap();
 
     usage.trim();

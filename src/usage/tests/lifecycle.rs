@@ -7,7 +7,7 @@ use std::thread;
 
 /// The lock of the broker stops the thread after it has seen room in the group, and before it counts anything.
 #[test]
-fn a_reservation_that_loses_its_room_at_a_parent_gives_back_the_levels_below() {
+fn a_reservation_that_loses_its_space_at_a_parent_rolls_back_the_levels_below() {
     for _ in 0..5 {
         let broker = played_tracker(100, None);
         let group = played_tracker(100, Some(&broker));
@@ -81,7 +81,7 @@ fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
 
 /// The lock of the queue's count stops the thread after it has seen room on both levels.
 #[test]
-fn a_request_that_loses_its_room_below_a_mark_gives_back_the_levels_below() {
+fn a_request_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below() {
     for _ in 0..5 {
         let broker = played_tracker(100, None);
         let queue = played_tracker(0, Some(&broker));
@@ -104,7 +104,7 @@ fn a_request_that_loses_its_room_below_a_mark_gives_back_the_levels_below() {
 
 /// This thread has the locks of both trackers. Another one that needed any of them would not end.
 #[test]
-fn far_from_limits_and_marks_a_count_takes_no_lock() {
+fn far_from_limits_and_thresholds_a_count_takes_no_lock() {
     let broker = tracker(1 << 30, None);
     let queue = tracker(1 << 29, Some(&broker));
     let (done, is_done) = std::sync::mpsc::channel();

@@ -52,15 +52,15 @@ mod played {
 impl Shared<Usage> {
     /// Puts the counter on credit for small changes, as contention would.
     #[cfg(any(feature = "capi", loom))]
-    pub(crate) fn put_on_credit(&self) {
+    pub(crate) fn make_sharded(&self) {
         self.counter.shards.allocate();
         self.counter.countdown.store(0, Relaxed);
         _ = self.counter.add(0, 0);
-        assert!(self.is_on_credit());
+        assert!(self.is_sharded());
     }
 
     #[cfg(any(feature = "capi", loom))]
-    pub(crate) fn is_on_credit(&self) -> bool {
+    pub(crate) fn is_sharded(&self) -> bool {
         self.counter.exact().is_none()
     }
 
@@ -72,6 +72,6 @@ impl Shared<Usage> {
         assert_eq!(self.counter.reservable.load(Relaxed), self.counter.limit());
         let locked = self.lock();
         assert_eq!((locked.waiters.registered_from(0).count(), locked.waiters.waiting), (0, 0));
-        assert_eq!((locked.worker, locked.waiters.waking), (None, None));
+        assert_eq!((locked.notifier, locked.waiters.waking), (None, None));
     }
 }

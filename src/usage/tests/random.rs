@@ -1,6 +1,6 @@
 //! Random operations: on one thread against plain arithmetic, on many threads against what must hold always and at the end.
 
-use super::counter::Service;
+use super::counter::Wakeups;
 use super::waiting::keys::{Keys, NO_NEED};
 use super::waiting::treap::{Node, Treap};
 use super::*;
@@ -198,7 +198,7 @@ fn many_threads_count_while_others_listen() {
     }
 }
 
-/// Small changes on many processors carry the usage across marks and limits, mostly on credit.
+/// Small changes on many processors carry the usage across thresholds and limits, mostly in sharded mode.
 #[test]
 fn credit_changes_no_answer() {
     let (mut steps, mut on_credit) = (0, 0);
@@ -300,7 +300,7 @@ fn serving_allocates_shards_only_after_contention() {
     let without_shards = heap.bytes();
     for is_contended in [false, true] {
         usage.counter.is_contended.store(is_contended, Relaxed);
-        usage.serve(Service::Needed);
+        usage.run_wakeups(Wakeups::Needed);
         assert_eq!(heap.bytes() > without_shards, is_contended && !tsan::is_active());
     }
 }

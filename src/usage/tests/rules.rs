@@ -14,7 +14,7 @@ fn with_free(bytes: u64) -> Shared<Usage> {
 }
 
 /// The bytes that polls get before the first refusal, while the clock stands still.
-fn passing_bytes(usage: &Shared<Usage>) -> u64 {
+fn overtaking_bytes(usage: &Shared<Usage>) -> u64 {
     10 * (0..LIMIT).take_while(|_| usage.try_acquire(10).is_ok()).count() as u64
 }
 
@@ -28,23 +28,23 @@ fn later_requests_pass_until_they_have_taken_half_of_the_limit() {
         let usage = with_free(300);
         _ = request(&usage, 500);
         usage.set_limit(limit).unwrap();
-        assert_eq!(passing_bytes(&usage), limit / 2);
+        assert_eq!(overtaking_bytes(&usage), limit / 2);
         usage.close();
     }
 }
 
 #[test]
-fn only_a_smaller_request_that_does_not_fit_begins_a_hold() {
-    for (bytes, begins_hold) in [(101, true), (499, true), (500, false), (501, false)] {
+fn only_a_smaller_request_that_does_not_fit_begins_setting_aside() {
+    for (bytes, begins_setting_aside) in [(101, true), (499, true), (500, false), (501, false)] {
         let usage = with_free(100);
         _ = (request(&usage, 500), request(&usage, bytes));
-        assert_eq!(usage.try_reserve(1).is_err(), begins_hold, "{bytes}");
+        assert_eq!(usage.try_reserve(1).is_err(), begins_setting_aside, "{bytes}");
         usage.close();
     }
 }
 
 #[test]
-fn a_hold_stalls_after_four_times_the_longest_pause() {
+fn setting_aside_stalls_after_four_times_the_longest_pause() {
     for (pause, timeout) in [(0, 10), (3, 12), (100, 400), (3000, 10_000)] {
         let usage = with_free(0);
         usage.tick();
@@ -63,14 +63,14 @@ fn a_hold_stalls_after_four_times_the_longest_pause() {
 }
 
 #[test]
-fn after_a_stall_nothing_is_held_for_a_while() {
+fn after_a_stall_nothing_is_set_aside_for_a_while() {
     let usage = with_free(100);
     _ = (request(&usage, 500), request(&usage, 500));
-    assert_eq!(passing_bytes(&usage), LIMIT / 2);
+    assert_eq!(overtaking_bytes(&usage), LIMIT / 2);
     assert_eq!(milliseconds_until(|| usage.try_acquire(10).is_ok()), Some(10));
-    assert_eq!(passing_bytes(&usage), 10 * LIMIT);
-    let begins_hold = || usage.try_acquire(200).is_err() && usage.try_acquire(10).is_err();
-    assert_eq!(milliseconds_until(begins_hold), Some(200));
+    assert_eq!(overtaking_bytes(&usage), 10 * LIMIT);
+    let begins_setting_aside = || usage.try_acquire(200).is_err() && usage.try_acquire(10).is_err();
+    assert_eq!(milliseconds_until(begins_setting_aside), Some(200));
     usage.close();
 }
 
@@ -81,26 +81,26 @@ fn a_request_that_has_stalled_goes_last_and_lets_more_pass() {
     assert_eq!(milliseconds_until(|| usage.try_acquire(10).is_ok()), Some(10));
     pass_time(1000);
     usage.decrease(400).unwrap();
-    assert_eq!((first(), second(), passing_bytes(&usage)), (false, true, 4 * LIMIT));
+    assert_eq!((first(), second(), overtaking_bytes(&usage)), (false, true, 4 * LIMIT));
     usage.close();
 }
 
 #[test]
-fn without_a_clock_memory_is_held_for_a_sixteenth_of_the_limit_at_most() {
-    for (bytes, has_clock, is_held) in [(100, false, true), (101, false, false), (101, true, true)] {
+fn without_a_clock_memory_is_set_aside_for_a_sixteenth_of_the_limit_at_most() {
+    for (bytes, has_clock, is_set_aside) in [(100, false, true), (101, false, false), (101, true, true)] {
         let usage = with_free(0);
         if has_clock {
             usage.tick();
         }
         let (_first, smaller) = (request(&usage, bytes), request(&usage, 10));
         usage.decrease(50).unwrap();
-        assert_eq!((smaller(), request(&usage, 10)()), (!is_held, !is_held));
+        assert_eq!((smaller(), request(&usage, 10)()), (!is_set_aside, !is_set_aside));
         usage.close();
     }
 }
 
 #[test]
-fn without_a_clock_requests_that_fit_begin_no_hold() {
+fn without_a_clock_requests_that_fit_do_not_begin_setting_aside() {
     let usage = with_free(10);
     _ = request(&usage, 100);
     for _ in 0..LIMIT {
@@ -117,7 +117,7 @@ fn page(usage: &Shared<Usage>, bytes: i64) -> Pending {
 }
 
 #[test]
-fn pages_are_granted_in_order_while_the_usage_is_below_their_mark() {
+fn pages_are_granted_in_order_while_the_usage_is_below_their_threshold() {
     let usage = with_free(LIMIT / 2);
     let pages = [10, 10, 1].map(|bytes| page(&usage, bytes));
     usage.decrease(20).unwrap();
@@ -128,11 +128,11 @@ fn pages_are_granted_in_order_while_the_usage_is_below_their_mark() {
 }
 
 #[test]
-fn a_page_passes_neither_the_limit_nor_a_hold() {
+fn a_page_neither_exceeds_the_limit_nor_takes_set_aside_bytes() {
     for (first, bytes) in [(None, 1000), (Some(1200), 10)] {
         let usage = with_free(0);
         _ = first.map(|bytes| request(&usage, bytes));
-        assert!(usage.try_reserve(1).is_err(), "this begins the hold");
+        assert!(usage.try_reserve(1).is_err(), "this begins setting aside");
         usage.tick();
         let page = page(&usage, bytes);
         usage.decrease(900).unwrap();
@@ -142,27 +142,27 @@ fn a_page_passes_neither_the_limit_nor_a_hold() {
 }
 
 #[test]
-fn nothing_is_held_for_a_cursor_that_wants_more_than_the_limit() {
+fn nothing_is_set_aside_for_a_cursor_that_wants_more_than_the_limit() {
     let usage = with_free(100);
     let goal = Goal::Reserve(LIMIT as i64 + 1);
     let pending = Pending::new(&usage, goal, CURSOR, || {}).unwrap();
-    assert_eq!((passing_bytes(&usage), pending.outcome()), (10 * LIMIT, None));
+    assert_eq!((overtaking_bytes(&usage), pending.outcome()), (10 * LIMIT, None));
     usage.set_limit(2 * LIMIT).unwrap();
     assert_eq!(pending.outcome(), Some(Outcome::AskAgain));
 }
 
 #[test]
-fn after_a_rest_half_of_the_limit_may_pass_at_most() {
+fn after_a_cooldown_half_of_the_limit_may_pass_at_most() {
     let usage = with_free(100);
     _ = (request(&usage, 500), request(&usage, 400));
     assert!(milliseconds_until(|| usage.try_acquire(10).is_ok()).is_some());
     pass_time(1000);
-    assert!(passing_bytes(&usage) <= LIMIT / 2);
+    assert!(overtaking_bytes(&usage) <= LIMIT / 2);
     usage.close();
 }
 
 #[test]
-fn a_hold_that_is_complete_does_not_stall_during_a_slow_listener() {
+fn a_request_that_fits_does_not_stall_during_a_slow_listener() {
     let usage = with_free(0);
     let (first, _smaller, polled) = (request(&usage, 100), request(&usage, 10), usage.clone());
     let listener = move |_, _| {
@@ -176,7 +176,7 @@ fn a_hold_that_is_complete_does_not_stall_during_a_slow_listener() {
 }
 
 #[test]
-fn a_hold_ends_with_its_request() {
+fn setting_aside_ends_with_its_request() {
     let usage = with_free(0);
     let (ticket, smaller) = (usage.reserve_async(100, drop).unwrap().unwrap(), request(&usage, 10));
     usage.decrease(10).unwrap();

@@ -24,7 +24,7 @@ impl Sleeper {
         let node = Node::new(request.ticket, keys::Keys::NONE, request.share(), usage.heap()).unwrap();
         usage.lock().waiters.get_or_allocate(usage.heap()).unwrap().requests.insert(node);
         pass_time(milliseconds);
-        usage.serve(request.access().attempt(None).1);
+        usage.run_wakeups(request.access().attempt(None).1);
         Sleeper(request)
     }
 
@@ -81,7 +81,7 @@ fn threads_are_woken_one_at_a_time_but_callbacks_do_not_wait_for_that() {
             usage.decrease(LIMIT).unwrap();
         });
         assert!(first.is_granted() && is_called());
-        assert!(!usage.counter.needs_service(), "each count would take the lock until the thread runs");
+        assert!(!usage.counter.needs_wakeups(), "each count would take the lock until the thread runs");
         !second.is_granted()
     }));
 }

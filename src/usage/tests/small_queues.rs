@@ -8,12 +8,12 @@ use super::*;
 const LIMIT: u64 = 25_600;
 
 /// A broker that holds its free memory for a request.
-fn holding(free: u64, wanted: u64) -> (Shared<Usage>, impl Fn() -> bool) {
+fn setting_aside(free: u64, wanted: u64) -> (Shared<Usage>, impl Fn() -> bool) {
     let broker = played_tracker(LIMIT, None);
     broker.tick();
     broker.increase(LIMIT).unwrap();
     let is_served = request(&broker, wanted);
-    assert!(broker.try_reserve(1).is_err(), "this begins the hold");
+    assert!(broker.try_reserve(1).is_err(), "this begins setting aside");
     broker.decrease(free).unwrap();
     (broker, is_served)
 }
@@ -30,8 +30,8 @@ fn wait(broker: &Shared<Usage>, milliseconds: u64) {
 }
 
 #[test]
-fn a_queue_passes_a_hold_while_it_uses_next_to_nothing() {
-    let (broker, _) = holding(10_000, 20_000);
+fn a_queue_takes_set_aside_bytes_while_it_uses_next_to_nothing() {
+    let (broker, _) = setting_aside(10_000, 20_000);
     let queue = child(&broker);
     (0..1_000).for_each(|_| drop(queue.try_acquire(100).unwrap()));
     let _first = queue.try_acquire(60).unwrap();
@@ -42,7 +42,7 @@ fn a_queue_passes_a_hold_while_it_uses_next_to_nothing() {
 
 #[test]
 fn a_queued_request_of_a_small_queue_passes_too() {
-    let (broker, _) = holding(0, 20_000);
+    let (broker, _) = setting_aside(0, 20_000);
     let queues = [child(&broker), child(&broker)];
     let (heavy, light) = (request(&queues[0], 101), request(&queues[1], 100));
     broker.decrease(1_000).unwrap();
@@ -51,7 +51,7 @@ fn a_queued_request_of_a_small_queue_passes_too() {
 
 #[test]
 fn all_small_queues_together_take_a_sixteenth() {
-    let (broker, _) = holding(0, 20_000);
+    let (broker, _) = setting_aside(0, 20_000);
     let queues: Vec<_> = (0..1_000).map(|_| child(&broker)).collect();
     let requests: Vec<_> = queues.iter().map(|queue| request(queue, 50)).collect();
     broker.decrease(10_000).unwrap();
@@ -60,7 +60,7 @@ fn all_small_queues_together_take_a_sixteenth() {
 
 #[test]
 fn small_queues_do_not_starve_a_request_that_needs_their_memory() {
-    let (broker, is_served) = holding(LIMIT - 1, LIMIT);
+    let (broker, is_served) = setting_aside(LIMIT - 1, LIMIT);
     let queue = child(&broker);
     let mut message = queue.try_acquire(10).ok();
     broker.decrease(1).unwrap();
@@ -73,8 +73,8 @@ fn small_queues_do_not_starve_a_request_that_needs_their_memory() {
 }
 
 #[test]
-fn a_hold_lasts_for_the_stall_timeout_after_each_decrease() {
-    let (broker, is_served) = holding(1_000, 20_000);
+fn setting_aside_lasts_for_the_stall_timeout_after_each_decrease() {
+    let (broker, is_served) = setting_aside(1_000, 20_000);
     broker.set_stall_timeout(Duration::from_secs(20));
     let small = request(&broker, 10);
     for _ in 0..3 {
@@ -89,7 +89,7 @@ fn a_hold_lasts_for_the_stall_timeout_after_each_decrease() {
 
 #[test]
 fn small_queues_hide_no_progress_from_the_stall_timeout() {
-    let (broker, is_served) = holding(1_000, 3_000);
+    let (broker, is_served) = setting_aside(1_000, 3_000);
     broker.set_stall_timeout(Duration::from_millis(100));
     let (queues, _small) = ([(); 16].map(|()| child(&broker)), request(&broker, 200));
     for step in 0..400 {
@@ -103,7 +103,7 @@ fn small_queues_hide_no_progress_from_the_stall_timeout() {
 /// The fast queue frees memory each millisecond, so only the progress shows how slow the other consumer is.
 #[test]
 fn a_fast_queue_does_not_hide_a_slow_consumer() {
-    let (broker, is_served) = holding(1_000, 3_000);
+    let (broker, is_served) = setting_aside(1_000, 3_000);
     let _small = request(&broker, 200);
     for pause in [5, 15].into_iter().chain([50; 18]) {
         for _ in 0..pause {
@@ -116,15 +116,15 @@ fn a_fast_queue_does_not_hide_a_slow_consumer() {
 }
 
 #[test]
-fn a_small_queue_passes_the_holds_of_two_parents() {
-    let (broker, _) = holding(10_000, 20_000);
+fn a_small_queue_takes_bytes_set_aside_at_two_parents() {
+    let (broker, _) = setting_aside(10_000, 20_000);
     let tenant = child(&broker);
     tenant.set_limit(LIMIT).unwrap();
     tenant.increase(1).unwrap();
     let _large = request(&tenant, LIMIT);
     assert!(tenant.detailed_stats().totals.waiting == 1);
     tenant.increase(LIMIT - 1).unwrap();
-    assert!(tenant.try_reserve(1).is_err(), "this begins the second hold");
+    assert!(tenant.try_reserve(1).is_err(), "this begins setting aside at the tenant");
     tenant.decrease(LIMIT - 1).unwrap();
     let queue = child(&tenant);
     assert!((0..1_000).all(|_| queue.try_acquire(100).is_ok()));
@@ -148,7 +148,7 @@ fn a_hopeless_request_that_is_repeated_seldom_stops_the_others() {
 }
 
 #[test]
-fn a_request_that_moves_in_front_of_a_hold_gets_one_too() {
+fn bytes_are_set_aside_for_a_request_that_displaces_the_first_one() {
     let broker = played_tracker(LIMIT, None);
     let queue = played_tracker(LIMIT / 2, Some(&broker));
     broker.set_stall_timeout(Duration::from_secs(2));

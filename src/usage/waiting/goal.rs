@@ -1,6 +1,6 @@
 //! What a request waits for.
 
-use crate::usage::counter::percent::{NEVER, first_of};
+use crate::usage::counter::percent::{NEVER, lowest_usage_at};
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Goal {
@@ -26,14 +26,14 @@ impl Goal {
     pub fn need(self, limit: i64) -> i64 {
         match self {
             Goal::Page { bytes, start, end } if limit != NEVER => {
-                (limit - first_of(start, limit) + 1).max(limit - limit * i64::from(end) / 100 + bytes)
+                (limit - lowest_usage_at(start, limit) + 1).max(limit - limit * i64::from(end) / 100 + bytes)
             }
             _ => self.bytes(),
         }
     }
 
     /// The percentage from which it is out of reach.
-    pub fn start_mark(self) -> u32 {
+    pub fn start_percent(self) -> u32 {
         match self {
             Goal::Page { start, .. } => start,
             Goal::Admit(_) => 100,

@@ -30,7 +30,7 @@ pub(in crate::usage) const SLEEPER: u8 = 1 << 2;
 pub(in crate::usage) const FUTURE: u8 = 1 << 3;
 pub(in crate::usage) const ADMIT: u8 = 1 << 4;
 /// A thread that has just begun to sleep, and is woken only for a slice of the limit.
-pub(in crate::usage) const DROWSY: u8 = 1 << 5;
+pub(in crate::usage) const COALESCING: u8 = 1 << 5;
 /// A `notify_below` of the host.
 pub(in crate::usage) const LOW_WATERMARK: u8 = 1 << 6;
 

@@ -12,16 +12,16 @@ use super::callback::call_host;
 use super::fairness::SHORTEST_STALL;
 use super::goal::Goal;
 use super::keys::{ADMIT, FOR_SPACE, Keys, QUEUED};
+use super::pin::{Access, OwnRequest};
 use super::request::{Asker, Doom, Outcome, Request, Stage};
 use super::timer;
 use super::treap::{Node, Removed};
-use super::visit::{Access, OwnRequest};
 use super::waiters::Waiters;
 use crate::error::{Error, Result};
 use crate::memory::{Heap, OnDemand, Shared};
 use crate::sync::{self, Ordering::*};
 use crate::usage::charge::Charge;
-use crate::usage::counter::Service;
+use crate::usage::counter::Wakeups;
 use crate::usage::tracker::{Usage, full};
 use allocator_api2::boxed::Box;
 use allocator_api2::unsize_box;
@@ -54,24 +54,24 @@ impl Shared<Usage> {
         let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
         loop {
             if let Some(outcome) = request.sleep(deadline) {
-                self.serve(request.access().unregister());
+                self.run_wakeups(request.access().unregister());
                 return outcome.result();
             }
             // The alarm or the deadline. From now on the thread is not drowsy, and its level looks at the clock.
-            let mut service = Service::NotNeeded;
+            let mut wakeups = Wakeups::NotNeeded;
             for level in self.path() {
-                let sender = self.sender(level, goal);
+                let child_usage = self.child_usage(level, goal);
                 if let Some(waiters) = level.lock().waiters.get_mut()
                     && waiters.is_queued(request.ticket)
                 {
-                    waiters.queue(&request, level.counter.limit(), false, sender);
-                    service |= level.counter.request_service();
+                    waiters.queue(&request, level.counter.limit(), false, child_usage);
+                    wakeups |= level.counter.force_wakeups();
                 }
             }
-            self.serve(service);
+            self.run_wakeups(wakeups);
             if deadline.is_some_and(|deadline| sync::now() >= deadline) {
-                let (_, service) = request.access().end(Outcome::TimedOut);
-                self.serve(service);
+                let (_, wakeups) = request.access().end(Outcome::TimedOut);
+                self.run_wakeups(wakeups);
             }
         }
     }
@@ -85,7 +85,7 @@ impl Shared<Usage> {
         store_ticket: impl FnOnce(u64),
     ) -> Result<Option<u64>> {
         let request = self.with_callback(goal, Asker::Broker, move |outcome| callback(outcome.result()))?;
-        match self.ask(request, store_ticket)? {
+        match self.submit_async(request, store_ticket)? {
             (request, Answer::Later) => Ok(Some(request.ticket)),
             (_, Answer::Now(outcome)) => outcome.result().map(|()| None),
         }
@@ -102,14 +102,14 @@ impl Shared<Usage> {
     }
 
     /// Submits a request whose asker does not sleep.
-    pub(super) fn ask(
+    pub(super) fn submit_async(
         &self,
         request: Request,
         store_ticket: impl FnOnce(u64),
     ) -> Result<(OwnRequest, Answer)> {
         let request = self.submit(request)?;
         let Some(outcome) = request.publish(store_ticket) else { return Ok((request, Answer::Later)) };
-        self.serve(request.access().unregister());
+        self.run_wakeups(request.access().unregister());
         Ok((request, Answer::Now(outcome)))
     }
 
@@ -117,33 +117,35 @@ impl Shared<Usage> {
         let request = OwnRequest::new(request)?;
         for level in self.path() {
             if let Err(error) = level.register(request.share(), level.heap()) {
-                self.serve(self.unregister(&request, None));
+                self.run_wakeups(self.unregister(&request, None));
                 return Err(error);
             }
         }
         if let Asker::Cursor { .. } = request.asker {
             request.payer().refusals.fetch_add(1, Relaxed);
         }
-        let service = match request.goal {
+        let wakeups = match request.goal {
             Goal::Below(_) => self.enqueue(&request),
             _ => request.access().attempt(None).1,
         };
-        self.serve(service);
+        self.run_wakeups(wakeups);
         Ok(request)
     }
 
     /// Cancels the request of a callback. See [`cancel`](Self::cancel).
     pub(in crate::usage) fn cancel_request(&self, ticket: u64) -> Result<()> {
         let locked = self.lock();
-        let (ending, service) =
+        let (ending, wakeups) =
             match locked.waiters.get(ticket).filter(|it| it.asker == Asker::Broker).cloned() {
-                Some(request) => self.visit(locked, request, |request| request.end(Outcome::Cancelled)),
+                Some(request) => {
+                    self.with_origin_pinned(locked, request, |request| request.end(Outcome::Cancelled))
+                }
                 None => {
                     drop(locked);
-                    (Ending::NotEnded, Service::Needed)
+                    (Ending::NotEnded, Wakeups::Needed)
                 }
             };
-        self.serve(service);
+        self.run_wakeups(wakeups);
         if ending != Ending::NotEnded {
             return Ok(());
         }
@@ -179,13 +181,13 @@ impl Shared<Usage> {
         if self.counter.limit() == limit {
             return;
         }
-        let mut service = self.counter.configure(|counter| counter.limit.store(limit, Relaxed));
+        let mut wakeups = self.counter.configure(|counter| counter.limit.store(limit, Relaxed));
         self.counter.allowance.fetch_min(limit / 2, Relaxed);
-        service |= self.refresh(&mut locked, None).1;
+        wakeups |= self.refresh(&mut locked, None).1;
         self.cursors.note_new_limit();
         let changed_at = sync::next_number();
         drop(locked);
-        self.serve(service);
+        self.run_wakeups(wakeups);
         self.end_all(Doom::NewLimit, |request| match request.asker {
             _ if request.ticket > changed_at => None,
             Asker::Broker | Asker::Future => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
@@ -211,7 +213,7 @@ impl Shared<Usage> {
             return;
         }
         let was_ending = IS_ENDING_ALL.with(|it| it.replace(true));
-        let (mut next, mut service) = (0, Service::NotNeeded);
+        let (mut next, mut wakeups) = (0, Wakeups::NotNeeded);
         loop {
             let locked = self.lock();
             let mut doomed = locked.waiters.registered_from(next).filter(|request| request.is_doomed(doom));
@@ -220,10 +222,10 @@ impl Shared<Usage> {
             };
             drop(doomed);
             next = request.ticket + 1;
-            service |= self.visit(locked, request, |request| request.end(outcome)).1;
+            wakeups |= self.with_origin_pinned(locked, request, |request| request.end(outcome)).1;
         }
         IS_ENDING_ALL.with(|it| it.set(was_ending));
-        self.serve(service);
+        self.run_wakeups(wakeups);
     }
 
     /// Waits until no other thread runs the callback of a request that `end_own_requests` has doomed.
@@ -268,7 +270,7 @@ impl Usage {
         if is_for_broker && request.goal.exceeds(self.counter.limit()) {
             return Err(full(self.counter.limit()));
         }
-        if request.is_sleeper() && locked.worker == Some(sync::thread_number()) {
+        if request.is_sleeper() && locked.notifier == Some(sync::thread_number()) {
             return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
         }
         let waiters = locked.waiters.get_mut().ok_or(Error::Internal)?;
@@ -279,30 +281,31 @@ impl Usage {
     }
 
     /// Does nothing to a request that has been unregistered.
-    fn enqueue(&self, request: &Request) -> Service {
-        let sender = request.payer().sender(self, request.goal);
+    fn enqueue(&self, request: &Request) -> Wakeups {
+        let child_usage = request.payer().child_usage(self, request.goal);
         let mut locked = self.lock();
         // Under the lock. Otherwise the asker's alarm could pass between this check and the queueing by a worker, and the
         // asker would stay drowsy for ever.
-        let is_drowsy = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
-        locked.has_newcomer |= self.concerns_watchers(request) && !locked.waiters.is_queued(request.ticket);
+        let is_coalescing = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
+        locked.has_unannounced_request |=
+            self.concerns_watchers(request) && !locked.waiters.is_queued(request.ticket);
         if let Some(waiters) = locked.waiters.get_mut() {
-            waiters.queue(request, self.counter.limit(), is_drowsy, sender);
+            waiters.queue(request, self.counter.limit(), is_coalescing, child_usage);
         }
         self.has_admits.store(locked.waiters.has(ADMIT), Relaxed);
-        self.counter.request_service()
+        self.counter.force_wakeups()
     }
 
     /// Unregisters a request here and at all parents. `waited`: `None` if it has not begun to wait.
-    fn unregister(&self, request: &Request, waited: Option<Duration>) -> Service {
+    fn unregister(&self, request: &Request, waited: Option<Duration>) -> Wakeups {
         // The nodes are freed last: the allocator is code of the host, and may call any level.
-        let (mut service, mut removed) = (Service::NotNeeded, Removed::default());
+        let (mut wakeups, mut removed) = (Wakeups::NotNeeded, Removed::default());
         for level in self.levels() {
             // A request is registered from its origin upwards. So if this level lacks it, the parents do too.
             let Some(more) = level.unregister_here(request, waited, &mut removed) else { break };
-            service |= more;
+            wakeups |= more;
         }
-        service
+        wakeups
     }
 
     /// Returns `None` if this level has no waiters.
@@ -311,15 +314,15 @@ impl Usage {
         request: &Request,
         waited: Option<Duration>,
         removed: &mut Removed<Shared<Request>>,
-    ) -> Option<Service> {
+    ) -> Option<Wakeups> {
         let mut locked = self.lock();
         let waiters = locked.waiters.get_mut()?;
         let ticket = request.ticket;
         let node = waiters.requests.remove(ticket);
         let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
         let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
-        let service =
-            if was_queued || was_waking { self.counter.request_service() } else { Service::NotNeeded };
+        let wakeups =
+            if was_queued || was_waking { self.counter.force_wakeups() } else { Wakeups::NotNeeded };
         let needs_no_timer =
             node.is_some() && request.asker == Asker::Future && waiters.timer.remove_future();
         if node.is_some() && request.is_for_space_at(self) {
@@ -335,15 +338,15 @@ impl Usage {
         if let Some(node) = node {
             removed.push(node);
         }
-        Some(service)
+        Some(wakeups)
     }
 }
 
 /// These run no callback but the request's own.
 impl Access<'_> {
     /// Grants the request, or queues it at the level that refuses it.
-    pub(in crate::usage) fn attempt(self, queued_at: Option<&Usage>) -> (Ending, Service) {
-        let (charge, mut service) = self.payer().charge(self.goal, Some(&self));
+    pub(in crate::usage) fn attempt(self, queued_at: Option<&Usage>) -> (Ending, Wakeups) {
+        let (charge, mut wakeups) = self.payer().charge(self.goal, Some(&self));
         if let Some(level) = queued_at
             && !matches!(charge, Charge::RefusedBy(refusing) if std::ptr::eq(refusing, level))
         {
@@ -355,7 +358,7 @@ impl Access<'_> {
         }
         if let Charge::RefusedBy(level) = charge {
             // Also where it is queued already. Its keys may be outdated, and the worker would try it without end.
-            return (Ending::NotEnded, service | level.enqueue(&self));
+            return (Ending::NotEnded, wakeups | level.enqueue(&self));
         }
         // The bytes are charged, but this thread may have lost a race: another one has cancelled the request, or has doomed it
         // and is about to end it. Nobody would own the bytes then, so they go back.
@@ -365,37 +368,37 @@ impl Access<'_> {
                 self.payer().levels().for_each(|level| level.forget_refusal_of(self.goal));
             }
             let (ending, more) = self.end(Outcome::Granted);
-            service |= more;
+            wakeups |= more;
             if ending != Ending::NotEnded {
-                return (ending, service);
+                return (ending, wakeups);
             }
         }
-        (Ending::NotEnded, service | self.payer().add(-self.bytes()))
+        (Ending::NotEnded, wakeups | self.payer().add(-self.bytes()))
     }
 
     /// Gives the request its outcome, unless it has one: wakes its thread or its task, or runs its callback.
-    pub(super) fn end(self, outcome: Outcome) -> (Ending, Service) {
+    pub(super) fn end(self, outcome: Outcome) -> (Ending, Wakeups) {
         match self.decide(outcome) {
-            None => return (Ending::NotEnded, Service::NotNeeded),
+            None => return (Ending::NotEnded, Wakeups::NotNeeded),
             // The asker will see the outcome, and unregister the request.
-            Some(Stage::Sleeping) => return (Ending::WokeThread, Service::NotNeeded),
-            Some(Stage::Running) => return (Ending::Ended, Service::NotNeeded),
+            Some(Stage::Sleeping) => return (Ending::WokeThread, Wakeups::NotNeeded),
+            Some(Stage::Running) => return (Ending::Ended, Wakeups::NotNeeded),
             Some(stage) => debug_assert!(stage == Stage::Published, "a request gets one outcome"),
         }
         let tells_asker = outcome != Outcome::Cancelled;
-        let mut service = Service::NotNeeded;
+        let mut wakeups = Wakeups::NotNeeded;
         if tells_asker && let Some(callback) = &self.callback {
-            service |= self.origin.before_callback();
+            wakeups |= self.origin.before_callback();
             call_host(|| callback(outcome));
         }
-        service |= self.unregister();
+        wakeups |= self.unregister();
         if tells_asker && self.asker == Asker::Future {
             call_host(|| self.take_waker().into_iter().for_each(Waker::wake));
         }
-        (Ending::Ended, service)
+        (Ending::Ended, wakeups)
     }
 
-    fn unregister(self) -> Service {
+    fn unregister(self) -> Wakeups {
         self.origin.unregister(&self, Some(sync::now() - self.since))
     }
 }

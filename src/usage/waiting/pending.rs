@@ -1,11 +1,11 @@
 //! A request that belongs to a value: a cursor or a future.
 
 use super::goal::Goal;
+use super::pin::OwnRequest;
 use super::request::{Asker, Outcome, Request};
-use super::visit::OwnRequest;
 use crate::error::Result;
 use crate::memory::Shared;
-use crate::usage::counter::Service;
+use crate::usage::counter::Wakeups;
 use crate::usage::tracker::Usage;
 
 /// Dropping it cancels the request, or gives back what was granted. That never waits for the callback, which may be waiting
@@ -14,7 +14,7 @@ pub(crate) struct Pending {
     request: OwnRequest,
     /// `take` has handed on the granted bytes.
     is_taken: bool,
-    service: Service,
+    wakeups: Wakeups,
 }
 
 impl Pending {
@@ -29,8 +29,8 @@ impl Pending {
     }
 
     fn submit(usage: &Shared<Usage>, request: Request) -> Result<Pending> {
-        let (request, _) = usage.ask(request, drop)?;
-        Ok(Pending { request, is_taken: false, service: Service::NotNeeded })
+        let (request, _) = usage.submit_async(request, drop)?;
+        Ok(Pending { request, is_taken: false, wakeups: Wakeups::NotNeeded })
     }
 
     pub fn goal(&self) -> Goal {
@@ -53,7 +53,7 @@ impl Pending {
 
     /// Ends the request. Returns the bytes that were granted, which are the caller's now.
     pub fn take(&mut self) -> u64 {
-        self.service |= self.request.access().end(Outcome::Cancelled).1;
+        self.wakeups |= self.request.access().end(Outcome::Cancelled).1;
         if self.is_granted() && !std::mem::replace(&mut self.is_taken, true) {
             self.request.bytes() as u64
         } else {
@@ -78,7 +78,7 @@ impl Pending {
         if let Some(outcome) = self.request.listen(waker) {
             return Some(outcome);
         }
-        super::timer::answer(&self.request.origin);
+        super::timer::on_poll(&self.request.origin);
         self.outcome()
     }
 }
@@ -86,8 +86,8 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         if let bytes @ 1.. = self.take() {
-            self.service |= self.request.payer().add(-(bytes as i64));
+            self.wakeups |= self.request.payer().add(-(bytes as i64));
         }
-        self.request.origin.serve(self.service);
+        self.request.origin.run_wakeups(self.wakeups);
     }
 }

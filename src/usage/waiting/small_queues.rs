@@ -11,7 +11,7 @@ const ALL_QUEUES_DIVISOR: i64 = 16;
 
 /// The tracker where a reservation is made, seen from a parent.
 #[derive(Clone, Copy)]
-pub(in crate::usage) struct Sender<'a> {
+pub(in crate::usage) struct ChildUsage<'a> {
     pub child: &'a Usage,
     /// What the child would use with the reservation.
     pub bytes: i64,
@@ -19,7 +19,7 @@ pub(in crate::usage) struct Sender<'a> {
     pub depth: u16,
 }
 
-impl Sender<'_> {
+impl ChildUsage<'_> {
     fn with_peak<T>(self, work: impl FnOnce(&mut Peak) -> T) -> T {
         let peaks = &mut sync::lock(&self.child.peaks).0;
         work(&mut peaks[usize::from(self.depth) % 3])
@@ -32,19 +32,19 @@ pub(in crate::usage) struct Peaks([Peak; 3]);
 
 #[derive(Default)]
 struct Peak {
-    turn: u64,
+    generation: u64,
     bytes: i64,
 }
 
-pub(super) fn is_small(sender: Sender, limit: i64) -> bool {
-    sender.bytes <= limit / ONE_QUEUE_DIVISOR
+pub(super) fn is_small(child_usage: ChildUsage, limit: i64) -> bool {
+    child_usage.bytes <= limit / ONE_QUEUE_DIVISOR
 }
 
 /// What all small queues have taken during the turn of one request.
 #[derive(Default)]
 pub(super) struct SmallQueues {
     /// Tells the peaks of this turn from older ones; 0 until there is one.
-    turn: u64,
+    generation: u64,
     bytes: i64,
 }
 
@@ -54,24 +54,25 @@ impl SmallQueues {
         self.bytes
     }
 
-    pub fn have_room_for(&self, sender: Sender, limit: i64) -> bool {
-        self.bytes + self.growth_of_peak(sender) <= limit / ALL_QUEUES_DIVISOR
+    pub fn can_take(&self, child_usage: ChildUsage, limit: i64) -> bool {
+        self.bytes + self.growth_of_peak(child_usage) <= limit / ALL_QUEUES_DIVISOR
     }
 
-    pub fn count(&mut self, sender: Sender) {
-        let growth = self.growth_of_peak(sender);
+    pub fn count(&mut self, child_usage: ChildUsage) {
+        let growth = self.growth_of_peak(child_usage);
         if growth == 0 {
             return;
         }
         self.bytes += growth;
-        if self.turn == 0 {
-            self.turn = sync::next_number();
+        if self.generation == 0 {
+            self.generation = sync::next_number();
         }
-        sender.with_peak(|peak| *peak = Peak { turn: self.turn, bytes: sender.bytes });
+        child_usage.with_peak(|peak| *peak = Peak { generation: self.generation, bytes: child_usage.bytes });
     }
 
-    fn growth_of_peak(&self, sender: Sender) -> i64 {
-        let peak = sender.with_peak(|peak| if peak.turn == self.turn { peak.bytes } else { 0 });
-        (sender.bytes - peak).max(0)
+    fn growth_of_peak(&self, child_usage: ChildUsage) -> i64 {
+        let peak =
+            child_usage.with_peak(|peak| if peak.generation == self.generation { peak.bytes } else { 0 });
+        (child_usage.bytes - peak).max(0)
     }
 }

@@ -11,34 +11,34 @@
 use super::fairness::{Decision, Facts, Fairness, Now, Timing};
 use super::goal::Goal;
 use super::keys::{
-    ADMIT, DROWSY, FOR_SPACE, FUTURE, Keys, LOW_WATERMARK, NO_NEED, NO_PLACE, QUEUED, SLEEPER,
+    ADMIT, COALESCING, FOR_SPACE, FUTURE, Keys, LOW_WATERMARK, NO_NEED, NO_PLACE, QUEUED, SLEEPER,
 };
 use super::request::{Asker, Request};
-use super::small_queues::Sender;
+use super::small_queues::ChildUsage;
 use super::stuck::GracePeriod;
 use super::timer::Subscription;
 use super::treap::{Node, Treap};
 use crate::memory::{Empty, Heap, Shared};
 use crate::sync::{self, Ordering::Relaxed};
 use crate::usage::counter::Counter;
-use crate::usage::counter::percent::{NEVER, first_of, percent_of};
+use crate::usage::counter::percent::{NEVER, lowest_usage_at, percent_of};
 use std::time::Duration;
 
 /// A context switch costs more than a message. So at first a thread is woken only for 1/64 of the limit.
-const SLICES: i64 = 64;
+const COALESCING_DIVISOR: i64 = 64;
 
 /// The result of an update.
 pub(super) struct Plan {
     /// Below this usage, there has to be another update.
-    pub floor: i64,
+    pub lower_bound: i64,
     /// The ticket of the next request to try.
     pub next: Option<u64>,
 }
 
 impl Plan {
     /// No fall of the usage needs another update.
-    pub fn without_floor(usage: i64, next: Option<u64>) -> Plan {
-        Plan { floor: (-NEVER).min(usage), next }
+    pub fn without_lower_bound(usage: i64, next: Option<u64>) -> Plan {
+        Plan { lower_bound: (-NEVER).min(usage), next }
     }
 }
 
@@ -92,9 +92,16 @@ impl Waiters {
     }
 
     /// Queues a registered request, or brings its keys up to date.
-    pub fn queue(&mut self, request: &Request, limit: i64, is_drowsy: bool, sender: Option<Sender>) {
+    pub fn queue(
+        &mut self,
+        request: &Request,
+        limit: i64,
+        is_coalescing: bool,
+        child_usage: Option<ChildUsage>,
+    ) {
         let mut new = Keys { kinds: QUEUED, ..Keys::NONE };
-        new.kinds |= if request.is_sleeper() { SLEEPER } else { 0 } | if is_drowsy { DROWSY } else { 0 };
+        new.kinds |=
+            if request.is_sleeper() { SLEEPER } else { 0 } | if is_coalescing { COALESCING } else { 0 };
         if request.asker == Asker::Future {
             new.kinds |= FUTURE;
             self.timer.include(request.ticket);
@@ -109,10 +116,10 @@ impl Waiters {
             // It waits for a new limit, in nobody's way.
             Goal::Reserve(bytes) if bytes > limit => {}
             Goal::Reserve(bytes) => {
-                new.need = if is_drowsy { bytes.max(limit / SLICES) } else { bytes };
+                new.need = if is_coalescing { bytes.max(limit / COALESCING_DIVISOR) } else { bytes };
                 new.place = request.ticket;
                 new.producer_bytes = if matches!(request.asker, Asker::Cursor { .. }) { 0 } else { bytes };
-                if sender.is_some_and(|sender| self.fairness.may_pass(sender, limit)) {
+                if child_usage.is_some_and(|child_usage| self.fairness.may_bypass(child_usage, limit)) {
                     new.small_queue_need = new.need;
                 }
             }
@@ -151,16 +158,20 @@ impl Waiters {
     }
 
     /// Whether a request may take bytes that are set aside.
-    pub fn is_entitled(&self, request: &Request, limit: i64, timing: Timing) -> bool {
+    pub fn may_take_set_aside(&self, request: &Request, limit: i64, timing: Timing) -> bool {
         self.fairness.first.as_ref().is_none_or(|first| request.ticket <= first.place)
-            || !request.is_sleeper() && !self.stops_callbacks(limit, timing)
+            || !request.is_sleeper() && !self.blocks_callback_requests(limit, timing)
     }
 
     /// Whether requests with a callback must leave the bytes that are set aside. Only a clock would notice a stall for them.
-    fn stops_callbacks(&self, limit: i64, timing: Timing) -> bool {
+    fn blocks_callback_requests(&self, limit: i64, timing: Timing) -> bool {
         timing.has_ticks
             || self.has(SLEEPER | FUTURE)
-            || self.fairness.first.as_ref().is_some_and(|first| first.stops_callbacks_without_clock(limit))
+            || self
+                .fairness
+                .first
+                .as_ref()
+                .is_some_and(|first| first.blocks_callback_requests_without_timer(limit))
     }
 
     /// Applies the rules at this usage. `refused`: the bytes of a reservation that has just failed.
@@ -179,7 +190,7 @@ impl Waiters {
         let below = self.requests.oldest(|keys| keys.below > percent);
         let admit = self.oldest_admit();
         let admit_needs = match admit {
-            Some(oldest) if oldest.keys.has(DROWSY) => (limit / SLICES).max(1),
+            Some(oldest) if oldest.keys.has(COALESCING) => (limit / COALESCING_DIVISOR).max(1),
             Some(_) => 1,
             None => NO_NEED,
         };
@@ -189,7 +200,7 @@ impl Waiters {
             let waits_for_thread = next.keys.has(SLEEPER) && self.waking.is_some();
             let next = (!waits_for_thread).then_some(next.ticket);
             self.wants_alarm = false;
-            return Plan::without_floor(usage, next);
+            return Plan::without_lower_bound(usage, next);
         }
         self.wants_alarm = merged.need <= free;
         if self.wants_alarm {
@@ -197,10 +208,13 @@ impl Waiters {
         }
         let enough = merged.need.min(admit_needs).min(self.fairness.next_progress());
         debug_assert!(
-            merged.need > free || counter.sets_aside(),
+            merged.need > free || counter.is_setting_aside(),
             "invariant 1: a request that fits waits only while bytes are set aside"
         );
-        Plan { floor: first_of(merged.below as u32, limit).max(limit - enough + 1).min(usage), next: None }
+        Plan {
+            lower_bound: lowest_usage_at(merged.below as u32, limit).max(limit - enough + 1).min(usage),
+            next: None,
+        }
     }
 
     pub fn set_alarm(&self) {
@@ -214,7 +228,7 @@ impl Waiters {
     fn apply_fairness(
         &mut self,
         free: i64,
-        wanted: i64,
+        smallest_need: i64,
         counter: &Counter,
         timing: Timing,
         grace: Option<&GracePeriod>,
@@ -228,9 +242,9 @@ impl Waiters {
             let facts = Facts {
                 limit,
                 free,
-                wanted,
-                has_allowance: !counter.sets_aside(),
-                stops_callbacks: self.stops_callbacks(limit, timing),
+                smallest_need,
+                has_allowance: !counter.is_setting_aside(),
+                blocks_callback_requests: self.blocks_callback_requests(limit, timing),
                 longest_pause: counter.pauses.longest(),
                 stall_timeout: timing.stall_timeout,
                 grace,
@@ -239,7 +253,7 @@ impl Waiters {
                 Decision::NoChange => {}
                 Decision::Allow(bytes) => _ = counter.allowance.fetch_max(bytes, Relaxed),
                 Decision::SetAside => counter.allowance.store(0, Relaxed),
-                Decision::GiveUp(ticket) => {
+                Decision::MoveToBack(ticket) => {
                     self.requests.change_keys(ticket, |keys| keys.place = sync::next_number());
                     continue;
                 }
@@ -252,18 +266,18 @@ impl Waiters {
     fn find_first(&mut self, counter: &Counter, now: &Now) {
         let place = self.requests.merged().place;
         if place == NO_PLACE {
-            self.fairness.end_turn(now);
+            self.fairness.clear_first(now);
         } else if self.fairness.first.as_ref().is_none_or(|first| first.place != place)
             && let Some(node) = self.requests.oldest(|keys| keys.place <= place)
         {
             // An older request from another level may displace the first one, which has neither stalled nor been given up then.
             let is_displaced = self.fairness.first.as_ref().is_some_and(|first| self.is_queued(first.ticket));
             match &mut self.fairness.first {
-                Some(first) if is_displaced => first.in_vain = Duration::ZERO,
+                Some(first) if is_displaced => first.blocked_others_for = Duration::ZERO,
                 Some(_) => {}
                 None => counter.pauses.reset(),
             }
-            let allowance = self.fairness.begin_turn(&node.value, place, counter.limit(), now);
+            let allowance = self.fairness.set_first(&node.value, place, counter.limit(), now);
             counter.allowance.store(allowance, Relaxed);
         }
     }
@@ -274,7 +288,8 @@ impl Waiters {
             return None;
         }
         let first = self.fairness.first.as_ref().and_then(|first| self.requests.get(first.ticket));
-        let is_set_aside = counter.sets_aside() && self.stops_callbacks(counter.limit(), timing);
+        let is_set_aside =
+            counter.is_setting_aside() && self.blocks_callback_requests(counter.limit(), timing);
         let available = free - if is_set_aside { self.first_bytes() } else { 0 };
         let first = first.filter(|node| node.keys.need <= free);
         first.or_else(|| self.requests.oldest(|keys| keys.need <= available || keys.small_queue_need <= free))

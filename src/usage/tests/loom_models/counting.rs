@@ -55,7 +55,7 @@ fn two_threads_allocate_the_shards() {
 
 /// The usage stays below 10 %, but not `total`.
 #[test]
-fn credit_is_not_mistaken_for_usage() {
+fn precharge_is_not_mistaken_for_usage() {
     model(2, || {
         let usage = tracker(BIG, None);
         usage.counter.shards.allocate();
@@ -68,9 +68,9 @@ fn credit_is_not_mistaken_for_usage() {
 }
 
 #[test]
-fn the_thread_that_crosses_a_mark_sees_it() {
+fn the_thread_that_crosses_a_threshold_sees_it() {
     model(1, || {
-        let usage = with_credit();
+        let usage = sharded_tracker();
         assert!(usage.is_below(70));
         let other = spawn(1, &usage, |usage| [1, 1, -1].into_iter().for_each(|change| usage.change(change)));
         usage.change(65);
@@ -81,9 +81,9 @@ fn the_thread_that_crosses_a_mark_sees_it() {
 }
 
 #[test]
-fn credit_is_taken_back_while_it_is_used() {
+fn precharge_is_drained_while_it_is_used() {
     model(1, || {
-        let usage = with_credit();
+        let usage = sharded_tracker();
         let other = spawn(1, &usage, |usage| {
             usage.change(4);
             usage.change(-3);
@@ -96,9 +96,9 @@ fn credit_is_taken_back_while_it_is_used() {
 }
 
 #[test]
-fn credit_is_given_while_the_limit_is_crossed() {
+fn precharge_is_added_while_the_limit_is_crossed() {
     model(1, || {
-        let usage = with_credit();
+        let usage = sharded_tracker();
         let other = spawn(1, &usage, |usage| (0..3).for_each(|_| usage.change(4)));
         usage.change(BIG);
         assert!(usage.is_full());
@@ -109,11 +109,11 @@ fn credit_is_given_while_the_limit_is_crossed() {
 }
 
 #[test]
-fn credit_is_given_near_a_lower_bound() {
+fn precharge_is_added_near_a_lower_bound() {
     model(1, || {
         let usage = tracker(1 << 16, None);
         usage.listen(|_, _| {}).unwrap();
-        let first = counter::percent::first_of(5, 1 << 16);
+        let first = counter::percent::lowest_usage_at(5, 1 << 16);
         usage.change(first + 150);
         usage.counter.shards.allocate();
         usage.counter.countdown.store(0, Relaxed);
@@ -127,7 +127,7 @@ fn credit_is_given_near_a_lower_bound() {
 #[test]
 fn reservations_stay_within_the_limit() {
     model(1, || {
-        let usage = with_credit();
+        let usage = sharded_tracker();
         let other = spawn(1, &usage, |usage| _ = usage.try_reserve(4));
         let is_reserved = usage.try_reserve(BIG as u64 - 3).is_ok();
         other.join().unwrap();
@@ -140,7 +140,7 @@ fn reservations_stay_within_the_limit() {
 #[test]
 fn only_one_request_is_admitted_beyond_the_limit() {
     model(1, || {
-        let usage = with_credit();
+        let usage = sharded_tracker();
         let other = spawn(1, &usage, |usage| _ = usage.try_admit(100));
         _ = usage.try_admit(100);
         other.join().unwrap();

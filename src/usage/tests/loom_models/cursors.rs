@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_page_and_a_producer_do_not_take_the_same_room() {
+fn a_page_and_a_producer_do_not_take_the_same_space() {
     model(2, || {
         let usage = tracker(10, None);
         usage.change(10);
@@ -34,7 +34,7 @@ fn two_pages_leave_the_last_memory() {
 
 /// One thread abandons room while the request that waits for it is cancelled, and both threads collect.
 #[test]
-fn abandoned_room_goes_back_once() {
+fn abandoned_bytes_are_released_once() {
     model(1, || {
         let usage = tracker(10, None);
         let owner = PoolOwner::new(&usage).unwrap();
@@ -44,9 +44,9 @@ fn abandoned_room_goes_back_once() {
             usage.cancel(ticket).unwrap();
             usage.tick();
         });
-        let mut room = ReservedBytes::default();
-        room[Source::Free] = 4;
-        owner.abandon(room);
+        let mut reserved = ReservedBytes::default();
+        reserved[Source::Free] = 4;
+        owner.abandon(reserved);
         owner.release_abandoned();
         other.join().unwrap();
         usage.check(6);
@@ -55,7 +55,7 @@ fn abandoned_room_goes_back_once() {
 
 /// One thread abandons room at a tenant that is on the list already, while another one takes it off.
 #[test]
-fn abandoned_room_is_found_by_the_next_tick() {
+fn abandoned_bytes_are_found_by_the_next_tick() {
     model(2, || {
         let root = tracker(10, None);
         let tenant = tracker(0, Some(&root));

@@ -67,41 +67,41 @@ fn the_timer_keeps_no_tracker_without_futures() {
             [8, 2].map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), Waker::noop().clone()));
         let other = spawn(1, &usage, |usage| {
             usage.change(-4);
-            timer::ring_all();
+            timer::wake_futures();
         });
         drop(futures);
         other.join().unwrap();
-        assert!(!timer::ring_all());
+        assert!(!timer::wake_futures());
         usage.check(6);
     });
 }
 
 /// One thread only: a model is the one place where no timer runs by itself.
 #[test]
-fn the_timer_rings_twice_as_many_futures_each_time() {
+fn the_timer_wakes_twice_as_many_futures_each_time() {
     model(1, || {
         let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
         usage.change(10);
         let _futures = [8, 2, 2, 2, 2, 2, 2, 2]
             .map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), task.clone().into()));
         usage.change(-4);
-        for rung in [1, 3, 7] {
-            timer::ring_all();
-            assert_eq!(task.0.load(SeqCst), rung);
+        for woken in [1, 3, 7] {
+            timer::wake_futures();
+            assert_eq!(task.0.load(SeqCst), woken);
         }
     });
 }
 
 /// Another thread takes the free bytes for a moment, while the future answers.
 #[test]
-fn a_future_that_has_answered_is_rung_again() {
+fn a_future_that_was_polled_is_woken_again() {
     model(1, || {
         let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
         usage.change(10);
         let ticket = usage.reserve_async(8, |_| {}).unwrap().unwrap();
         let mut future = Acquisition::start(&usage, 2, &task.clone().into());
         usage.change(-4);
-        timer::ring_all();
+        timer::wake_futures();
         let other = spawn(1, &usage, |usage| {
             usage.change(4);
             usage.tick();
@@ -110,7 +110,7 @@ fn a_future_that_has_answered_is_rung_again() {
         });
         assert!(!future.poll(&task.clone().into()));
         other.join().unwrap();
-        timer::ring_all();
+        timer::wake_futures();
         assert_eq!(task.0.load(SeqCst), 2);
         drop(future);
         usage.cancel(ticket).unwrap();
@@ -167,7 +167,7 @@ fn the_timer_stops_while_no_future_fits_and_starts_again() {
         usage.change(2);
         usage.tick();
         let other = spawn(1, &usage, |usage| usage.change(-4));
-        timer::ring_all();
+        timer::wake_futures();
         other.join().unwrap();
         assert!(timer::is_running());
         assert_eq!(timer::watched_trackers(), 1);
@@ -184,7 +184,7 @@ fn the_timer_watches_only_trackers_that_wait_for_the_clock() {
         full.change(-2);
         full.change(2);
         full.tick();
-        assert!(timer::ring_all());
+        assert!(timer::wake_futures());
         assert_eq!(timer::watched_trackers(), 1);
     });
 }

@@ -23,7 +23,7 @@ fn model(preemptions: usize, body: impl Fn() + Send + Sync + 'static) {
 }
 
 /// A tracker of `BIG` with credit for both processors, and a usage of 2.
-fn with_credit() -> Shared<Usage> {
+fn sharded_tracker() -> Shared<Usage> {
     let usage = tracker(BIG, None);
     usage.counter.shards.allocate();
     usage.counter.countdown.store(0, Relaxed);

@@ -1,22 +1,22 @@
 //! The steps of the C interface on up to three levels, racing with each other and with the calls of the Rust API.
 
 use super::*;
-use crate::usage::counter::Service;
+use crate::usage::counter::Wakeups;
 use crate::usage::steps::Next;
 
 /// Takes the same steps as `qc_usage_increase` and `qc_usage_decrease`.
 fn change_in_steps(usage: &Shared<Usage>, change: i64) {
     let mut next = usage.add_to_totals(change);
-    let service = loop {
+    let wakeups = loop {
         next = match next {
-            Next::Done => break Service::NotNeeded,
+            Next::Done => break Wakeups::NotNeeded,
             Next::Totals(level) => level.add_to_totals(change),
             Next::Shard(level, unit) => level.add_to_shard(change, unit),
             Next::Finish(level, slow_path) => break level.finish_adding(change, slow_path),
             Next::WithCalls(level) => break level.add_with_calls(change),
         };
     };
-    usage.serve(service);
+    usage.run_wakeups(wakeups);
 }
 
 /// Takes the same steps as `qc_usage_is_full`.
@@ -65,10 +65,10 @@ fn a_release_wakes_a_sleeper_at_the_root() {
 }
 
 #[test]
-fn reclaiming_the_roots_credit_loses_no_change() {
+fn draining_the_roots_shards_loses_no_change() {
     for levels in 1..=3 {
         model(1, move || {
-            let root = with_credit();
+            let root = sharded_tracker();
             let leaf = leaf_of(&root, levels);
             let other =
                 spawn(1, &leaf, |leaf| [4, -3].into_iter().for_each(|change| change_in_steps(leaf, change)));
@@ -86,7 +86,7 @@ fn a_change_in_a_childs_shard_reaches_the_root_and_wakes_its_sleeper() {
         let root = tracker(10, None);
         let leaf = tracker(BIG, Some(&root));
         leaf.change(8);
-        leaf.put_on_credit();
+        leaf.make_sharded();
         let other = spawn(1, &leaf, |leaf| change_in_steps(leaf, -3));
         root.reserve(5, None).unwrap();
         other.join().unwrap();

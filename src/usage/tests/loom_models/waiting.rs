@@ -64,7 +64,7 @@ fn a_release_wakes_an_old_sleeper() {
 fn a_release_into_a_shard_wakes() {
     let_time_run();
     model(1, || {
-        let usage = with_credit();
+        let usage = sharded_tracker();
         usage.change(4);
         let other = spawn(1, &usage, |usage| {
             usage.change(-3);

@@ -3,41 +3,42 @@
 //! The owner may *keep* a part of the limit: `reservable` is the rest. Reservations that reach into that part use up the
 //! `allowance`. Once that is gone the part is *set aside*, and only entitled reservations get it.
 
-use super::{Counter, LARGEST_CHANGE, Service, SlowPath};
+use super::{Counter, LARGEST_CHANGE, SlowPath, Wakeups};
 use crate::sync::{Ordering::*, tsan};
 
 /// The result of a reservation in `total`.
 #[must_use]
 #[derive(Clone, Copy, PartialEq)]
 pub(in crate::usage) enum Attempt {
-    Counted(Service),
+    Counted(Wakeups),
     /// The bytes do not fit, or credit hides that they do.
     Refused,
 }
 
 impl Counter {
-    /// Whether a reservation would succeed, as far as `total` tells. One that `is_entitled` may take what is kept.
+    /// Whether a reservation would succeed, as far as `total` tells. One that `may_take_set_aside` may take what is kept.
     #[inline]
-    pub(in crate::usage) fn has_room(&self, total: i64, bytes: i64, is_entitled: bool) -> bool {
+    pub(in crate::usage) fn fits(&self, total: i64, bytes: i64, may_take_set_aside: bool) -> bool {
         // A negative usage does not make room for more than the limit.
         let end = total.max(0).saturating_add(bytes);
-        end <= self.reservable.load(Relaxed) || end <= self.limit() && (is_entitled || !self.sets_aside())
+        end <= self.reservable.load(Relaxed)
+            || end <= self.limit() && (may_take_set_aside || !self.is_setting_aside())
     }
 
     /// Whether the allowance is gone. That matters only while room is kept.
     #[inline]
-    pub(in crate::usage) fn sets_aside(&self) -> bool {
+    pub(in crate::usage) fn is_setting_aside(&self) -> bool {
         self.allowance.load(Relaxed) <= 0
     }
 
     #[inline]
-    pub(in crate::usage) fn keeps_room(&self) -> bool {
+    pub(in crate::usage) fn has_reservation_in_line(&self) -> bool {
         self.reservable.load(Relaxed) < self.limit()
     }
 
     /// Whether a reservation is sure to fail.
     pub(in crate::usage) fn refuses(&self, bytes: i64) -> bool {
-        self.exact().is_some_and(|usage| !self.has_room(usage, bytes, false))
+        self.exact().is_some_and(|usage| !self.fits(usage, bytes, false))
     }
 
     /// Adds bytes that must fit below `reservable`, by one atomic operation.
@@ -52,22 +53,27 @@ impl Counter {
         if !fits || self.total.compare_exchange(total, total + bytes, AcqRel, Relaxed).is_err() {
             return Some(SlowPath::NotCounted);
         }
-        (!self.contains(total + bytes) || self.is_review_due()).then_some(SlowPath::Check)
+        (!self.is_in_bounds(total + bytes) || self.is_rebalance_due()).then_some(SlowPath::Check)
     }
 
     /// Adds bytes to `total` if there is room for `need`.
-    pub(in crate::usage) fn reserve_in_total(&self, bytes: i64, need: i64, is_entitled: bool) -> Attempt {
-        let add = |total| self.has_room(total, need, is_entitled).then(|| total + bytes);
+    pub(in crate::usage) fn reserve_in_total(
+        &self,
+        bytes: i64,
+        need: i64,
+        may_take_set_aside: bool,
+    ) -> Attempt {
+        let add = |total| self.fits(total, need, may_take_set_aside).then(|| total + bytes);
         let Ok(before) = self.total.fetch_update(AcqRel, Relaxed, add) else { return Attempt::Refused };
         let total = before + bytes;
         tsan::acquire(self);
-        let service = self.after_change(total, bytes);
+        let wakeups = self.after_change(total, bytes);
         if total > self.reservable.load(Relaxed) {
             self.allowance.fetch_sub(bytes, Relaxed);
             // The next change may end a pause.
             self.countdown.store(0, Relaxed);
         }
-        Attempt::Counted(service)
+        Attempt::Counted(wakeups)
     }
 
     /// Adds any number of bytes, unless the usage has reached the limit.
@@ -80,6 +86,6 @@ impl Counter {
         // it from its shard afterwards.
         let is_added = add(limit - bytes) || self.while_exact(|| add(limit));
         tsan::acquire(self);
-        if is_added { Attempt::Counted(Service::Needed) } else { Attempt::Refused }
+        if is_added { Attempt::Counted(Wakeups::Needed) } else { Attempt::Refused }
     }
 }
