@@ -1,9 +1,16 @@
-//! How a change goes through the levels, from a tracker up to the root. To *charge* a goal is to add its bytes at all
-//! levels, or at none.
+//! Applies a change or a reservation to a tracker and all of its parents.
 //!
-//! The methods of `Usage` here run no code of the host, and return the [`Wakeups`] that they have made necessary. So a
-//! caller from C needs a pointer of its own, whose reference count all threads would share, only if there is something
-//! to serve.
+//! A lock around the whole path would serialize all queues at the root. So, as in Linux's hierarchical `page_counter`,
+//! a reservation charges one level after another, from the child to the root, and rolls back if a parent refuses. It
+//! first tries without the tracker's lock (`reserve_quickly`). If that fails, `charge` decides with the exact usage and
+//! the fairness rules.
+//!
+//! # Invariants
+//! 1. When a reservation returns, either all levels count its bytes or none does. Until a rollback, a child can count
+//!    too much and refuse another thread, so the wake-ups always run after one.
+//! 2. The methods of `Usage` in this file run no callbacks, and only report whether [`Wakeups`] are needed. A callback
+//!    may destroy the tracker, so the C API holds a reference while it runs them. This split lets it skip that
+//!    contended reference count in the common case.
 
 use super::counter::{Attempt, Counter, SlowPath, Wakeups};
 use super::tracker::{Usage, full};
@@ -14,31 +21,35 @@ use crate::memory::Shared;
 use crate::sync::{self, Ordering::*, tsan};
 use std::ptr;
 
-/// How far `reserve_quickly` has come.
+/// The result of `reserve_quickly`.
 #[must_use = "pass it to `finish_reservation`"]
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Reserved {
+    /// All levels count the bytes, and nothing remains to be done.
     Done,
+    /// All levels count the bytes, and the caller must run the wake-ups.
     NeedsWakeups,
-    /// Maybe only because credit hides the room. The levels that had counted the bytes need service.
+    /// A level has refused, possibly only because of its precharge. The levels below it were rolled back, so their
+    /// wake-ups must run.
     Refused,
 }
 
+/// The result of `charge`.
 pub(super) enum Charge<'a> {
     /// All levels count the bytes.
     Counted,
-    /// No level counts them.
+    /// The given level has refused the bytes, and no level counts them.
     RefusedBy(&'a Usage),
 }
 
 impl Shared<Usage> {
-    /// Counts a change on all levels, and serves them.
+    /// Counts a change at all levels, and then runs the wake-ups if needed. The caller must hold no lock.
     #[inline(always)]
     pub(crate) fn change(&self, bytes: i64) {
         self.run_wakeups(self.add(bytes));
     }
 
-    /// Goes on with the result of `reserve_quickly`.
+    /// Completes a reservation after `reserve_quickly`: runs the wake-ups, and retries a refusal with the exact usage.
     #[inline(always)]
     pub(crate) fn finish_reservation(&self, goal: Goal, result: Reserved) -> Result<()> {
         if result == Reserved::Done { Ok(()) } else { self.reserve_for_broker(goal, result) }
@@ -52,7 +63,8 @@ impl Shared<Usage> {
         Err(error)
     }
 
-    /// Like `try_reserve`, for a message that a cursor would like to cache. Nobody evicts for that.
+    /// Like `try_reserve`, for a message that a cursor would like to cache. Groups are not told of a refusal, so they
+    /// evict nothing for it.
     #[inline(always)]
     pub(crate) fn reserve_for_cache(&self, bytes: i64) -> bool {
         let result = self.reserve_quickly(bytes);
@@ -67,13 +79,14 @@ impl Shared<Usage> {
         self.reserve_exactly(goal)
     }
 
-    /// Reaches a goal at once, also if credit hides the room. Otherwise counts a refusal, and returns the level that refuses.
+    /// Charges the goal's bytes without waiting, even if that requires draining the shards, and runs the wake-ups. If
+    /// the bytes do not fit, it counts a refusal in the statistics and returns the level that refused.
     pub(super) fn reserve_exactly(&self, goal: Goal) -> std::result::Result<(), &Usage> {
         let (charge, wakeups) = self.charge(goal, None);
         self.run_wakeups(wakeups);
         let Charge::RefusedBy(refusing) = charge else { return Ok(()) };
-        // Only up to the level that has refused. Otherwise producers that poll different full children would all write to one
-        // number in the root.
+        // Count the refusal only up to the level that refused. Otherwise, producers that poll different full children
+        // would all contend on the root's statistic.
         for level in self.levels() {
             level.refusals.fetch_add(1, Relaxed);
             if ptr::eq(level, refusing) {
@@ -85,7 +98,8 @@ impl Shared<Usage> {
 }
 
 impl Usage {
-    /// Counts a change on all levels. The loop calls no function that returns to it, so it need not save registers.
+    /// Counts a change at all levels. Every slow path leaves the loop through a tail call, so that the fast path does
+    /// not have to save registers.
     #[inline(always)]
     pub(crate) fn add(&self, change: i64) -> Wakeups {
         if tsan::is_active() {
@@ -94,7 +108,7 @@ impl Usage {
         let mut level = self;
         loop {
             if let Some(unit) = level.counter.unit_for(change) {
-                // Not rare. It is marked so that the path of a tracker without contention needs no jump.
+                // Sharded mode is common. The hint only keeps jumps out of the path of a tracker without contention.
                 std::hint::cold_path();
                 let Some(processor) = sync::known_processor() else { return level.add_with_calls(change) };
                 if let Some(slow_path) = level.counter.add_sharded(change, unit, processor) {
@@ -120,8 +134,8 @@ impl Usage {
         wakeups
     }
 
-    /// Takes the slow path that this level has left, and counts the change on the levels above. `add` could return
-    /// here for each of them, and overflow the stack in a deep tree.
+    /// Completes the slow path at this level, and counts the change at the levels above. It does not use `add` for
+    /// those, because the two functions could then recurse once per level and overflow the stack in a deep tree.
     #[cold]
     #[inline(never)]
     pub(crate) fn finish_adding(&self, change: i64, slow_path: SlowPath) -> Wakeups {
@@ -129,7 +143,7 @@ impl Usage {
         self.parent.as_ref().map_or(wakeups, |parent| wakeups | parent.add_with_calls(change))
     }
 
-    /// Reserves bytes on all levels, without a lock.
+    /// Tries to reserve bytes at all levels without waiting for any lock in the common case. A refusal is not final.
     #[inline(always)]
     pub(crate) fn reserve_quickly(&self, bytes: i64) -> Reserved {
         if tsan::is_active() {
@@ -144,14 +158,16 @@ impl Usage {
         Reserved::Done
     }
 
-    /// Goes on at a level, with the slow path that it has left, if it was tried.
+    /// Continues `reserve_quickly` at the level with index `first`, where this tracker is 0. `slow_path` is the result
+    /// of that level's fast path, or `None` if it has not been tried.
     #[inline(never)]
     fn reserve_from(&self, first: usize, mut slow_path: Option<SlowPath>, bytes: i64) -> Reserved {
         let (processor, mut wakeups) = (sync::processor(), Wakeups::NotNeeded);
         for (level, counter) in self.counters().enumerate().skip(first) {
             let attempt = match slow_path.take().or_else(|| counter.reserve_quickly(bytes, processor)) {
                 None => Attempt::Counted(Wakeups::NotNeeded),
-                // An allowance is not given back, so the parents are asked before a level may use its own.
+                // A rollback does not restore the allowance, so check the parents before this level uses up any of its
+                // own.
                 Some(SlowPath::NotCounted)
                     if self.counters().skip(level + 1).any(|parent| parent.refuses(bytes)) =>
                 {
@@ -170,18 +186,20 @@ impl Usage {
         if wakeups == Wakeups::Needed { Reserved::NeedsWakeups } else { Reserved::Done }
     }
 
-    /// Adds the bytes of a goal on all levels, or on none. `request`: `None` for a call that has not waited.
+    /// Adds the goal's bytes at all levels, or at none. `request` is the waiting request that they are for, or `None`
+    /// for a call that has not waited.
     ///
-    /// Even a refusal may have reclaimed credit, or changed what is set aside. So service is always needed.
+    /// Wake-ups are always needed afterwards, because even a refusal may have drained shards, invalidated the bounds or
+    /// changed what is set aside.
     pub(super) fn charge(&self, goal: Goal, request: Option<&Request>) -> (Charge<'_>, Wakeups) {
-        // Before the bytes are added here.
+        // Read this tracker's usage for the small-queue rule now, before it includes the new bytes.
         let parent = self.levels().skip(1).find(|parent| parent.counter.has_reservation_in_line());
         let child_usage = parent.and_then(|parent| self.child_usage(parent, goal));
         let child_usage_at = |level: &Usage| {
             child_usage.filter(|_| !ptr::eq(level, self)).map(|it| ChildUsage { depth: level.depth, ..it })
         };
 
-        // A first look, so that a level below a full one seldom counts bytes which it has to give back.
+        // Check all levels before charging any, so that the children of a full parent seldom have to roll back.
         for level in self.levels() {
             if !level.can_grant(goal, request, child_usage_at(level)) {
                 return (Charge::RefusedBy(level), Wakeups::Needed);
@@ -203,7 +221,8 @@ impl Usage {
         let need = goal.need(self.counter.limit());
         match goal {
             Goal::Below(_) => true,
-            // A child is served before its parent, so its requests would pass older ones that wait there.
+            // A child's wake-ups run before its parent's, so without the second check, its requests would overtake
+            // older ones that are queued at the parent.
             Goal::Admit(_) => {
                 self.is_below(100)
                     && request.is_none_or(|it| !self.lock().waiters.has_admit_before(it.ticket))
@@ -238,7 +257,8 @@ impl Usage {
         (charge, Wakeups::Needed)
     }
 
-    /// This tracker as the sender of a reservation that a level has refused, if that is a parent.
+    /// Returns what this tracker would use with the reservation, so that `level` can decide whether it is a small
+    /// queue. Returns `None` if that rule does not apply, because `level` is this tracker or the goal is not `Reserve`.
     pub(super) fn child_usage(&self, level: &Usage, goal: Goal) -> Option<ChildUsage<'_>> {
         let is_from_child = matches!(goal, Goal::Reserve(_)) && !ptr::eq(self, level);
         is_from_child.then(|| ChildUsage {
@@ -248,8 +268,12 @@ impl Usage {
         })
     }
 
-    /// Makes an attempt at this level. If credit or setting aside may be why it fails, repeats it with what the waiters know. The
-    /// two callers above ask for service in any case.
+    /// Runs `attempt` on this level's counter, and returns whether it succeeded. Its second argument says whether it
+    /// may take bytes that are set aside.
+    ///
+    /// The first try takes no lock, and can fail because of precharge or bytes that are set aside. The second one runs
+    /// in exact mode and under the tracker's lock, where the fairness rules decide that argument. The results of
+    /// `refresh` can be discarded, because `charge` and `charge_here` always report that wake-ups are needed.
     fn attempt_here(
         &self,
         need: i64,
@@ -266,7 +290,7 @@ impl Usage {
             && counter.is_setting_aside()
             && locked.waiters.fairness.may_bypass(child_usage, limit)
         {
-            // Small queues may be the only callers, so they watch the clock for a stall.
+            // Small queues may be the only callers of this tracker, so they have to check for a stall too.
             let (snapshot, _) = self.refresh(&mut locked, None);
             if counter.fits(snapshot.usage, need, true)
                 && locked
@@ -277,6 +301,7 @@ impl Usage {
                 return counter.while_exact(|| attempt(counter, true));
             }
         }
+        // Tell the fairness rules of this refusal, which can start setting bytes aside or reveal a stall.
         if request.is_none() && locked.waiters.first_bytes() > 0 {
             _ = self.refresh(&mut locked, Some(need));
         }
@@ -286,7 +311,8 @@ impl Usage {
         counter.while_exact(|| attempt(counter, may_take_set_aside))
     }
 
-    /// Undoes a reservation on the first levels. Both callers ask for service in any case.
+    /// Subtracts a refused reservation from the `levels` lowest levels. It discards their `Wakeups`, because the
+    /// wake-ups run after every refusal anyway.
     #[cold]
     fn roll_back(&self, bytes: i64, levels: usize) {
         self.counters().take(levels).for_each(|counter| _ = counter.add(-bytes, sync::processor()));

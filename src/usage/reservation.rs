@@ -1,4 +1,8 @@
-//! Reserved bytes that give themselves back.
+//! RAII guards for counted bytes, like the permits of tokio's semaphore.
+//!
+//! A `decrease` that is forgotten on an error path shrinks the broker's usable memory permanently. A [`Reservation`]
+//! releases its bytes on every path instead. Splitting and merging only move bytes between guards, so each byte is
+//! released once.
 
 use super::amount;
 use super::tracker::Usage;
@@ -8,7 +12,10 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-/// Bytes that a tracker counts until this is dropped.
+/// A guard for bytes that a tracker counts. Dropping it releases them, at the tracker and all of its parents.
+///
+/// Any thread may use or drop a reservation. Releasing bytes can grant waiting requests, and [run their
+/// callbacks](Usage#threads-and-callbacks) on that thread.
 ///
 /// ```
 /// # fn main() -> queuecore::Result<()> {
@@ -39,30 +46,33 @@ impl<'a> Reservation<'a> {
         Reservation { usage: Cow::Owned(usage), bytes }
     }
 
-    /// How many bytes it holds.
+    /// Returns the number of bytes that this reservation holds.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// The tracker that counts them.
+    /// Returns the tracker that counts this reservation's bytes.
     pub fn usage(&self) -> &Shared<Usage> {
         &self.usage
     }
 
-    /// Returns the number of bytes, and leaves them counted: somebody has to `decrease` them.
+    /// Consumes the reservation without releasing its bytes, and returns their number. You must release them later with
+    /// [`decrease`](Shared::decrease) on the same tracker.
     #[inline]
     pub fn detach(mut self) -> u64 {
         std::mem::take(&mut self.bytes)
     }
 
-    /// Gives back all but so many bytes.
+    /// Reduces the reservation to `bytes` and releases the rest, which can [run
+    /// callbacks](Usage#threads-and-callbacks). It does nothing if the reservation is already that small.
     pub fn shrink_to(&mut self, bytes: u64) {
         let excess = self.bytes.saturating_sub(bytes);
         self.bytes -= excess;
         drop(Reservation::new(&self.usage, excess));
     }
 
-    /// Moves some bytes into a reservation of their own. `None`: it holds fewer.
+    /// Moves `bytes` into a new reservation and returns it, without changing the tracker's count. Returns `None` and
+    /// changes nothing if this reservation holds fewer bytes.
     ///
     /// ```
     /// # use queuecore::{Heap, usage::{Options, Usage}};
@@ -103,7 +113,8 @@ impl<'a> Reservation<'a> {
         Ok(())
     }
 
-    /// The same reservation, which keeps its tracker alive. All such reservations share one reference count.
+    /// Converts this reservation into one that keeps its tracker alive instead of borrowing it, so that it can move to
+    /// another task. All owned reservations of a tracker update one reference count, on which threads can contend.
     #[inline]
     pub fn into_owned(self) -> Reservation<'static> {
         Reservation::owned(self.usage().clone(), self.detach())
@@ -126,23 +137,40 @@ impl fmt::Debug for Reservation<'_> {
 }
 
 impl Shared<Usage> {
-    /// Like `try_reserve`, with a guard that gives the bytes back.
+    /// Reserves `bytes` without waiting, like [`try_reserve`](Self::try_reserve), and returns a guard that releases
+    /// them on drop. Any thread may call it, and it can [run callbacks](Usage#threads-and-callbacks).
+    ///
+    /// # Errors
+    /// [`Error::Full`] if the bytes are not available now, or [`Error::Invalid`] if `bytes` exceeds 2^56.
     #[inline]
     pub fn try_acquire(&self, bytes: u64) -> Result<Reservation<'_>> {
         self.try_reserve(bytes).map(|()| Reservation::new(self, bytes))
     }
 
-    /// Like `reserve`, with a guard that gives the bytes back.
+    /// Blocks until `bytes` are reserved, like [`reserve`](Self::reserve), and returns a guard that releases them on
+    /// drop. A `timeout` of `None` waits indefinitely. Any thread may call it outside a callback, and it can [run
+    /// callbacks](Usage#threads-and-callbacks).
+    ///
+    /// # Errors
+    /// [`Error::Timeout`] if the timeout expires, [`Error::Full`] if `bytes` exceeds a limit, [`Error::Stopped`] on
+    /// shutdown, and the other errors of [`reserve`](Self::reserve).
     pub fn acquire(&self, bytes: u64, timeout: Option<Duration>) -> Result<Reservation<'_>> {
         self.reserve(bytes, timeout).map(|()| Reservation::new(self, bytes))
     }
 
-    /// A guard for bytes that are counted already, by `increase` or `reserve_async`.
+    /// Returns a guard for bytes that this tracker already counts, for example after `increase` or `reserve_async`. The
+    /// guard releases them on drop, so do not also call `decrease`. The tracker cannot check that the bytes were
+    /// counted. Any thread may call it.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if `bytes` exceeds 2^56.
     pub fn adopt(&self, bytes: u64) -> Result<Reservation<'_>> {
         amount(bytes).map(|_| Reservation::new(self, bytes))
     }
 
-    /// Like `try_acquire`, with a guard that can move to another task, and an error that says whether waiting would help.
+    /// Reserves `bytes` without waiting, like [`try_reserve`](Self::try_reserve), and returns a guard that keeps the
+    /// tracker alive, so that it can move to another task. Any thread may call it, and it can [run
+    /// callbacks](Usage#threads-and-callbacks).
     ///
     /// ```
     /// # use queuecore::{Heap, usage::{AcquireError, Options, Usage}};
@@ -152,6 +180,11 @@ impl Shared<Usage> {
     /// assert_eq!(usage.try_acquire_owned(101).err(), Some(AcquireError::TooLarge { limit: 100 }));
     /// # queuecore::Result::Ok(())
     /// ```
+    ///
+    /// # Errors
+    /// - [`AcquireError::Full`] if the bytes are not available now, so that waiting could help.
+    /// - [`AcquireError::TooLarge`] if `bytes` exceeds the limit of this tracker or a parent.
+    /// - [`AcquireError::Other`] with [`Error::Invalid`] if there is no limit and `bytes` exceeds 2^56.
     #[inline]
     pub fn try_acquire_owned(&self, bytes: u64) -> std::result::Result<Reservation<'static>, AcquireError> {
         self.try_acquire(bytes).map(Reservation::into_owned).map_err(|error| {
@@ -164,21 +197,22 @@ impl Shared<Usage> {
     }
 }
 
-/// Why bytes were not reserved.
+/// Why `try_acquire_owned` or `acquire_owned` has reserved nothing. Unlike [`Error::Full`], it says whether waiting
+/// could help.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum AcquireError {
-    /// They do not fit now.
+    /// The bytes are not available now, but a later attempt may succeed.
     Full {
-        /// That of the tracker which has refused them.
+        /// The limit of the tracker that refused the request, in bytes.
         limit: u64,
     },
-    /// They can never fit.
+    /// The request is larger than a limit, so it cannot succeed unless that limit is raised.
     TooLarge {
-        /// That of a tracker which is too small for them.
+        /// The limit that the request exceeds, in bytes.
         limit: u64,
     },
-    /// Another reason, such as [`Error::Stopped`].
+    /// The request failed for a reason other than a limit, such as [`Error::Stopped`].
     Other(Error),
 }
 

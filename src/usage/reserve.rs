@@ -1,9 +1,12 @@
-//! Counting only what a limit allows: by two rules, each in three forms.
+//! The public calls that apply backpressure. There are two admission rules, each in three forms:
 //!
-//! | rule | at once | the thread waits | a callback |
+//! | Rule | Fails immediately | Blocks | Calls back |
 //! |---|---|---|---|
-//! | the bytes must fit | `try_reserve` | `reserve` | `reserve_async` |
-//! | one byte must be free, as in Kafka and Pulsar | `try_admit` | `admit` | `admit_async` |
+//! | All bytes must fit | `try_reserve` | `reserve` | `reserve_async` |
+//! | One byte must be free, as in Kafka and Pulsar | `try_admit` | `admit` | `admit_async` |
+//!
+//! They share the fast path in `charge.rs`, and allocate a request (`waiting/`) only if they have to wait. A call that
+//! fails leaves no bytes counted.
 
 use super::amount;
 use super::tracker::Usage;
@@ -13,26 +16,54 @@ use crate::memory::Shared;
 use crate::sync::Ordering::Relaxed;
 use std::time::Duration;
 
-/// `Goal::Reserve` or `Goal::Admit`.
+/// An admission rule, given as the constructor of its goal: `Goal::Reserve` or `Goal::Admit`.
 pub(crate) type Rule = fn(i64) -> Goal;
 
 impl Shared<Usage> {
-    /// Counts bytes if they fit below the limits of all levels, and are not set aside for a request that waits; otherwise
-    /// returns `Error::Full`.
+    /// Counts `bytes` at this tracker and all parents if they fit within every limit, without waiting. Release them
+    /// with [`decrease`](Self::decrease). A request for 0 bytes always succeeds. Any thread may call it, and it can
+    /// [run callbacks](Usage#threads-and-callbacks).
+    ///
+    /// # Errors
+    /// - [`Error::Full`] if the bytes do not fit, or the free bytes are set aside for a waiting reservation.
+    /// - [`Error::Invalid`] if `bytes` exceeds 2^56.
     #[inline(always)]
     pub fn try_reserve(&self, bytes: u64) -> Result<()> {
         self.try_count(Goal::Reserve, bytes)
     }
 
-    /// Like `try_reserve`, but waits for space; `None`: forever. Fails at once if the bytes exceed the limit of a level.
+    /// Blocks until `bytes` fit within the limits of this tracker and all parents, and counts them. Release them with
+    /// [`decrease`](Self::decrease). A `timeout` of `None` waits indefinitely. Any thread may call it outside a
+    /// callback, and it can [run callbacks](Usage#threads-and-callbacks).
+    ///
+    /// # Errors
+    /// No bytes are counted after an error.
+    /// - [`Error::Timeout`] if the timeout expires.
+    /// - [`Error::Full`] as soon as `bytes` exceeds one of the limits, even one that is lowered during the wait.
+    /// - [`Error::Stopped`] if it has to wait and this tracker or a parent is stopped, or if `close` ends the wait.
+    /// - [`Error::Misuse`] if it would deadlock by waiting in a callback that this tracker or a parent is running.
+    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     #[inline]
     pub fn reserve(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
         self.count_or_wait(Goal::Reserve, bytes, timeout)
     }
 
-    /// Like `reserve`, for threads that must not block. `None`: the bytes are reserved. Otherwise any thread calls back
-    /// once, when they are or when the request has failed; `cancel` takes the returned number. For a future, use
-    /// `acquire_owned`.
+    /// Reserves `bytes` like [`reserve`](Self::reserve), but calls back instead of blocking. Call [`tick`](Self::tick)
+    /// regularly if you use it. For a future, use `acquire_owned`.
+    ///
+    /// Returns `None` if the bytes were reserved immediately, in which case `callback` never runs. Otherwise, it
+    /// returns a ticket for [`cancel`](Self::cancel). Unless you cancel it, `callback` then runs once: with `Ok` when
+    /// the bytes are reserved, with [`Error::Full`] if a limit is lowered below `bytes`, or with [`Error::Stopped`] on
+    /// shutdown.
+    ///
+    /// Any thread may call it. The callback can run [on any thread](Usage#threads-and-callbacks), even before this call
+    /// returns, and should not block.
+    ///
+    /// # Errors
+    /// After an error, no bytes are counted and `callback` never runs.
+    /// - [`Error::Full`] if `bytes` exceeds the limit of this tracker or a parent.
+    /// - [`Error::Stopped`] if it would have to wait and this tracker or a parent is stopped.
+    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     pub fn reserve_async(
         &self,
         bytes: u64,
@@ -41,9 +72,12 @@ impl Shared<Usage> {
         self.count_or_call_back(Goal::Reserve, bytes, callback)
     }
 
-    /// Counts bytes unless a level is full, in one atomic step; otherwise returns `Error::Full`. So a limit is exceeded by
-    /// one request at most, no size starves, and no clock is needed. Bytes that are set aside for `reserve` count as free.
-    /// A request for 0 bytes always succeeds.
+    /// Counts `bytes` at this tracker and all parents unless one of them is full, without waiting. Release them with
+    /// [`decrease`](Self::decrease). Any thread may call it, and it can [run callbacks](Usage#threads-and-callbacks).
+    ///
+    /// Each tracker checks and counts in one atomic step, so at most one request exceeds its limit. The size does not
+    /// matter, so large requests cannot starve, and no `tick` is needed. Bytes that are set aside for `reserve` count
+    /// as free, and a request for 0 bytes always succeeds.
     ///
     /// ```
     /// # use queuecore::{Heap, usage::{Options, Usage}};
@@ -53,18 +87,42 @@ impl Shared<Usage> {
     /// assert!(usage.try_admit(1).is_err());
     /// # queuecore::Result::Ok(())
     /// ```
+    ///
+    /// # Errors
+    /// [`Error::Full`] if this tracker or a parent has reached its limit, or [`Error::Invalid`] if `bytes` exceeds 2^56.
     #[inline]
     pub fn try_admit(&self, bytes: u64) -> Result<()> {
         self.try_count(Goal::Admit, bytes)
     }
 
-    /// Like `try_admit`, but waits until a byte is free; `None`: forever.
+    /// Blocks until neither this tracker nor any parent is full, and counts `bytes`, even if they exceed a limit.
+    /// Release them with [`decrease`](Self::decrease). A `timeout` of `None` waits indefinitely. Any thread may call it
+    /// outside a callback, and it can [run callbacks](Usage#threads-and-callbacks).
+    ///
+    /// # Errors
+    /// No bytes are counted after an error.
+    /// - [`Error::Timeout`] if the timeout expires.
+    /// - [`Error::Stopped`] if it has to wait and this tracker or a parent is stopped, or if `close` ends the wait.
+    /// - [`Error::Misuse`] if it would deadlock by waiting in a callback that this tracker or a parent is running.
+    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     pub fn admit(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
         self.count_or_wait(Goal::Admit, bytes, timeout)
     }
 
-    /// Like `admit`, with a callback as for [`reserve_async`](Self::reserve_async). Requests that wait are granted in the
-    /// order of asking, among those that their own levels allow.
+    /// Counts `bytes` like [`admit`](Self::admit), but calls back instead of blocking. Waiting requests are granted in
+    /// FIFO order, except that a request at a full child does not hold up those of other children. It needs no `tick`.
+    ///
+    /// Returns `None` if the bytes were counted immediately, in which case `callback` never runs. Otherwise, it returns
+    /// a ticket for [`cancel`](Self::cancel). Unless you cancel it, `callback` then runs once: with `Ok` when the bytes
+    /// are counted, or with [`Error::Stopped`] on shutdown.
+    ///
+    /// Any thread may call it. The callback can run [on any thread](Usage#threads-and-callbacks), even before this call
+    /// returns, and should not block.
+    ///
+    /// # Errors
+    /// After an error, no bytes are counted and `callback` never runs.
+    /// - [`Error::Stopped`] if it would have to wait and this tracker or a parent is stopped.
+    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     pub fn admit_async(
         &self,
         bytes: u64,
@@ -100,7 +158,8 @@ impl Shared<Usage> {
         }
     }
 
-    /// The first step of an asynchronous call. Returns the goal of the request that it has to make, unless the bytes are counted.
+    /// The fast path of an asynchronous call. Returns `None` if it has counted the bytes, or else the goal of the
+    /// request that the caller has to submit.
     #[inline(always)]
     pub(super) fn count_or_goal(&self, rule: Rule, bytes: u64) -> Result<Option<Goal>> {
         let goal = rule(amount(bytes)?);
@@ -110,7 +169,8 @@ impl Shared<Usage> {
 }
 
 impl Usage {
-    /// Whether an asynchronous call has to go behind others, although there may be room. Its producer may have asked before.
+    /// Whether an asynchronous `admit` has to queue behind earlier ones, even if no level is full. One of them may be
+    /// from the same producer, whose messages would otherwise be reordered.
     #[inline]
     pub(crate) fn must_queue(&self, goal: Goal) -> bool {
         matches!(goal, Goal::Admit(1..)) && self.levels().any(|level| level.has_admits.load(Relaxed))

@@ -12,8 +12,8 @@ use super::counter::SlowPath;
 use super::tracker::Usage;
 use crate::sync::{self, tsan};
 
-/// The levels per step. The compiler unrolls these loops, so a queue under a broker is handled without a jump. That case is
-/// measurably slower with three levels per step, or with a loop over all levels.
+/// How many levels one step handles. The compiler unrolls these loops, so a queue under a broker is handled without a
+/// jump. That case is measurably slower with three levels per step, or with a loop over all levels.
 const LEVELS: usize = 2;
 
 /// The next step of a change. All levels below the given one have counted it, and have no waiter or listener to notify.
@@ -23,7 +23,7 @@ pub(crate) enum Next<'a> {
     Done,
     /// Call [`add_to_totals`](Usage::add_to_totals).
     Totals(&'a Usage),
-    /// The level counts per CPU. Call [`add_to_shard`](Usage::add_to_shard) with this unit.
+    /// The level is in sharded mode. Call [`add_to_shard`](Usage::add_to_shard) with this value of `Counter::unit`.
     Shard(&'a Usage, i64),
     /// Call [`finish_adding`](Usage::finish_adding), which completes this level and those above it.
     Finish(&'a Usage, SlowPath),
@@ -33,7 +33,8 @@ pub(crate) enum Next<'a> {
 }
 
 impl Usage {
-    /// The first step of a change. Adds it to the totals of the next levels, for as long as nothing else is required.
+    /// The first step of a change. Adds it to `total` at up to `LEVELS` levels, and stops at one that needs its shard
+    /// or a slow path.
     #[inline(always)]
     pub(crate) fn add_to_totals(&self, change: i64) -> Next<'_> {
         // Only `add_with_calls` annotates the change for a program that runs under ThreadSanitizer.
@@ -64,15 +65,15 @@ impl Usage {
         }
     }
 
-    /// The percentage, unless it has to be computed.
+    /// Returns the cached percentage, or `None` if it has to be computed.
     #[cfg(not(loom))]
     #[inline(always)]
     pub(crate) fn known_percent(&self) -> Option<i32> {
         self.counter.known_percent()
     }
 
-    /// Skips the next levels if they clearly have room. Returns the level whose [`is_full`](Usage::is_full) gives the answer, or
-    /// `None` if no level is full.
+    /// Skips up to `LEVELS` levels that are clearly below their limits. Returns the level whose
+    /// [`is_full`](Usage::is_full) gives the answer, or `None` if no level is full.
     #[inline(always)]
     pub(crate) fn first_possibly_full(&self) -> Option<&Usage> {
         let mut level = self;

@@ -1,15 +1,23 @@
-//! The bounds, outside of which the counter needs service, and how the owner sets them anew.
+//! The counter's bounds, which let a thread find out without a lock whether its change concerns a waiting request or a
+//! listener.
+//!
+//! A semaphore such as tokio's takes its wait list's lock on every release. Here, the tracker instead works out in
+//! advance how far the usage can move before anybody has to be woken, and publishes that range in `low` and `high`. A
+//! thread compares the new `total` with them, and takes the tracker's lock only if it is outside. Invariants 3 to 5 in
+//! `counter/mod.rs` state what the bounds guarantee.
 
 use super::percent::{EVERY_STEP, NEVER, lowest_usage_at};
 use super::{Counter, NO_PERCENT, State};
 use crate::sync::{self, AtomicI64, Ordering::*, tsan};
 use std::ops::{BitOr, BitOrAssign, Range};
 
-/// The value of `high` while the bounds change. Every total is above it.
+/// The value of `high` while the bounds are invalid. No total is below it, so every change finds itself out of bounds.
 const INVALID_HIGH: i64 = i64::MIN;
 
-/// Whether a change has left a counter out of its bounds. Then a listener may have to be called or a request granted, and no
-/// other thread knows it: so the one that has made the change passes this value to `run_wakeups`, as soon as it holds no lock.
+/// Whether the calling thread has to run the wake-ups, usually because its change took a counter out of its bounds.
+///
+/// A listener may then have to be called or a request granted, and no other thread knows that. The thread must
+/// therefore pass this value to `run_wakeups` as soon as it holds no lock.
 #[must_use = "a wake-up is lost unless this reaches `run_wakeups`"]
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Wakeups {
@@ -40,20 +48,21 @@ impl BitOrAssign for Wakeups {
     }
 }
 
-/// When the owner wants the next service.
+/// What a tracker's waiting requests and listener require of its counter, which derives the bounds from this.
 pub(in crate::usage) struct Interest {
-    /// When the usage is below this.
+    /// The wake-ups must run as soon as the usage falls below this many bytes.
     pub lower_bound: i64,
-    /// And the part of the limit to keep from reservations.
+    /// The size of the first reservation in line, or 0. The counter subtracts it from the limit to get `reservable`.
     pub first_bytes: i64,
-    /// When the percentage changes.
+    /// Whether the wake-ups must also run whenever the percentage changes, because the tracker has a listener.
     pub tracks_percent: bool,
 }
 
 impl Counter {
     #[inline(always)]
     pub(super) fn is_in_bounds(&self, total: i64) -> bool {
-        // `high` first: a thread in `set_bounds` stores it last, so this one cannot pair a new `high` with an old `low`.
+        // A thread in `set_bounds` stores `high` last, with release ordering. Acquiring `high` first therefore keeps
+        // this thread from combining a new `high` with an old `low`, which could hide a wake-up.
         total < self.high.load(Acquire) && total >= self.low.load(Acquire)
     }
 
@@ -61,7 +70,8 @@ impl Counter {
         !self.is_in_bounds(self.total.load(Acquire))
     }
 
-    /// Changes the limit or the step.
+    /// Runs `change`, which stores a new limit or percentage step, under the counter's lock. The precharge and the
+    /// bounds were computed from the old settings, so this first drains the shards and invalidates the bounds.
     pub(in crate::usage) fn configure(&self, change: impl FnOnce(&Counter)) -> Wakeups {
         let mut state = sync::lock(&self.state);
         self.make_exact(&state);
@@ -70,21 +80,26 @@ impl Counter {
         Wakeups::Needed
     }
 
+    /// Puts every total out of bounds until the next `set_bounds`. The empty range in `state` keeps a rebalance on
+    /// another thread from publishing the old bounds again.
     pub(super) fn invalidate_bounds(&self, state: &mut State) {
         state.bounds = 0..0;
         self.high.store(INVALID_HIGH, Release);
     }
 
-    /// Leaves the counter out of bounds until the next `set_bounds`.
+    /// Invalidates the bounds, so that the next `run_wakeups` examines this tracker although its usage has not changed.
     pub(in crate::usage) fn force_wakeups(&self) -> Wakeups {
         self.configure(|_| {})
     }
 
-    /// Makes the counter exact, and sets the bounds that `interest` asks for at this usage. Returns the usage.
+    /// Drains the shards, calls `interest` with the exact usage, and publishes the bounds that its result requires.
+    /// Returns that usage. The caller holds the tracker's lock, and `interest` runs under the counter's lock as well.
     pub(in crate::usage) fn set_bounds(&self, interest: impl FnOnce(i64) -> Interest) -> i64 {
         let mut state = sync::lock(&self.state);
         self.high.store(INVALID_HIGH, Release);
         self.make_exact(&state);
+        // Adding 0, unlike a load, orders this thread against every concurrent change of `total` (invariant 5). A
+        // change that `usage` misses is sure to see the invalid `high` from above, or the new bounds.
         let (usage, limit) = (self.total.fetch_add(0, AcqRel), self.limit());
         tsan::acquire(self);
         let interest = interest(usage);
@@ -97,7 +112,8 @@ impl Counter {
 
         let (mut bounds, mut percent) = (interest.lower_bound.max(-NEVER)..NEVER, NO_PERCENT);
         let is_watched = self.is_watched.load(Relaxed);
-        // A counter without shards keeps a percentage that was read, until it changes. That spares readers a division.
+        // If the broker has read the percentage, a counter without shards caches it until the bounds are set again.
+        // That saves each reader a division.
         let was_read = !self.shards.exist() && self.thresholds.contains(EVERY_STEP);
         if was_read {
             self.thresholds.clear();
@@ -112,6 +128,7 @@ impl Counter {
             self.percent.store(percent, Release);
             self.has_changed.store(is_watched, Release);
         }
+        // Keep every total out of bounds until a binding has reported the new percentage (invariant 7).
         if self.has_changed.load(Relaxed) {
             bounds = Range { start: NEVER, end: INVALID_HIGH };
         }
@@ -122,7 +139,8 @@ impl Counter {
     }
 }
 
-/// Spares the readers of a cache line a transfer. Under the lock.
+/// Skips a store that would change nothing, because it would still invalidate the cache line on every CPU that reads
+/// it. The caller holds the counter's lock, so no other thread writes between the load and the store.
 fn store_if_changed(number: &AtomicI64, value: i64) {
     if number.load(Relaxed) != value {
         number.store(value, Release);

@@ -1,22 +1,28 @@
-//! How one change is counted: by one atomic operation, and now and then a slow path.
+//! Counts an increase or a decrease at one tracker, regardless of its limit.
+//!
+//! The fast path is one atomic read-modify-write, either on the current CPU's shard or on `total`. It returns any
+//! remaining work as a [`SlowPath`] instead of calling a function, so that the inlined code stays small. The caller
+//! must pass that value to `finish`, or a change or a wake-up would be lost. The numbered invariants are in
+//! `counter/mod.rs`.
 
 use super::{CAPACITY, Counter, LARGEST_CHANGE, Wakeups};
 use crate::sync::{self, Ordering::*};
 
-/// What is left to do after the one atomic operation that most calls need.
+/// The work that remains when the fast path could not complete a change.
 #[derive(Clone, Copy, PartialEq)]
 #[repr(u8)] // It is an argument of an `extern "C"` function.
 pub(crate) enum SlowPath {
-    /// The shard is empty or full, or another thread came first.
+    /// The change has not been counted, because it did not fit or a compare-and-swap lost to another thread.
     NotCounted,
-    /// The change is in a shard that had been emptied.
+    /// A decrease went into a shard after another thread had drained it, so the shards must be drained again.
     Drain,
-    /// The change is in `total`, which is out of the bounds or due for a review.
+    /// The change is counted in `total`, but `total` is out of bounds or a rebalance is due.
     Check,
 }
 
 impl Counter {
-    /// Counts a change. Service is needed by invariant 4, and also if `is_contended` has been set.
+    /// Adds `change` bytes, which may be negative. Wake-ups are needed if `total` has left the bounds, or if contention
+    /// was detected, because the wake-ups also allocate the shards.
     #[inline(always)]
     pub(in crate::usage) fn add(&self, change: i64, processor: usize) -> Wakeups {
         let slow_path = match self.unit_for(change) {
@@ -26,41 +32,47 @@ impl Counter {
         slow_path.map_or(Wakeups::NotNeeded, |slow_path| self.finish(change, slow_path))
     }
 
-    /// The unit of the shards, if they take a change of this size.
+    /// Returns the current `unit` if the counter is in sharded mode and the change is small enough for a shard.
     #[inline(always)]
     pub(in crate::usage) fn unit_for(&self, change: i64) -> Option<i64> {
         Some(self.unit.load(Relaxed)).filter(|unit| change.abs() / LARGEST_CHANGE < *unit)
     }
 
+    /// The fast path for a change that bypasses the shards. Returns `None` if nothing remains to be done.
     #[inline(always)]
     pub(in crate::usage) fn add_to_total(&self, change: i64) -> Option<SlowPath> {
         let total = self.total.fetch_add(change, AcqRel).wrapping_add(change);
         (!self.is_in_bounds(total) || self.is_rebalance_due()).then_some(SlowPath::Check)
     }
 
+    /// The fast path for a change that `unit_for` has accepted. Returns `None` if nothing remains to be done.
     #[inline(always)]
     pub(in crate::usage) fn add_sharded(&self, change: i64, unit: i64, processor: usize) -> Option<SlowPath> {
         match self.add_to_shard(change, unit, processor) {
             None => Some(SlowPath::NotCounted),
-            // Another thread may have emptied the shards since this one read `unit`. Then this decrease would stay in its shard,
-            // and `total` would be too high for ever.
+            // Another thread may have drained the shards since this one read `unit`. The released bytes would then stay
+            // in the shard, `total` would stay too high, and a waiting request could miss them. Our compare-and-swap
+            // has synchronized with that thread's swap, so this load sees the new `unit`.
             Some(precharge) => {
                 (change < 0 && precharge > self.unit.load(Acquire) * CAPACITY).then_some(SlowPath::Drain)
             }
         }
     }
 
-    /// Returns the credit that is left, if the shard has taken the change.
+    /// Subtracts `change` from the precharge in this CPU's shard, and returns the remaining precharge. Returns `None`
+    /// and changes nothing if the CPU has no shard, if the result would be negative or above the shard's capacity, or
+    /// if another thread has changed the shard meanwhile.
     #[inline(always)]
     pub(super) fn add_to_shard(&self, change: i64, unit: i64, processor: usize) -> Option<i64> {
         let shard = self.shards.get(processor)?;
         let old = shard.load(Relaxed);
         let new = old - change;
-        // As an unsigned number, a negative one is above any capacity.
+        // The cast turns a negative value into a huge one, so one comparison checks both ends of the range.
         (new as u64 <= (unit * CAPACITY) as u64 && shard.compare_exchange(old, new, AcqRel, Relaxed).is_ok())
             .then_some(new)
     }
 
+    /// Completes a change for which the fast path has returned `slow_path`.
     #[cold]
     pub(in crate::usage) fn finish(&self, change: i64, slow_path: SlowPath) -> Wakeups {
         match slow_path {
@@ -71,11 +83,14 @@ impl Counter {
         self.after_change(self.total.load(Acquire), change)
     }
 
-    /// Must follow a change of `total`.
+    /// The slow path after a change of `total`: checks the new value against the bounds, and then rebalances or refills
+    /// this CPU's shard if that is due. While a reservation is in line, it times the consumers' pauses instead of doing
+    /// either.
     #[inline]
     pub(in crate::usage) fn after_change(&self, total: i64, change: i64) -> Wakeups {
         if self.has_reservation_in_line() {
-            // In a burst, not each change has to read the clock.
+            // If the clock has not advanced since the last change, this is a burst, and the next 30 changes can skip
+            // reading it.
             self.countdown.store(if self.pauses.record(change < 0) { 0 } else { 30 }, Relaxed);
             return Wakeups::needed_if(!self.is_in_bounds(total));
         }
@@ -86,7 +101,7 @@ impl Counter {
         if !is_due && change.abs() >= self.unit.load(Relaxed) * LARGEST_CHANGE {
             return Wakeups::NotNeeded;
         }
-        // If the lock is taken this can wait, since the change has been counted.
+        // The change is already counted, so if another thread holds the counter's lock, a later change can do the rest.
         let Some(mut state) = sync::try_lock(&self.state) else { return Wakeups::NotNeeded };
         if is_due {
             self.rebalance(&mut state, change)
@@ -96,6 +111,8 @@ impl Counter {
         Wakeups::needed_if(self.is_contended.load(Relaxed) || self.needs_wakeups())
     }
 
+    /// Decrements `countdown`, or returns true if it has already reached 0. A separate load and store are cheaper than
+    /// an atomic decrement, and an update that is lost to another thread only shifts the time of the rebalance.
     #[inline(always)]
     pub(super) fn is_rebalance_due(&self) -> bool {
         let left = self.countdown.load(Relaxed);

@@ -1,28 +1,35 @@
-//! Tells when a tracker is worth its shards, which take up to 32 KiB.
+//! Detects contention on a counter, so that only contended trackers allocate shards, which take up to 32 KiB.
 //!
-//! A sample is two counts in a row. If they ran on different processors, the counter's cache line has moved. With a sample
-//! every 61 counts, a tracker is contended from about 2,000 moves a second on, and never in its first 900 counts.
+//! Java's `LongAdder` allocates its cells when a compare-and-swap fails. Our fast path is a `fetch_add`, which never
+//! fails, so we take samples instead. A sample is two consecutive changes. If they ran on different CPUs, the counter's
+//! cache line has moved between them. With one sample per 61 changes, a tracker counts as contended from about 2,000
+//! such moves per second, and never during its first 900 changes.
+//!
+//! The counter's lock guards this state. A wrong verdict costs memory or throughput, but cannot affect the count.
 
 use crate::sync;
 use std::num::NonZeroU8;
 
-/// With the sample's own two counts a prime number, so that samples meet each position in a repeating pattern of calls.
+/// The number of changes between two samples. Together with the sample's own two changes, the period is a prime number,
+/// so that the samples reach every position in a repeating pattern of calls.
 pub(super) const BETWEEN_SAMPLES: i32 = 59;
-/// The same after many samples without a move: a tracker that one thread uses should hardly pay for them.
+/// Replaces `BETWEEN_SAMPLES` after 255 consecutive samples on one CPU, so that sampling costs a single-threaded
+/// tracker almost nothing.
 const BETWEEN_UNCONTENDED_SAMPLES: i32 = 1019;
-/// So many samples with a move, within so many milliseconds.
+/// A tracker is contended if this many samples see the cache line move within `WINDOW_MILLISECONDS`.
 const CONTENDED_MOVES: u8 = 16;
 const WINDOW_MILLISECONDS: u32 = 500;
 
 #[derive(Default)]
 #[repr(Rust, packed)] // Fits into the cache line of the counter.
 pub(super) struct Contention {
-    /// The processor of a sample's first count, plus 1.
+    /// The CPU on which the current sample's first change ran, plus 1. It is `None` between samples.
     first: Option<NonZeroU8>,
+    /// How many samples in the current time window have seen the cache line move to another CPU.
     moves: u8,
-    /// Samples since the last move.
+    /// How many consecutive samples had both of their changes on the same CPU.
     samples_without_move: u8,
-    /// When the first of these moves was seen.
+    /// The start of the current time window, from `sync::milliseconds`.
     since: u32,
 }
 
@@ -31,7 +38,8 @@ impl Contention {
         if self.samples_without_move == u8::MAX { BETWEEN_UNCONTENDED_SAMPLES } else { BETWEEN_SAMPLES }
     }
 
-    /// Takes one count of a sample. After the second one, returns whether the tracker is contended.
+    /// Records the CPU of one sampled change. Returns `None` after a sample's first change, and whether the tracker is
+    /// contended after its second.
     pub(super) fn sample(&mut self, processor: usize) -> Option<bool> {
         let processor = NonZeroU8::MIN.saturating_add(processor as u8);
         let Some(first) = self.first.take() else {

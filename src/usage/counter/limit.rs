@@ -1,31 +1,36 @@
-//! How bytes are counted only if they fit.
+//! Counts bytes at one tracker only if its limit allows them.
 //!
-//! The owner may *keep* a part of the limit: `reservable` is the rest. Reservations that reach into that part use up the
-//! `allowance`. Once that is gone the part is *set aside*, and only entitled reservations get it.
+//! The check and the addition are one compare-and-swap, so two threads cannot both take the last free bytes.
+//! `counter/mod.rs` explains why the shards do not weaken that.
+//!
+//! While a reservation waits in line, `reservable` is the limit minus its size. Other reservations may still go above
+//! `reservable`, but each one that does so uses up some of the `allowance`. Once none is left, those bytes are set
+//! aside, and only a caller that passes `may_take_set_aside` gets them. This enforces the decisions of
+//! `waiting/fairness.rs` without the tracker's lock.
 
 use super::{Counter, LARGEST_CHANGE, SlowPath, Wakeups};
 use crate::sync::{Ordering::*, tsan};
 
-/// The result of a reservation in `total`.
+/// The result of trying to add a reservation's bytes to `total`.
 #[must_use]
 #[derive(Clone, Copy, PartialEq)]
 pub(in crate::usage) enum Attempt {
     Counted(Wakeups),
-    /// The bytes do not fit, or credit hides that they do.
+    /// The bytes do not fit. In sharded mode, they may still fit once the precharge is drained.
     Refused,
 }
 
 impl Counter {
-    /// Whether a reservation would succeed, as far as `total` tells. One that `may_take_set_aside` may take what is kept.
+    /// Whether a reservation of `bytes` may be added to this value of `total`.
     #[inline]
     pub(in crate::usage) fn fits(&self, total: i64, bytes: i64, may_take_set_aside: bool) -> bool {
-        // A negative usage does not make room for more than the limit.
+        // Even with a negative usage, a reservation must not be larger than the limit.
         let end = total.max(0).saturating_add(bytes);
         end <= self.reservable.load(Relaxed)
             || end <= self.limit() && (may_take_set_aside || !self.is_setting_aside())
     }
 
-    /// Whether the allowance is gone. That matters only while room is kept.
+    /// Whether the allowance is used up. The result is meaningful only while a reservation is in line.
     #[inline]
     pub(in crate::usage) fn is_setting_aside(&self) -> bool {
         self.allowance.load(Relaxed) <= 0
@@ -36,12 +41,14 @@ impl Counter {
         self.reservable.load(Relaxed) < self.limit()
     }
 
-    /// Whether a reservation is sure to fail.
+    /// Whether an ordinary reservation of `bytes` would fail now. In sharded mode, this cannot tell and returns false.
     pub(in crate::usage) fn refuses(&self, bytes: i64) -> bool {
         self.exact().is_some_and(|usage| !self.fits(usage, bytes, false))
     }
 
-    /// Adds bytes that must fit below `reservable`, by one atomic operation.
+    /// The fast path of a reservation: one compare-and-swap on this CPU's shard or on `total`, which never goes above
+    /// `reservable`. Returns `None` if the bytes are counted and nothing remains to be done. After `NotCounted`, the
+    /// caller continues with `reserve_in_total`, because `finish` would ignore the limit.
     #[inline(always)]
     pub(in crate::usage) fn reserve_quickly(&self, bytes: i64, processor: usize) -> Option<SlowPath> {
         let unit = self.unit.load(Relaxed);
@@ -56,7 +63,8 @@ impl Counter {
         (!self.is_in_bounds(total + bytes) || self.is_rebalance_due()).then_some(SlowPath::Check)
     }
 
-    /// Adds bytes to `total` if there is room for `need`.
+    /// Adds `bytes` to `total` if `need` bytes would fit. The two differ for a page, which has to leave some memory
+    /// free.
     pub(in crate::usage) fn reserve_in_total(
         &self,
         bytes: i64,
@@ -70,7 +78,7 @@ impl Counter {
         let wakeups = self.after_change(total, bytes);
         if total > self.reservable.load(Relaxed) {
             self.allowance.fetch_sub(bytes, Relaxed);
-            // The next change may end a pause.
+            // Make the next change read the clock, because it may be a decrease that ends a consumer's pause.
             self.countdown.store(0, Relaxed);
         }
         Attempt::Counted(wakeups)
@@ -82,8 +90,8 @@ impl Counter {
         let add = |end| {
             self.total.fetch_update(AcqRel, Relaxed, |total| (total < end).then(|| total + bytes)).is_ok()
         };
-        // Credit can hide room. It must also be gone before this thread crosses the limit, or another thread could reserve
-        // it from its shard afterwards.
+        // If the bytes reach the limit, drain the shards first. Precharge can make the tracker look full, and another
+        // thread must not be able to reserve from its shard once this one has crossed the limit.
         let is_added = add(limit - bytes) || self.while_exact(|| add(limit));
         tsan::acquire(self);
         if is_added { Attempt::Counted(Wakeups::Needed) } else { Attempt::Refused }

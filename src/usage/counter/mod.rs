@@ -1,42 +1,61 @@
-//! The *usage* of one tracker, which is the bytes that count against its limit, and the bounds within which nobody
-//! cares how many they are. A counter knows no request and no parent, and runs no code of the host.
+//! The byte count of one tracker: scalable across CPUs, and yet exact wherever a decision depends on it.
+//!
+//! Every publish and every acknowledgement changes the usage, so a single atomic counter would bounce its cache line
+//! between all CPUs. Linux's `percpu_counter` and Java's `LongAdder` avoid that by accumulating changes per CPU or per
+//! thread, but their shared value lags behind, so it cannot enforce a limit. This counter works the other way round,
+//! like the per-CPU stock of a Linux memory cgroup. A CPU adds a batch of bytes to the shared `total` in advance, and
+//! keeps this precharge in its shard. Unlike a cgroup's fixed batch, ours shrinks with the headroom, down to nothing.
+//! `src/GLOSSARY.md` defines the terms.
 //!
 //! ```text
-//!   total = usage + credit       one number for all processors
+//!   total = usage + precharge       one atomic counter, shared by all CPUs
 //!     |
-//!     +-- shard 0: credit 5      an increase takes credit from the shard of its processor, a decrease adds to it,
-//!     +-- shard 1: credit 4      as long as the shard remains between 0 and its capacity
+//!     +-- shard 0: precharge 5      an increase takes bytes from the shard of its CPU, and a decrease returns them,
+//!     +-- shard 1: precharge 4      as long as the shard stays between 0 and its capacity
 //!
-//!    low                                 high            while `total` is between the bounds, only the usage changes:
-//!  ---|---------- total -----------------|---- limit     no answer changes, and nobody needs service
+//!    low                    high            while `total` stays within the bounds, no waiting request or
+//!  ---|------- total --------|---- limit    listener has to be notified, and cached percentages remain valid
 //! ```
 //!
-//! A counter is in one of two states:
-//! - *Exact:* there is no credit, and `total` is a plain atomic number that answers all questions. It begins so.
-//! - *On credit:* most changes stay in a shard, and the bounds answer the questions.
+//! A counter starts in exact mode, where the shards are unused and `total` is the usage. Once it has seen contention, a
+//! rebalance can switch it to sharded mode. Most changes then touch only a shard, and queries such as `is_below` are
+//! answered from cached percentages. Any call that needs the exact usage for a decision drains the shards, which
+//! returns the counter to exact mode until the next rebalance. The interval between rebalances grows with the number of
+//! shards, so with any pattern of calls, draining costs only a fraction of what a plain atomic counter would.
 //!
-//! Whatever needs the exact usage *reclaims* the credit. Only a *review* distributes it again, as much as fits between
-//! the usage and the nearest marks that were asked about. A review is due after a number of changes of `total` that
-//! grows with the shards. So in any pattern of calls, visiting all shards costs a fraction of what a plain atomic
-//! number would.
-//!
-//! This file has the numbers and the questions. `change.rs` counts, `room.rs` reserves, `credit.rs` reviews and
-//! reclaims, and `bounds.rs` settles.
+//! A counter knows nothing of requests or parents, and runs no callbacks. This file has its fields and queries,
+//! `change.rs` counts, `limit.rs` reserves, `precharge.rs` rebalances and drains, and `bounds.rs` sets the bounds.
 //!
 //! # Invariants
-//! 1. `total` is the usage plus all shards. Only the holder of the lock moves credit between them.
-//! 2. Shards are between 0 and their capacity. A decrease that finds afterwards that the capacity has shrunk reclaims.
-//!    `make_exact` sets the capacity to 0 before it empties a shard, so a decrease is either included or sees that.
-//! 3. `low` is the real lower bound plus the capacity of all shards, and of one more for credit on its way. So while
-//!    `low <= total < high`, the usage is within `State::bounds`, `percents` and `percent`.
-//! 4. A call that moves `total` out of the bounds returns [`Wakeups::Needed`]. The service *settles*: it sets new
-//!    bounds.
-//! 5. Whoever sets bounds first shuts or narrows them, and then reads `total` by a read-modify-write. A change of
-//!    `total` either comes before that, and is included; or it comes after it, and sees these bounds or later ones.
-//! 6. Credit is only added while `total` stays below `high`, which is then at most `reservable`. So a reservation may
-//!    take it.
-//! 7. While `has_changed` is set, `low` is above `high`. So each binding that looks at the bounds calls the library,
-//!    and one of them reports that the percentage has changed.
+//! 1. `total` is the usage plus the precharge. Only the holder of the counter's lock moves bytes between `total` and a
+//!    shard. It adds to `total` first and subtracts from it last, so `total` is never below the usage.
+//! 2. A shard holds between 0 and `unit * CAPACITY` bytes. A decrease can exceed that briefly if it races with a drain,
+//!    so it rereads `unit` afterwards, and drains the shards itself if necessary. `make_exact` clears `unit` before it
+//!    empties a shard, so either the drain includes the decrease, or the decrease sees the new `unit`.
+//! 3. While `low <= total < high`, the usage is within `State::bounds`, and `percents` and `percent` are correct. To
+//!    that end, sharded mode raises `low` by the most precharge that `total` can contain: the capacity of all shards,
+//!    and of one more for a refill in progress.
+//! 4. A change that takes `total` out of the bounds returns [`Wakeups::Needed`], and the wake-ups set new bounds.
+//! 5. A thread that sets the bounds first invalidates or narrows them, and then reads `total` with an `AcqRel`
+//!    read-modify-write. Every change of `total` is such an operation too. So a concurrent change either comes first
+//!    and is included in what the thread reads, or comes later and sees these bounds or newer ones.
+//! 6. A refill succeeds only if `total` stays below `high`. In sharded mode, `high` is at most `reservable`, which is
+//!    at most the limit.
+//! 7. While `has_changed` is set, `low` is above `high`. Every binding that checks the bounds therefore calls the
+//!    library, and one of these calls reports the new percentage.
+//!
+//! # Why a reservation cannot exceed the limit
+//! The usage is never above `total` (invariant 1), so it is enough that neither reservations nor precharge take `total`
+//! above the limit.
+//!
+//! - **A reservation from a shard** leaves `total` unchanged. Its compare-and-swap keeps the shard from going negative,
+//!   so it only takes bytes that `total` already counts.
+//! - **Any other reservation** raises `total` with a compare-and-swap, from a value at which its bytes fit.
+//! - **A refill** also uses a compare-and-swap, and stays below the limit (invariant 6).
+//!
+//! `increase` and `admit` may exceed the limit, and `set_limit` may lower it below the usage. The shards are drained
+//! before any such call returns, so a later reservation finds no precharge to take. Precharge cannot cause a refusal
+//! either, because a reservation that does not fit is retried in exact mode (`attempt_here` in `charge.rs`).
 
 mod bounds;
 mod change;
@@ -63,58 +82,73 @@ use percent::{EVERY_STEP, NEVER, Thresholds, percent_of, step_around};
 use shards::Shards;
 use std::ops::Range;
 
-/// The largest amount and the largest limit: 64 PiB.
+/// The maximum size of one change, and the maximum limit: 64 PiB.
 pub(super) const MAX_BYTES: i64 = 1 << 56;
-/// The capacity of a shard, and the largest change that it takes, in units. Larger ones would soon exhaust it.
+/// The capacity of a shard, as a multiple of `Counter::unit`.
 pub(super) const CAPACITY: i64 = 8;
+/// Changes of this many units or more go directly to `total`, because they would soon exhaust a shard.
 pub(super) const LARGEST_CHANGE: i64 = 2;
 
-/// The lowest bit of `percent` and of `epoch`.
+/// The lowest bit of `percent` and of `epoch`, which is set in sharded mode.
 const SHARDED: i32 = 1;
-/// `percent` and `percents` while the bounds do not tell them.
+/// The value of `Counter::percent` while no percentage is cached.
 const NO_PERCENT: i32 = i32::MIN;
+/// The value of `Counter::percents` in exact mode: a range that includes every percentage.
 const ALL_PERCENTS: u64 = u32::MAX as u64;
-/// The first cache line is written with each change of `total`. The others seldom are.
+/// The fields up to `state` share the first cache line, which every change of `total` writes. The others are seldom
+/// written, so all CPUs can keep them cached. Java accesses several fields directly, at the offsets in `layout.rs`.
 #[repr(C)]
 pub(super) struct Counter {
+    /// The usage plus the precharge, in bytes.
     pub(super) total: AtomicI64,
     pub(super) thresholds: Thresholds,
-    /// Changes of `total` until the next review. Threads may overwrite each other's steps.
+    /// How many more changes of `total` may take the fast path before a rebalance is due. Threads update it without
+    /// synchronization, because a lost update only affects the timing.
     pub(super) countdown: sync::Hint,
-    /// The caller of `add` is to allocate the shards.
+    /// Set when sampling detects contention. The next wake-ups allocate the shards, because the broker's allocator must
+    /// not run under the counter's lock.
     pub(super) is_contended: AtomicBool,
+    /// The counter's lock, which the fast paths never take.
     state: Mutex<State>,
 
+    /// The upper bound of `total`, exclusive.
     pub(super) high: AtomicI64,
+    /// The lower bound of `total`, inclusive.
     pub(super) low: AtomicI64,
-    /// 0 while the counter is exact.
+    /// An eighth of a shard's capacity in bytes, or 0 in exact mode.
     pub(super) unit: AtomicI64,
     pub(super) shards: Shards,
-    /// The lowest possible percentage in the upper half, the highest one in the lower half.
+    /// The range of percentages that the usage can have within the bounds, from which `is_below` answers. The upper 32
+    /// bits hold the lowest percentage, and the lower 32 bits the highest.
     pub(super) percents: AtomicU64,
-    /// Twice the percentage, rounded to its step, or `NO_PERCENT`; and `SHARDED`.
+    /// The cached result of `percent()` shifted left by one bit, or `NO_PERCENT`. The lowest bit is `SHARDED`.
     pub(super) percent: AtomicI32,
-    /// Rises with each change of the state.
+    /// Incremented by each switch between exact and sharded mode, like the sequence number of a seqlock.
     pub(super) epoch: AtomicU32,
 
+    /// The limit in bytes, or `NEVER` for an unlimited tracker.
     pub(super) limit: AtomicI64,
-    /// The limit, less the room that the owner keeps: see `room.rs`.
+    /// The limit minus the size of the first reservation in line. Other reservations can raise the usage this far
+    /// without delaying that one.
     pub(super) reservable: AtomicI64,
-    /// Reservations between `reservable` and the limit use it up, and are refused once it is.
+    /// How many more bytes other reservations may take above `reservable`. Once this is 0 or less, those bytes are set
+    /// aside for the first reservation in line.
     pub(super) allowance: AtomicI64,
-    /// Measured while room is kept. `countdown` serves that then, and there is no review.
+    /// The consumers' pauses, which are timed only while a reservation is in line. No rebalance runs during that time,
+    /// and `countdown` instead decides which changes read the clock.
     pub(super) pauses: Pauses,
+    /// Percentages are rounded down to a multiple of this step.
     pub(super) step: AtomicU8,
-    /// A binding wants `has_changed`.
+    /// Whether a language binding has called `watch_percent`, so that `has_changed` has to be maintained.
     pub(super) is_watched: AtomicBool,
-    /// The percentage has changed, and no binding has reported that.
+    /// Set when the percentage changes, and cleared when `follow` or `check_words` reports that to a binding.
     pub(super) has_changed: AtomicBool,
 }
 
 struct State {
-    /// The usage within which the last `settle` needs no other.
+    /// The range of the usage that the last `set_bounds` computed. Sharded mode narrows `low` and `high` further.
     bounds: Range<i64>,
-    /// These bounds are within one step of the percentage.
+    /// Whether the rounded percentage is the same throughout `bounds`, so that `Counter::percent` can cache it.
     caches_percent: bool,
     contention: Contention,
 }
@@ -153,7 +187,8 @@ impl Counter {
         self.limit.load(Relaxed)
     }
 
-    /// The usage, if the counter is exact. Otherwise it is below `reservable`.
+    /// Returns the usage without locking. Returns `None` if the counter was in sharded mode at any time during the
+    /// call, which implies that the usage was below `reservable`.
     #[inline]
     pub(super) fn exact(&self) -> Option<i64> {
         let epoch = self.epoch.load(Acquire);
@@ -161,10 +196,13 @@ impl Counter {
             return None;
         }
         let total = self.total.load(Acquire);
+        // If another thread has entered sharded mode meanwhile, `total` may include precharge. That thread increments
+        // `epoch` before any refill, and the acquiring load of `total` makes the increment visible here.
         (self.epoch.load(Relaxed) == epoch).then_some(total)
     }
 
-    /// The usage. While calls run, it may miss some of them.
+    /// Returns the usage, which may miss changes that other threads make during the call. In sharded mode, this takes
+    /// the counter's lock, so that no refill or drain moves bytes while it sums the shards.
     pub(super) fn usage(&self) -> i64 {
         self.exact().unwrap_or_else(|| {
             let _state = sync::lock(&self.state);
@@ -181,10 +219,11 @@ impl Counter {
         self.exact().is_some_and(|usage| usage >= self.limit())
     }
 
-    /// Whether the counter is below its limit. A false result is inconclusive, because `total` may have included credit.
+    /// Whether the usage is below the limit. A false result is inconclusive, because `total` may have included
+    /// precharge.
     #[inline(always)]
     pub(super) fn is_clearly_below_limit(&self) -> bool {
-        // A counter on credit is below its limit, and reading its `total` would contend with other processors.
+        // In sharded mode, the usage is below the limit, and reading `total` would contend with other CPUs.
         if self.unit.load(Relaxed) != 0 {
             // This case is common. The hint only keeps jumps out of the path of a tracker without contention.
             std::hint::cold_path();
@@ -203,7 +242,7 @@ impl Counter {
         })
     }
 
-    /// The answer of `is_below`, if the bounds tell it.
+    /// Answers `is_below` from the cached range of percentages, or returns `None` if that takes the exact usage.
     #[inline(always)]
     pub(super) fn known_below(&self, percent: u32) -> Option<bool> {
         let percents = self.percents.load(Acquire);
@@ -233,17 +272,19 @@ impl Counter {
         self.step_at(self.exact_usage_for(EVERY_STEP)).start as i32
     }
 
-    /// The step of the percentage that a usage is in.
+    /// Returns the range of percentages that round down to the same value as the percentage of `usage`.
     #[inline]
     pub(super) fn step_at(&self, usage: i64) -> Range<u32> {
         step_around(percent_of(usage, self.limit()), self.step.load(Relaxed))
     }
 
-    /// The exact usage, for a question that the bounds do not answer. The next ones will.
+    /// Returns the exact usage, for a query that the cached percentages cannot answer. It also records the query's
+    /// threshold, so that after the next rebalance they can.
     #[inline]
     fn exact_usage_for(&self, threshold: u32) -> i64 {
         let exact = self.exact();
-        // A host that only shows the percentage now and then should not get a mark at every step.
+        // Recording `EVERY_STEP` makes the shards small, which is not worth it if the broker only displays the
+        // percentage now and then. A broker that reads it often will call again before the counter has left exact mode.
         if threshold != EVERY_STEP || exact.is_some() {
             self.thresholds.insert(threshold);
         }
@@ -253,7 +294,7 @@ impl Counter {
 
 #[cfg(test)]
 impl Counter {
-    /// Checks the invariants while no call runs.
+    /// Asserts the counter's invariants, whose numbers are the failure messages. No other thread may use the tracker.
     pub(super) fn check(&self, usage: i64) {
         let state = sync::lock(&self.state);
         let [total, high, unit] = [&self.total, &self.high, &self.unit].map(|number| number.load(Relaxed));

@@ -1,12 +1,13 @@
-//! How long consumers pause: the longest time from any change of a tracker to a decrease.
+//! Measures how long consumers pause, so that `waiting/fairness.rs` can tell slow consumers from stalled ones.
 //!
-//! Decreases do not say which queue they come from, so we cannot time each consumer. Threads may overwrite each other's
-//! times, which only moves the moment at which the tracker gives up.
+//! A decrease does not say which queue it comes from, so we cannot time each consumer. A pause is instead the time from
+//! any change of the tracker to a decrease that directly follows it. Threads record these times without a lock, and may
+//! overwrite each other's values, which only affects the estimated stall timeout.
 
 use crate::sync::{self, Hint, Ordering::Relaxed};
 use std::time::Duration;
 
-/// In milliseconds of a clock that wraps.
+/// Both fields are in milliseconds. The clock, `sync::milliseconds`, wraps around.
 #[derive(Default)]
 pub(in crate::usage) struct Pauses {
     last_change: Hint,
@@ -19,7 +20,8 @@ impl Pauses {
         self.longest.store(0, Relaxed);
     }
 
-    /// Returns whether the clock has moved. Writes only then, so that busy threads do not contend.
+    /// Records a change of the usage, and returns whether the clock has advanced since the last one. It writes only in
+    /// that case, so that busy threads do not contend on these fields.
     pub fn record(&self, is_decrease: bool) -> bool {
         let now = sync::milliseconds() as i32;
         let pause = now.wrapping_sub(self.last_change.load(Relaxed));

@@ -1,12 +1,17 @@
-//! Percentages of a limit, and which of them the host asks about.
+//! Converts between bytes and percentages of a limit, and remembers which percentages the broker queries.
+//!
+//! A broker may call `is_below(70)` for every message. If the counter keeps its bounds on one side of 70 %, it can
+//! answer without draining the shards. Brokers do not declare such thresholds, so the counter learns them from the
+//! calls.
 
 use crate::sync::{AtomicU64, Ordering::Relaxed};
 use std::ops::Range;
 
-/// The limit of an unlimited tracker, and a bound that is never reached.
+/// The limit of an unlimited tracker. It also serves as a bound that the usage never reaches.
 pub(in crate::usage) const NEVER: i64 = i64::MAX / 2;
 
-/// A usage as a percentage of a limit, rounded down. 0 without a limit, and for a negative usage.
+/// Returns `usage` as a percentage of `limit`, rounded down, or 0 if there is no limit or the usage is negative. The
+/// result is capped, so that `Counter::percent` can hold it with one bit to spare.
 #[inline]
 pub(in crate::usage) fn percent_of(usage: i64, limit: i64) -> u32 {
     if limit == NEVER || usage <= 0 {
@@ -19,7 +24,7 @@ pub(in crate::usage) fn percent_of(usage: i64, limit: i64) -> u32 {
     percent.min(i128::from(i32::MAX / 2)) as u32
 }
 
-/// The lowest usage that has this percentage.
+/// Returns the lowest usage for which `percent_of` is at least `percent`.
 pub(in crate::usage) fn lowest_usage_at(percent: u32, limit: i64) -> i64 {
     match (percent, limit) {
         (0, _) => -NEVER,
@@ -28,18 +33,19 @@ pub(in crate::usage) fn lowest_usage_at(percent: u32, limit: i64) -> i64 {
     }
 }
 
-/// The percentages that are rounded down to the same multiple of `step` as this one.
+/// Returns the range of percentages that round down to the same multiple of `step` as `percent`.
 #[inline]
 pub(in crate::usage) fn step_around(percent: u32, step: u8) -> Range<u32> {
     let first = if step == 1 { percent } else { percent - percent % u32::from(step) };
     first..first + u32::from(step)
 }
 
-/// The percentages below 100 that the usage was compared with lately, one bit each. A lost mark only costs time.
+/// A bit set of the percentages below 100 that were recently passed to `is_below`. Any thread may add one without a
+/// lock. If a concurrent `clear` loses it, the next such query merely has to drain the shards again.
 #[repr(transparent)]
 pub(in crate::usage) struct Thresholds([AtomicU64; 2]);
 
-/// In place of a mark: the percentage itself was read.
+/// A special member of [`Thresholds`], which records a call of `percent()`. Every percentage step is then a threshold.
 pub(in crate::usage) const EVERY_STEP: u32 = 0;
 
 impl Thresholds {
@@ -49,7 +55,7 @@ impl Thresholds {
 
     #[inline]
     pub(in crate::usage) fn contains(&self, threshold: u32) -> bool {
-        // Credit never spans the limit, so no higher mark needs a bit.
+        // The bounds of sharded mode are always below the limit, so thresholds of 100 % and more need no bit.
         threshold >= 100 || self.0[threshold as usize / 64].load(Relaxed) >> (threshold % 64) & 1 == 1
     }
 
@@ -64,7 +70,8 @@ impl Thresholds {
         self.0.iter().for_each(|bits| bits.store(0, Relaxed));
     }
 
-    /// From the last mark up to a percentage below 100, to the first one above it.
+    /// Returns the range from the nearest threshold at or below `percent` to the nearest one above it, where 0 and 100
+    /// always count as thresholds. `percent` must be below 100.
     pub(in crate::usage) fn around(&self, percent: u32) -> Range<u32> {
         let bits =
             u128::from(self.0[1].load(Relaxed)) << 64 | u128::from(self.0[0].load(Relaxed)) | 1 << 100 | 1;

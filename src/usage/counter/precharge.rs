@@ -1,27 +1,38 @@
-//! How credit moves between `total` and the shards. All of it happens under the counter's lock.
+//! Moves precharge between `total` and the shards, and switches the counter between exact and sharded mode.
+//!
+//! Large shards keep more changes off the shared cache line, but make `total` a less precise measure of the usage. A
+//! rebalance therefore sizes them by the distance from the usage to the nearest value that matters: a bound, the limit,
+//! or a threshold that the broker has passed to `is_below`. If shards of that size would be too small for the broker's
+//! messages, the counter stays in exact mode.
+//!
+//! Everything here runs under the counter's lock, while other threads keep changing `total` and the shards without it.
+//! The numbered invariants are in `counter/mod.rs`.
 
 use super::percent::{EVERY_STEP, lowest_usage_at, percent_of};
 use super::{ALL_PERCENTS, CAPACITY, Counter, LARGEST_CHANGE, MAX_BYTES, NO_PERCENT, SHARDED, State};
 use crate::sync::{self, Ordering::*};
 
-/// On credit, a review is due so many times later.
+/// In sharded mode, the period between two rebalances is this many times longer, because each one empties all shards.
 const SHARDED_PERIOD_FACTOR: i32 = 16;
 
 impl Counter {
-    /// Prepares this processor's shard for more changes like this one, and at least one opposite one.
+    /// Resets the precharge in this CPU's shard, so that it can absorb several more changes in the same direction as
+    /// `change`, and at least one in the opposite direction. If the CPU has no shard yet, this makes a rebalance due.
     pub(super) fn refill(&self, change: i64) {
         let Some(shard) = self.shards.get(sync::processor()) else { return self.countdown.store(0, Relaxed) };
         let units = if change > 0 { CAPACITY - LARGEST_CHANGE } else { LARGEST_CHANGE };
         let (precharge, high) = (self.unit.load(Relaxed) * units, self.high.load(Relaxed));
         let add = |total: i64| (total.saturating_add(precharge) < high).then(|| total + precharge);
+        // `total` counts the precharge before the shard receives it, so no other thread can reserve uncounted bytes.
         if self.total.fetch_update(AcqRel, Relaxed, add).is_ok() {
             self.total.fetch_sub(shard.swap(precharge, AcqRel), AcqRel);
         } else {
-            // The usage has come nearer to the bound, so the shards must shrink.
+            // The usage is now too close to the upper bound for shards of this size, so make a rebalance due.
             self.countdown.store(0, Relaxed);
         }
     }
 
+    /// Drains the shards and sizes them for the current usage. A counter without shards samples its contention instead.
     pub(super) fn rebalance(&self, state: &mut State, change: i64) {
         if self.shards.exist() {
             self.make_exact(state);
@@ -30,13 +41,15 @@ impl Counter {
         } else if let Some(is_contended) = state.contention.sample(sync::processor()) {
             self.countdown.store(state.contention.counts_to_next_sample(), Relaxed);
             self.is_contended.store(is_contended, Relaxed);
+            // The broker reads the percentage, but it is not cached. The wake-ups that this forces will cache it.
             if !state.caches_percent && self.thresholds.contains(EVERY_STEP) {
                 self.invalidate_bounds(state);
             }
         }
     }
 
-    /// Goes on credit, if the shards can be large enough for changes like this one.
+    /// Switches from exact to sharded mode, if there is enough headroom for shards that can absorb a change of this
+    /// size. The shards start empty, and get their precharge from decreases and from `refill`.
     fn try_enter_sharded_mode(&self, state: &State, change: i64) {
         let (usage, limit) = (self.total.load(Acquire), self.limit());
         let (mut low, mut high) = (state.bounds.start, state.bounds.end.min(self.reservable.load(Relaxed)));
@@ -44,7 +57,8 @@ impl Counter {
             return;
         }
         let all_units = CAPACITY * (self.shards.len() as i64 + 1);
-        // Shards are half full on average. The lower bound has to assume full ones, so it gets twice the distance.
+        // Shards are half full on average, but `low` has to allow for full ones (invariant 3). So they may span only
+        // half of the distance to the lower bound.
         let unit_within =
             |low: i64, high: i64| (high - usage.max(0)).min((usage - low) / 2).min(MAX_BYTES) / all_units;
         let unit_without_thresholds = unit_within(low, high);
@@ -60,7 +74,8 @@ impl Counter {
         let unit = unit_within(low, high);
         let is_enough = change.abs() < unit * LARGEST_CHANGE;
         if !is_enough || unit < unit_without_thresholds / 8 {
-            // Marks that cost so much count the next time only if they are asked about again.
+            // The thresholds may be what keeps the shards small. Forget them, so that the next rebalance respects only
+            // those that the broker still queries.
             self.thresholds.clear();
         }
         if !is_enough {
@@ -70,6 +85,8 @@ impl Counter {
         debug_assert!(high <= self.reservable.load(Relaxed) && self.unit.load(Relaxed) == 0, "invariant 6");
         self.low.store(low + unit * all_units, Release);
         self.high.store(high, Release);
+        // Another thread may have changed `total` and checked it against the old, wider bounds. This read-modify-write
+        // sees any such change (invariant 5), and the counter stays in exact mode if it is outside the new bounds.
         if self.is_in_bounds(self.total.fetch_add(0, AcqRel)) {
             self.epoch.fetch_add(1, AcqRel);
             self.percent.store(percent | SHARDED, Release);
@@ -79,22 +96,27 @@ impl Counter {
         }
     }
 
-    /// Empties the shards, and returns the usage. The bounds stay: running calls compare them with a total with credit.
+    /// Takes the counter's lock, drains the shards and returns the exact usage. The bounds stay unchanged, because
+    /// calls on other threads may be about to compare them with a total that still included the precharge.
     #[cold]
     pub(super) fn drain_and_read(&self) -> i64 {
         let state = sync::lock(&self.state);
         if !self.make_exact(&state) {
+            // Even in exact mode, a shard can hold a decrease that raced with the previous drain (invariant 2).
             self.drain_shards();
         }
         self.total.load(Acquire)
     }
 
-    /// Reclaims the credit and postpones the review. Returns false if the counter was exact.
+    /// Switches to exact mode by draining the shards, and restarts the countdown to the next rebalance. Returns false
+    /// if the counter was already in exact mode.
     pub(super) fn make_exact(&self, state: &State) -> bool {
         self.postpone_rebalance();
         if self.unit.load(Relaxed) == 0 {
             return false;
         }
+        // Clear `unit` before draining, so that a thread whose decrease arrives after the drain notices it (invariant
+        // 2).
         self.unit.store(0, Release);
         self.drain_shards();
         self.percents.store(ALL_PERCENTS, Release);
@@ -106,6 +128,7 @@ impl Counter {
         true
     }
 
+    /// Restarts the countdown. While a reservation is in line, it is set to 0, so that the next change times a pause.
     pub(super) fn postpone_rebalance(&self) {
         self.countdown.store(
             if self.has_reservation_in_line() { 0 } else { rebalance_period(self.shards.len()) },
@@ -118,7 +141,8 @@ impl Counter {
         self.total.fetch_sub(precharge, AcqRel);
     }
 
-    /// Runs an attempt that no credit can disturb.
+    /// Runs `attempt` in exact mode and under the counter's lock, so that no other thread can add precharge to `total`
+    /// and make it fail. Other threads can still count their own bytes meanwhile.
     pub(in crate::usage) fn while_exact(&self, attempt: impl FnOnce() -> bool) -> bool {
         let state = sync::lock(&self.state);
         self.make_exact(&state);
@@ -126,8 +150,9 @@ impl Counter {
     }
 }
 
-/// Changes of `total` between two reviews of an exact counter. With the review's own, that is an odd number: a host that
-/// alternates between two sizes is reviewed at both.
+/// The number of changes of `total` between two rebalances in exact mode. It grows with the number of shards, which
+/// amortizes the cost of draining them. Including the change that rebalances, the period is odd, so that rebalances see
+/// both sizes if a broker alternates between two.
 fn rebalance_period(shards: usize) -> i32 {
     if cfg!(loom) { 1 } else { 56 + 4 * shards as i32 }
 }

@@ -1,9 +1,12 @@
-//! One number per processor, each in a cache line of its own.
+//! A counter's shards: one atomic integer per CPU, each in its own cache line to avoid false sharing.
+//!
+//! Unlike kernel code, a thread can be preempted or migrate after it has read its CPU number. The number is therefore
+//! only a hint, and shards are updated atomically. Using another CPU's shard is slower, but still correct.
 //!
 //! # Invariants
-//! 1. The shards are allocated at most once, for all processors of the machine, and stay until they are dropped.
-//! 2. `mask` only grows, and is less than their number. It covers the processors that the process has used, so that a
-//!    small container on a large machine does not divide its credit among shards that stay idle.
+//! 1. The array is published at most once, with a shard for every CPU of the machine, and is freed only by `drop`.
+//! 2. `mask` only grows, and never exceeds the array's last index. It covers just the CPUs that the process has run on,
+//!    so that a small container on a large machine does not divide its precharge among idle shards.
 
 use crate::memory::Heap;
 use crate::sync::{self, AtomicI64, AtomicPtr, AtomicU8, Ordering::*};
@@ -15,22 +18,22 @@ use std::ptr::{NonNull, null_mut};
 pub(in crate::usage) type Shard = CachePadded<AtomicI64>;
 
 pub(in crate::usage) struct Shards {
-    /// Null until they are allocated.
+    /// The start of the array, or null until `allocate` has succeeded.
     pub(in crate::usage) first: AtomicPtr<Shard>,
     /// The highest index in use: a power of two, minus 1.
     pub(in crate::usage) mask: AtomicU8,
-    /// The highest index that exists.
+    /// The array's last index.
     last: AtomicU8,
     heap: Heap,
 }
 
-/// The mask for so many processors. Beyond 256, they share shards.
+/// Returns the index mask for this number of CPUs. With more than 256 CPUs, several share a shard.
 fn mask_for(processors: usize) -> u8 {
     u8::try_from(processors.next_power_of_two() - 1).unwrap_or(u8::MAX)
 }
 
 fn layout(last: u8) -> Layout {
-    // SAFETY: the alignment is that of a type, and the size a small multiple of it.
+    // SAFETY: `align_of` returns a power of two, and the size of at most 256 shards cannot overflow an `isize`.
     unsafe {
         Layout::from_size_align_unchecked(size_of::<Shard>() * (usize::from(last) + 1), align_of::<Shard>())
     }
@@ -46,13 +49,15 @@ impl Shards {
         !self.first.load(Acquire).is_null()
     }
 
-    /// Allocates the shards, unless they exist or there is no memory. Runs the host's allocator.
+    /// Allocates the shards, unless another thread has done so. If the allocation fails, the counter stays in exact
+    /// mode. This calls the broker's allocator, so the caller must hold no lock.
     pub(in crate::usage) fn allocate(&self) {
         let last = mask_for(sync::processors_of_machine());
         let Ok(block) = self.heap.allocate(layout(last)) else { return };
         let first = block.cast::<Shard>();
         for index in 0..=usize::from(last) {
-            // SAFETY: the block is new, and has room for a shard with this index.
+            // SAFETY: the block was just allocated with the size and alignment of `last + 1` shards, and
+            // `index <= last`.
             unsafe { first.add(index).write(Shard::new(AtomicI64::new(0))) };
         }
         match self.first.compare_exchange(null_mut(), first.as_ptr(), AcqRel, Relaxed) {
@@ -62,7 +67,8 @@ impl Shards {
         }
     }
 
-    /// Puts shards to use for processors that the process has reached since the last call. One thread at a time.
+    /// Extends `mask` to the CPUs that the process has started to use since the last call. The caller holds the
+    /// counter's lock and has drained the shards, because the bounds of sharded mode depend on their number.
     pub(in crate::usage) fn widen(&self) {
         let mask = mask_for(sync::processors_in_use()).min(self.last.load(Acquire));
         if mask > self.mask.load(Relaxed) {
@@ -70,12 +76,12 @@ impl Shards {
         }
     }
 
-    /// How many are in use.
+    /// Returns the number of shards in use, or 1 if none are allocated.
     pub(in crate::usage) fn len(&self) -> usize {
         usize::from(self.mask.load(Relaxed)) + 1
     }
 
-    /// `None` also for a processor that `widen` has yet to make room for.
+    /// Returns the shard of this CPU, or `None` if there are no shards or `widen` has yet to include the CPU.
     #[inline(always)]
     pub(in crate::usage) fn get(&self, processor: usize) -> Option<&AtomicI64> {
         let first = NonNull::new(self.first.load(Acquire))?;
@@ -83,7 +89,8 @@ impl Shards {
         if processor > mask.into() && mask < self.last.load(Relaxed) {
             return None;
         }
-        // SAFETY: invariants 1 and 2.
+        // SAFETY: the acquiring load of `first` makes the initialized array visible, and it lives as long as `self`.
+        // The index is at most `mask`, which `widen` never raises above the array's last index.
         Some(unsafe { first.add(processor & usize::from(mask)).as_ref() })
     }
 

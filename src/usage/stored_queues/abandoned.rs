@@ -1,15 +1,16 @@
 //! Reserved bytes that a pull no longer needs, and that other requests are waiting for.
 //!
 //! Releasing them would run those requests' callbacks, which could deadlock on a lock that the broker holds during
-//! pulls. Without a hard limit, a pull therefore *abandons* the bytes at the queue's parent. They are released by the
-//! next call other than a pull of any cursor with that parent, or by a `tick` at any tracker with the same root. A tick
-//! only travels upwards, so the root lists the trackers below it that may have abandoned bytes.
+//! pulls. Without a hard limit, a pull therefore abandons the bytes at the queue's parent, which defers their release.
+//! They are released by the next call other than a pull of any cursor with that parent, or by a `tick` at any tracker
+//! with the same root. A tick only travels upwards, so the root lists the trackers below it that may have abandoned
+//! bytes.
 //!
 //! # Invariants
 //! 1. A tracker with abandoned bytes is the root or is on its list, or a thread is about to list it or to take the
 //!    bytes.
 //! 2. A tracker is on the list only while one of its children has a cursor. The list therefore keeps nothing alive that
-//!    the broker has destroyed, and a visit (`waiting/visit.rs`) may begin under the list's lock.
+//!    the broker has destroyed, and a thread may pin the tracker (`waiting/pin.rs`) under the list's lock.
 //! 3. The list's lock is taken before that of a link. No other lock is held with them.
 
 use super::cursors::{PerSource, PoolOwner, ReservedBytes, Source};
@@ -20,27 +21,27 @@ use crate::usage::tracker::Usage;
 use crate::usage::waiting::keys::QUEUED;
 use std::mem::{replace, take};
 
-/// What the cursors of one tracker's children have abandoned.
+/// The reserved bytes that the cursors of one tracker's children have abandoned, and that still have to be released.
 #[derive(Default)]
 pub(in crate::usage) struct Abandoned {
     bytes: PerSource<AtomicU64>,
-    /// Only that of a root is used.
+    /// The descendants that may have abandoned bytes. Only the root tracker uses its list.
     list: Mutex<List>,
     link: Mutex<Link>,
 }
 
-/// Trackers in the order in which they have joined.
+/// An intrusive FIFO list of trackers.
 #[derive(Default)]
 struct List {
     first: Option<PoolOwner>,
     last: Option<PoolOwner>,
-    /// How many have ever joined, and how many of them have left.
+    /// How many trackers have ever been pushed. `left` counts how many have been popped.
     joined: u64,
     left: u64,
 }
 
 impl List {
-    /// Does nothing if the tracker is on the list.
+    /// Appends the tracker, unless it is already on the list.
     fn push(&mut self, tracker: &PoolOwner) {
         if replace(&mut sync::lock(&tracker.abandoned().link).is_listed, true) {
             return;
@@ -71,14 +72,15 @@ struct Link {
 }
 
 impl PoolOwner {
-    /// Releases bytes without running a callback. If a request waits for them, `release_abandoned` or a tick has to
-    /// follow. Only a request that another thread makes at this very moment can get its callback here.
+    /// Releases bytes without running a callback. If a request waits for them, the release is deferred until
+    /// `release_abandoned` or a tick. Only a request that another thread queues during this call can get its callback
+    /// here.
     pub fn abandon(&self, reserved: ReservedBytes) {
         for source in Source::ALL.into_iter().filter(|source| reserved[*source] > 0) {
             let tracker = self.tracker(source);
             if tracker.path().any(|level| level.lock().waiters.has(QUEUED)) {
-                // The bytes first. Otherwise a tick on another thread could take this tracker off the list and miss
-                // them.
+                // Add the bytes before joining the list. Otherwise, a tick on another thread could take this tracker
+                // off the list and miss them.
                 self.abandoned().bytes[source].fetch_add(reserved[source], Release);
                 self.join_list();
             } else {
@@ -102,7 +104,8 @@ impl PoolOwner {
         self.abandoned().bytes.map(|bytes| bytes.swap(0, Acquire))
     }
 
-    /// A cursor is dropped. It may be the last one with this parent, so the parent has to leave the list.
+    /// Releases the abandoned bytes when a cursor is dropped. It may be the parent's last cursor, so this also takes
+    /// the parent off the root's list.
     pub fn release_abandoned_before_drop(&self) {
         self.release_abandoned();
         let Some(root) = self.root_above() else { return };
@@ -110,13 +113,14 @@ impl PoolOwner {
         let is_listed = sync::lock(&self.abandoned().link).is_listed;
         drop(list);
         if is_listed {
-            // To search for one tracker would take quadratic time when many are destroyed.
+            // Process the whole list, because searching it for one tracker would take quadratic time when many are
+            // destroyed.
             root.release_abandoned_below();
         }
     }
 
-    /// Releases the bytes of the trackers that are on this root's list now. Pulls on other threads may add more faster
-    /// than this thread can serve them, so those wait for the next call.
+    /// Releases the bytes of the trackers that are on this root's list now. Pulls on other threads may add trackers
+    /// faster than this thread removes them, so later ones wait for the next call.
     pub(in crate::usage) fn release_abandoned_below(&self) {
         let root = self.tracker(Source::Free);
         let joined_before = sync::lock(&self.abandoned().list).joined;
@@ -126,10 +130,10 @@ impl PoolOwner {
                 return;
             }
             let Some(first) = list.pop() else { return };
-            // The broker knows nothing of this thread at that tracker, and may be destroying it.
+            // Pin the tracker under the list's lock, because the broker may be destroying it on another thread.
             let pinned = root.pin(Some(first.tracker(Source::Free)));
             drop(list);
-            // Each level is served on the way up, whatever the subtraction reports.
+            // The results can be discarded, because the wake-ups run at every level up to the root anyway.
             _ = root.run_pinned(pinned, move || ((), first.subtract_abandoned()), run_wakeups_with_pool);
             _ = run_wakeups_with_pool(root);
         }
@@ -155,13 +159,13 @@ impl PoolOwner {
         }
     }
 
-    /// `None`: this tracker is the root.
+    /// Returns the root of the tree, or `None` if this tracker is the root.
     fn root_above(&self) -> Option<PoolOwner> {
         self.tracker(Source::Free).path().skip(1).last().and_then(PoolOwner::of)
     }
 }
 
-/// Serves one level at each [`Source`].
+/// Runs the wake-ups of one level, and of the two trackers that make up its reserve pool.
 fn run_wakeups_with_pool(level: &Shared<Usage>) -> Wakeups {
     let mut wakeups = level.run_wakeups_here();
     for tracker in level.cursors.pool_trackers() {

@@ -13,18 +13,18 @@ use crate::sync::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use crate::usage::tracker::Usage;
 use std::ops::{Add, Sub};
 
-/// The sum of the weights has these low bits of the shared word. A weight has 8 bits, so both parts have room for 2^28
-/// queues, whose bookkeeping alone would take 500 GB.
+/// How many low bits of `SharedClaims::weighted` hold the sum of the weights; the others count the queues. A weight has
+/// 8 bits, so both parts suffice for 2^28 queues, whose bookkeeping alone would take 500 GB.
 const WEIGHTS_BITS: u32 = 36;
 
-/// The claims of some queues to the quotas.
+/// The number and weight of the queues that take part in dividing a tracker's quotas.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
 pub(crate) struct Claims {
-    /// The queues with equal quotas.
+    /// The number of queues with equal quotas.
     pub equal_queues: u64,
-    /// The queues with weighted quotas.
+    /// The number of queues with weighted quotas.
     pub weighted_queues: u64,
-    /// The sum of their weights.
+    /// The sum of the weights of the `weighted_queues`.
     pub weights: u64,
 }
 
@@ -58,7 +58,7 @@ impl Sub for Claims {
     }
 }
 
-/// A tracker's total of [`Claims`].
+/// The sum of the [`Claims`] of all groups below a tracker, which their threads update atomically.
 #[derive(Default)]
 pub(super) struct SharedClaims {
     equal_queues: AtomicU32,
@@ -82,7 +82,7 @@ impl Usage {
         self.groups.with_equal_quotas.load(Relaxed) > 0
     }
 
-    /// Counts a group with equal quotas, or one less, here and at all parents.
+    /// Increments or decrements the number of groups with equal quotas, here and at all parents.
     pub(crate) fn count_equal_group(&self, is_added: bool) {
         for count in self.levels().map(|level| &level.groups.with_equal_quotas) {
             if is_added {
@@ -95,7 +95,7 @@ impl Usage {
 
     /// Replaces claims that the caller has added earlier, here and at all parents.
     pub(crate) fn replace_quota_claims(&self, old: Claims, new: Claims) {
-        // Adding a difference that has wrapped around subtracts.
+        // A negative difference wraps around, so that `fetch_add` subtracts it.
         let equal_queues = new.equal_queues.wrapping_sub(old.equal_queues) as u32;
         let weighted = new.weighted_word().wrapping_sub(old.weighted_word());
         for claims in self.levels().filter_map(Usage::shared_claims) {

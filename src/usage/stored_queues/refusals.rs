@@ -3,7 +3,7 @@
 
 use crate::sync::{AtomicI64, Ordering::*};
 
-/// The smallest and the largest size of some refused reservations.
+/// The smallest and the largest size among the reservations that were refused since the last `clear`.
 pub struct Refusals {
     smallest: AtomicI64,
     largest: AtomicI64,
@@ -25,7 +25,8 @@ impl Refusals {
         sizes.into_iter().filter(|bytes| ![Refusals::NO_SMALLEST, Refusals::NO_LARGEST].contains(bytes))
     }
 
-    /// Returns whether `bytes` is smaller or larger than all before.
+    /// Records a refused size, and returns whether it is a new minimum or maximum. It loads before it writes, so that
+    /// producers that repeat a known size do not contend.
     pub fn add(&self, bytes: i64) -> bool {
         let is_smallest =
             bytes < self.smallest.load(Relaxed) && bytes < self.smallest.fetch_min(bytes, AcqRel);
@@ -38,8 +39,9 @@ impl Refusals {
         _ = self.largest.compare_exchange(bytes, Refusals::NO_LARGEST, Relaxed, Relaxed);
     }
 
-    /// A group clears its watcher's sizes first, and then the tracker's. A producer's `add` that sees the second must
-    /// see the first too, or its size would be lost, and no similar one would be passed on again.
+    /// Forgets both sizes. A group's thread clears its watcher's sizes first, and then the tracker's `known_refusals`.
+    /// Release ordering ensures that a producer whose `add` sees the second also sees the first. Otherwise, the watcher
+    /// could lose that producer's size, while the tracker would consider it known and never report it again.
     pub fn clear(&self) {
         self.smallest.store(Refusals::NO_SMALLEST, Release);
         self.largest.store(Refusals::NO_LARGEST, Release);

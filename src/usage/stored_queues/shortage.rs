@@ -1,8 +1,9 @@
 //! Tells the groups below a tracker that somebody needs memory.
 //!
-//! A tracker cannot reclaim bytes, so a producer could wait indefinitely behind caches. Each group therefore registers
-//! a *watcher*, which the tracker calls when a request begins to wait or is refused. The group then asks what is
-//! missing, and evicts.
+//! A tracker cannot evict anything itself, so a producer could wait indefinitely behind caches. Each group therefore
+//! registers a [`Watcher`], much as a Linux cache registers a shrinker. The tracker calls it when a request begins to
+//! wait or is refused. Unlike a shrinker, it only wakes the group, which then asks what is missing and evicts on its
+//! own thread.
 //!
 //! A waiting reservation is among the tracker's requests, but a refused one leaves no trace. So each watcher remembers
 //! its size, until it fits or that watcher has done what it can. Of several, it keeps the smallest and the largest.
@@ -31,47 +32,49 @@ use allocator_api2::boxed::Box;
 pub(crate) enum Cause {
     /// A reservation or a low-watermark notification has begun to wait at this level.
     Request,
-    /// This level has refused one.
+    /// This level has refused a reservation.
     Refusal,
-    /// A group has found this level above the threshold of evictions.
+    /// A group has found this level above the usage at which evictions begin.
     Threshold,
 }
 
 type Callback = Box<dyn Fn(&Usage, Cause) + Send + Sync, Heap>;
 
+/// One group's callback at a tracker, and the events that the group has yet to handle.
 struct Watcher {
     callback: Callback,
     refusals: Refusals,
-    /// The largest reservation that the evictions of another group have made fit; 0: none.
+    /// The size of the largest reservation that another group's evictions have made fit, or 0 if there is none.
     success_of_others: AtomicU64,
 }
 
-/// Most trackers never have any, and their requests take no lock here.
+/// The watchers of one tracker. They are created on first use, so that requests at a tracker without groups take no
+/// lock here.
 struct Watchers {
     places: Mutex<Vec<Option<Shared<Watcher>>>>,
-    /// All watchers have these. Only a size beyond them is passed on, so producers that poll a full tracker seldom take
-    /// a lock here.
+    /// The refused sizes that all watchers already know. Only a smaller or larger size is reported to them, so
+    /// producers that poll a full tracker seldom take a lock here.
     known_refusals: Refusals,
-    /// The sum of what all watchers offer.
+    /// The sum of the bytes that all groups could evict for a low-watermark notification.
     offers: Mutex<EvictionOffer>,
 }
 
-/// What a tracker knows of the groups of cursors below it.
+/// The state that a tracker keeps for the groups below it.
 #[derive(Default)]
 pub(in crate::usage) struct Groups {
     watchers: OnceLock<Watchers>,
     /// How many of the groups have equal quotas: see `claims.rs`.
     pub(super) with_equal_quotas: AtomicU32,
-    /// The watchers have been told that this level is above the threshold of evictions.
+    /// Whether the watchers have been told that this level is above the usage at which evictions begin.
     is_announced: AtomicBool,
 }
 
 /// A reservation that does not fit at a tracker.
 #[derive(Clone, Copy)]
 pub(crate) struct Shortage {
-    /// `None`: it was refused, and does not wait.
+    /// The ticket of the waiting request, or `None` if the reservation was refused and does not wait.
     pub ticket: Option<u64>,
-    /// How many must be free for it.
+    /// How many bytes must be free for the reservation to be granted.
     pub bytes: u64,
     pub missing_bytes: u64,
 }
@@ -86,20 +89,20 @@ pub(crate) struct LowWatermark {
 /// What one group, or all of them, could evict for a low-watermark notification.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
 pub(crate) struct EvictionOffer {
-    /// The caches of queues without consumers.
+    /// The cached bytes of queues without consumers.
     pub bytes_without_consumers: u64,
-    /// What the caches of the other queues have beyond their windows.
+    /// The bytes that queues with consumers have cached beyond their prefetch windows.
     pub bytes_with_consumers: u64,
     /// The part of `bytes_with_consumers` at idle queues.
     pub idle_bytes: u64,
-    /// The windows of those other queues.
+    /// The sum of the prefetch windows of the queues with consumers.
     pub window_bytes: u64,
-    /// The groups that have stopped waiting for consumers to drain their caches.
+    /// The number of groups that have stopped waiting for consumers to drain their caches.
     pub groups_done_waiting: u32,
 }
 
-/// Dropping it removes the watcher. That does not wait for a call on another thread, so the watcher owns all that it
-/// uses.
+/// A group's registration at a tracker. Dropping it removes the watcher, but does not wait for a call that is running
+/// on another thread, so the callback must own everything that it uses.
 pub(crate) struct Watch {
     usage: Shared<Usage>,
     watcher: Shared<Watcher>,
@@ -107,12 +110,12 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// Any thread may call `callback`.
+    /// Registers a watcher at `usage`, or fails if an allocation does. Any thread may call `callback`.
     pub fn new(
         usage: &Shared<Usage>,
         callback: impl Fn(&Usage, Cause) + Send + Sync + 'static,
     ) -> Result<Watch> {
-        // Not from the broker's allocator, which may be gone when another thread drops the last pointer.
+        // Use the system allocator, because the broker's may be gone by the time another thread drops the last pointer.
         let heap = Heap::default();
         let callback = Box::try_new_in(callback, heap.clone()).map_err(|_| Error::NoMemory)?;
         let callback: Callback = allocator_api2::unsize_box!(callback);
@@ -142,14 +145,14 @@ impl Watch {
         &self.usage
     }
 
-    /// The oldest reservation that waits here if that does not fit, or else a refused one that does not, the smaller
-    /// one first. This takes the tracker's lock.
+    /// Returns a reservation to evict for: the oldest queued one if it does not fit, or else the smallest remembered
+    /// refusal that still does not fit. This takes the tracker's lock.
     pub fn shortage(&self) -> Option<Shortage> {
         self.usage.shortage_of_oldest().or_else(|| self.shortage_of_refused())
     }
 
-    /// Like `shortage`, but skips reservations that lack more than `bytes`. A larger one, which may never fit,
-    /// hides them only during the first 10 ms that its thread sleeps.
+    /// Like `shortage`, but skips reservations that lack more than `bytes`. Such a reservation, which may never fit,
+    /// can hide the queued ones behind it only during the first 10 ms that its thread sleeps.
     pub fn shortage_within(&self, bytes: u64) -> Option<Shortage> {
         let counter = &self.usage.counter;
         let max_need = (counter.limit() - counter.usage().max(0)).saturating_add_unsigned(bytes);
@@ -168,12 +171,13 @@ impl Watch {
         })
     }
 
-    /// Whether this watcher has a refusal, even one that would fit by now.
+    /// Whether this watcher remembers a refused reservation, even one that would fit by now.
     fn has_refusal(&self) -> bool {
         self.watcher.refusals.sizes().next().is_some()
     }
 
-    /// Unlike `shortage`, this forgets no refusal. It takes the tracker's lock.
+    /// Whether this watcher remembers a refused reservation, or the oldest queued one does not fit. Unlike `shortage`,
+    /// it does not discard refusals that would fit by now. This takes the tracker's lock.
     pub fn has_refusal_or_shortage(&self) -> bool {
         self.has_refusal() || self.usage.shortage_of_oldest().is_some()
     }
@@ -194,12 +198,13 @@ impl Watch {
         });
     }
 
-    /// The largest size that others have passed to `share_success` since the last call.
+    /// Returns the largest size that other groups have passed to `share_success` since the last call.
     pub fn take_success_of_others(&self) -> Option<u64> {
         Some(self.watcher.success_of_others.swap(0, Relaxed)).filter(|bytes| *bytes > 0)
     }
 
-    /// A producer that has given up must not cause evictions indefinitely. One that retries calls the watchers again.
+    /// Discards this watcher's refused sizes, so that a producer that has stopped trying does not cause evictions
+    /// indefinitely. If the producer does retry, its refusal is reported again.
     pub fn forget_refusals(&self) {
         self.watcher.refusals.clear();
         self.usage.pass_on_next_refusal();
@@ -214,7 +219,7 @@ impl Drop for Watch {
     }
 }
 
-/// One group's part of the offers at a tracker that it watches. Dropping it withdraws the offer.
+/// One group's contribution to a tracker's total [`EvictionOffer`]. Dropping it withdraws the contribution.
 pub(crate) struct GroupOffer {
     usage: Shared<Usage>,
     offer: EvictionOffer,
@@ -225,7 +230,7 @@ impl GroupOffer {
         GroupOffer { usage: watch.usage.clone(), offer: EvictionOffer::default() }
     }
 
-    /// Replaces this group's offer, and returns the sum of all.
+    /// Replaces this group's offer, and returns the sum of all groups' offers.
     pub fn replace(&mut self, new: EvictionOffer) -> EvictionOffer {
         let Some(watchers) = self.usage.groups.watchers.get() else { return new };
         let old = std::mem::replace(&mut self.offer, new);
@@ -283,15 +288,16 @@ impl Usage {
         self.for_each_watcher(|watcher| (watcher.callback)(self, Cause::Request));
     }
 
-    /// A request no longer waits at this level. Its first attempt was refused, and groups must not evict for that a
-    /// second time.
+    /// Discards the refusal that preceded a request, once that request no longer waits at this level. Otherwise, groups
+    /// would evict for the same reservation a second time.
     pub(in crate::usage) fn forget_refusal_of(&self, goal: Goal) {
         if let Some(bytes) = least_free_bytes(goal) {
             self.forget_refusals_of(bytes);
         }
     }
 
-    /// This level has refused a reservation of the broker.
+    /// Tells the watchers that this level has refused a producer's reservation, unless the size is within the range
+    /// that they already know, or can never fit.
     pub(in crate::usage) fn note_refusal(&self, goal: Goal) {
         if let Some(watchers) = self.groups.watchers.get()
             && let Some(bytes) = least_free_bytes(goal).filter(|bytes| *bytes <= self.counter.limit())
@@ -330,13 +336,14 @@ impl Usage {
 
 /// Queries for the groups.
 impl Usage {
-    /// What the oldest reservation that waits here lacks. This takes the tracker's lock.
+    /// Returns the shortage of the oldest reservation that is queued here, unless it fits. This takes the tracker's
+    /// lock.
     pub(crate) fn shortage_of_oldest(&self) -> Option<Shortage> {
         self.shortage_of_oldest_up_to(i64::MAX)
     }
 
-    /// Skips the reservations that need more than `max_need` free bytes. A thread that has just begun to sleep counts
-    /// at any size, since its keys overstate its need: see `COALESCING`.
+    /// Like `shortage_of_oldest`, but skips reservations that need more than `max_need` free bytes. A request with the
+    /// flag `COALESCING` is never skipped, because its search keys can overstate its need.
     fn shortage_of_oldest_up_to(&self, max_need: i64) -> Option<Shortage> {
         let locked = self.lock();
         let oldest = locked.waiters.requests.oldest(|keys: &Keys| {
@@ -364,7 +371,7 @@ impl Usage {
     }
 }
 
-/// `None`: nobody evicts for such a goal.
+/// Returns how many bytes must be free to grant the goal, or `None` if it is not a producer's request for bytes.
 fn least_free_bytes(goal: Goal) -> Option<i64> {
     match goal {
         Goal::Reserve(bytes) => Some(bytes),

@@ -1,10 +1,10 @@
-//! The list of the trackers with abandoned bytes.
+//! Tests the root's list of the trackers that have abandoned bytes.
 
 use super::*;
 
 const ONE_BYTE: ReservedBytes = ReservedBytes { free: 1, pool: 0, turn: 0 };
 
-/// The listener stands in for other threads: whenever the tick has given a byte back, a pull abandons the next one.
+/// The listener stands in for pulls on other threads: whenever the tick releases a byte, it abandons another one.
 #[test]
 fn a_tick_serves_all_that_were_listed_before_it_and_ends_although_more_keep_coming() {
     let root = tracker(100, None);

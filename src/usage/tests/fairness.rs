@@ -1,4 +1,5 @@
-//! Brokers on a played clock: the tracker against a plain model of the rules in `fairness.rs`.
+//! Simulates producers and consumers, and compares their waiting times at a real tracker with those at a simple model
+//! of the rules in `waiting/fairness.rs`.
 
 use super::played::{now, pass_time, played_tracker};
 use super::*;
@@ -15,7 +16,7 @@ fn using(used: u64) -> Shared<Usage> {
     usage
 }
 
-/// The time at which a request was granted, or `u64::MAX`.
+/// The time at which a request was granted, or `u64::MAX` while it waits.
 type Grant = Arc<AtomicU64>;
 
 trait Engine {
@@ -146,7 +147,7 @@ fn fast() -> Flow {
     Flow { send_gap: 1, ..small(1, 100) }
 }
 
-/// Plays 200 s, and returns the longest wait of each flow.
+/// Simulates 200 seconds, and returns the longest wait of each flow.
 fn play(engine: &mut impl Engine, flows: &[Flow], has_timer: bool) -> Vec<u64> {
     let mut flows = flows.to_vec();
     for time in 0..200_000 {

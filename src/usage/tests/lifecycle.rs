@@ -1,11 +1,12 @@
-//! Steps of a request that the public interface cannot reach on purpose, or only with a played clock.
+//! Tests the paths of a request that need a simulated clock, or an interleaving that the public API cannot force.
 
 use super::played::{pass_time, played_tracker};
 use super::traffic::request;
 use super::*;
 use std::thread;
 
-/// The lock of the broker stops the thread after it has seen room in the group, and before it counts anything.
+/// Holding the broker's lock pauses the reserving thread after it has seen free space in `group`, and before it counts
+/// anything.
 #[test]
 fn a_reservation_that_loses_its_space_at_a_parent_rolls_back_the_levels_below() {
     for _ in 0..5 {
@@ -16,7 +17,7 @@ fn a_reservation_that_loses_its_space_at_a_parent_rolls_back_the_levels_below() 
         thread::scope(|scope| {
             let _locked = broker.lock();
             scope.spawn(|| assert!(queue.try_reserve(10).is_err()));
-            // A thread that needs longer is refused earlier, with the same result.
+            // If the thread is slower than this sleep, its first check refuses it, and the test passes as well.
             thread::sleep(Duration::from_millis(2));
             _ = group.counter.add(100, sync::processor());
             _ = broker.counter.add(-100, sync::processor());
@@ -79,7 +80,8 @@ fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
     }
 }
 
-/// The lock of the queue's count stops the thread after it has seen room on both levels.
+/// Tries to fill the broker after the requesting thread has seen free space at both levels, while the test holds the
+/// lock of the queue's counter.
 #[test]
 fn a_request_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below() {
     for _ in 0..5 {
@@ -102,7 +104,7 @@ fn a_request_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below(
     }
 }
 
-/// This thread has the locks of both trackers. Another one that needed any of them would not end.
+/// The test holds the locks of both trackers, so the counting thread would block if it needed either of them.
 #[test]
 fn far_from_limits_and_thresholds_a_count_takes_no_lock() {
     let broker = tracker(1 << 30, None);

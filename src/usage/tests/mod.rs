@@ -1,4 +1,4 @@
-//! The tests that need the inside of a tracker or a played clock. The others are in the repository's `tests/usage`.
+//! The tests that need a tracker's private state or a simulated clock. Those of the public API are in `tests/usage`.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 #[cfg(not(loom))]
@@ -22,7 +22,7 @@ mod traffic;
 
 use super::*;
 
-/// The limit has either sign in the tests' arithmetic.
+/// Creates a tracker. The limit is generic, because some tests compute it as an `i64` and others as a `u64`.
 fn tracker(limit: impl TryInto<u64>, parent: Option<&Shared<Usage>>) -> Shared<Usage> {
     let options =
         Options { limit: limit.try_into().ok().unwrap(), parent: parent.cloned(), ..Options::default() };
@@ -34,7 +34,7 @@ mod played {
     use super::*;
     use crate::sync::PLAYED_MILLISECONDS;
 
-    /// A tracker, for which this thread's played clock starts at 0.
+    /// Creates a tracker, and starts this thread's simulated clock at 0.
     pub fn played_tracker(limit: u64, parent: Option<&Shared<Usage>>) -> Shared<Usage> {
         PLAYED_MILLISECONDS.set(Some(0));
         tracker(limit, parent)
@@ -50,7 +50,7 @@ mod played {
 }
 
 impl Shared<Usage> {
-    /// Puts the counter on credit for small changes, as contention would.
+    /// Switches the counter to sharded mode, as contention would.
     #[cfg(any(feature = "capi", loom))]
     pub(crate) fn make_sharded(&self) {
         self.counter.shards.allocate();
@@ -64,7 +64,8 @@ impl Shared<Usage> {
         self.counter.exact().is_none()
     }
 
-    /// Checks what must hold while no call runs and no request waits.
+    /// Asserts that the usage is `bytes`, that the counter's invariants hold, and that no request is left. No other
+    /// thread may be using the tracker.
     pub(crate) fn check(&self, bytes: i64) {
         self.counter.check(bytes);
         assert_eq!(self.counter.usage(), bytes);

@@ -1,4 +1,4 @@
-//! Each rule of `fairness.rs` at its boundary, on a played clock.
+//! Tests each rule of `waiting/fairness.rs` at its boundary, with a simulated clock.
 
 use super::played::{pass_time, played_tracker};
 use super::traffic::request;
@@ -13,7 +13,7 @@ fn with_free(bytes: u64) -> Shared<Usage> {
     usage
 }
 
-/// The bytes that polls get before the first refusal, while the clock stands still.
+/// Returns how many bytes repeated calls of `try_acquire` get before the first refusal, without advancing the clock.
 fn overtaking_bytes(usage: &Shared<Usage>) -> u64 {
     10 * (0..LIMIT).take_while(|_| usage.try_acquire(10).is_ok()).count() as u64
 }
@@ -48,7 +48,7 @@ fn setting_aside_stalls_after_four_times_the_longest_pause() {
     for (pause, timeout) in [(0, 10), (3, 12), (100, 400), (3000, 10_000)] {
         let usage = with_free(0);
         usage.tick();
-        // The time before the first request is no pause.
+        // The time before the first request must not count as a pause of the consumers.
         pass_time(5000);
         let (_first, smaller) = (request(&usage, 500), request(&usage, 10));
         pass_time(pause);
@@ -185,7 +185,7 @@ fn setting_aside_ends_with_its_request() {
     assert!(smaller());
 }
 
-/// A burst reads the clock seldom, which must not make steady decreases look like one long pause.
+/// The counter skips reading the clock during bursts. That must not make steady decreases look like one long pause.
 #[test]
 fn each_of_many_short_pauses_is_timed() {
     let usage = with_free(0);

@@ -1,4 +1,4 @@
-//! When a sleeping thread is woken. Most tests play the part of that thread, so that they choose when it runs.
+//! Tests when a sleeping thread is woken. Most tests simulate that thread, so that they control when it runs.
 
 use super::played::{pass_time, played_tracker};
 use super::waiting::Outcome;
@@ -58,7 +58,7 @@ fn a_thread_sleeps_through_its_first_10_ms_unless_a_64th_of_the_limit_is_free() 
     }
 }
 
-/// That thread may be in a callback, for any time.
+/// A thread that was awake when its request was granted may be inside a callback, for an unlimited time.
 #[test]
 fn nobody_waits_for_a_granted_thread_that_was_not_asleep() {
     let usage = full_tracker();
@@ -67,7 +67,7 @@ fn nobody_waits_for_a_granted_thread_that_was_not_asleep() {
     assert!(sleepers.iter().all(Sleeper::is_granted));
 }
 
-/// Tries again, with more time, if the first thread was not asleep yet.
+/// The test repeats with a longer delay if the first thread had not fallen asleep yet.
 #[test]
 fn threads_are_woken_one_at_a_time_but_callbacks_do_not_wait_for_that() {
     assert!((0..16).any(|attempt| {
@@ -98,7 +98,7 @@ fn a_request_that_ends_while_it_is_being_woken_lets_the_next_one_go_on() {
     assert!(next.is_granted());
 }
 
-/// On the real clock. A busy machine only makes the sleep longer.
+/// This test uses the real clock. It cannot fail on a busy machine, which only makes the sleep longer.
 #[test]
 fn a_thread_does_not_wake_before_its_alarm() {
     let usage = Usage::new(Options::default(), &Heap::default()).unwrap();

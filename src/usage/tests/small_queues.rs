@@ -1,13 +1,14 @@
-//! Small queues and the host's stall timeout, on a played clock.
+//! Tests the exemption for small queues and `set_stall_timeout`, with a simulated clock.
 
 use super::played::{pass_time, played_tracker};
 use super::traffic::request;
 use super::*;
 
-/// A queue is small up to 100 bytes, and all of them together take 1,600.
+/// With this limit, a queue is small up to 100 bytes, and all small queues together may take 1,600 bytes.
 const LIMIT: u64 = 25_600;
 
-/// A broker that holds its free memory for a request.
+/// Returns a tracker that has set aside `free` bytes for a request of `wanted` bytes, and a function that tells whether
+/// that request has been granted.
 fn setting_aside(free: u64, wanted: u64) -> (Shared<Usage>, impl Fn() -> bool) {
     let broker = played_tracker(LIMIT, None);
     broker.tick();
@@ -65,7 +66,7 @@ fn small_queues_do_not_starve_a_request_that_needs_their_memory() {
     let mut message = queue.try_acquire(10).ok();
     broker.decrease(1).unwrap();
     for _ in 0..100 {
-        // The next one comes before the last one goes.
+        // The new reservation is made before the old one is dropped, so the queue never becomes empty by itself.
         message = queue.try_acquire(10).ok();
         wait(&broker, 1);
     }
@@ -100,7 +101,8 @@ fn small_queues_hide_no_progress_from_the_stall_timeout() {
     assert!(is_served());
 }
 
-/// The fast queue frees memory each millisecond, so only the progress shows how slow the other consumer is.
+/// The fast queue releases memory every millisecond, so only the growth of the free bytes shows how slow the other
+/// consumer is.
 #[test]
 fn a_fast_queue_does_not_hide_a_slow_consumer() {
     let (broker, is_served) = setting_aside(1_000, 3_000);

@@ -1,4 +1,5 @@
-//! Beside steady traffic on a played clock, a large request is served, and one that cannot be does not stop the others.
+//! Tests that a large request is granted despite steady small traffic, and that one that never fits does not block that
+//! traffic. The clock is simulated.
 
 use super::played::{pass_time, played_tracker};
 use super::*;
@@ -10,7 +11,7 @@ const MIB: u64 = 1024 * KIB;
 const LIMIT: u64 = 64 * MIB;
 const PIECE: u64 = 16 * KIB;
 
-/// Adds 1 to a number when the bytes are reserved.
+/// Calls `reserve_async`, and increments `served` when the bytes are reserved.
 fn request_into(usage: &Shared<Usage>, bytes: u64, served: &Arc<AtomicU64>) {
     let counter = served.clone();
     let ticket =
@@ -18,7 +19,7 @@ fn request_into(usage: &Shared<Usage>, bytes: u64, served: &Arc<AtomicU64>) {
     served.fetch_add(ticket.unwrap().is_none().into(), SeqCst);
 }
 
-/// Returns a function that tells whether the request has been served.
+/// Calls `reserve_async`, and returns a function that tells whether the request has been granted.
 pub(super) fn request(usage: &Shared<Usage>, bytes: u64) -> impl Fn() -> bool + use<> {
     let served = Arc::default();
     request_into(usage, bytes, &served);
@@ -27,13 +28,13 @@ pub(super) fn request(usage: &Shared<Usage>, bytes: u64) -> impl Fn() -> bool + 
 
 #[derive(Clone, Copy, Debug)]
 enum Producer {
-    /// Takes all that it gets, until it has been refused so often.
+    /// In each step, the producer calls `try_reserve` until it has been refused this many times.
     Polls(u64),
-    /// Always has one request with a callback.
+    /// The producer always has one `reserve_async` request waiting.
     CallsBack,
 }
 
-/// Small messages of one size.
+/// A producer and a consumer of small messages of `piece` bytes each.
 struct Traffic {
     usage: Shared<Usage>,
     producer: Producer,
@@ -44,7 +45,7 @@ struct Traffic {
 }
 
 impl Traffic {
-    /// Begins by filling the tracker.
+    /// Starts the traffic, whose producer immediately fills the tracker.
     fn new(usage: &Shared<Usage>, producer: Producer, piece: u64) -> Traffic {
         let mut traffic = Traffic {
             usage: usage.clone(),
@@ -58,7 +59,7 @@ impl Traffic {
         traffic
     }
 
-    /// Takes 1 ms: frees one message, if there is one, and lets the producer go on. Returns the bytes freed until now.
+    /// Simulates 1 ms: releases one message, if there is one, and runs the producer. Returns the bytes released so far.
     fn step(&mut self) -> u64 {
         pass_time(1);
         if self.freed < self.reserved.load(SeqCst) {
@@ -81,7 +82,8 @@ impl Traffic {
         self.freed * self.piece
     }
 
-    /// Goes on until a request is served, for two turnovers of the limit at most.
+    /// Runs the traffic until `is_served` returns true. Returns false if that takes longer than releasing twice the
+    /// limit.
     fn serves(&mut self, is_served: impl Fn() -> bool) -> bool {
         (0..2 * LIMIT / self.piece).any(|_| self.step() > 0 && is_served())
     }

@@ -1,28 +1,29 @@
-//! What a request waits for.
+//! The conditions that a request can wait for. Producers, store reads and low-watermark notifications share one waiting
+//! mechanism, and differ only in their [`Goal`].
 
 use crate::usage::counter::percent::{NEVER, lowest_usage_at};
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Goal {
-    /// To add so many bytes on all levels.
+    /// Add this many bytes, once they fit within the limit of every level.
     Reserve(i64),
-    /// That no level is full, and then to add bytes, even if they exceed the limit. It takes bytes that are set aside,
-    /// and none are set aside for it.
+    /// Add this many bytes once no level is full, even if they then exceed a limit. Such a request may take bytes that
+    /// are set aside, but none are set aside for it.
     Admit(i64),
-    /// To reserve bytes while all levels are below the percentage `start`, and stay within `end` with them. It leaves
-    /// bytes that are set aside, and none are set aside for it.
+    /// Reserve `bytes` for a store read, once every level is below `start` percent and would stay within `end` percent.
+    /// Bytes that are set aside for another request block it as they do `Reserve`, but none are set aside for it.
     Page { bytes: i64, start: u32, end: u32 },
-    /// That the tracker where the request was made is below a percentage.
+    /// Wait until the tracker where the request was made is below this percentage. No bytes are added.
     Below(i32),
 }
 
 impl Goal {
-    /// Whether it can never be reached with this limit.
+    /// Whether this goal is a reservation that is larger than `limit`, and so can never be granted.
     pub fn exceeds(self, limit: i64) -> bool {
         matches!(self, Goal::Reserve(bytes) if bytes > limit)
     }
 
-    /// How much of a limit must be free for a reservation.
+    /// Returns how many bytes must be free at a tracker with this limit before the goal's bytes may be reserved.
     pub fn need(self, limit: i64) -> i64 {
         match self {
             Goal::Page { bytes, start, end } if limit != NEVER => {
@@ -32,7 +33,8 @@ impl Goal {
         }
     }
 
-    /// The percentage from which it is out of reach.
+    /// Returns the percentage that the usage must be below for this goal's bytes to be granted, or `u32::MAX` if there
+    /// is no such condition.
     pub fn start_percent(self) -> u32 {
         match self {
             Goal::Page { start, .. } => start,

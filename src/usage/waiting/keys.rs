@@ -1,19 +1,28 @@
-//! What the search for the next request looks at.
+//! The search keys by which a tracker finds the next request to grant, without scanning all that wait.
+//!
+//! Each node of the tree in `treap.rs` stores its request's keys, and the merged keys of its whole subtree. Merging
+//! keeps the value of each field that is most likely to match a search, such as the smallest `need`.
+//!
+//! # Invariant
+//! If any request in a subtree matches a search, the subtree's merged keys match too. A search can therefore skip every
+//! subtree whose merged keys do not.
 
-/// The keys of one request at one tracker. Merged, they are those of many: each number is the one that is easiest to meet, and
-/// `kinds` has the bits of all. So a condition that some request of a subtree meets is met by the subtree's keys too.
+/// The search keys of one request at one tracker, or the merged keys of several requests.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(in crate::usage) struct Keys {
-    /// The bytes that must be free for a reservation.
+    /// How many bytes must be free before the reservation is retried.
     pub need: i64,
-    /// The need of a request from a small queue, which may take bytes that are set aside.
+    /// Equal to `need` if the request is from a small queue, which may take bytes that are set aside, or else
+    /// `NO_NEED`.
     pub small_queue_need: i64,
-    /// The size of a reservation in line, unless it is for the read of a cursor. Of several, the largest counts.
+    /// The size of a producer's reservation in line, or 0 for any other request. Merging keeps the largest.
     pub producer_bytes: i64,
-    /// Its place in line: its ticket, until it goes last.
+    /// The reservation's place in line, where the lowest is first. It equals the ticket until a stall moves the
+    /// reservation to the back.
     pub place: u64,
-    /// The percentage that the usage has to fall below; 0: it waits for none.
+    /// The percentage that the usage has to fall below, or 0 if the request does not wait for a percentage.
     pub below: i32,
+    /// A bit set of the flags below, such as `QUEUED`.
     pub kinds: u8,
 }
 
@@ -22,16 +31,20 @@ pub(in crate::usage) const NO_NEED: i64 = i64::MAX;
 /// The `place` of a request that is not in line.
 pub(in crate::usage) const NO_PLACE: u64 = u64::MAX;
 
-/// It waits for space, here or at another level: the statistics show it.
+/// The request waits for space, at this level or another, and so appears in this tracker's statistics.
 pub(in crate::usage) const FOR_SPACE: u8 = 1;
-/// This tracker has refused it. Only such a request has the other kinds, and numbers.
+/// The request is queued at this tracker. Without this flag, all keys except `FOR_SPACE` are as in `Keys::NONE`.
 pub(in crate::usage) const QUEUED: u8 = 1 << 1;
+/// The request belongs to a blocking call, whose thread sleeps until it ends.
 pub(in crate::usage) const SLEEPER: u8 = 1 << 2;
+/// The request belongs to a Rust future.
 pub(in crate::usage) const FUTURE: u8 = 1 << 3;
+/// The request's goal is `Goal::Admit`.
 pub(in crate::usage) const ADMIT: u8 = 1 << 4;
-/// A thread that has just begun to sleep, and is woken only for a slice of the limit.
+/// The request's thread has slept for less than 10 ms. To save context switches, it is woken during that time only if
+/// at least 1/64 of the limit is free.
 pub(in crate::usage) const COALESCING: u8 = 1 << 5;
-/// A `notify_below` of the host.
+/// The request is a low-watermark notification, which the broker has made with `notify_below`.
 pub(in crate::usage) const LOW_WATERMARK: u8 = 1 << 6;
 
 impl Keys {
@@ -55,12 +68,12 @@ impl Keys {
         }
     }
 
-    /// Whether it has any of these kinds.
+    /// Whether any of the flags in `kinds` is set.
     pub fn has(&self, kinds: u8) -> bool {
         self.kinds & kinds != 0
     }
 
-    /// The keys of the same request while it is not queued here.
+    /// Returns the keys that this request has once it is no longer queued at this tracker.
     pub fn dequeued(self) -> Keys {
         Keys { kinds: self.kinds & FOR_SPACE, ..Keys::NONE }
     }

@@ -1,12 +1,21 @@
-//! The way of a request through the levels. Each request ends in `end`, with an [`Outcome`].
+//! The life of a request, from the refused call to its [`Outcome`].
+//!
+//! A grant, a timeout, a cancellation and a shutdown can all race to end one request, each under a different tracker's
+//! lock or none. They all go through `end`, where the request's own lock picks one winner.
 //!
 //! ```text
-//! submit --> register --> attempt -------------------> end --> callback, or the asker wakes --> unregister
+//! submit --> register --> attempt -------------------> end --> callback, or the thread wakes --> unregister
 //!                          |   ^                        ^
 //!               queued where it was refused             cancel, timeout, stop, close, set_limit
 //! ```
-//! A request has no timer. A thread that sleeps ends its own request when its deadline has come, and a request with a callback
-//! or a waker ends only inside some call.
+//! No timer enforces timeouts. A sleeping thread ends its own request at its deadline, and a request with a callback or
+//! a waker ends only inside some thread's call to a tracker.
+//!
+//! # Invariants
+//! 1. A request is registered at the tracker where it was made (its `origin`) and at all parents, so that `stop` and
+//!    `set_limit` find it at any of them. It is queued at no more than one level, the last one that refused it.
+//! 2. The bytes are charged before a request is granted, so a woken producer never has to compete for them again. If
+//!    another outcome wins the race, the thread that charged them subtracts them.
 
 use super::callback::call_host;
 use super::fairness::SHORTEST_STALL;
@@ -29,26 +38,26 @@ use std::cell::Cell;
 use std::task::Waker;
 use std::time::Duration;
 
-/// What a call has done to a request.
+/// Whether a call of `attempt` or `end` has ended the request.
 #[derive(Clone, Copy, PartialEq)]
 pub(in crate::usage) enum Ending {
-    /// It still waits, or another call was first.
+    /// The request still waits, or another call has ended it or is about to.
     NotEnded,
     Ended,
-    /// It has ended, and its thread was asleep.
+    /// This call has ended the request, and woken its sleeping thread.
     WokeThread,
 }
 
-/// When the asker gets the outcome.
+/// When the caller of an asynchronous method learns the outcome.
 pub(super) enum Answer {
-    /// At once, and there is no callback.
+    /// The request has ended during the call, so its callback will not run.
     Now(Outcome),
     Later,
 }
 
-/// The asker's side.
+/// Making and cancelling requests.
 impl Shared<Usage> {
-    /// Makes a request, and lets the thread sleep until it has ended or the time is over.
+    /// Makes a request, and blocks the calling thread until the request ends or times out.
     pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
         let request = self.submit(Request::new(self, goal, Asker::Broker, None))?;
         let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
@@ -57,7 +66,8 @@ impl Shared<Usage> {
                 self.run_wakeups(request.access().unregister());
                 return outcome.result();
             }
-            // The alarm or the deadline. From now on the thread is not drowsy, and its level looks at the clock.
+            // The thread has woken without an outcome, for its 10 ms alarm or its deadline. Queue the request again
+            // without `COALESCING`, and force the wake-ups, which grant it if it fits and check for a stall.
             let mut wakeups = Wakeups::NotNeeded;
             for level in self.path() {
                 let child_usage = self.child_usage(level, goal);
@@ -76,8 +86,8 @@ impl Shared<Usage> {
         }
     }
 
-    /// Makes a request with a callback, and returns its ticket. `None`: it was granted at once, and there is no call.
-    /// `store_ticket` gets the ticket before the callback can run.
+    /// Makes a request with a callback, and returns its ticket. Returns `None` if it was granted immediately, in which
+    /// case the callback never runs. `store_ticket` receives the ticket before any thread can run the callback.
     pub(crate) fn call_back(
         &self,
         goal: Goal,
@@ -101,7 +111,7 @@ impl Shared<Usage> {
         Ok(Request::new(self, goal, asker, Some(unsize_box!(callback))))
     }
 
-    /// Submits a request whose asker does not sleep.
+    /// Submits a request whose outcome goes to a callback or a waker, and returns without blocking.
     pub(super) fn submit_async(
         &self,
         request: Request,
@@ -113,6 +123,7 @@ impl Shared<Usage> {
         Ok((request, Answer::Now(outcome)))
     }
 
+    /// Registers a request at all levels, and then either grants or queues it.
     fn submit(&self, request: Request) -> Result<OwnRequest> {
         let request = OwnRequest::new(request)?;
         for level in self.path() {
@@ -132,7 +143,8 @@ impl Shared<Usage> {
         Ok(request)
     }
 
-    /// Cancels the request of a callback. See [`cancel`](Self::cancel).
+    /// Implements [`cancel`](Self::cancel). If another thread has already ended the request, this waits until its
+    /// callback has returned, so that the broker can then free whatever the callback uses.
     pub(in crate::usage) fn cancel_request(&self, ticket: u64) -> Result<()> {
         let locked = self.lock();
         let (ending, wakeups) =
@@ -160,7 +172,7 @@ sync::thread_local! {
     static IS_ENDING_ALL: Cell<bool> = Cell::default();
 }
 
-/// Whether this thread is inside `end_all`, and so in a callback.
+/// Whether this thread is already inside `end_all`, which means that the current call comes from a callback.
 fn is_ending_all() -> bool {
     IS_ENDING_ALL.with(Cell::get)
 }
@@ -169,13 +181,14 @@ fn is_ending_all() -> bool {
 impl Shared<Usage> {
     pub(in crate::usage) fn stop_requests(&self) {
         let was_stopped = std::mem::replace(&mut self.lock().is_stopped, true);
-        // A stopped tracker registers nothing, so a callback need not look through all requests again.
+        // A stopped tracker accepts no new requests, so a callback that stops it again can skip the scan.
         if !(was_stopped && is_ending_all()) {
             self.end_all(Doom::Stop, |_| Some(Outcome::Stopped));
         }
     }
 
-    /// Changes the limit, and ends the requests that it makes impossible or outdated.
+    /// Changes the limit. Fails the reservations that are now too large, and tells waiting cursors to ask again,
+    /// because they computed their goals from the old limit.
     pub(in crate::usage) fn change_limit(&self, limit: i64) {
         let mut locked = self.lock();
         if self.counter.limit() == limit {
@@ -200,9 +213,12 @@ impl Shared<Usage> {
         self.end_all(Doom::Close, |request| request.origin.is_same(self).then_some(Outcome::Stopped));
     }
 
-    /// Ends the registered requests for which there is an outcome. All are doomed first, since the end of one can make room
-    /// for the next. A callback that dooms no more of them leaves them to the call that has doomed them, and so does not recurse.
-    /// Another thread helps, since that callback may be waiting for it.
+    /// Ends every registered request for which `outcome_of` returns an outcome.
+    ///
+    /// It first flags them all with `doom` under the tracker's lock. Ending one request can free memory, and the flag
+    /// keeps any thread from granting that to the next. If a callback calls this again and flags nothing new, it leaves
+    /// the requests to the outer call, which bounds the recursion. A call on another thread does help to end them,
+    /// because the callback may be waiting for that thread.
     fn end_all(&self, doom: Doom, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
         let mut has_doomed = false;
         for request in self.lock().waiters.registered_from(0).filter(|request| outcome_of(request).is_some())
@@ -228,7 +244,7 @@ impl Shared<Usage> {
         self.run_wakeups(wakeups);
     }
 
-    /// Waits until no other thread runs the callback of a request that `end_own_requests` has doomed.
+    /// Waits until no other thread is running the callback of a request that `end_own_requests` has flagged.
     pub(in crate::usage) fn join_own_callbacks(&self) {
         let is_own = |request: &Request| request.origin.is_same(self) && request.is_doomed(Doom::Close);
         let mut from = 0;
@@ -244,13 +260,14 @@ impl Shared<Usage> {
     }
 }
 
-/// One level's side.
+/// The bookkeeping for a request at one level.
 impl Usage {
-    /// `own_heap` is that of this level, whose waiters may outlive the heap of the request.
+    /// Registers a request at this level, or fails if it must not wait here. Missing `Waiters` are allocated from
+    /// `own_heap`, this level's heap, because they can outlive the heap of a request from a child.
     fn register(&self, request: Shared<Request>, own_heap: &Heap) -> Result<()> {
         let keys = Keys { kinds: if request.is_for_space_at(self) { FOR_SPACE } else { 0 }, ..Keys::NONE };
         let heap = request.heap().clone();
-        // Both are declared before the lock, and so freed after it.
+        // `spare` and `node` are declared before the lock guard, so the broker's allocator frees them after the unlock.
         let mut spare = OnDemand::<Waiters>::default();
         let node = Node::new(request.ticket, keys, request, &heap)?;
         let (mut locked, request) = (self.lock(), &node.value);
@@ -270,6 +287,7 @@ impl Usage {
         if is_for_broker && request.goal.exceeds(self.counter.limit()) {
             return Err(full(self.counter.limit()));
         }
+        // Only the notifier can grant requests here, so it would deadlock if it blocked in one of its callbacks.
         if request.is_sleeper() && locked.notifier == Some(sync::thread_number()) {
             return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
         }
@@ -280,12 +298,13 @@ impl Usage {
         Ok(())
     }
 
-    /// Does nothing to a request that has been unregistered.
+    /// Queues a request at this level, unless another thread has unregistered it meanwhile. It forces the wake-ups,
+    /// which notice any memory that was released between the refusal and now.
     fn enqueue(&self, request: &Request) -> Wakeups {
         let child_usage = request.payer().child_usage(self, request.goal);
         let mut locked = self.lock();
-        // Under the lock. Otherwise the asker's alarm could pass between this check and the queueing by a worker, and the
-        // asker would stay drowsy for ever.
+        // Read the clock under the tracker's lock. Otherwise, the sleeping thread's alarm could go off between a
+        // notifier's check and its call of `queue`, and nothing would ever clear `COALESCING`.
         let is_coalescing = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
         locked.has_unannounced_request |=
             self.concerns_watchers(request) && !locked.waiters.is_queued(request.ticket);
@@ -296,9 +315,10 @@ impl Usage {
         self.counter.force_wakeups()
     }
 
-    /// Unregisters a request here and at all parents. `waited`: `None` if it has not begun to wait.
+    /// Unregisters a request here and at all parents. `waited` is its waiting time for the statistics, or `None` if it
+    /// failed to register.
     fn unregister(&self, request: &Request, waited: Option<Duration>) -> Wakeups {
-        // The nodes are freed last: the allocator is code of the host, and may call any level.
+        // Free the nodes only after all levels are updated, because the broker's allocator may call any of them.
         let (mut wakeups, mut removed) = (Wakeups::NotNeeded, Removed::default());
         for level in self.levels() {
             // A request is registered from its origin upwards. So if this level lacks it, the parents do too.
@@ -308,7 +328,7 @@ impl Usage {
         wakeups
     }
 
-    /// Returns `None` if this level has no waiters.
+    /// Unregisters a request at this level alone. Returns `None` if the level has no `Waiters` allocated.
     fn unregister_here(
         &self,
         request: &Request,
@@ -321,6 +341,7 @@ impl Usage {
         let node = waiters.requests.remove(ticket);
         let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
         let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
+        // Other requests may have been waiting behind this one, or for its thread to wake up.
         let wakeups =
             if was_queued || was_waking { self.counter.force_wakeups() } else { Wakeups::NotNeeded };
         let needs_no_timer =
@@ -342,9 +363,10 @@ impl Usage {
     }
 }
 
-/// These run no callback but the request's own.
+/// Granting and ending a request. These methods run only that request's callback, and leave the wake-ups to the caller.
 impl Access<'_> {
-    /// Grants the request, or queues it at the level that refuses it.
+    /// Grants the request, or queues it at the level that refuses it. `queued_at` is the level where it has been queued
+    /// so far, or `None` on the first attempt.
     pub(in crate::usage) fn attempt(self, queued_at: Option<&Usage>) -> (Ending, Wakeups) {
         let (charge, mut wakeups) = self.payer().charge(self.goal, Some(&self));
         if let Some(level) = queued_at
@@ -357,14 +379,15 @@ impl Access<'_> {
             level.forget_refusal_of(self.goal);
         }
         if let Charge::RefusedBy(level) = charge {
-            // Also where it is queued already. Its keys may be outdated, and the worker would try it without end.
+            // Queue the request even if it is already queued there. That updates its search keys, without which the
+            // notifier could select and retry it indefinitely.
             return (Ending::NotEnded, wakeups | level.enqueue(&self));
         }
-        // The bytes are charged, but this thread may have lost a race: another one has cancelled the request, or has doomed it
-        // and is about to end it. Nobody would own the bytes then, so they go back.
+        // The bytes are charged, but another thread may have cancelled the request, or flagged it in `end_all`. Nobody
+        // would ever release the bytes then, so the last line subtracts them.
         if !self.is_doomed(Doom::NewLimit) {
             if queued_at.is_none() {
-                // It has never waited, so any level may have refused the attempt before the request.
+                // The request was never queued, so we do not know which level refused the call that led to it.
                 self.payer().levels().for_each(|level| level.forget_refusal_of(self.goal));
             }
             let (ending, more) = self.end(Outcome::Granted);
@@ -376,11 +399,11 @@ impl Access<'_> {
         (Ending::NotEnded, wakeups | self.payer().add(-self.bytes()))
     }
 
-    /// Gives the request its outcome, unless it has one: wakes its thread or its task, or runs its callback.
+    /// Sets the request's outcome, unless it already has one, and then wakes its thread or task or runs its callback.
     pub(super) fn end(self, outcome: Outcome) -> (Ending, Wakeups) {
         match self.decide(outcome) {
             None => return (Ending::NotEnded, Wakeups::NotNeeded),
-            // The asker will see the outcome, and unregister the request.
+            // In these two stages, the thread that made the request will see the outcome and unregister it.
             Some(Stage::Sleeping) => return (Ending::WokeThread, Wakeups::NotNeeded),
             Some(Stage::Running) => return (Ending::Ended, Wakeups::NotNeeded),
             Some(stage) => debug_assert!(stage == Stage::Published, "a request gets one outcome"),

@@ -1,4 +1,8 @@
-//! The host's listener for the percentage of one tracker. The tracker's lock guards it.
+//! The callback that the broker installs with `listen`, to follow a tracker's percentage.
+//!
+//! The tracker queues no events, so a slow listener cannot build up a backlog. It only remembers the last percentage
+//! that it reported, and the next call goes from there to the current one. The tracker's lock guards this state, and
+//! only the notifier calls the listener, so calls never overlap.
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
@@ -6,9 +10,10 @@ use allocator_api2::boxed::Box;
 use allocator_api2::unsize_box;
 
 pub(in crate::usage) struct Listener {
-    /// Called with the old and the new percentage. Shared with a running call, which may replace the listener.
+    /// Called with the old and the new percentage. It is reference-counted, because a running call may replace the
+    /// listener.
     function: Shared<Function>,
-    /// The percentage that it knows.
+    /// The percentage that was last reported to the listener.
     pub(in crate::usage) reported: i32,
 }
 
@@ -23,7 +28,8 @@ impl Listener {
         Ok(Listener { function: Shared::<Function>::new(unsize_box!(function), heap)?, reported: 0 })
     }
 
-    /// The call to make without the lock, if the percentage has changed.
+    /// If the percentage has changed, returns a closure that reports it. The caller runs that after releasing the
+    /// tracker's lock.
     pub(in crate::usage) fn report(&mut self, percent: i32) -> Option<impl FnOnce() + use<>> {
         let old = std::mem::replace(&mut self.reported, percent);
         let function = (old != percent).then(|| self.function.clone())?;

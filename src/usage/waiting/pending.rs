@@ -1,4 +1,7 @@
-//! A request that belongs to a value: a cursor or a future.
+//! An RAII handle for the request of a cursor or a future.
+//!
+//! Either can be dropped at any time, even while another thread grants its request. To keep those bytes from leaking,
+//! they belong to the handle until `take` transfers them, and dropping the handle releases them.
 
 use super::goal::Goal;
 use super::pin::OwnRequest;
@@ -8,17 +11,20 @@ use crate::memory::Shared;
 use crate::usage::counter::Wakeups;
 use crate::usage::tracker::Usage;
 
-/// Dropping it cancels the request, or gives back what was granted. That never waits for the callback, which may be waiting
-/// for a lock of the caller. The owner keeps a pointer to the tracker for longer than this.
+/// A request that is cancelled on drop, or whose bytes are released if it was granted but not taken.
+///
+/// Dropping it never waits for a callback on another thread, which may be blocked on a lock that the caller holds. The
+/// owner must keep a pointer to the tracker for longer than this handle.
 pub(crate) struct Pending {
     request: OwnRequest,
-    /// `take` has handed on the granted bytes.
+    /// Whether `take` has transferred the granted bytes to its caller.
     is_taken: bool,
+    /// The wake-ups that `take` has made necessary. They run on drop.
     wakeups: Wakeups,
 }
 
 impl Pending {
-    /// `notify` is called when there is an outcome, unless there is one at once.
+    /// Submits a request. The thread that ends it calls `notify`, unless it ends during this call or is cancelled.
     pub fn new(
         usage: &Shared<Usage>,
         goal: Goal,
@@ -51,7 +57,7 @@ impl Pending {
         self.outcome() == Some(Outcome::Granted)
     }
 
-    /// Ends the request. Returns the bytes that were granted, which are the caller's now.
+    /// Cancels the request if it still waits. Returns the granted bytes, which the caller now has to release, or 0.
     pub fn take(&mut self) -> u64 {
         self.wakeups |= self.request.access().end(Outcome::Cancelled).1;
         if self.is_granted() && !std::mem::replace(&mut self.is_taken, true) {
@@ -64,7 +70,7 @@ impl Pending {
 
 #[cfg(any(feature = "async", all(test, loom)))]
 impl Pending {
-    /// The request of a future. The waker is woken when there is an outcome, unless there is one at once.
+    /// Submits the request of a future. The thread that ends it wakes `waker`, unless it ends during this call.
     pub(in crate::usage) fn with_waker(
         usage: &Shared<Usage>,
         goal: Goal,
@@ -73,7 +79,8 @@ impl Pending {
         Pending::submit(usage, Request::new(usage, goal, Asker::Future, None).with_waker(waker))
     }
 
-    /// Returns the outcome, or lets it wake this task. A future that still waits lets its levels look at the clock first.
+    /// Returns the outcome, or stores `waker` to be woken when there is one. If the request still waits, this also
+    /// checks its trackers for a stall, because the timer may have woken the task for that purpose.
     pub(in crate::usage) fn poll(&self, waker: &std::task::Waker) -> Option<Outcome> {
         if let Some(outcome) = self.request.listen(waker) {
             return Some(outcome);

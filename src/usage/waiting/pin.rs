@@ -1,18 +1,25 @@
-//! Who may work on a request, although the host can destroy its tracker meanwhile.
+//! Pins a child tracker while a thread that came from a parent works on one of its requests.
 //!
-//! The host may free a tracker's allocator as soon as the tracker is closed and has no *dependents*: children and cursors. To
-//! end a request uses that allocator. The asker may do so, since it is inside a call at that tracker or owns a pointer to it.
-//! But the host does not know of a thread that finds the request at a parent. Such a thread *visits* the tracker, and whichever
-//! of the tracker and its dependents goes last waits for the visitors, and then has the last pointer.
+//! The broker may free a tracker's allocator as soon as the tracker is closed and its children and cursors are gone.
+//! Ending a request uses that allocator. That is safe for the thread that made the request, because it is inside a call
+//! to that tracker or owns a pointer to it. But a thread that releases memory at a sibling can find the request at
+//! their parent, and the broker cannot know that it is using the child.
 //!
-//! [`Access`] is the proof of either. Only this file creates one, and `attempt` and `end` need it. Nothing else may call
-//! `Request::decide` or `unregister`, which are their steps.
+//! A reference count would keep the tracker alive, but not the broker's allocator. Such a thread therefore pins the
+//! child, as a database pins a buffer page; this is unrelated to `std::pin`. The call that closes the tracker, or that
+//! removes its last child or cursor afterwards, waits until the pins of other threads are released.
+//!
+//! `attempt` and `end` require an [`Access`], which only this file creates, so the compiler checks that their caller
+//! either owns the request or holds a pin. No other function may call `Request::decide` or `unregister` on a request
+//! that it does not own.
 //!
 //! # Invariants
-//! 1. A visit begins under a lock while the request is registered or the tracker is listed (`abandoned.rs`), or
-//!    during the visit of a child.
-//! 2. A visitor runs only callbacks of the visited tracker and its dependents. So nobody waits for a stranger's callback.
-//! 3. A visitor gives up its pointer and leaves `pins` in one step, under the lock of the root.
+//! 1. A thread takes a pin only while the tracker cannot finish closing: under the lock of a parent at which one of its
+//!    requests is registered, under the lock of the list in `abandoned.rs`, or while it has pinned a child.
+//! 2. While a thread holds a pin, it runs only callbacks of that tracker, its descendants and their cursors. Closing a
+//!    tracker thus never waits for the callback of an unrelated one.
+//! 3. A thread drops its pointer and decrements `pins` in one critical section of the root's lock, under which the
+//!    closing thread also reads `pins`.
 
 use super::request::Request;
 use crate::error::Result;
@@ -24,7 +31,7 @@ use std::cell::Cell;
 use std::ops::Deref;
 use std::ptr;
 
-/// A request that this thread may try or end.
+/// A request that this thread may grant or end, because its tracker cannot be destroyed meanwhile.
 #[derive(Clone, Copy)]
 pub(in crate::usage) struct Access<'a>(&'a Request);
 
@@ -36,7 +43,8 @@ impl Deref for Access<'_> {
     }
 }
 
-/// The asker's pointer to a request. It must not outlive the asker's call at the tracker, or the asker's pointer to that.
+/// The pointer to a request that its creator holds, which needs no pin. It must not outlive the creator's call to the
+/// tracker, or the creator's pointer to the tracker.
 pub(in crate::usage) struct OwnRequest(Shared<Request>);
 
 impl OwnRequest {
@@ -49,7 +57,8 @@ impl OwnRequest {
         Access(&self.0)
     }
 
-    /// A pointer for a level, which gives no access.
+    /// Returns a pointer to store in a level's `Waiters`. A thread that finds it there needs a pin to get an
+    /// [`Access`].
     pub fn share(&self) -> Shared<Request> {
         self.0.clone()
     }
@@ -63,7 +72,8 @@ impl Deref for OwnRequest {
     }
 }
 
-/// The visits of one thread form a list on its stack, since a callback can begin another one.
+/// Records a pin of the current thread, so that a callback that closes the tracker does not wait for its own thread.
+/// Callbacks can take further pins, so the frames form a linked list on the stack.
 struct PinFrame {
     tracker: Cell<*const Usage>,
     outer: *const PinFrame,
@@ -80,8 +90,9 @@ impl Drop for PinFrame {
 }
 
 impl Shared<Usage> {
-    /// Unlocks this tracker, works on a request that is registered here, and serves the request's levels below this one. The
-    /// service that it returns is for the others.
+    /// Pins the tracker where `request` was made, releases this tracker's lock, and runs `work` on the request. It then
+    /// runs the wake-ups of the request's levels below this one. The returned `Wakeups` are for this tracker and its
+    /// parents.
     pub(super) fn with_origin_pinned<T>(
         &self,
         locked: MutexGuard<'_, Locked>,
@@ -94,8 +105,9 @@ impl Shared<Usage> {
         self.run_pinned(pinned, move || work(Access(&request)), Shared::run_wakeups_here)
     }
 
-    /// Does some work during the visit that `pin` has begun, and then serves the levels from there up to below this one.
-    /// `work` must drop its pointers to those levels before it returns.
+    /// Runs `work` while `pinned`, the result of `pin`, is held. It then runs the wake-ups from that level up to, but
+    /// not including, this one, pinning each parent before it unpins the child. `work` must drop its own pointers to
+    /// those levels before it returns.
     pub(in crate::usage) fn run_pinned<T>(
         &self,
         pinned: Option<Shared<Usage>>,
@@ -116,7 +128,8 @@ impl Shared<Usage> {
         (result, wakeups)
     }
 
-    /// Begins the visit of a level below this one. `None`: the way up has reached this tracker, which needs no visit.
+    /// Pins `level`, a descendant of this tracker, and returns a pointer to it. Returns `None` if `level` is this
+    /// tracker, which the caller already keeps alive.
     pub(in crate::usage) fn pin(&self, level: Option<&Shared<Usage>>) -> Option<Shared<Usage>> {
         let level = level.filter(|level| !level.is_same(self))?;
         level.pins.fetch_add(1, Relaxed);
@@ -124,8 +137,8 @@ impl Shared<Usage> {
     }
 
     fn unpin(&self, level: Shared<Usage>) {
-        // If a thread in `wait_until_unpinned` went on before this pointer is gone, the host could free the allocator, and this
-        // thread would then free the tracker with it.
+        // The root's lock keeps a thread in `wait_until_unpinned` from continuing before our pointer is gone.
+        // Otherwise, the broker could free the allocator, and this thread would then use it to free the tracker.
         let locked = self.root().lock();
         let pins = level.pins.fetch_sub(1, Relaxed);
         debug_assert!(pins > 0, "each pin is released once");
@@ -143,7 +156,8 @@ impl Shared<Usage> {
         self.wait_until_unpinned(|locked| locked.dependents -= 1);
     }
 
-    /// Waits for the visits of other threads, if the host is done with this tracker after a change.
+    /// Applies `change` under the tracker's lock. If the tracker is then closed and has no children or cursors, this
+    /// waits until other threads have released their pins on it and on its reserve pool.
     pub(in crate::usage) fn wait_until_unpinned(&self, change: impl FnOnce(&mut Locked)) {
         let mut locked = self.lock();
         change(&mut locked);
@@ -152,7 +166,8 @@ impl Shared<Usage> {
         }
         drop(locked);
         for tracker in [self].into_iter().chain(self.cursors.pool_trackers()) {
-            // SAFETY: the list has only visits that are on this thread's stack, since each removes itself when it is dropped.
+            // SAFETY: each pointer in the list is null or refers to a live `PinFrame` on this thread's stack, because a
+            // frame is never moved and unlinks itself when it is dropped.
             let resolve = |frame: *const PinFrame| unsafe { frame.as_ref() };
             let frames =
                 std::iter::successors(resolve(INNERMOST.with(Cell::get)), |frame| resolve(frame.outer));
@@ -161,8 +176,9 @@ impl Shared<Usage> {
         }
     }
 
-    /// Waits until no thread tries a request of this closed tracker. Such a thread may have charged the bytes of a request that has
-    /// ended meanwhile, and be about to take them back. If the caller subtracted them too, the parents would count too little.
+    /// Waits until no thread is retrying a request of this closed tracker. Such a thread may have charged the bytes of
+    /// a request that has ended meanwhile, and be about to roll them back. If the caller subtracted them too, the
+    /// parents would count too little.
     pub(in crate::usage) fn join_attempts(&self) {
         self.root().wait_while(|_| self.pins.load(Relaxed) > 0);
         let mut locked = self.lock();

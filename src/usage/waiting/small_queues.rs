@@ -1,19 +1,27 @@
-//! *Small queues* are children that use next to nothing. They may reserve while bytes are set aside for another
-//! request. Each counts with its *peak*: the most that it has used during that request's turn.
+//! Exempts small queues from waiting while bytes are set aside for a large reservation.
+//!
+//! A queue that carries only heartbeats or replies should not suffer the latency of a neighbour's huge message. A child
+//! that uses very little memory may therefore keep reserving. Thousands of them could still starve the large
+//! reservation, so their total is capped. Each child counts with its peak usage rather than with the sum of its
+//! reservations, so that it can reserve and release the same few bytes any number of times.
+//!
+//! # Invariant
+//! While one reservation is first in line, the sum of these peaks stays within 1/16 of the limit. The parent's lock
+//! guards the sum. Each child stores its own peak, so the parent needs no table of its children.
 
 use crate::sync;
 use crate::usage::tracker::Usage;
 
-/// A queue is small up to this part of the limit.
+/// A queue is small if it uses at most the parent's limit divided by this number.
 const ONE_QUEUE_DIVISOR: i64 = 256;
-/// All small queues together take up to this part of the limit.
+/// All small queues together may take the parent's limit divided by this number.
 const ALL_QUEUES_DIVISOR: i64 = 16;
 
-/// The tracker where a reservation is made, seen from a parent.
+/// The tracker at which a reservation was made, and its usage, from which a parent decides whether it is a small queue.
 #[derive(Clone, Copy)]
 pub(in crate::usage) struct ChildUsage<'a> {
     pub child: &'a Usage,
-    /// What the child would use with the reservation.
+    /// The child's usage in bytes, including the new reservation.
     pub bytes: i64,
     /// The parent's depth in the tree.
     pub depth: u16,
@@ -26,7 +34,8 @@ impl ChildUsage<'_> {
     }
 }
 
-/// The peaks of one child. Several of its parents may set bytes aside at once, so their depths select among three.
+/// A child's peak usage, as counted by each parent. Several parents can set bytes aside at once, so there are three
+/// slots, indexed by the parent's depth modulo 3.
 #[derive(Default)]
 pub(in crate::usage) struct Peaks([Peak; 3]);
 
@@ -40,16 +49,17 @@ pub(super) fn is_small(child_usage: ChildUsage, limit: i64) -> bool {
     child_usage.bytes <= limit / ONE_QUEUE_DIVISOR
 }
 
-/// What all small queues have taken during the turn of one request.
+/// The memory that small queues have taken since the current first reservation reached the front of the line.
 #[derive(Default)]
 pub(super) struct SmallQueues {
-    /// Tells the peaks of this turn from older ones; 0 until there is one.
+    /// A unique number that tags the children's peaks, so that those recorded for an earlier reservation are ignored.
+    /// It is 0 until the first peak is recorded.
     generation: u64,
     bytes: i64,
 }
 
 impl SmallQueues {
-    /// The sum of their peaks.
+    /// Returns the sum of the small queues' peak usage.
     pub fn bytes(&self) -> i64 {
         self.bytes
     }
@@ -58,6 +68,7 @@ impl SmallQueues {
         self.bytes + self.growth_of_peak(child_usage) <= limit / ALL_QUEUES_DIVISOR
     }
 
+    /// Adds the growth of the child's peak usage to the sum, and records the new peak.
     pub fn count(&mut self, child_usage: ChildUsage) {
         let growth = self.growth_of_peak(child_usage);
         if growth == 0 {

@@ -1,7 +1,13 @@
-//! Values in the order of their tickets, which finds the oldest one whose [`Keys`] meet a condition in O(log n).
+//! The search tree that holds a tracker's requests, ordered by ticket and thus by age.
 //!
-//! It is a treap in which each node has the merged keys of its subtree. Callers allocate and free the nodes, so the host's
-//! allocator never runs under the lock of a treap.
+//! Small requests may overtake large ones, so a release has to find the oldest request that fits. With a linked list,
+//! that would scan thousands of blocked producers under the tracker's lock. This is an augmented tree instead, like an
+//! interval tree: each node also stores the merged [`Keys`] of its subtree, so a search by one key takes O(log n)
+//! expected time. Callers allocate and free the nodes, so that the broker's allocator never runs under the lock.
+//!
+//! # Invariants
+//! 1. The tree is a treap: a binary search tree by `ticket`, and a max-heap by `priority`.
+//! 2. A node's `merged` combines its own keys with those of all its descendants.
 
 use super::keys::Keys;
 use crate::error::{Error, Result};
@@ -27,7 +33,7 @@ impl<T> Node<T> {
         Box::try_new_in(node, heap.clone()).map_err(|_| Error::NoMemory)
     }
 
-    /// A node's priority is above those of its children. Since it looks random, the treap is balanced.
+    /// Returns the node's heap priority. Hashing the ticket makes it pseudo-random, which keeps the tree balanced.
     fn priority(&self) -> u64 {
         foldhash::quality::FixedState::default().hash_one(self.ticket)
     }
@@ -59,12 +65,13 @@ impl<T> Treap<T> {
         self.0.as_ref().map_or(Keys::NONE, |node| node.merged)
     }
 
-    /// The oldest node whose keys meet a condition. Merged keys must meet it if one of their nodes does.
+    /// Returns the oldest node whose keys meet `condition`. The condition must also hold for any merged keys that
+    /// include a matching node, or the search would skip that subtree.
     pub fn oldest(&self, condition: impl Fn(&Keys) -> bool + Copy) -> Option<&Node<T>> {
         self.oldest_from(0, condition)
     }
 
-    /// The same among the nodes from a ticket on.
+    /// Like `oldest`, but ignores nodes whose ticket is less than `ticket`.
     pub fn oldest_from(&self, ticket: u64, condition: impl Fn(&Keys) -> bool + Copy) -> Option<&Node<T>> {
         let node = self.0.as_deref().filter(|node| condition(&node.merged))?;
         if node.ticket >= ticket {
@@ -131,7 +138,8 @@ impl<T> Treap<T> {
         })
     }
 
-    /// Changes the subtree whose root has a ticket, which is empty if there is none. Then merges the keys above it again.
+    /// Calls `change` on the subtree whose root has this ticket, or on an empty one if there is no such node. It then
+    /// updates the merged keys of the ancestors.
     fn at<R>(&mut self, ticket: u64, change: impl FnOnce(&mut Treap<T>) -> R) -> R {
         let Some(node) = self.0.as_deref_mut().filter(|node| node.ticket != ticket) else {
             return change(self);
@@ -154,7 +162,7 @@ impl<T> Treap<T> {
         Treap(Some(node))
     }
 
-    /// The nodes that are older than a ticket, and the others.
+    /// Splits the tree into the nodes that are older than `ticket`, and the rest.
     fn split(self, ticket: u64) -> (Treap<T>, Treap<T>) {
         let Some(mut node) = self.0 else { return (Treap::EMPTY, Treap::EMPTY) };
         let (older, newer) = node.side(ticket).take().split(ticket);
@@ -182,7 +190,8 @@ impl<T> Treap<T> {
     }
 }
 
-/// Keeps removed nodes until it is dropped. It links them to each other, so it never allocates.
+/// A list of removed nodes, which are freed when it is dropped. It links the nodes to each other, so it never
+/// allocates.
 pub(in crate::usage) struct Removed<T>(Treap<T>);
 
 impl<T> Default for Removed<T> {
@@ -199,7 +208,7 @@ impl<T> Removed<T> {
 }
 
 impl<T> Drop for Removed<T> {
-    /// The default would recurse once per node.
+    /// Frees the nodes in a loop, because the generated destructor would recurse once per node.
     fn drop(&mut self) {
         while let Treap(Some(mut node)) = self.0.take() {
             self.0 = node.older.take();

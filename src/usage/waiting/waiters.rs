@@ -1,12 +1,15 @@
-//! The requests at one tracker, and which of them is next. The tracker's lock guards them.
+//! The requests that are registered at one tracker, and the choice of which one to retry next.
 //!
-//! A request is *registered* at the tracker where it was made and at all parents, so that each of them can end it. It is
-//! *queued* only at the one that has refused it. Queued reservations are *in line*: see `fairness.rs`.
+//! A request can be blocked by any level, but only a release at that level can help it. It is therefore queued only
+//! there, although it is registered at all of its levels. `update` selects the oldest queued request that can proceed,
+//! subject to `fairness.rs`. If there is none, it computes the usage at which that can change, which becomes the
+//! counter's lower bound. The tracker's lock guards all of this state.
 //!
 //! # Invariants
-//! 1. After `update`, there is a next request, or a woken thread is on its way, or no request can go on before the usage
-//!    falls below the floor or the tracker gives up.
-//! 2. If a queued request waits for a stall, the newest thread that sleeps here has an alarm, and `wants_alarm` is set.
+//! 1. After `update`, one of three things is true: it has selected a request; a woken thread is about to run the
+//!    wake-ups again; or no request can proceed until the usage falls below the lower bound or a timeout expires.
+//! 2. If a queued request would fit but the bytes are set aside, `wants_alarm` is set, and the newest sleeping thread
+//!    has an alarm that wakes it within 10 ms to check for a stall.
 
 use super::fairness::{Decision, Facts, Fairness, Now, Timing};
 use super::goal::Goal;
@@ -24,19 +27,21 @@ use crate::usage::counter::Counter;
 use crate::usage::counter::percent::{NEVER, lowest_usage_at, percent_of};
 use std::time::Duration;
 
-/// A context switch costs more than a message. So at first a thread is woken only for 1/64 of the limit.
+/// A context switch costs more than handling a message. So during its first 10 ms of sleep, a thread is woken only once
+/// the limit divided by this number is free, which lets it publish many messages before it blocks again.
 const COALESCING_DIVISOR: i64 = 64;
 
-/// The result of an update.
+/// The result of `Waiters::update`.
 pub(super) struct Plan {
-    /// Below this usage, there has to be another update.
+    /// `update` has to run again as soon as the usage falls below this many bytes.
     pub lower_bound: i64,
     /// The ticket of the next request to try.
     pub next: Option<u64>,
 }
 
 impl Plan {
-    /// No fall of the usage needs another update.
+    /// Returns a plan that no release has to trigger again, because no request waits or another `update` will follow
+    /// anyway.
     pub fn without_lower_bound(usage: i64, next: Option<u64>) -> Plan {
         Plan { lower_bound: (-NEVER).min(usage), next }
     }
@@ -45,9 +50,10 @@ impl Plan {
 pub(in crate::usage) struct Waiters {
     pub requests: Treap<Shared<Request>>,
     pub fairness: Fairness,
-    /// The ticket of a thread that has been woken and does not run yet. It wakes the next one, if it leaves room.
+    /// The ticket of a request whose thread has been woken, but has not run yet. To avoid a thundering herd, no other
+    /// thread is woken meanwhile. That thread wakes the next one if enough memory is left.
     pub waking: Option<u64>,
-    /// A request fits and has to wait for the clock.
+    /// Whether a request would fit but the bytes are set aside, so that the tracker needs periodic checks for a stall.
     pub wants_alarm: bool,
     pub timer: Subscription,
     /// How many requests for space are registered.
@@ -70,7 +76,8 @@ impl Empty for Waiters {
         NO_WAITERS
     }
 
-    /// Having no request is not enough: the thread that has ended the last one may have yet to end its turn, and to leave the timer.
+    /// Whether `trim` may free this state. Having no request is not enough: a cooldown may be running, and the thread
+    /// that ended the last request may have yet to update `fairness` and to unsubscribe from the timer.
     fn is_empty(&self) -> bool {
         self.requests.is_empty() && self.fairness.is_idle(&Now::new(sync::now)) && !self.timer.is_active()
     }
@@ -91,7 +98,7 @@ impl Waiters {
         self.requests.oldest(|keys| keys.has(FOR_SPACE)).map(|node| &node.value)
     }
 
-    /// Queues a registered request, or brings its keys up to date.
+    /// Queues a registered request, or updates its search keys if it is already queued.
     pub fn queue(
         &mut self,
         request: &Request,
@@ -113,7 +120,7 @@ impl Waiters {
             }
             Goal::Page { .. } => new.need = request.goal.need(limit),
             Goal::Admit(_) => new.kinds |= ADMIT,
-            // It waits for a new limit, in nobody's way.
+            // This reservation can only wait for a higher limit, so it gets no place in line and blocks nobody.
             Goal::Reserve(bytes) if bytes > limit => {}
             Goal::Reserve(bytes) => {
                 new.need = if is_coalescing { bytes.max(limit / COALESCING_DIVISOR) } else { bytes };
@@ -125,13 +132,13 @@ impl Waiters {
             }
         }
         self.requests.change_keys(request.ticket, |keys| {
-            // One that has gone last stays there.
+            // Keep an existing place, so that a reservation that was moved to the back of the line stays there.
             let place = if keys.place == NO_PLACE { new.place } else { keys.place };
             *keys = Keys { place, ..new.merge(keys.dequeued()) };
         });
     }
 
-    /// Whether any request is queued here that has one of these kinds.
+    /// Whether any request here has one of the flags in `kinds`.
     pub fn has(&self, kinds: u8) -> bool {
         self.requests.merged().has(kinds)
     }
@@ -152,7 +159,7 @@ impl Waiters {
         self.requests.change_keys(ticket, |keys| *keys = keys.dequeued());
     }
 
-    /// The bytes of the first request in line, or 0.
+    /// Returns the size of the first reservation in line, or 0 if the line is empty.
     pub fn first_bytes(&self) -> i64 {
         self.fairness.first.as_ref().map_or(0, |first| first.bytes)
     }
@@ -163,7 +170,8 @@ impl Waiters {
             || !request.is_sleeper() && !self.blocks_callback_requests(limit, timing)
     }
 
-    /// Whether requests with a callback must leave the bytes that are set aside. Only a clock would notice a stall for them.
+    /// Whether setting aside also blocks requests with a callback. They cannot check for a stall themselves, so this
+    /// normally requires ticks, a sleeping thread or a future to do it for them.
     fn blocks_callback_requests(&self, limit: i64, timing: Timing) -> bool {
         timing.has_ticks
             || self.has(SLEEPER | FUTURE)
@@ -174,7 +182,9 @@ impl Waiters {
                 .is_some_and(|first| first.blocks_callback_requests_without_timer(limit))
     }
 
-    /// Applies the rules at this usage. `refused`: the bytes of a reservation that has just failed.
+    /// Applies the fairness rules at this exact usage, and selects the next request to retry or else the lower bound.
+    /// `refused` is the size of a reservation that has just failed. The caller holds the tracker's and the counter's
+    /// lock.
     pub(super) fn update(
         &mut self,
         usage: i64,
@@ -217,13 +227,14 @@ impl Waiters {
         }
     }
 
+    /// Makes the newest sleeping thread, if there is one, wake within 10 ms and run the wake-ups.
     pub fn set_alarm(&self) {
         if let Some(node) = self.requests.newest(|keys| keys.has(SLEEPER)) {
             node.value.set_alarm();
         }
     }
 
-    /// Decides who is first in line, and whether bytes are set aside for that request.
+    /// Decides which reservation is first in line, and whether bytes are set aside for it.
     #[inline(always)]
     fn apply_fairness(
         &mut self,
@@ -270,7 +281,8 @@ impl Waiters {
         } else if self.fairness.first.as_ref().is_none_or(|first| first.place != place)
             && let Some(node) = self.requests.oldest(|keys| keys.place <= place)
         {
-            // An older request from another level may displace the first one, which has neither stalled nor been given up then.
+            // An older request that moves here from another level can displace the first one. That is neither a stall
+            // nor a cancellation, so it must not start a cooldown.
             let is_displaced = self.fairness.first.as_ref().is_some_and(|first| self.is_queued(first.ticket));
             match &mut self.fairness.first {
                 Some(first) if is_displaced => first.blocked_others_for = Duration::ZERO,
@@ -282,7 +294,7 @@ impl Waiters {
         }
     }
 
-    /// The first request if it fits, or else the oldest one that may pass it.
+    /// Returns the first reservation in line if it fits, or else the oldest request that fits and may overtake it.
     fn next_in_line(&self, free: i64, counter: &Counter, timing: Timing) -> Option<&Node<Shared<Request>>> {
         if self.requests.merged().need > free {
             return None;

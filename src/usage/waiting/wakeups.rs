@@ -1,11 +1,16 @@
-//! The work that follows a change of a tracker. *Serving* a tracker settles its counter, calls its watchers and its
-//! listener, and retries the requests that can continue.
+//! Runs a tracker's wake-ups: updates its counter's bounds, tells the groups of new requests, calls the listener, and
+//! retries the requests that can proceed.
+//!
+//! Callbacks run on the broker's own threads, and may call the tracker again. If each such call granted the next
+//! request, a long line would overflow the stack, and concurrent threads would call the listener out of order. So, as
+//! in flat combining, one thread at a time does this work on behalf of all. That thread is the tracker's notifier.
 //!
 //! # Invariants
-//! 1. Bookkeeping comes first, and callbacks last. Whoever makes work for a level leaves its counter out of bounds and
-//!    gets a [`Wakeups`], which it passes to `run_wakeups` when all levels are in order.
-//! 2. One thread at a time is the *worker* of a tracker, and looks for more work before it leaves. Others leave theirs
-//!    to it. So a callback may use the tracker without recursion.
+//! 1. A call finishes its accounting at all levels before it runs any callback. Until then, a level with pending work
+//!    stays out of bounds, and the call carries a [`Wakeups`] value that it must pass to `run_wakeups`.
+//! 2. A tracker has at most one notifier. Other threads, and calls from its own callbacks, only update the bounds and
+//!    return. The notifier gives up its role and checks for more work in one critical section of the tracker's lock, so
+//!    it cannot miss what they have left.
 
 use super::callback::call_host;
 use super::keys::ADMIT;
@@ -18,7 +23,7 @@ use crate::sync::{self, MutexGuard, Ordering::*, tsan};
 use crate::usage::counter::{Interest, Wakeups};
 use crate::usage::tracker::{Locked, Usage};
 
-/// A tracker at the moment when its counter was exact.
+/// The exact usage and the pending work of a tracker, at the moment when its bounds were updated.
 pub(in crate::usage) struct Snapshot {
     pub usage: i64,
     /// The ticket of the next request to try.
@@ -26,7 +31,8 @@ pub(in crate::usage) struct Snapshot {
 }
 
 impl Shared<Usage> {
-    /// Does what changes have left to their caller at this tracker and its parents. It runs code of the host.
+    /// If `wakeups` says so, runs the wake-ups of this tracker and all parents. That runs the broker's callbacks, so
+    /// the caller must hold no lock.
     #[inline(always)]
     pub(crate) fn run_wakeups(&self, wakeups: Wakeups) {
         if wakeups == Wakeups::Needed {
@@ -37,14 +43,15 @@ impl Shared<Usage> {
     #[cold]
     #[inline(never)]
     fn run_wakeups_up_to_root(&self) {
-        // What one level leaves for its parents, the next steps do.
+        // A level's result only concerns its parents, which this loop reaches next anyway.
         self.path().for_each(|level| _ = level.run_wakeups_here());
     }
 
-    /// Returns the service that this has made necessary at the parents.
+    /// Runs the wake-ups of this level alone. Returns whether its parents now need theirs, for example after a grant.
     pub(in crate::usage) fn run_wakeups_here(&self) -> Wakeups {
         let (counter, mut for_parents) = (&self.counter, Wakeups::NotNeeded);
-        // The order of calls that stay in different shards would be hidden from ThreadSanitizer.
+        // Under ThreadSanitizer, allocate no shards, because it could not see the order of calls that use different
+        // ones.
         if counter.is_contended.load(Relaxed)
             && counter.is_contended.swap(false, Relaxed)
             && !tsan::is_active()
@@ -57,7 +64,8 @@ impl Shared<Usage> {
         }
         let mut locked = self.lock();
         loop {
-            // Before this thread settles. The thread that has queued the request finds no need for service after that, and leaves.
+            // Tell the groups before updating the bounds. Once those are valid, the thread that queued the request sees
+            // no need for wake-ups, so nobody else would announce it.
             while std::mem::take(&mut locked.has_unannounced_request) {
                 drop(locked);
                 self.announce_request();
@@ -75,7 +83,8 @@ impl Shared<Usage> {
             locked.notifier = Some(sync::thread_number());
             if let Some(report) = report {
                 locked.listener_sequence += 1;
-                // Here too: while other threads keep changing the percentage, this one does not leave the loop.
+                // Start the timer here as well as after the loop, because this thread stays in the loop for as long as
+                // other threads keep changing the percentage.
                 self.unlock_and_start_timer(locked);
                 for_parents |= self.before_callback();
                 call_host(report);
@@ -106,7 +115,7 @@ impl Shared<Usage> {
         }
     }
 
-    /// Tries again for a request that is queued here.
+    /// Retries a request that is queued here. It releases the tracker's lock meanwhile, and returns the new guard.
     fn retry<'a>(
         &'a self,
         mut locked: MutexGuard<'a, Locked>,
@@ -121,8 +130,9 @@ impl Shared<Usage> {
         let (ending, wakeups) =
             self.with_origin_pinned(locked, request, |request| request.attempt(Some(self)));
         let mut locked = self.lock();
-        // While `waking` is set, no other sleeper is woken here. It stays only for a thread that really slept, which clears it
-        // at once. One that was running may be inside a callback of the host, and would hold up all sleepers.
+        // While `waking` is set, no other sleeping thread is woken here. Leave it set only if the thread was really
+        // asleep, because it then clears the field as soon as it runs. A thread that was awake may be inside a slow
+        // callback, and would hold up all the others.
         if ending != Ending::WokeThread
             && let Some(waiters) = locked.waiters.get_mut()
         {
@@ -131,7 +141,8 @@ impl Shared<Usage> {
         (locked, wakeups)
     }
 
-    /// Replaces the listener, and waits for a call of the old one on another thread.
+    /// Replaces the listener. If another thread is running the old one, this waits for that call to return, so that the
+    /// broker can then free whatever the listener uses.
     pub(in crate::usage) fn set_listener(&self, listener: Option<Listener>) -> Wakeups {
         let mut locked = self.lock();
         let old = std::mem::replace(&mut locked.listener, listener);
@@ -151,7 +162,7 @@ impl Shared<Usage> {
         wakeups
     }
 
-    /// Lets one level look at the clock, as the host will do regularly from now on.
+    /// Checks this level for a stall, and records that the broker calls `tick`, on which the level relies from now on.
     pub(in crate::usage) fn tick_level(&self) -> Wakeups {
         let mut locked = self.lock();
         locked.has_ticks = true;
@@ -163,8 +174,9 @@ impl Shared<Usage> {
 }
 
 impl Usage {
-    /// Settles the levels that this thread has yet to serve. Its callback may read them, or wait for a thread that sleeps there:
-    /// without an alarm, that thread would wait for this one in turn.
+    /// Refreshes the levels whose wake-ups this thread has yet to run, before it enters a callback. The callback may
+    /// read their percentages, or wait for a thread that sleeps at one of them. That would deadlock, so this sets a
+    /// sleeping thread's alarm, which makes it run the wake-ups itself.
     pub(super) fn before_callback(&self) -> Wakeups {
         let mut wakeups = Wakeups::NotNeeded;
         for level in self.levels().filter(|level| level.counter.needs_wakeups()) {
@@ -178,13 +190,16 @@ impl Usage {
         wakeups
     }
 
-    /// Settles, and leaves the work that this finds to a `run_wakeups`. `refused`: the bytes of a reservation that has just failed.
+    /// Brings the fairness state and the cached percentage up to date, for a caller that cannot run callbacks yet. It
+    /// leaves the bounds invalid, so that the next `run_wakeups` does any work that was found. `refused` is the size of
+    /// a reservation that has just failed.
     pub(in crate::usage) fn refresh(&self, locked: &mut Locked, refused: Option<i64>) -> (Snapshot, Wakeups) {
         (self.update_bounds(locked, refused), self.counter.force_wakeups())
     }
 
-    /// Makes the counter exact, with the bounds that waiters and listener need. Only a thread that does the work which this
-    /// finds, or knows that a worker will, may leave it at that.
+    /// Selects the next request to retry, and sets the bounds that the requests and the listener need. Valid bounds
+    /// tell other threads that there is nothing to do, so the caller must do the work itself, or know that the notifier
+    /// will. Any other caller uses `refresh`.
     fn update_bounds(&self, locked: &mut Locked, refused: Option<i64>) -> Snapshot {
         let mut next = None;
         let usage = self.counter.set_bounds(|usage| {

@@ -1,4 +1,4 @@
-//! The steps of bindings that count in the memory of a tracker, as Java does.
+//! Models of language bindings that count directly in a tracker's memory, as Java does.
 //!
 //! Loom cannot run Java, so these models imitate `Counter.java` and `Lifetime.java`, and call the real tracker
 //! wherever Java calls native code. Keep them in step with those classes. `UsageTrackerTest`, `IsFullTest` and
@@ -28,8 +28,8 @@ fn count_in_binding(usage: &Shared<Usage>, change: i64) -> bool {
     (suits_shard || !is_within) && usage.follow(total, change, false)
 }
 
-/// Two threads count like a binding, and publish each change of the percentage. Then one of them makes a call that reports
-/// nothing, but may settle the tracker before the other one has looked at the bounds.
+/// Two threads count as a binding does, and publish each change of the percentage. One of them then runs `call`, which
+/// reports no change, but may update the bounds before the other thread has checked them.
 fn bindings_publish(
     preemptions: usize,
     limit: i64,
@@ -97,8 +97,9 @@ fn java_notices_a_limit_that_is_lowered_during_a_count() {
     });
 }
 
-/// Java's `close`, while another thread makes room for a request: at the parent, or at the tracker itself. The child is closed
-/// but not freed, so that `close` alone waits for no visitor.
+/// Models Java's `close` while another thread raises the limit that blocks a request, at the parent or at the tracker
+/// itself. The tracker has a child that is not freed, so the native `close` does not wait for pins, and `clear_closed`
+/// has to.
 #[test]
 fn a_closed_tracker_is_cleared_while_its_request_is_tried() {
     for limits in [[4, 0], [0, 4]] {

@@ -1,4 +1,4 @@
-//! Counts, credit and limits, while nobody waits.
+//! Models of counting, precharge and limits, without waiting requests.
 
 use super::*;
 
@@ -35,7 +35,7 @@ fn the_thread_that_reaches_the_limit_sees_it() {
     });
 }
 
-/// Both threads have seen contention, and each uses the shards as soon as it has any.
+/// Both threads have detected contention, and each uses the shards as soon as its own `allocate` returns.
 #[test]
 fn two_threads_allocate_the_shards() {
     model(1, || {
@@ -53,7 +53,7 @@ fn two_threads_allocate_the_shards() {
     });
 }
 
-/// The usage stays below 10 %, but not `total`.
+/// The usage stays below 10 %, while the precharge takes `total` above that.
 #[test]
 fn precharge_is_not_mistaken_for_usage() {
     model(2, || {

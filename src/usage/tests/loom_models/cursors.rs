@@ -1,4 +1,4 @@
-//! The pages of cursors, and the bytes that they abandon.
+//! Models of the reservations that cursors make for pages, and of the bytes that they abandon.
 
 use super::*;
 
@@ -32,7 +32,7 @@ fn two_pages_leave_the_last_memory() {
     });
 }
 
-/// One thread abandons room while the request that waits for it is cancelled, and both threads collect.
+/// One thread abandons bytes while another cancels the request that waits for them, and both then try to release them.
 #[test]
 fn abandoned_bytes_are_released_once() {
     model(1, || {
@@ -53,7 +53,7 @@ fn abandoned_bytes_are_released_once() {
     });
 }
 
-/// One thread abandons room at a tenant that is on the list already, while another one takes it off.
+/// One thread abandons bytes at a tenant that is already on the root's list, while a tick takes the tenant off it.
 #[test]
 fn abandoned_bytes_are_found_by_the_next_tick() {
     model(2, || {
@@ -72,7 +72,8 @@ fn abandoned_bytes_are_found_by_the_next_tick() {
     });
 }
 
-/// Both threads may allocate the waiters, and one frees them if it finds them empty.
+/// Both threads race to allocate the tracker's `Waiters`, and one of them also calls `trim`, which frees them if they
+/// are empty.
 #[test]
 fn a_trim_loses_no_request() {
     model(2, || {

@@ -1,4 +1,4 @@
-//! Futures, and the timer that is their clock.
+//! Models of futures, and of the timer that wakes them to check for a stall.
 //!
 //! A future that is polled during a model is a real one. The others only wait, so their `Pending` request is enough.
 
@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// Notes that a task was woken.
+/// A waker that counts how often it was woken.
 #[derive(Default)]
 struct Task(AtomicU64);
 
@@ -57,7 +57,7 @@ fn a_future_that_moves_to_another_task_sees_its_outcome_or_is_woken() {
     });
 }
 
-/// One thread begins a hold and rings, while the last future is dropped.
+/// One thread releases bytes that get set aside and runs the timer, while the other drops the last future.
 #[test]
 fn the_timer_keeps_no_tracker_without_futures() {
     model(1, || {
@@ -76,7 +76,7 @@ fn the_timer_keeps_no_tracker_without_futures() {
     });
 }
 
-/// One thread only: a model is the one place where no timer runs by itself.
+/// This test has only one thread. It is a loom model because only those builds let a test drive the timer itself.
 #[test]
 fn the_timer_wakes_twice_as_many_futures_each_time() {
     model(1, || {
@@ -92,7 +92,7 @@ fn the_timer_wakes_twice_as_many_futures_each_time() {
     });
 }
 
-/// Another thread takes the free bytes for a moment, while the future answers.
+/// Another thread takes the free bytes for a moment, while the future that the timer woke is being polled.
 #[test]
 fn a_future_that_was_polled_is_woken_again() {
     model(1, || {
@@ -117,7 +117,7 @@ fn a_future_that_was_polled_is_woken_again() {
     });
 }
 
-/// Futures of these sizes that wait at a full tracker of 10 bytes.
+/// Returns a full tracker with a limit of 10 bytes, and the waiting requests of futures with these sizes.
 fn waiting_futures<const N: usize>(sizes: [i64; N], task: &Arc<Task>) -> (Shared<Usage>, [Pending; N]) {
     let usage = tracker(10, None);
     usage.change(10);
@@ -140,7 +140,7 @@ fn a_future_that_leaves_makes_way_for_the_next_one() {
     });
 }
 
-/// The last one is polled while the memory is freed. Nobody polls the others.
+/// The last future is polled while another thread releases the memory. The other two are never polled.
 #[test]
 fn all_futures_that_fit_are_granted_and_woken() {
     model(1, || {
@@ -157,7 +157,8 @@ fn all_futures_that_fit_are_granted_and_woken() {
     });
 }
 
-/// The timer finds nothing to do and stops, while another thread frees memory that is then held for the large future.
+/// The timer finds nothing to do and stops, while another thread releases bytes that get set aside for the large
+/// future.
 #[test]
 fn the_timer_stops_while_no_future_fits_and_starts_again() {
     model(2, || {
@@ -174,7 +175,7 @@ fn the_timer_stops_while_no_future_fits_and_starts_again() {
     });
 }
 
-/// Otherwise each period would take longer with each queue that has ever had a hold.
+/// If trackers stayed in the timer's map, every queue that has ever set bytes aside would slow down each period.
 #[test]
 fn the_timer_watches_only_trackers_that_wait_for_the_clock() {
     model(1, || {

@@ -1,4 +1,5 @@
-//! What no order of the threads' steps may break. Loom reports a thread that sleeps forever as a deadlock.
+//! Loom models, which check the tracker's invariants under different interleavings of its threads. A missed wake-up
+//! leaves a thread asleep, which loom reports as a deadlock.
 
 mod bindings;
 mod counting;
@@ -11,10 +12,10 @@ use super::*;
 use crate::sync::{PROCESSOR, TICK};
 use loom::thread::{self, JoinHandle};
 
-/// A tracker with this limit has credit for amounts up to 5.
+/// With this limit, a tracker's shards take changes of up to 5 bytes.
 const BIG: i64 = 90;
 
-/// Tries all orders with so many preemptions, or as many as `LOOM_MAX_PREEMPTIONS` says.
+/// Runs `body` in all interleavings with up to this many preemptions. `LOOM_MAX_PREEMPTIONS` overrides the number.
 fn model(preemptions: usize, body: impl Fn() + Send + Sync + 'static) {
     let mut builder = loom::model::Builder::new();
     builder.preemption_bound = builder.preemption_bound.or(Some(preemptions));
@@ -22,7 +23,7 @@ fn model(preemptions: usize, body: impl Fn() + Send + Sync + 'static) {
     builder.check(body);
 }
 
-/// A tracker of `BIG` with credit for both processors, and a usage of 2.
+/// Returns a tracker in sharded mode, with a limit of `BIG`, a usage of 2, and precharge for both CPUs.
 fn sharded_tracker() -> Shared<Usage> {
     let usage = tracker(BIG, None);
     usage.counter.shards.allocate();
@@ -34,7 +35,7 @@ fn sharded_tracker() -> Shared<Usage> {
     usage
 }
 
-/// Runs a part of a model as if on this processor.
+/// Runs `part` as if the thread were on the CPU with this number.
 fn on<T>(number: usize, part: impl FnOnce() -> T) -> T {
     let before = PROCESSOR.with(|processor| processor.replace(number));
     let result = part();
@@ -51,7 +52,7 @@ fn spawn(
     thread::spawn(move || on(number, || part(&usage)))
 }
 
-/// Requests are old as soon as they exist.
+/// Advances the clock by a second whenever it is read, so that every short timeout has expired when it is checked.
 fn let_time_run() {
     TICK.set(Duration::from_secs(1));
 }

@@ -24,7 +24,7 @@ fn is_full_in_steps(usage: &Usage) -> bool {
     usage.first_possibly_full().is_some_and(Usage::is_full)
 }
 
-/// Returns the lowest of so many levels, all but the root without a limit.
+/// Builds a chain of `levels` trackers that starts with `root`, and returns the leaf. Only the root has a limit.
 fn leaf_of(root: &Shared<Usage>, levels: usize) -> Shared<Usage> {
     (1..levels).fold(root.clone(), |parent, _| tracker(0, Some(&parent)))
 }
