@@ -31,7 +31,7 @@ impl History {
     /// burst, occasional inserts remove too few keys. If no message has arrived since the last call, or for a window,
     /// it also frees the memory that is kept for the next burst.
     pub fn gc(&mut self, now: i64, max: usize) -> Cleaned {
-        let (deadline, end) = (self.deadline(now), self.log.end());
+        let (deadline, end) = (self.deadline(now), self.log.end_marker());
         let is_idle =
             self.end_at_gc.replace(end) == Some(end) || (self.window > 0 && self.latest <= deadline);
         self.set_time(now);

@@ -71,8 +71,8 @@ impl History {
     /// # Ok::<(), queuecore::Error>(())
     /// ```
     pub fn purge(&mut self, position: &mut Position) -> Option<Record> {
-        let end = *position.0.get_or_insert_with(|| self.log.end());
-        let first = self.next(None).filter(|first| self.log.rank(*first) <= self.log.rank(end))?;
+        let end = *position.0.get_or_insert_with(|| self.log.end_marker());
+        let first = self.next(None).filter(|first| self.log.sort_key(*first) <= self.log.sort_key(end))?;
         let record = self.record(first);
         self.erase(first).ok().and(record)
     }

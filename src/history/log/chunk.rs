@@ -23,7 +23,7 @@ pub(super) struct SparseRow {
     is_live: bool,
 }
 
-fn position(rows: &[SparseRow], place: u32) -> usize {
+fn index_of(rows: &[SparseRow], place: u32) -> usize {
     rows.partition_point(|row| row.place > place)
 }
 
@@ -37,7 +37,7 @@ impl Chunk {
     pub(super) fn key(&self, place: u32) -> Option<&Key> {
         match self {
             Chunk::Dense(dense) => Some(dense.key(place)),
-            Chunk::Sparse(rows) => rows.get(position(rows, place)).map(|row| &row.key),
+            Chunk::Sparse(rows) => rows.get(index_of(rows, place)).map(|row| &row.key),
         }
     }
 
@@ -46,7 +46,7 @@ impl Chunk {
         match self {
             Chunk::Dense(dense) => Some(dense.row(place)),
             Chunk::Sparse(rows) => {
-                let SparseRow { key, value, inserted_at, is_live, .. } = *rows.get(position(rows, place))?;
+                let SparseRow { key, value, inserted_at, is_live, .. } = *rows.get(index_of(rows, place))?;
                 Some(Row { key, value, inserted_at, is_live })
             }
         }
@@ -77,7 +77,7 @@ impl Chunk {
     }
 
     /// Whether it has any records, and whether it has live ones.
-    pub(super) fn contents(&self) -> (bool, bool) {
+    pub(super) fn occupancy(&self) -> (bool, bool) {
         match self {
             Chunk::Dense(dense) => (dense.len > 0, dense.live_len > 0),
             Chunk::Sparse(rows) => (!rows.is_empty(), rows.iter().any(|row| row.is_live)),
@@ -89,7 +89,7 @@ impl Chunk {
         match self {
             Chunk::Dense(dense) => dense.erase(place),
             Chunk::Sparse(rows) => {
-                let at = position(rows, place);
+                let at = index_of(rows, place);
                 rows[at].is_live = false;
             }
         }
@@ -100,7 +100,7 @@ impl Chunk {
             Chunk::Dense(dense) if dense.is_live(place) => dense.remove_live(place),
             Chunk::Dense(dense) => dense.remove_remembered(place),
             Chunk::Sparse(rows) => {
-                let at = position(rows, place);
+                let at = index_of(rows, place);
                 rows.remove(at);
                 moves.add((rows.len() - at) as u32);
                 if rows.len() <= rows.capacity() / 2 {

@@ -10,9 +10,9 @@ use allocator_api2::{boxed::Box, vec::Vec};
 /// Windows are shorter than this many ticks: a quarter of what a chunk can tell apart.
 const MAX_WINDOW_TICKS: u64 = 1 << 30;
 /// The most records of a thin chunk.
-const MAX_THIN: u32 = 64;
+const MAX_THIN_RECORDS: u32 = 64;
 /// Cleanup prefetches buckets this many records ahead, and keys twice as many.
-const AHEAD: usize = 8;
+const PREFETCH_DISTANCE: usize = 8;
 
 pub(super) type Values = Vec<u64, Heap>;
 
@@ -26,7 +26,7 @@ struct Record {
 
 /// The states of 64 places. A place with neither bit has no record.
 #[derive(Clone, Copy, Default)]
-struct States {
+struct StateBits {
     live: u64,
     remembered: u64,
 }
@@ -43,13 +43,13 @@ pub(super) struct Dense {
     tick_log2: u32,
     base: i64,
     /// `look_ahead` has passed on the keys before this place.
-    looked_at: u32,
+    prefetched_until: u32,
     /// `gc` has visited the live records before this place.
-    visited: u32,
+    gc_visited_until: u32,
     records: Vec<Record, Heap>,
     /// One value per place, or none if no record needs its value.
     values: Values,
-    states: [States; MAX_ROWS as usize / 64],
+    states: [StateBits; MAX_ROWS as usize / 64],
 }
 
 impl Dense {
@@ -65,8 +65,8 @@ impl Dense {
             base: 0,
             records,
             values: Vec::new_in(heap.clone()),
-            visited: 0,
-            looked_at: 0,
+            gc_visited_until: 0,
+            prefetched_until: 0,
             states: Default::default(),
         };
         Box::try_new_in(chunk, heap.clone()).map_err(|_| Error::NoMemory)
@@ -80,12 +80,12 @@ impl Dense {
         self.values = values;
         self.states = Default::default();
         (self.len, self.live_len, self.first_remembered) = (0, 0, NONE);
-        (self.looked_at, self.visited) = (0, 0);
+        (self.prefetched_until, self.gc_visited_until) = (0, 0);
         self.tick_log2 = (64 - window.leading_zeros()).saturating_sub(MAX_WINDOW_TICKS.ilog2());
-        let quarter = (MAX_WINDOW_TICKS << self.tick_log2) as i64;
+        let quarter_span = (MAX_WINDOW_TICKS << self.tick_log2) as i64;
         let span = i64::from(u32::MAX) << self.tick_log2;
-        self.base = now.saturating_sub(2 * quarter).min(LATEST - span);
-        (now.saturating_sub(quarter), self.base + span)
+        self.base = now.saturating_sub(2 * quarter_span).min(LATEST - span);
+        (now.saturating_sub(quarter_span), self.base + span)
     }
 
     pub(super) fn capacity(&self) -> u32 {
@@ -93,7 +93,7 @@ impl Dense {
     }
 
     /// The place of the next record that is added.
-    pub(super) fn end(&self) -> u32 {
+    pub(super) fn next_place(&self) -> u32 {
         self.records.len() as u32
     }
 
@@ -105,7 +105,7 @@ impl Dense {
     /// Whether so few records are left that they belong in a sparse chunk.
     #[inline(always)]
     pub(super) fn is_thin(&self) -> bool {
-        self.len <= MAX_THIN && self.len <= self.capacity() / 4
+        self.len <= MAX_THIN_RECORDS && self.len <= self.capacity() / 4
     }
 
     /// Adds a record to a chunk that is not full, and returns its place.
@@ -137,21 +137,25 @@ impl Dense {
     /// covered the first of them. Loads later ones into the cache.
     #[inline(always)]
     pub(super) fn look_ahead(&mut self, count: u32, visit: impl Fn(&Key)) {
-        let from = self.first_remembered.min(MAX_ROWS) as usize + AHEAD;
-        if from < self.looked_at as usize {
+        let from = self.first_remembered.min(MAX_ROWS) as usize + PREFETCH_DISTANCE;
+        if from < self.prefetched_until as usize {
             return;
         }
         for place in from..from + count as usize {
             let Some(record) = self.records.get(place) else { break };
-            prefetch(std::ptr::from_ref(record).wrapping_add(AHEAD));
+            prefetch(std::ptr::from_ref(record).wrapping_add(PREFETCH_DISTANCE));
             visit(&record.key);
-            self.looked_at = place as u32 + 1;
+            self.prefetched_until = place as u32 + 1;
         }
     }
 
     /// The keys that cleanup reaches before those of `look_ahead`.
     pub(super) fn first_keys(&self) -> impl Iterator<Item = &Key> {
-        self.records.iter().skip(self.first_remembered as usize).take(AHEAD).map(|record| &record.key)
+        self.records
+            .iter()
+            .skip(self.first_remembered as usize)
+            .take(PREFETCH_DISTANCE)
+            .map(|record| &record.key)
     }
 
     /// The time of a record; `NEVER` for `NONE`.
@@ -176,8 +180,8 @@ impl Dense {
     #[inline(always)]
     pub(super) fn next(&self, place: u32, wanted: Wanted) -> Option<u32> {
         let (mut word, mut mask) = (place / 64, !0 << (place % 64));
-        while word * 64 < self.end() {
-            let States { live, remembered } = self.states[word as usize];
+        while word * 64 < self.next_place() {
+            let StateBits { live, remembered } = self.states[word as usize];
             let bits = match wanted {
                 Wanted::Live => live,
                 Wanted::Remembered => remembered,
@@ -196,9 +200,9 @@ impl Dense {
         if self.live_len == 0 {
             return false;
         }
-        let next = self.next(self.visited, Wanted::Live);
+        let next = self.next(self.gc_visited_until, Wanted::Live);
         let next = next.filter(|place| *place < self.first_remembered && self.time(*place) <= deadline);
-        next.inspect(|place| self.visited = place + 1).is_some()
+        next.inspect(|place| self.gc_visited_until = place + 1).is_some()
     }
 
     /// A live record becomes a remembered one.

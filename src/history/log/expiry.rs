@@ -18,12 +18,12 @@ pub(super) struct Head {
     oldest_elsewhere: i64,
     pub(super) number: u32,
     /// No earlier chunk has remembered records.
-    is_first: bool,
+    is_known_first: bool,
 }
 
 impl Head {
     pub(super) const NONE: Head =
-        Head { oldest: NEVER, oldest_elsewhere: NEVER, number: NONE, is_first: false };
+        Head { oldest: NEVER, oldest_elsewhere: NEVER, number: NONE, is_known_first: false };
 }
 
 impl Log {
@@ -54,13 +54,13 @@ impl Log {
         let popped = (hash.of(dense.key(place)), join(number, place));
         dense.look_ahead(1, |key| prefetch(hash.of(key)));
         dense.remove_remembered(place);
-        let (is_thin, left) = (dense.is_thin(), dense.len);
+        let (is_thin, remaining) = (dense.is_thin(), dense.len);
         self.head.oldest = dense.time(dense.first_remembered);
         if is_thin && number != self.tail {
-            if left == 0 || number != self.thin {
+            if remaining == 0 || number != self.pending_thin {
                 self.update_chunk(number, moves);
-            } else if left <= 3 {
-                self.prefetch_next_head(left, &|key| prefetch(hash.of(key)));
+            } else if remaining <= 3 {
+                self.prefetch_next_head(remaining, &|key| prefetch(hash.of(key)));
             }
         }
         Some(popped)
@@ -77,10 +77,10 @@ impl Log {
     /// The next head is in no cache. The calls for the last records of this one each load a part of it, so that
     /// none has to wait for all: the chunk, its first keys, and their buckets.
     #[cold]
-    fn prefetch_next_head(&self, left: u32, prefetch_bucket: &dyn Fn(&Key)) {
+    fn prefetch_next_head(&self, remaining: u32, prefetch_bucket: &dyn Fn(&Key)) {
         let next = self.tree.first(0, |summary| summary.oldest != NEVER);
         let Some(dense) = next.and_then(|next| self.dense(next)) else { return };
-        match left {
+        match remaining {
             3 => prefetch(dense),
             2 => dense.first_keys().for_each(|key| prefetch(key)),
             _ => dense.first_keys().for_each(prefetch_bucket),
@@ -96,7 +96,7 @@ impl Log {
 
     /// Makes the remembered record that was inserted first the next one for `pop_expired`. Returns its time.
     pub(in super::super) fn seek_first_remembered(&mut self) -> i64 {
-        if !self.head.is_first || self.head.oldest == NEVER {
+        if !self.head.is_known_first || self.head.oldest == NEVER {
             self.move_head(LATEST);
         }
         self.head.oldest
@@ -112,19 +112,19 @@ impl Log {
     /// Moves the head to the first chunk whose first remembered record is from `deadline` or earlier.
     #[cold]
     fn move_head(&mut self, deadline: i64) {
-        self.release_head();
+        self.write_back_head();
         let number = self.tree.first(0, |summary| summary.oldest <= deadline).unwrap_or(NONE);
         self.make_head(number, deadline == LATEST);
     }
 
-    fn release_head(&mut self) {
+    fn write_back_head(&mut self) {
         self.tree.update(self.head.number, |summary| summary.oldest = self.head.oldest);
     }
 
-    fn make_head(&mut self, number: u32, is_first: bool) {
+    fn make_head(&mut self, number: u32, is_known_first: bool) {
         self.tree.update(number, |summary| summary.oldest = NEVER);
         let oldest = self.tree.nodes.get(number).map_or(NEVER, |node| node.chunk.oldest());
-        self.head = Head { oldest, oldest_elsewhere: self.tree.summary().oldest, number, is_first };
+        self.head = Head { oldest, oldest_elsewhere: self.tree.summary().oldest, number, is_known_first };
     }
 
     /// Notes the time of a chunk's first remembered record.
@@ -133,12 +133,12 @@ impl Log {
             self.head.oldest = oldest;
         } else if oldest != NEVER && !self.has_expired(oldest) {
             // It leaves before all others. So acknowledgements in an old backlog need no search.
-            self.release_head();
+            self.write_back_head();
             self.make_head(number, false);
         } else {
             self.tree.update(number, |summary| summary.oldest = oldest);
             self.head.oldest_elsewhere = self.tree.summary().oldest;
-            self.head.is_first = false;
+            self.head.is_known_first = false;
         }
     }
 }

@@ -61,12 +61,12 @@ pub(super) struct Log {
     /// That of the newest chunk. Its low half is never 0, so that 0 is no entry.
     generation: u64,
     /// The tail accepts records from the first time to the second.
-    tail_times: (i64, i64),
+    tail_clock_range: (i64, i64),
     /// New records go to this chunk.
     tail: u32,
     /// The chunk that became thin last. Most often it is about to be empty, so it is compacted only when
     /// another one follows.
-    thin: u32,
+    pending_thin: u32,
     tree: Tree,
     first_live: u32,
     /// Remembered records keep their values.
@@ -129,9 +129,9 @@ impl Log {
             live_len: 0,
             // In tests, the low half starts again early.
             generation: if cfg!(test) { u64::from(u32::MAX) - 100 } else { 1 },
-            tail_times: (0, 0),
+            tail_clock_range: (0, 0),
             tail: NONE,
-            thin: NONE,
+            pending_thin: NONE,
             tree: Tree::new(heap),
             first_live: NONE,
             remembers_values: false,
@@ -181,13 +181,13 @@ impl Log {
 
     // ------------------------------------------------------------------------------------------------ new records
 
-    /// Adds a record from `now` or earlier. `stored` is the number of all records.
+    /// Adds a record from `now` or earlier. `log_len` is the number of all records.
     #[inline(always)]
-    pub(super) fn push(&mut self, row: &Row, now: i64, stored: u32, moves: &mut Moves) -> Result<Entry> {
-        let is_in_time = self.tail_times.0 <= now && now <= self.tail_times.1;
+    pub(super) fn push(&mut self, row: &Row, now: i64, log_len: u32, moves: &mut Moves) -> Result<Entry> {
+        let is_in_range = self.tail_clock_range.0 <= now && now <= self.tail_clock_range.1;
         let tail = match self.dense_mut(self.tail) {
-            Some(tail) if is_in_time && !tail.is_full() => tail,
-            _ => self.open_tail(now, stored, moves)?,
+            Some(tail) if is_in_range && !tail.is_full() => tail,
+            _ => self.open_tail(now, log_len, moves)?,
         };
         let place = tail.push(row);
         if row.is_live {
@@ -207,17 +207,17 @@ impl Log {
 
     /// The next record starts a new chunk.
     pub(super) fn seal_tail(&mut self) {
-        self.tail_times = (i64::MAX, i64::MIN);
+        self.tail_clock_range = (i64::MAX, i64::MIN);
     }
 
     #[cold]
-    fn open_tail(&mut self, now: i64, stored: u32, moves: &mut Moves) -> Result<&mut Dense> {
+    fn open_tail(&mut self, now: i64, log_len: u32, moves: &mut Moves) -> Result<&mut Dense> {
         // If the clock jumps back and forth, chunks of a few records are small ones.
         let was_full = self.dense(self.tail).is_some_and(Dense::is_full);
-        let rows = if was_full { (stored / CHUNKS_PER_LOG).next_multiple_of(MIN_ROWS) } else { MIN_ROWS };
+        let rows = if was_full { (log_len / CHUNKS_PER_LOG).next_multiple_of(MIN_ROWS) } else { MIN_ROWS };
         self.close_tail(moves);
         let (mut dense, values) = self.spares.take(rows.clamp(MIN_ROWS, MAX_ROWS))?;
-        self.tail_times = dense.reset(values, now, self.window);
+        self.tail_clock_range = dense.reset(values, now, self.window);
         self.generation += if self.generation as u32 == u32::MAX { 2 } else { 1 };
         self.tail = self.tree.push(self.generation, Chunk::Dense(dense))?;
         if self.first_live == NONE {
@@ -296,7 +296,7 @@ impl Log {
         };
         let key = *dense.key(place);
         dense.remove_live(place);
-        if (dense.live_len == 0 || (dense.is_thin() && number != self.thin)) && number != self.tail {
+        if (dense.live_len == 0 || (dense.is_thin() && number != self.pending_thin)) && number != self.tail {
             self.update_chunk(number, moves);
         }
         self.live_len -= 1;
@@ -320,7 +320,7 @@ impl Log {
     #[cold]
     fn update_chunk(&mut self, number: u32, moves: &mut Moves) {
         let Some(Node { chunk, .. }) = self.tree.nodes.get(number) else { return };
-        let (has_records, has_live) = chunk.contents();
+        let (has_records, has_live) = chunk.occupancy();
         self.set_oldest(number, chunk.oldest());
         if number == self.tail {
             return;
@@ -331,16 +331,16 @@ impl Log {
                 if !has_live && !self.remembers_values {
                     self.spares.recycle_values(dense);
                 }
-                if dense.is_thin() && number != self.thin {
+                if dense.is_thin() && number != self.pending_thin {
                     self.compact_thin(moves);
-                    self.thin = number;
+                    self.pending_thin = number;
                 }
             }
         } else {
             self.spares.recycle(self.tree.remove(number));
-            for role in [&mut self.head.number, &mut self.thin] {
-                if *role == number {
-                    *role = NONE;
+            for reference in [&mut self.head.number, &mut self.pending_thin] {
+                if *reference == number {
+                    *reference = NONE;
                 }
             }
         }
@@ -350,17 +350,17 @@ impl Log {
     }
 
     fn compact_thin(&mut self, moves: &mut Moves) {
-        let node = self.tree.nodes.get_mut(replace(&mut self.thin, NONE));
+        let node = self.tree.nodes.get_mut(replace(&mut self.pending_thin, NONE));
         if let Some(dense) = node.and_then(|node| node.chunk.compact(moves)) {
             self.spares.recycle(dense);
         }
     }
 
-    /// Frees the memory that is kept for more records. `stored` is the number of all records.
-    pub(super) fn trim(&mut self, stored: u32, moves: &mut Moves) {
+    /// Frees the memory that is kept for more records. `log_len` is the number of all records.
+    pub(super) fn trim(&mut self, log_len: u32, moves: &mut Moves) {
         // A tail that is small for this log stays, or each pause between messages would start a new chunk.
-        let small = MIN_ROWS.max(stored / (CHUNKS_PER_LOG / 2));
-        let is_wasteful = |tail: &Dense| tail.len == 0 || (tail.is_thin() && tail.capacity() > small);
+        let max_kept_rows = MIN_ROWS.max(log_len / (CHUNKS_PER_LOG / 2));
+        let is_wasteful = |tail: &Dense| tail.len == 0 || (tail.is_thin() && tail.capacity() > max_kept_rows);
         if self.dense(self.tail).is_some_and(is_wasteful) {
             self.close_tail(moves);
         }

@@ -37,13 +37,13 @@ impl Spares {
     pub(super) fn recycle(&mut self, chunk: Chunk) {
         if let Chunk::Dense(mut dense) = chunk {
             self.recycle_values(&mut dense);
-            keep(&mut self.chunks, dense, |dense| dense.capacity() as usize);
+            keep_or_free(&mut self.chunks, dense, |dense| dense.capacity() as usize);
         }
     }
 
     pub(super) fn recycle_values(&mut self, dense: &mut Dense) {
         if let Some(values) = dense.take_values() {
-            keep(&mut self.values, values, Values::capacity);
+            keep_or_free(&mut self.values, values, Values::capacity);
         }
     }
 
@@ -55,7 +55,7 @@ impl Spares {
 }
 
 /// All spares have one size: that of the latest.
-fn keep<T>(spares: &mut Vec<T, Heap>, spare: T, rows: impl Fn(&T) -> usize) {
+fn keep_or_free<T>(spares: &mut Vec<T, Heap>, spare: T, rows: impl Fn(&T) -> usize) {
     if spares.last().is_some_and(|last| rows(last) != rows(&spare)) {
         spares.clear();
     }

@@ -27,7 +27,7 @@ pub(super) struct Summary {
 impl Summary {
     const EMPTY: Summary = Summary { oldest: NEVER, has_live: false };
 
-    fn and(self, other: Summary) -> Summary {
+    fn combine(self, other: Summary) -> Summary {
         Summary { oldest: self.oldest.min(other.oldest), has_live: self.has_live | other.has_live }
     }
 }
@@ -77,20 +77,20 @@ impl Tree {
     /// The first chunk after a generation that is wanted. A subtree must be wanted if, and only if, one of
     /// its chunks is.
     pub(super) fn first(&self, after: u64, is_wanted: impl Fn(Summary) -> bool) -> Option<u32> {
-        self.first_below(self.root, after, &is_wanted)
+        self.first_in_subtree(self.root, after, &is_wanted)
     }
 
-    fn first_below(&self, top: u32, after: u64, is_wanted: &impl Fn(Summary) -> bool) -> Option<u32> {
+    fn first_in_subtree(&self, top: u32, after: u64, is_wanted: &impl Fn(Summary) -> bool) -> Option<u32> {
         let node = self.nodes.get(top).filter(|node| is_wanted(node.subtree))?;
         // A change to the chunk that is found reads both children of its ancestors.
         self.nodes.get(node.children[NEWER]).inspect(|newer| prefetch(&newer.subtree));
         if node.generation > after {
-            let older = self.first_below(node.children[OLDER], after, is_wanted);
+            let older = self.first_in_subtree(node.children[OLDER], after, is_wanted);
             if older.is_some() || is_wanted(node.own) {
                 return older.or(Some(top));
             }
         }
-        self.first_below(node.children[NEWER], after, is_wanted)
+        self.first_in_subtree(node.children[NEWER], after, is_wanted)
     }
 
     /// Adds a chunk for live records after all others, and returns its number.
@@ -121,14 +121,14 @@ impl Tree {
             self.unlink(number);
         } else {
             // The next chunk has one child at most. It leaves its own place, and takes that of this one.
-            let next = self.outermost(newer, OLDER);
-            self.unlink(next);
+            let successor = self.outermost(newer, OLDER);
+            self.unlink(successor);
             let Node { children, subtree, height, .. } = self.nodes[number];
-            (self.nodes[next].subtree, self.nodes[next].height) = (subtree, height);
-            self.replace(number, next);
-            self.link(next, OLDER, children[OLDER]);
-            self.link(next, NEWER, children[NEWER]);
-            self.repair(next);
+            (self.nodes[successor].subtree, self.nodes[successor].height) = (subtree, height);
+            self.replace(number, successor);
+            self.link(successor, OLDER, children[OLDER]);
+            self.link(successor, NEWER, children[NEWER]);
+            self.repair(successor);
         }
         if number == self.last {
             self.last = self.outermost(self.root, NEWER);
@@ -212,7 +212,7 @@ impl Tree {
         let (older, newer) = (self.subtree(older), self.subtree(newer));
         let node = &mut self.nodes[number];
         node.height = older.0.max(newer.0) + 1;
-        node.subtree = node.own.and(older.1).and(newer.1);
+        node.subtree = node.own.combine(older.1).combine(newer.1);
         [older.0, newer.0]
     }
 
