@@ -1,4 +1,30 @@
-//! The usual form of a chunk: arrays with an element for each place, and bits that tell which are in use.
+//! The dense representation of a chunk: append-only arrays indexed by place, and bitmaps for the records' states.
+//!
+//! Nearly all records are in dense chunks, so this layout determines most of the memory per ID. A record uses 20 bytes
+//! for its key and time, and two bits for its state. The 8-byte values are in a separate array, which the log can
+//! release once the chunk has no live records. Erasing or removing a record changes only bitmaps and counters, so the
+//! other records never move.
+//!
+//! # Timestamps
+//! Like a Kafka record batch, a chunk stores one base timestamp and a delta per record. Our deltas have a fixed width
+//! of 32 bits, so that records can be indexed, and their unit depends on the window. That unit, the *tick*, is the
+//! smallest power of two of nanoseconds that makes the window shorter than 2^30 ticks. The time at which the chunk is
+//! opened lies in the middle of the range that the deltas can express:
+//!
+//! ```text
+//!   ticks:  0 (base)        2^30            2^31 (opened)                   2^32 - 1
+//!           |---------------|---------------|-------------------------------|
+//!            over one window <------ values of `now` that allow a push ----->
+//! ```
+//!
+//! An insertion time before `base` is stored as `base`. Unless the window is later extended, that cannot revive an
+//! expired ID, because the log pushes only while `now` is more than a window after `base`, when both times count as
+//! expired.
+//!
+//! # Invariants
+//! 1. Places are assigned in ascending order, and are not reused until `reset`. The arrays never grow.
+//! 2. A place has at most one of its two state bits set. `len`, `live_len` and `first_remembered` match the bitmaps.
+//! 3. Times are rounded up to a whole tick, so rounding never ends a window early.
 
 use super::{LATEST, MAX_ROWS, NEVER, NONE, Row, Wanted};
 use crate::error::{Error, Result};
@@ -7,53 +33,64 @@ use crate::history::index::prefetch;
 use crate::memory::Heap;
 use allocator_api2::{boxed::Box, vec::Vec};
 
-/// Windows are shorter than this many ticks: a quarter of what a chunk can tell apart.
+/// A chunk chooses its time unit (tick) so that the window is shorter than this many ticks. This is a quarter of the
+/// 32-bit range of a stored time, which leaves the rest for the clock to move while the chunk is being filled.
 const MAX_WINDOW_TICKS: u64 = 1 << 30;
-/// The most records of a thin chunk.
+/// A dense chunk with more records than this is never compacted, which bounds the records that one compaction copies.
 const MAX_THIN_RECORDS: u32 = 64;
-/// Cleanup prefetches buckets this many records ahead, and keys twice as many.
+/// Cleanup prefetches the index bucket of the record that is this many places ahead of the one it removes. Finding a
+/// bucket requires hashing the key, so the keys themselves are prefetched twice as far ahead.
 const PREFETCH_DISTANCE: usize = 8;
 
+/// The values that the broker passed to `insert` for the records of one chunk, indexed by place.
 pub(super) type Values = Vec<u64, Heap>;
 
-/// What remains of a message until its window has ended: 20 bytes.
+/// The 20 bytes that a dense chunk stores for every record, live or remembered. This is not the public
+/// `history::Record`, which `scan` returns.
 #[derive(Clone, Copy)]
 struct Record {
     key: Key,
-    /// Ticks since the chunk's `base`.
+    /// The insertion time, in units of 2^`tick_log2` ns since the chunk's `base`, rounded up.
     time: u32,
 }
 
-/// The states of 64 places. A place with neither bit has no record.
+/// The state bitmaps for 64 consecutive places of a chunk. If neither bit of a place is set, its record has been
+/// removed or the place has not been used yet.
 #[derive(Clone, Copy, Default)]
 struct StateBits {
     live: u64,
     remembered: u64,
 }
 
-// The fields that each call needs come first, so that they share cache lines.
+/// A chunk that stores its records in fixed-capacity arrays indexed by place.
+// `repr(C)` keeps the most frequently used fields first, so that they share cache lines.
 #[repr(C)]
 pub(super) struct Dense {
-    /// Records, live and remembered.
+    /// The number of live and remembered records. Unlike `records.len()`, this excludes removed records.
     pub(super) len: u32,
     pub(super) live_len: u32,
-    /// The place of the first remembered record, or `NONE`.
+    /// The lowest place that holds a remembered record, or `NONE`. Cleanup of this chunk continues there.
     pub(super) first_remembered: u32,
-    /// A tick is 2^tick_log2 ns: less than a millionth of the window.
+    /// Stored times are in ticks of 2^`tick_log2` ns. A tick is either 1 ns, which is exact, or at most 2^-29 of the
+    /// window for which the chunk was opened, well within the millionth by which the manual allows a window to end
+    /// late.
     tick_log2: u32,
+    /// The time, in nanoseconds on the broker's clock, from which the records' stored times are counted.
     base: i64,
-    /// `look_ahead` has passed on the keys before this place.
+    /// The place after the last one that `look_ahead` has covered, kept to avoid repeating a prefetch.
     prefetched_until: u32,
-    /// `gc` has visited the live records before this place.
+    /// The place at which `visit_live` resumes, so that `gc` counts each live record at most once.
     gc_visited_until: u32,
+    /// One element per place used so far. Removing a record clears its state bit and leaves its element here.
     records: Vec<Record, Heap>,
-    /// One value per place, or none if no record needs its value.
+    /// One value per element of `records`, or empty once `take_values` has released the array.
     values: Values,
     states: [StateBits; MAX_ROWS as usize / 64],
 }
 
 impl Dense {
-    /// A chunk for `rows` records, without values.
+    /// Allocates an empty chunk with capacity for `rows` records, at most `MAX_ROWS`. Call [`Dense::reset`] before the
+    /// first push, to supply the value array and the time base. Fails with [`Error::NoMemory`].
     pub(super) fn new(rows: u32, heap: &Heap) -> Result<Box<Dense, Heap>> {
         let mut records = Vec::new_in(heap.clone());
         records.try_reserve_exact(rows as usize).map_err(|_| Error::NoMemory)?;
@@ -72,9 +109,12 @@ impl Dense {
         Box::try_new_in(chunk, heap.clone()).map_err(|_| Error::NoMemory)
     }
 
-    /// Empties the chunk, and prepares it for records that are added from `now` on. Returns the first and the
-    /// last time at which one may be added: what is older than `base` must have expired then, since its time
-    /// counts as `base`.
+    /// Empties the chunk, and chooses its time base and time unit for the given `now` and `window`. `values` must be
+    /// empty and have the same capacity as the chunk.
+    ///
+    /// Returns the inclusive range of clock readings during which records may be pushed. After that range, a time would
+    /// not fit in 32 bits. Before it, an unexpired record could be older than `base`, the earliest time that the chunk
+    /// can store.
     pub(super) fn reset(&mut self, values: Values, now: i64, window: i64) -> (i64, i64) {
         self.records.clear();
         self.values = values;
@@ -84,37 +124,44 @@ impl Dense {
         self.tick_log2 = (64 - window.leading_zeros()).saturating_sub(MAX_WINDOW_TICKS.ilog2());
         let quarter_span = (MAX_WINDOW_TICKS << self.tick_log2) as i64;
         let span = i64::from(u32::MAX) << self.tick_log2;
+        // Centre the representable times on `now`, but keep them all below `NEVER`, which means "no record".
         self.base = now.saturating_sub(2 * quarter_span).min(LATEST - span);
         (now.saturating_sub(quarter_span), self.base + span)
     }
 
+    /// Returns how many records can be pushed between two resets. Removing a record does not free its place.
     pub(super) fn capacity(&self) -> u32 {
         self.records.capacity() as u32
     }
 
-    /// The place of the next record that is added.
+    /// Returns the place that the next pushed record will get, which is also the number of places used so far.
     pub(super) fn next_place(&self) -> u32 {
         self.records.len() as u32
     }
 
+    /// Returns whether every place has been used, even if some of the records have since been removed.
     #[inline(always)]
     pub(super) fn is_full(&self) -> bool {
         self.records.len() == self.records.capacity()
     }
 
-    /// Whether so few records are left that they belong in a sparse chunk.
+    /// Returns whether so few records remain that the chunk should be compacted into a sparse one. A sparse record uses
+    /// 40 bytes instead of 20, so compacting at a quarter of the capacity at least halves the memory.
     #[inline(always)]
     pub(super) fn is_thin(&self) -> bool {
         self.len <= MAX_THIN_RECORDS && self.len <= self.capacity() / 4
     }
 
-    /// Adds a record to a chunk that is not full, and returns its place.
+    /// Appends a live or remembered record and returns its place. Never allocates.
+    ///
+    /// # Panics
+    /// If the chunk is full or has no value array.
     #[inline(always)]
     pub(super) fn push(&mut self, row: &Row) -> u32 {
         let place = self.records.len();
-        // This keeps the code that grows vectors out of here.
+        // This assertion lets the compiler omit the reallocation code of the two `Vec::push` calls below.
         assert!(!self.is_full() && self.values.len() != self.values.capacity());
-        // Rounded up, so that the window never ends early.
+        // Round the insertion time up to a whole tick, so that the record's window never ends early.
         let ns = (row.inserted_at.max(self.base) - self.base) as u64 + ((1 << self.tick_log2) - 1);
         self.records.push(Record { key: row.key, time: (ns >> self.tick_log2).min(u32::MAX.into()) as u32 });
         self.values.push(row.value);
@@ -128,13 +175,17 @@ impl Dense {
         place as u32
     }
 
+    /// Returns the key stored at `place`, even if its record has been removed. Panics if the place was never used.
     #[inline(always)]
     pub(super) fn key(&self, place: u32) -> &Key {
         &self.records[place as usize].key
     }
 
-    /// Passes on `count` keys that cleanup will probably reach in a few steps, unless an earlier call has
-    /// covered the first of them. Loads later ones into the cache.
+    /// Calls `visit` with up to `count` keys that cleanup will probably remove soon, so that the caller can prefetch
+    /// their index buckets. Also prefetches the keys that later calls will read.
+    ///
+    /// The keys start `PREFETCH_DISTANCE` places after the first remembered record, and their states are not checked.
+    /// Does nothing if an earlier call has already reached that place, or if the chunk has no remembered record.
     #[inline(always)]
     pub(super) fn look_ahead(&mut self, count: u32, visit: impl Fn(&Key)) {
         let from = self.first_remembered.min(MAX_ROWS) as usize + PREFETCH_DISTANCE;
@@ -149,7 +200,8 @@ impl Dense {
         }
     }
 
-    /// The keys that cleanup reaches before those of `look_ahead`.
+    /// Returns the keys of up to `PREFETCH_DISTANCE` places, starting at the first remembered record. `look_ahead`
+    /// starts beyond these keys, so they need their own prefetch before cleanup enters the chunk.
     pub(super) fn first_keys(&self) -> impl Iterator<Item = &Key> {
         self.records
             .iter()
@@ -158,25 +210,30 @@ impl Dense {
             .map(|record| &record.key)
     }
 
-    /// The time of a record; `NEVER` for `NONE`.
+    /// Returns the insertion time stored at `place`, in nanoseconds. Returns `NEVER` for an unused place or `NONE`, so
+    /// callers can pass `first_remembered` without checking it.
     #[inline(always)]
     pub(super) fn time(&self, place: u32) -> i64 {
         let Some(record) = self.records.get(place as usize) else { return NEVER };
         self.base + (i64::from(record.time) << self.tick_log2)
     }
 
+    /// Returns whether `place` holds a live record. Accepts any place below `MAX_ROWS`, even an unused one.
     #[inline(always)]
     pub(super) fn is_live(&self, place: u32) -> bool {
         self.states[place as usize / 64].live >> (place % 64) & 1 != 0
     }
 
+    /// Returns a copy of the record at `place`, which must hold one. The value is 0 if the chunk's value array has been
+    /// released.
     #[inline]
     pub(super) fn row(&self, place: u32) -> Row {
         let value = self.values.get(place as usize).copied().unwrap_or(0);
         Row { key: *self.key(place), value, inserted_at: self.time(place), is_live: self.is_live(place) }
     }
 
-    /// The first record from a place on.
+    /// Returns the first place at or after `place` that holds a record in the `wanted` state, or `None`. The search
+    /// tests 64 places at a time, so it takes at most 16 steps.
     #[inline(always)]
     pub(super) fn next(&self, place: u32, wanted: Wanted) -> Option<u32> {
         let (mut word, mut mask) = (place / 64, !0 << (place % 64));
@@ -195,7 +252,9 @@ impl Dense {
         None
     }
 
-    /// Visits the next live record before the remembered ones, if there is one from `deadline` or earlier.
+    /// Marks the next live record as visited by `gc`, provided that it precedes all remembered records of the chunk and
+    /// was inserted at or before `deadline`. Returns whether there was such a record. The record stays live: `gc` only
+    /// counts it against its work limit.
     pub(super) fn visit_live(&mut self, deadline: i64) -> bool {
         if self.live_len == 0 {
             return false;
@@ -205,7 +264,7 @@ impl Dense {
         next.inspect(|place| self.gc_visited_until = place + 1).is_some()
     }
 
-    /// A live record becomes a remembered one.
+    /// Changes the record at `place`, which must be live, to remembered.
     #[inline(always)]
     pub(super) fn erase(&mut self, place: u32) {
         self.states[place as usize / 64].live &= !(1 << (place % 64));
@@ -219,6 +278,7 @@ impl Dense {
         self.first_remembered = self.first_remembered.min(place);
     }
 
+    /// Removes the record at `place`, which must be live, without remembering it. No memory is freed.
     #[inline(always)]
     pub(super) fn remove_live(&mut self, place: u32) {
         self.states[place as usize / 64].live &= !(1 << (place % 64));
@@ -226,6 +286,7 @@ impl Dense {
         self.len -= 1;
     }
 
+    /// Removes the record at `place`, which must be remembered, and advances `first_remembered` if it pointed there.
     #[inline(always)]
     pub(super) fn remove_remembered(&mut self, place: u32) {
         let bits = &mut self.states[place as usize / 64].remembered;
@@ -239,7 +300,8 @@ impl Dense {
         }
     }
 
-    /// Takes the values away, if the chunk still has them.
+    /// Detaches and returns the value array, or returns `None` if the chunk has none. Afterwards, all values read as 0,
+    /// and nothing may be pushed until the next `reset`.
     pub(super) fn take_values(&mut self) -> Option<Values> {
         let values = &mut self.values;
         (values.capacity() > 0).then(|| std::mem::replace(values, Vec::new_in(values.allocator().clone())))

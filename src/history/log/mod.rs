@@ -1,26 +1,131 @@
-//! The log: one record per key, in the order of insertion. The number of a record is its handle.
+//! The log, which stores the history's IDs in insertion order.
+//!
+//! A history holds tens of millions of IDs. It has to store them compactly, find the expired ones without scanning, and
+//! release their memory, all without pausing the broker. IDs mostly expire in the order of their arrival, but any ID
+//! can be forgotten early or stay live indefinitely.
+//!
+//! The log is divided into chunks, as a Kafka partition is divided into segments: only the newest chunk is appended to,
+//! so growth never copies records. Unlike Kafka, the log is in memory, removes records individually and in any order,
+//! and has no background cleaner. The broker's own calls do the cleanup in small steps. The log cannot search by key;
+//! the hash index (`../index`) maps each key to its record number.
 //!
 //! ```text
-//!                         tree: finds the next chunk, with live or with expired records      (tree.rs)
-//!          /            /                |                 \
+//!                   tree: finds the next chunk with live or expired records
+//!          /              /                |                 \
 //!   +---------+   +-----------+    +-----------+     +-----------+
-//!   | chunk 7 |   | chunk 2   |    | chunk 9   | ... | chunk 4   |    key and time: 20 bytes each
+//!   | chunk 7 |   | chunk 2   |    | chunk 9   | ... | chunk 4   |    key and time: 20 bytes per record
 //!   +---------+   +-----------+    +-----------+     +-----------+
-//!     sparse        head: cleanup                    | values    |    8 bytes each, while they are needed
-//!                   (expiry.rs)                        tail: new records
+//!     sparse        head: cleanup                    | values    |    8 bytes per record, while needed
+//!                                                      tail: new records
 //!
-//!   record:  chunk number (22 bits) | place (10 bits)              in the index
-//!   entry:   generation (32 bits)   | record (32 bits)             what the host gets
+//!   record number:  chunk number (22 bits)    | place (10 bits)             stored in the index
+//!   entry:          generation (low 32 bits)  | record number (32 bits)     returned to the broker
 //! ```
 //!
-//! # Invariants
-//! - The log and the index have the same records. A record keeps its number for life.
-//! - Only the tail can be empty. A chunk's number is used again with another generation.
-//! - Only the tail and one other dense chunk are thin, unless memory was refused. So memory follows the number
-//!   of records, in whatever order they leave.
-//! - The tree knows which chunks have live records. The tail always counts as one of them.
+//! # Terms
+//! As in the manual (`docs/history.md`), an ID is *live* from its insert until it is *erased*, and then *remembered*
+//! until its *window* ends. Its *key* is its 16-byte form. The log adds these terms:
 //!
-//! `update_chunk` restores them after any change to a chunk. The inlined paths skip it where it would do nothing.
+//! - A **record** is what the log stores for one ID: key, insertion time, value and state. Erasing a record keeps it in
+//!   the log, whereas *removing* deletes it.
+//! - A **chunk** holds the records of up to 1,024 consecutive inserts. Its *chunk number* (`number` in the code) is
+//!   reused after the chunk is freed, and says nothing about order.
+//! - A **place** is a record's offset within its chunk. Chunk number and place form the *record number* (`record`).
+//! - A **generation** is a chunk's 64-bit sequence number. It orders the chunks and is never reused.
+//! - An **entry** ([`Entry`]) is the broker's handle to a record. It includes the generation, so that a stale handle is
+//!   detected when the chunk number has been reused.
+//! - The **tail** is the chunk that receives new records. The **head** is the chunk in which *cleanup*, the removal of
+//!   expired records, is working. The head need not be the oldest chunk, and either one may be absent.
+//! - A **dense** chunk has an array element for every place, and a **sparse** chunk only for its remaining records. A
+//!   dense chunk is **thin** if it is at most a quarter full and has at most 64 records. *Compaction* makes it sparse.
+//! - The **deadline** is `now` minus the window, or `LATEST` if the window is 0. A remembered record inserted at or
+//!   before the deadline has expired. All times are nanoseconds on the broker's clock.
+//!
+//! The rest of `src/history` also calls a record a "message" or a "key", and the broker the "host". In the index and in
+//! [`Moves`], an "entry" is an item stored in a bucket or chunk, not a handle. "Row" in a name means a record, and
+//! `docs/reference.md` calls chunks "blocks". A "segment" in this code is an allocation of the index or of a pool,
+//! never a chunk.
+//!
+//! # Threading
+//! Only one thread at a time uses a history, and that rule covers every item in this module and its submodules. The log
+//! has no locks, atomics or unsafe code of its own.
+//!
+//! # Invariants
+//! 1. Between calls to the history, the log and the index hold the same records. `History` updates both.
+//! 2. A record keeps its record number until it is removed, even if its chunk is compacted.
+//! 3. Only the tail can be empty. The tail is dense, and is the newest chunk.
+//! 4. Only the tail and one other chunk, `pending_thin`, can be thin, unless a compaction failed to allocate. Memory
+//!    use therefore follows the number of records, in whatever order they are removed.
+//! 5. The tree marks exactly the tail and the chunks with live records as `has_live`, and `first_live` is the oldest of
+//!    them. Always marking the tail saves inserts a tree update.
+//!
+//! [`Log::update_chunk`] restores invariants 3 to 5 after a change to a chunk. The inlined fast paths skip that call
+//! where it would do nothing.
+//!
+//! # Why no insert pauses
+//! No insert rehashes the index, copies the log, or scans the records for expired ones. An insert (`History::add` in
+//! `../mod.rs`) takes a fixed maximum number of steps, and each works on one chunk, a few index buckets, or a few paths
+//! through the tree. Some small tables do take linear time; they are listed under the exceptions below.
+//!
+//! The steps are, in order:
+//!
+//! 1. **Cleanup** (`../cleanup.rs`, `expiry.rs`). Two comparisons tell whether a record is due. The insert removes at
+//!    most four, however many have expired, which keeps pace because it adds only one. Finding each takes at most a
+//!    tree search and a scan of one chunk's 16 bitmap words or 64 sparse records.
+//! 2. **Freeing after `clear`** (`../cleanup.rs`). `clear` sets a large log and index aside. During its cleanup, each
+//!    later insert frees one of their chunks or segments.
+//! 3. **Index resizing** (`../index/resize.rs`). The insert splits at most two buckets, and merges at most two pairs
+//!    per record that cleanup removes. Each split or merge moves about nine record numbers. This spreads the work as
+//!    Redis's incremental rehashing does, but linear hashing never allocates a whole new table, and a lookup never has
+//!    to try two.
+//! 4. **Lookup** (`../index/mod.rs`). The insert searches one bucket and, rarely, its overflow chain, and later stores
+//!    the new record number there. A record number leads to its chunk by array indexing, without a tree search.
+//! 5. **Appending** ([`Log::push`]). The record is written to the tail's preallocated arrays. If the tail cannot accept
+//!    it, the insert opens one new chunk and adds one tree node.
+//! 6. **Removing one more record** ([`Log::remove`]), if the new record replaces an older one with the same key, or has
+//!    to be rolled back because the index could not allocate.
+//!
+//! Those steps can cause three kinds of further work:
+//!
+//! - **Tree searches and updates** (`tree.rs`). Each removal or new chunk causes at most a few. They take O(log chunks)
+//!   time, in a tree that never has more than 31 levels.
+//! - **Compaction** (`chunk.rs`). Each removal, and closing the old tail, copies at most 64 records of one chunk.
+//!   [`Moves`] counts these copies together with those of the index. Resizing and all but the first removal of step 1
+//!   are postponed if they might take the insert beyond 256 moves. Compaction does not check that budget.
+//! - **Allocation and freeing.** A dense chunk has arrays of at most 20 KiB and 8 KiB, and an index segment has at most
+//!   2 MiB (`../index/level.rs`). Neither is initialized in advance. Tree nodes and overflow buckets come in segments
+//!   of about 2 KiB and 16 KiB, which are initialized when allocated (`../pool.rs`). Steady traffic reuses its chunks,
+//!   and a change of chunk size frees at most 32 spare chunks and 32 value arrays at once (`spares.rs`).
+//!
+//! ## Exceptions
+//! The worst case of an insert is strictly O(n) in the size of the history, because of the first four items below.
+//! Their constants are small, because they touch only a few words per segment or memory mapping, and no records. The
+//! last two items have no bound that the library can enforce.
+//!
+//! - **A pool's segment table doubles** (`Pool::add` in `../pool.rs`). The table is a `Vec`, so the insert that
+//!   outgrows it copies all of it. The tree's table has 16 bytes per 32 chunks, or about 50 KB for 100 million IDs in
+//!   full chunks. Sparse chunks need more per ID, but the limit of 2^22 chunks caps the copy at 1 MiB. The table for
+//!   the overflow buckets has 16 bytes per 256 of them, or about 30 KB for 100 million IDs.
+//! - **An index level's directory is created and dropped whole** (`../index/level.rs`). Whenever the index has doubled
+//!   or halved, one call initializes a new directory, and one walks an old directory to drop it. A large level has one
+//!   pointer per 2 MiB of buckets, or 512 pointers at 100 million IDs.
+//! - **Freeing after `clear` walks those tables.** `Level::free_one` scans the directory for each segment that it
+//!   frees. The final step drops the old log, which walks the tree's segment table and frees the spare chunks.
+//! - **`Heap::system` keeps its mappings in a sorted array** (`src/memory/regions.rs`). Allocating a large block
+//!   searches the array linearly, and adding or removing a mapping shifts it. A billion IDs need a few hundred
+//!   mappings.
+//! - **Overflow chains are short only on average** (`../index/overflow.rs`). Lookups, removals, splits and merges walk
+//!   a whole chain, which is O(n) if all keys collide. The hash has a random seed by default to prevent that, but is
+//!   not cryptographic (`../hash.rs`). Chains also lengthen while the index cannot allocate memory to grow.
+//! - **The allocator and the kernel add their own latency** (`src/memory`). An insert can take page faults, call
+//!   `mmap`, `madvise`, `munmap` or the broker's allocator, and wait for the lock of a heap shared between threads.
+//!
+//! The same bounds apply to `readmit`, and to each record of `insert_batch` and `restore`. With `max_remembered`,
+//! `restore` has one more linear cost: its list of formerly live records grows by doubling, and one step may discard
+//! any number of stale items from that list (`limit_restored` in `../batch.rs`).
+//!
+//! `../tests.rs` checks the accesses to chunks and overflow buckets, the moves, and the change in allocated bytes per
+//! call. It does not measure the exceptions. `docs/benchmarks.md` has the measured maximum pause.
 
 mod chunk;
 mod dense;
@@ -40,42 +145,53 @@ use spares::Spares;
 use std::mem::replace;
 use tree::{Node, Tree};
 
+/// The number of low bits in a record number that hold the record's place (its offset within the chunk).
 const PLACE_BITS: u32 = 10;
-/// The most records of a chunk. It has fewer while the log is small.
+/// The capacity of the largest chunk, in records. A small log uses smaller chunks to save memory.
 const MAX_ROWS: u32 = 1 << PLACE_BITS;
+/// The capacity of the smallest chunk, in records. Every dense chunk's capacity is a multiple of this.
 const MIN_ROWS: u32 = 64;
-/// A new chunk holds this fraction of all records.
+/// When the tail is full, the next chunk's capacity is the log's record count divided by this number, within
+/// `MIN_ROWS..=MAX_ROWS`. The unused part of the tail thus stays small relative to the log.
 const CHUNKS_PER_LOG: u32 = 64;
-/// The number of no chunk, and of no place.
+/// The sentinel for a missing chunk number or place.
 const NONE: u32 = u32::MAX;
-/// The time of no record.
+/// The sentinel for the insertion time of a missing record. It is later than every deadline, so it never expires.
 const NEVER: i64 = i64::MAX;
-/// No record has a later time.
+/// The latest insertion time that the log can store. Used as a deadline, it makes every remembered record expire.
 pub(super) const LATEST: i64 = NEVER - 1;
 
-// The fields that each call needs come first, so that they share cache lines.
+/// The records of one history, in insertion order and addressed by record number. See the [module documentation](self)
+/// for the terms, the invariants and the threading rule.
+// `repr(C)` keeps the most frequently used fields first, so that they share cache lines.
 #[repr(C)]
 pub(super) struct Log {
     head: Head,
+    /// The number of live records in all chunks.
     pub(super) live_len: u64,
-    /// That of the newest chunk. Its low half is never 0, so that 0 is no entry.
+    /// The generation most recently assigned to a chunk. Values whose low 32 bits are 0 are skipped, so that no entry
+    /// is 0, which means "no entry" in the C API.
     generation: u64,
-    /// The tail accepts records from the first time to the second.
+    /// The inclusive range of `now` in which the tail accepts records, limited by its 32-bit timestamps. `seal_tail`
+    /// makes the range empty to force a new chunk.
     tail_clock_range: (i64, i64),
-    /// New records go to this chunk.
+    /// The number of the chunk that receives new records, or `NONE` if the next push has to open one.
     tail: u32,
-    /// The chunk that became thin last. Most often it is about to be empty, so it is compacted only when
-    /// another one follows.
+    /// The number of the chunk that most recently became thin (nearly empty), or `NONE`. Such a chunk usually empties
+    /// soon, so its compaction is deferred until another chunk becomes thin or `trim` runs.
     pending_thin: u32,
     tree: Tree,
+    /// The number of the oldest chunk that has live records or is the tail, or `NONE`. Caching it saves
+    /// `next_live(None)` a tree search.
     first_live: u32,
-    /// Remembered records keep their values.
+    /// Whether records keep their values after they are erased. Set this before the first push.
     pub(super) remembers_values: bool,
+    /// The deduplication window in nanoseconds. The log uses it only to choose the time resolution of new chunks.
     window: i64,
     spares: Spares,
 }
 
-/// Everything about a record.
+/// A copy of one record, as passed into and out of the log, independent of how its chunk stores it.
 #[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) key: Key,
@@ -84,7 +200,7 @@ pub(super) struct Row {
     pub(super) is_live: bool,
 }
 
-/// The records that a search is for.
+/// Selects which records a search returns, by their state.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wanted {
     Live,
@@ -92,12 +208,13 @@ enum Wanted {
     Any,
 }
 
-/// The chunk number of a record, and its place there.
+/// Splits a record number into its chunk number and its place within that chunk.
 #[inline(always)]
 fn split(record: u32) -> (u32, u32) {
     (record >> PLACE_BITS, record % MAX_ROWS)
 }
 
+/// Builds a record number from a chunk number and a place within that chunk.
 #[inline(always)]
 fn join(number: u32, place: u32) -> u32 {
     number << PLACE_BITS | place
@@ -109,12 +226,13 @@ impl Entry {
         Entry(generation << 32 | u64::from(record))
     }
 
+    /// Returns the low 32 bits of the chunk's generation; an entry does not store the rest.
     #[inline(always)]
     fn generation(self) -> u32 {
         (self.0 >> 32) as u32
     }
 
-    /// What the index holds.
+    /// Returns the entry's record number, as stored in the index. Does not check that the record still exists.
     #[inline(always)]
     pub(super) fn record(self) -> u32 {
         self.0 as u32
@@ -122,12 +240,12 @@ impl Entry {
 }
 
 impl Log {
-    /// An empty log, without memory.
+    /// Creates an empty log with a window of 0. It allocates nothing from `heap` until the first push.
     pub(super) fn new(heap: &Heap) -> Log {
         Log {
             head: Head::NONE,
             live_len: 0,
-            // In tests, the low half starts again early.
+            // Unit tests start just below 2^32, so that they exercise the wraparound of an entry's 32-bit generation.
             generation: if cfg!(test) { u64::from(u32::MAX) - 100 } else { 1 },
             tail_clock_range: (0, 0),
             tail: NONE,
@@ -140,7 +258,8 @@ impl Log {
         }
     }
 
-    /// Makes the log empty, and returns what was in it.
+    /// Empties the log in constant time, and returns its old contents for gradual release by [`Log::free_some`]. The
+    /// log keeps its settings and its generation counter, so old entries do not match new records.
     pub(super) fn take(&mut self) -> Log {
         let Log { generation, remembers_values, window, .. } = *self;
         replace(self, Log { generation, remembers_values, window, ..Log::new(self.spares.heap()) })
@@ -162,7 +281,8 @@ impl Log {
         }
     }
 
-    /// The node of an entry, unless nothing is left of its chunk.
+    /// Returns the tree node of the entry's chunk, or `None` if that chunk has been freed, even if its number has been
+    /// reused. Does not check that the entry's record still exists.
     #[inline(always)]
     fn node_of(&self, entry: Entry) -> Option<&Node> {
         self.tree
@@ -171,7 +291,7 @@ impl Log {
             .filter(|node| node.generation as u32 == entry.generation())
     }
 
-    /// The chunk of an entry, if that is live and the chunk is dense.
+    /// Returns the entry's chunk if the entry refers to a live record and the chunk is dense.
     #[inline(always)]
     fn dense_of_live(&mut self, entry: Entry) -> Option<&mut Dense> {
         let (number, place) = split(entry.record());
@@ -181,7 +301,14 @@ impl Log {
 
     // ------------------------------------------------------------------------------------------------ new records
 
-    /// Adds a record from `now` or earlier. `log_len` is the number of all records.
+    /// Appends a live or remembered record and returns its entry. The caller must add the record to the index.
+    ///
+    /// `row.inserted_at` must not be later than `now`. `log_len` is the number of records in the log, which determines
+    /// the capacity of a new chunk. Records copied by a compaction are counted in `moves`.
+    ///
+    /// # Errors
+    /// If a new chunk is needed, [`Error::NoMemory`], or [`Error::Full`] at the limit of 2^22 chunks. The log then
+    /// holds the same records as before.
     #[inline(always)]
     pub(super) fn push(&mut self, row: &Row, now: i64, log_len: u32, moves: &mut Moves) -> Result<Entry> {
         let is_in_range = self.tail_clock_range.0 <= now && now <= self.tail_clock_range.1;
@@ -198,21 +325,26 @@ impl Log {
         Ok(Entry::new(self.generation, join(self.tail, place)))
     }
 
-    /// Records that are added from now on are for another window.
+    /// Sets the window, in nanoseconds from 0 to `MAX_WINDOW`. If the window changes, the next record starts a new
+    /// chunk, because a chunk's time resolution is chosen for one window. Stored times are not changed.
     pub(super) fn set_window(&mut self, window: i64) {
         if replace(&mut self.window, window) != window {
             self.seal_tail();
         }
     }
 
-    /// The next record starts a new chunk.
+    /// Makes the next push start a new chunk, even if the tail is not full. The current chunk remains the tail until
+    /// then, so this call neither frees nor copies anything.
     pub(super) fn seal_tail(&mut self) {
         self.tail_clock_range = (i64::MAX, i64::MIN);
     }
 
+    /// Closes the current tail, and returns a new, empty one, into which the caller must push a record. After an error,
+    /// the log has no tail, and the next push tries again.
     #[cold]
     fn open_tail(&mut self, now: i64, log_len: u32, moves: &mut Moves) -> Result<&mut Dense> {
-        // If the clock jumps back and forth, chunks of a few records are small ones.
+        // Use the smallest capacity unless the previous tail was filled. Otherwise, a clock that jumps back and forth
+        // would allocate a large chunk for every few records.
         let was_full = self.dense(self.tail).is_some_and(Dense::is_full);
         let rows = if was_full { (log_len / CHUNKS_PER_LOG).next_multiple_of(MIN_ROWS) } else { MIN_ROWS };
         self.close_tail(moves);
@@ -226,6 +358,7 @@ impl Log {
         self.dense_mut(self.tail).ok_or(Error::Internal)
     }
 
+    /// Turns the tail, if there is one, into an ordinary chunk, which is freed if empty and may later be compacted.
     fn close_tail(&mut self, moves: &mut Moves) {
         let tail = replace(&mut self.tail, NONE);
         self.update_chunk(tail, moves);
@@ -233,12 +366,16 @@ impl Log {
 
     // ---------------------------------------------------------------------------------------------------- look up
 
+    /// Returns the key for a record number. The record must exist, as all those in the index do; otherwise, the call
+    /// may return `None` or a wrong key, or panic.
     #[inline(always)]
     pub(super) fn key(&self, record: u32) -> Option<&Key> {
         let (number, place) = split(record);
         self.tree.nodes.get(number)?.chunk.key(place)
     }
 
+    /// Returns a copy of the record with this number. A remembered record's value is 0 unless `remembers_values` is
+    /// set. The record must exist; otherwise, the call may return `None` or a wrong record, or panic.
     #[inline]
     pub(super) fn row(&self, record: u32) -> Option<Row> {
         let (number, place) = split(record);
@@ -246,23 +383,28 @@ impl Log {
         Some(if row.is_live || self.remembers_values { row } else { Row { value: 0, ..row } })
     }
 
+    /// Returns the entry (the broker's handle) for a record number. The record must exist, or the call may panic.
     pub(super) fn entry(&self, record: u32) -> Entry {
         Entry::new(self.tree.nodes[split(record).0].generation, record)
     }
 
+    /// Returns whether `entry` refers to a remembered record, even one that has expired but is not yet removed. Returns
+    /// false for a stale or invalid entry.
     pub(super) fn is_remembered(&self, entry: Entry) -> bool {
         let place = split(entry.record()).1;
         self.node_of(entry).is_some_and(|node| node.chunk.next(place, Wanted::Remembered) == Some(place))
     }
 
+    /// Returns whether `entry` refers to a live record. Returns false for a stale or invalid entry.
     pub(super) fn is_live(&self, entry: Entry) -> bool {
         let place = split(entry.record()).1;
         self.node_of(entry).is_some_and(|node| node.chunk.next(place, Wanted::Live) == Some(place))
     }
 
-    // -------------------------------------------------------------------------------------------- end of messages
+    // ------------------------------------------------------------------------------------------- erase and remove
 
-    /// A live record becomes a remembered one. Returns whether there was one.
+    /// Changes the entry's record from live to remembered, and returns true. Returns false and changes nothing if the
+    /// entry does not refer to a live record. Records copied by a compaction are counted in `moves`.
     #[inline(always)]
     pub(super) fn erase(&mut self, entry: Entry, moves: &mut Moves) -> bool {
         let (number, place) = split(entry.record());
@@ -275,6 +417,7 @@ impl Log {
         true
     }
 
+    /// The slow path of `erase`, which handles records in sparse chunks and rejects entries that are not live.
     #[cold]
     fn erase_sparse(&mut self, entry: Entry, moves: &mut Moves) -> bool {
         if !self.is_live(entry) {
@@ -287,7 +430,9 @@ impl Log {
         true
     }
 
-    /// Removes a record if it is live, and returns its key.
+    /// Removes the entry's live record and returns its key, with which the caller must remove it from the index.
+    /// Returns `None` and changes nothing if the entry does not refer to a live record. Records copied by a compaction
+    /// are counted in `moves`.
     #[inline(always)]
     pub(super) fn remove_live(&mut self, entry: Entry, moves: &mut Moves) -> Option<Key> {
         let (number, place) = split(entry.record());
@@ -303,7 +448,9 @@ impl Log {
         Some(key)
     }
 
-    /// Removes any record, and returns its key.
+    /// Removes a live or remembered record by number, and returns its key. The record must exist, because a stale
+    /// number is not reliably detected. The caller must update the index. Records that are shifted or compacted as a
+    /// result are counted in `moves`.
     #[cold]
     pub(super) fn remove(&mut self, record: u32, moves: &mut Moves) -> Option<Key> {
         let (number, place) = split(record);
@@ -316,7 +463,11 @@ impl Log {
 
     // ----------------------------------------------------------------------------------------------------- memory
 
-    /// After a change to a chunk: tells the tree, and frees what is no longer needed.
+    /// Restores the log's invariants after a change to chunk `number`. Does nothing for `NONE`.
+    ///
+    /// Cleanup is told the time of the chunk's first remembered record. Unless the chunk is the tail, this call also
+    /// updates the tree's `has_live` flag, and releases the chunk if it is empty or its values if no record needs them.
+    /// A chunk that has become thin replaces `pending_thin`, and the chunk that was pending is compacted.
     #[cold]
     fn update_chunk(&mut self, number: u32, moves: &mut Moves) {
         let Some(Node { chunk, .. }) = self.tree.nodes.get(number) else { return };
@@ -349,6 +500,8 @@ impl Log {
         }
     }
 
+    /// Compacts the chunk in `pending_thin`, if any, and clears that field. If the allocation fails, the chunk stays
+    /// dense, and its next `update_chunk` schedules it again.
     fn compact_thin(&mut self, moves: &mut Moves) {
         let node = self.tree.nodes.get_mut(replace(&mut self.pending_thin, NONE));
         if let Some(dense) = node.and_then(|node| node.chunk.compact(moves)) {
@@ -356,9 +509,14 @@ impl Log {
         }
     }
 
-    /// Frees the memory that is kept for more records. `log_len` is the number of all records.
+    /// Frees the memory that an idle log does not need: spare allocations, a tail that is empty or oversized, and the
+    /// unused part of the chunk that awaits compaction. No record is removed.
+    ///
+    /// `log_len` is the number of records in the log. At most two chunks are compacted, and the copied records are
+    /// counted in `moves`.
     pub(super) fn trim(&mut self, log_len: u32, moves: &mut Moves) {
-        // A tail that is small for this log stays, or each pause between messages would start a new chunk.
+        // Keep a non-empty tail whose capacity is small relative to the log. A broker may call `gc` between any two
+        // batches, and starting a new chunk after each such call would increase the memory per ID.
         let max_kept_rows = MIN_ROWS.max(log_len / (CHUNKS_PER_LOG / 2));
         let is_wasteful = |tail: &Dense| tail.len == 0 || (tail.is_thin() && tail.capacity() > max_kept_rows);
         if self.dense(self.tail).is_some_and(is_wasteful) {
@@ -369,7 +527,8 @@ impl Log {
         self.tree.nodes.trim();
     }
 
-    /// Frees a chunk of a log that is no longer needed. Returns whether there was one.
+    /// Frees one chunk of a log that [`Log::take`] has returned, and returns false if no chunk was left. This does not
+    /// maintain the log's invariants, so afterwards the caller may only repeat the call or drop the log.
     pub(super) fn free_some(&mut self) -> bool {
         self.tree.first(0, |_| true).map(|number| self.tree.remove(number)).is_some()
     }
