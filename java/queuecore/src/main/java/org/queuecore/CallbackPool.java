@@ -14,20 +14,20 @@ final class CallbackPool {
     private static final long KEEP_ALIVE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
     private final String threadName;
-    private final int mostThreads;
+    private final int maxThreads;
     private final Queue<Runnable> tasks = new ArrayDeque<>();
     private int threads;
     /** The threads that run no task. Each looks at the queue before it ends. */
     private int idleThreads;
 
-    CallbackPool(String threadName, int mostThreads) {
+    CallbackPool(String threadName, int maxThreads) {
         this.threadName = threadName;
-        this.mostThreads = mostThreads;
+        this.maxThreads = maxThreads;
     }
 
     /** The task must throw nothing but errors of the virtual machine. */
     synchronized void execute(Runnable task) {
-        if (tasks.size() >= idleThreads && threads < mostThreads) {
+        if (tasks.size() >= idleThreads && threads < maxThreads) {
             Daemons.start(threadName, this::work);
             threads++;
             idleThreads++;

@@ -23,7 +23,7 @@ final class Counter {
     private static final int COUNTDOWN = Native.layout(Slots.Layout.COUNTDOWN);
     private static final int PERCENTS = Native.layout(Slots.Layout.PERCENTS);
     private static final int EPOCH = Native.layout(Slots.Layout.EPOCH);
-    private static final int MARKS = Native.layout(Slots.Layout.MARKS);
+    private static final int THRESHOLDS = Native.layout(Slots.Layout.MARKS);
 
     /** The JVM compiles a method handle anew at about its 128th call. */
     private static final int WARM_UP_CALLS = 200;
@@ -55,7 +55,7 @@ final class Counter {
         this.parent = parent;
     }
 
-    void expectFull() {
+    void setMayBeFull() {
         // No write if nothing changes: each count reads this cache line.
         if (!mayBeFull) {
             mayBeFull = true;
@@ -68,7 +68,7 @@ final class Counter {
         limitCopy = bytes == 0 ? Long.MAX_VALUE : bytes;
         Native.setLimit(address, bytes);
         if (Memory.getLong(address + TOTAL) >= limitCopy) {
-            expectFull();
+            setMayBeFull();
         }
     }
 
@@ -82,8 +82,8 @@ final class Counter {
             int mask = Memory.getInt(tracker + (MASK & ~3)) >>> 8 * (MASK & 3) & 0xff;
             long shard = Memory.aligned(Memory.getLong(tracker + SHARDS) + (Processors.current() & mask) * (long) SHARD_STRIDE);
             long old = Memory.getLong(shard);
-            long credit = old - bytes;
-            if (credit >= 0 && credit <= unit * CAPACITY && Memory.compareAndSetLong(shard, old, credit)) {
+            long precharge = old - bytes;
+            if (precharge >= 0 && precharge <= unit * CAPACITY && Memory.compareAndSetLong(shard, old, precharge)) {
                 // Otherwise the library may have emptied the shard just before.
                 try {
                     return Memory.getLong(tracker + UNIT) != unit && Native.checkWords(tracker);
@@ -115,9 +115,9 @@ final class Counter {
     }
 
     private static boolean follow(long tracker, long total, long bytes) {
-        int processor = Native.follow(tracker, total, bytes, false);
-        boolean hasChanged = processor < 0;
-        Processors.setCurrent(hasChanged ? ~processor : processor);
+        int cpu = Native.follow(tracker, total, bytes, false);
+        boolean hasChanged = cpu < 0;
+        Processors.setCurrent(hasChanged ? ~cpu : cpu);
         return hasChanged;
     }
 
@@ -131,11 +131,11 @@ final class Counter {
 
     boolean isBelow(int percent) {
         long tracker = Memory.aligned(address);
-        long possible = Memory.getLong(tracker + PERCENTS);
-        if (percent > (possible & 0xffffffffL)) {
+        long percentRange = Memory.getLong(tracker + PERCENTS);
+        if (percent > (percentRange & 0xffffffffL)) {
             return true;
         }
-        if (percent <= possible >> 32) {
+        if (percent <= percentRange >> 32) {
             return false;
         }
         long usage = percent < 128 ? exactUsage(tracker, percent) : -1;
@@ -164,12 +164,12 @@ final class Counter {
         return bytes > UsageTracker.MAX_BYTES ? 0 : bytes;
     }
 
-    /** The usage, for a question about a mark, or 0 for the percentage itself. Negative if the library has to answer. */
-    private static long exactUsage(long tracker, int mark) {
+    /** The usage, for a question about a threshold, or 0 for the percentage itself. Negative if the library has to answer. */
+    private static long exactUsage(long tracker, int threshold) {
         int epoch = Memory.getInt(tracker + EPOCH);
         long total = Memory.getLong(tracker + TOTAL);
-        boolean isNoted = mark >= 100 || (Memory.getLong(tracker + MARKS + mark / 64 * 8) >>> mark & 1) == 1;
+        boolean isRegistered = threshold >= 100 || (Memory.getLong(tracker + THRESHOLDS + threshold / 64 * 8) >>> threshold & 1) == 1;
         boolean isExact = (epoch & 1) == 0 && Memory.getInt(tracker + EPOCH) == epoch;
-        return isNoted && isExact && total <= UsageTracker.MAX_BYTES ? Math.max(total, 0) : -1;
+        return isRegistered && isExact && total <= UsageTracker.MAX_BYTES ? Math.max(total, 0) : -1;
     }
 }

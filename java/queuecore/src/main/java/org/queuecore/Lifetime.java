@@ -10,7 +10,7 @@ package org.queuecore;
  * <li>A tracker is <i>released</i> once it is closed and all of its children are released. Its bytes are cleared then, and before
  *     its parent is released: otherwise two closing threads would both subtract them.
  * <li>A count that has begun reaches all levels, released or not. So at rest, a parent counts exactly the tracker's usage.
- * <li>A thread that has counted looks at {@link #isReleased} afterwards. Either it sees the flag and calls {@link #clear}, or its
+ * <li>A thread that has counted looks at {@link #isDetached} afterwards. Either it sees the flag and calls {@link #clearIfDetached}, or its
  *     bytes came before the flag, and the closing thread clears them. Until then the parents can be wrong by these bytes.
  * </ol>
  */
@@ -18,7 +18,7 @@ final class Lifetime {
     private final long address;
     private final Lifetime parent;
     private volatile boolean isClosed;
-    private volatile boolean isReleased;
+    private volatile boolean isDetached;
     /** The children that are not released, and 1 until it is closed. The monitor guards it. */
     private int users = 1;
 
@@ -31,8 +31,8 @@ final class Lifetime {
         return isClosed;
     }
 
-    boolean isReleased() {
-        return isReleased;
+    boolean isDetached() {
+        return isDetached;
     }
 
     /** Returns false if it is too late for that. */
@@ -64,18 +64,18 @@ final class Lifetime {
     /** Returns whether that has released the tracker. */
     private synchronized boolean removeUser() {
         if (--users == 0) {
-            isReleased = true;
+            isDetached = true;
             Native.clearClosed(address);
         }
-        return isReleased;
+        return isDetached;
     }
 
     /**
      * Must follow each call that can count. It goes on to the released parents: another thread may have cleared one of them while
      * this thread's bytes were on their way through it.
      */
-    void clear() {
-        for (Lifetime level = this; level != null && level.isReleased; level = level.parent) {
+    void clearIfDetached() {
+        for (Lifetime level = this; level != null && level.isDetached; level = level.parent) {
             synchronized (level) {
                 Native.clearClosed(level.address);
             }

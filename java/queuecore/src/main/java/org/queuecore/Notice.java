@@ -17,7 +17,7 @@ final class Notice extends Request implements Runnable {
 
     @Override
     void wakeOwner() {
-        Notices.ended(this);
+        Notices.pushEnded(this);
     }
 
     /**

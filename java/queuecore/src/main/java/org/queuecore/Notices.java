@@ -17,7 +17,7 @@ import java.util.concurrent.locks.LockSupport;
  * <ol>
  * <li>A notice is pending from before its native request until the pool has it, or its future is done.
  * <li>There is a dispatcher while a notice is pending. The monitor of this class orders its start and its end.
- * <li>{@link #ended} takes no monitor, since it runs below a native frame: see {@link Native}.
+ * <li>{@link #pushEnded} takes no monitor, since it runs below a native frame: see {@link Native}.
  * </ol>
  */
 final class Notices {
@@ -49,7 +49,7 @@ final class Notices {
         PENDING.remove(notice);
     }
 
-    static void ended(Notice notice) {
+    static void pushEnded(Notice notice) {
         do {
             notice.next = ENDED.get();
         } while (!ENDED.compareAndSet(notice.next, notice));
@@ -65,7 +65,7 @@ final class Notices {
                 return;
             }
             try {
-                completeEnded();
+                submitEnded();
                 if (System.nanoTime() - lastSweep >= SWEEP_NANOS) {
                     lastSweep = System.nanoTime();
                     sweep();
@@ -84,14 +84,14 @@ final class Notices {
     }
 
     /** In the order in which they have ended. */
-    private static void completeEnded() {
+    private static void submitEnded() {
         Deque<Notice> oldestFirst = new ArrayDeque<>();
         for (Notice notice = ENDED.getAndSet(null); notice != null; notice = notice.next) {
             oldestFirst.addFirst(notice);
         }
         for (Notice notice : oldestFirst) {
             notice.next = null; // A callback that blocks would keep the trackers of other notices from the garbage collector.
-            complete(notice);
+            submit(notice);
         }
     }
 
@@ -99,12 +99,12 @@ final class Notices {
     private static void sweep() {
         for (Notice notice : PENDING) {
             if (notice.isDue()) {
-                complete(notice);
+                submit(notice);
             }
         }
     }
 
-    private static void complete(Notice notice) {
+    private static void submit(Notice notice) {
         if (PENDING.contains(notice)) {
             POOL.execute(notice);
             PENDING.remove(notice);

@@ -33,16 +33,16 @@ final class Platform {
     }
 
     /** The same for a program file, on a system with these values of {@code os.name} and {@code os.arch}. */
-    static List<String> of(String osName, String osArch, String program) {
+    static List<String> of(String osName, String osArch, String executable) {
         String system = osName.toLowerCase(Locale.ROOT).replace(' ', '-');
-        String processor = osArch.replace("amd64", "x86_64").replace("arm64", "aarch64");
-        String plain = system + "-" + processor;
+        String arch = osArch.replace("amd64", "x86_64").replace("arm64", "aarch64");
+        String plain = system + "-" + arch;
         if (system.startsWith("windows-")) {
             // The name has a version, as in "Windows 11". The released library serves all versions.
-            return List.of(plain, "windows-" + processor);
+            return List.of(plain, "windows-" + arch);
         }
         // A jar that was built for one machine has its library under the plain name, whatever the C library is.
-        return system.equals("linux") && usesMusl(program) ? List.of("linux-musl-" + processor, plain) : List.of(plain);
+        return system.equals("linux") && usesMusl(executable) ? List.of("linux-musl-" + arch, plain) : List.of(plain);
     }
 
     /** Returns the name of the library's file on a platform. */
@@ -54,9 +54,9 @@ final class Platform {
     }
 
     /** The program decides, not the system: Debian can have musl installed, and Alpine can have glibc. */
-    private static boolean usesMusl(String program) {
+    private static boolean usesMusl(String executable) {
         // No channel, since that fails in a thread that has been interrupted.
-        try (RandomAccessFile file = new RandomAccessFile(program, "r")) {
+        try (RandomAccessFile file = new RandomAccessFile(executable, "r")) {
             return dynamicLoader(file).contains("/ld-musl-");
         } catch (IOException | SecurityException e) {
             return false; // glibc is more likely.

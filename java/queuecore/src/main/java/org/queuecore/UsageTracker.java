@@ -69,7 +69,7 @@ public final class UsageTracker implements AutoCloseable {
         Native.checkVersion();
         Preload.once();
         if (parent != null) {
-            parent.counter.expectFull();
+            parent.counter.setMayBeFull();
         }
         long tracker = parent == null ? Native.create() : Native.createChild(parent.address);
         Reference.reachabilityFence(parent);
@@ -170,7 +170,7 @@ public final class UsageTracker implements AutoCloseable {
         if (bytes > MAX_BYTES || bytes < -MAX_BYTES) {
             throw new IllegalArgumentException("bytes is " + bytes + "; it must be at most 2^56");
         }
-        if (lifetime.isReleased()) {
+        if (lifetime.isDetached()) {
             return false;
         }
         boolean hasChanged = false;
@@ -181,8 +181,8 @@ public final class UsageTracker implements AutoCloseable {
             hasChanged |= level.add(bytes);
             level = level.parent;
         } while (level != null);
-        if (lifetime.isReleased()) {
-            lifetime.clear();
+        if (lifetime.isDetached()) {
+            lifetime.clearIfDetached();
         }
         Reference.reachabilityFence(this);
         return hasChanged;
@@ -217,9 +217,9 @@ public final class UsageTracker implements AutoCloseable {
         if (lifetime.isClosed()) {
             return false;
         }
-        counter.expectFull();
+        counter.setMayBeFull();
         boolean isReserved = admits ? Native.tryAdmit(address, bytes) : Native.tryReserve(address, bytes);
-        lifetime.clear();
+        lifetime.clearIfDetached();
         Reference.reachabilityFence(this);
         return isReserved;
     }
@@ -333,7 +333,7 @@ public final class UsageTracker implements AutoCloseable {
             return tryCount(bytes, admits)
                     || nanoseconds > 0 && !isClosed() && new Waiter().reserve(this, address, bytes, admits, nanoseconds);
         } finally {
-            lifetime.clear();
+            lifetime.clearIfDetached();
             Reference.reachabilityFence(this);
         }
     }
