@@ -8,7 +8,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Counts bytes in use against a limit. All threads may use a tracker at any time, and do not contend for it.
+ * Counts bytes in use against a limit. All threads may use a tracker at any time. They avoid contention while there is
+ * headroom, but share an atomic counter near or above the limit, near a percentage passed to {@link #isBelow}, and
+ * while a request waits.
  *
  * <pre>{@code
  * UsageTracker memory = new UsageTracker(64 << 20);
