@@ -5,10 +5,14 @@ import java.util.Queue;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Runs tasks that may block. It uses an idle thread, else starts one, and queues tasks only at its limit. A
- * {@code ThreadPoolExecutor} cannot: it either starts threads beside idle ones, or queues tasks behind blocked ones.
+ * A bounded thread pool for application callbacks, which may block. A task goes to an idle thread if there is one,
+ * otherwise to a new thread, and waits only when the pool is at its maximum size. Threads exit after an idle second.
  *
- * <p>The monitor guards all fields. Invariant: there is an idle thread for each queued task, or else the most threads.
+ * <p>A {@code ThreadPoolExecutor} cannot be configured that way. Below its core size, it starts threads even though
+ * others are idle. From that size on, it queues tasks behind blocked ones instead of starting threads.
+ *
+ * <p>The pool's monitor guards all mutable state, and tasks run outside it. Invariant: either there is an idle thread
+ * for every queued task, or the pool has {@code maxThreads} threads.
  */
 final class CallbackPool {
     private static final long KEEP_ALIVE_NANOS = TimeUnit.SECONDS.toNanos(1);
@@ -17,7 +21,11 @@ final class CallbackPool {
     private final int maxThreads;
     private final Queue<Runnable> tasks = new ArrayDeque<>();
     private int threads;
-    /** The threads that run no task. Each looks at the queue before it ends. */
+    /**
+     * The number of threads that are not running a task, including those still starting. An idle thread checks the
+     * queue under the monitor before it exits, so it cannot abandon a task that {@link #execute} has just queued for
+     * it.
+     */
     private int idleThreads;
 
     CallbackPool(String threadName, int maxThreads) {
@@ -25,7 +33,10 @@ final class CallbackPool {
         this.maxThreads = maxThreads;
     }
 
-    /** The task must throw nothing but errors of the virtual machine. */
+    /**
+     * Runs the task on a pool thread. The task must throw nothing but a {@code VirtualMachineError}, because anything
+     * else would kill a thread that the pool still counts.
+     */
     synchronized void execute(Runnable task) {
         if (tasks.size() >= idleThreads && threads < maxThreads) {
             Daemons.start(threadName, this::work);
@@ -42,18 +53,19 @@ final class CallbackPool {
         }
     }
 
-    /** Returns false if the thread is to end. */
+    /** Waits for a task and runs it. Returns false if the wait timed out, in which case the thread must exit. */
     private boolean runNextTask() {
         Runnable task = take();
         if (task == null) {
             return false;
         }
         try {
-            Thread.interrupted(); // It was meant for an earlier task.
+            Thread.interrupted(); // Clear any interrupt aimed at an earlier task, so that this task does not see it.
             task.run();
             Daemons.reset(Thread.currentThread(), threadName);
         } catch (VirtualMachineError e) {
-            // The pool counts on this thread, so it must go on.
+            // Survive a full heap or a stack overflow: `threads` still counts this thread, so it would never be
+            // replaced.
         }
         return true;
     }
@@ -62,14 +74,18 @@ final class CallbackPool {
         idleThreads++;
     }
 
-    /** Waits for a task. Returns null if none has come, and no longer counts the thread then. */
+    /**
+     * Waits for the next task. If the keep-alive time passes first, removes the calling thread from the pool's counts
+     * and returns null.
+     */
     private synchronized Runnable take() {
         long deadline = System.nanoTime() + KEEP_ALIVE_NANOS;
         for (long left = KEEP_ALIVE_NANOS; tasks.isEmpty() && left > 0; left = deadline - System.nanoTime()) {
             try {
                 TimeUnit.NANOSECONDS.timedWait(this, left);
             } catch (InterruptedException | OutOfMemoryError e) {
-                // The interrupt was meant for an earlier task. On a full heap, it comes as the error.
+                // Keep waiting, because an interrupt can only have been aimed at a task that has finished. If the heap
+                // is too full to allocate the InterruptedException, the JVM throws an OutOfMemoryError instead.
             }
         }
         idleThreads--;

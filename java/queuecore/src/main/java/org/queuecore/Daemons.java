@@ -4,11 +4,13 @@ import java.security.AccessController;
 import java.security.PrivilegedAction;
 
 /**
- * Starts the library's threads. They serve all applications in the process, so they take nothing from the thread that starts them:
- * no class loader, thread-locals, group, priority or access control context.
+ * Starts the library's daemon threads. A new thread normally inherits its creator's context class loader, inheritable
+ * thread-locals, thread group, priority and access control context. Our threads are shared by all applications in an
+ * application server, so they inherit none of these. Otherwise, the first caller's state would leak into the callbacks
+ * of other applications, and its class loader could not be collected.
  */
 final class Daemons {
-    /** From this version of Java on, a thread has no access control context. */
+    /** The first Java version in which threads no longer inherit an access control context. */
     private static final int NO_ACCESS_CONTROL = 24;
 
     private Daemons() {
@@ -16,7 +18,8 @@ final class Daemons {
 
     @SuppressWarnings("removal")
     static Thread start(String name, Runnable task) {
-        // The inherited context would keep the class loaders of all callers on the stack from the garbage collector.
+        // Without doPrivileged, the thread would inherit an access control context that refers to the class loader of
+        // every caller on the stack, and keeps those loaders from being garbage-collected.
         Thread thread = Runtime.version().feature() >= NO_ACCESS_CONTROL ? create(name, task)
                 : AccessController.doPrivileged((PrivilegedAction<Thread>) () -> create(name, task));
         thread.start();
@@ -30,7 +33,7 @@ final class Daemons {
         return thread;
     }
 
-    /** The highest group that a security manager lets this library use. */
+    /** Returns the root thread group, or the group closest to it that the security manager lets us access. */
     private static ThreadGroup topGroup() {
         ThreadGroup group = Thread.currentThread().getThreadGroup();
         try {
@@ -38,12 +41,12 @@ final class Daemons {
                 group = group.getParent();
             }
         } catch (SecurityException e) {
-            // This one has to do.
+            // The security manager denies access to the parent, so use the highest group reached so far.
         }
         return group;
     }
 
-    /** Undoes what a thread has inherited, or what a callback has set. */
+    /** Resets the thread properties that may have been inherited from its creator or changed by a callback. */
     static void reset(Thread thread, String name) {
         try {
             thread.setName(name);
@@ -51,7 +54,7 @@ final class Daemons {
             thread.setUncaughtExceptionHandler(null);
             thread.setContextClassLoader(Daemons.class.getClassLoader());
         } catch (SecurityException e) {
-            // Callbacks must run even if a security manager forbids this.
+            // The reset is best effort: callbacks must still run if a security manager forbids changing the thread.
         }
     }
 }

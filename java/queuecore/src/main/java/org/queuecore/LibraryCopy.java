@@ -8,18 +8,29 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 
-/** Loads a native library through a temporary file. Each call makes a new file, since class loaders cannot share one. */
+/**
+ * Loads the native library from the jar. {@code System.load} requires a real file, so the library is copied to a
+ * temporary file, which is deleted after loading. Each call creates its own copy, because the JVM does not let two
+ * class loaders load the same file.
+ */
 final class LibraryCopy {
     private static final String FOLDER_PROPERTY = "queuecore.tmpdir";
     private static final String DEFAULT_FOLDER_PROPERTY = "java.io.tmpdir";
     private static final String PREFIX = "queuecore-jni-copy-";
-    /** A younger copy may belong to a process that is about to load it. */
+    /**
+     * The age at which a leftover copy may be deleted. A newer one may belong to a process that is about to load it.
+     */
     private static final long STALE_AFTER_MILLIS = 600_000;
 
     private LibraryCopy() {
     }
 
-    /** Throws an {@link UnsatisfiedLinkError} that names the cure for an unsuitable folder. {@code suffix} is such as ".so". */
+    /**
+     * Copies {@code library} to a temporary file, and loads that file.
+     *
+     * @param suffix the file name extension, such as ".so"
+     * @throws UnsatisfiedLinkError if either step fails; the message tells the user how to choose another directory
+     */
     static void load(InputStream library, String suffix) {
         String property = folderProperty();
         Path folder = Path.of(System.getProperty(property));
@@ -36,19 +47,22 @@ final class LibraryCopy {
         try {
             return System.getProperty(FOLDER_PROPERTY, "").isEmpty() ? DEFAULT_FOLDER_PROPERTY : FOLDER_PROPERTY;
         } catch (SecurityException e) {
-            return DEFAULT_FOLDER_PROPERTY; // A policy need not grant a property that the program does not use.
+            // A security policy should not have to grant access to an optional property that the application does not
+            // set.
+            return DEFAULT_FOLDER_PROPERTY;
         }
     }
 
     private static void copyAndLoad(InputStream library, Path folder, String suffix) throws IOException {
-        // A fresh installation of ActiveMQ names a folder that does not exist yet.
-        // Ask first: in Java 11, createDirectories refuses a link to a folder (JDK-8294193).
+        // In a fresh ActiveMQ installation, the temporary directory does not exist yet. Check before creating it,
+        // because Java 11's createDirectories fails on a symbolic link to a directory (JDK-8294193).
         if (!Files.isDirectory(folder)) {
             Files.createDirectories(folder);
         }
         Path copy = Files.createTempFile(folder, PREFIX, suffix);
         try {
-            // Files.copy would replace the private file with one that has the default permissions.
+            // Write into the existing file, which only its owner can access. Files.copy would replace it with a file
+            // that has the default permissions.
             try (OutputStream file = Files.newOutputStream(copy, StandardOpenOption.WRITE)) {
                 library.transferTo(file);
             }
@@ -60,7 +74,10 @@ final class LibraryCopy {
         }
     }
 
-    /** Windows deletes no library that is loaded, so each process deletes the copies of processes that have ended. */
+    /**
+     * Deletes the copies that earlier processes left behind. Windows cannot delete a loaded library, so a process there
+     * cannot remove its own copy.
+     */
     private static void deleteStaleCopies(Path folder) {
         File[] files = folder.toAbsolutePath().toFile().listFiles();
         if (files == null) {
@@ -68,7 +85,7 @@ final class LibraryCopy {
         }
         for (File file : files) {
             if (file.getName().startsWith(PREFIX) && System.currentTimeMillis() - file.lastModified() > STALE_AFTER_MILLIS) {
-                file.delete(); // Fails while the copy is in use.
+                file.delete(); // On Windows, this fails harmlessly if a process still has the copy loaded.
             }
         }
     }

@@ -1,17 +1,60 @@
 package org.queuecore;
 
 /**
- * Closes a tracker while other threads may be counting. Native memory is freed only after the garbage collection, so they come to no
- * harm; but their bytes must not stay in the parents.
+ * Lets one thread close a tracker while others are still counting in it.
  *
- * <p>Invariants:
+ * <p>Counting threads use a raw native address, without a lock or a reference count, because either would bring back
+ * the contention that the tracker exists to avoid. A closing thread thus cannot know whether the address is in use.
+ * Closing is therefore separate from freeing: {@code close} fails the waiting requests and subtracts the tracker's
+ * bytes from its ancestors, while the garbage collector decides when to free the memory, as for a direct
+ * {@code ByteBuffer}.
+ *
+ * <h2>Why Java never touches a freed tracker</h2>
  *
  * <ol>
- * <li>A tracker is <i>released</i> once it is closed and all of its children are released. Its bytes are cleared then, and before
- *     its parent is released: otherwise two closing threads would both subtract them.
- * <li>A count that has begun reaches all levels, released or not. So at rest, a parent counts exactly the tracker's usage.
- * <li>A thread that has counted looks at {@link #isDetached} afterwards. Either it sees the flag and calls {@link #clearIfDetached}, or its
- *     bytes came before the flag, and the closing thread clears them. Until then the parents can be wrong by these bytes.
+ * <li><b>Only the {@code Cleaner} frees a tracker.</b> The native tracker is reference-counted, and its
+ *     {@link UsageTracker} owns one reference. The cleaning action drops that reference with {@link Native#free} as its
+ *     last step. The action runs once, and only when the {@code UsageTracker} is phantom reachable, so that not even a
+ *     finalizer can still use it. The other callers of {@code Native.free} free trackers that no other Java code has
+ *     seen: the scratch trackers of {@link Counter} and {@link Preload}, and a child whose constructor finds the parent
+ *     closed.
+ * <li><b>Every access outside the cleaning action keeps the {@code UsageTracker} reachable.</b> Running one of its
+ *     methods is not enough, because the JVM may collect {@code this} as soon as the method has loaded the address.
+ *     Each access is therefore followed by {@code Reference.reachabilityFence(this)}, or by a fence on the parent when
+ *     the constructor creates a child. There are two exceptions. {@code setLimit} and {@code setPercentStep} are
+ *     {@code synchronized}, and an object stays reachable while its monitor is held. {@code whenBelow} calls
+ *     {@link Native#notifyBelow} with a {@link Notice}, which refers to the tracker and, as a JNI argument, is
+ *     reachable throughout the call.
+ * <li><b>Helpers use the address only during such an access.</b> {@code Counter}, {@link Waiter}, {@link UsageStats}
+ *     and this class use it only when a {@code UsageTracker} method or the cleaning action calls them. Code that runs
+ *     later holds the {@code UsageTracker} itself: a {@code Notice} goes through its methods, and the callback that
+ *     cancels a {@code whenBelow} request ends with a fence of its own.
+ * <li><b>Ancestors and shards live at least as long as the tracker.</b> A native child owns a reference to its native
+ *     parent. Walking up the tree is thus safe even in a cleaning action, although the parent's action may have run
+ *     first. The shards are allocated at most once, and are freed only with their tracker.
+ * </ol>
+ *
+ * <p>A new method that uses the address, the {@code Counter} or this class must end with a fence too. This class must
+ * never refer to the {@code UsageTracker}, because the cleaning action holds the {@code Lifetime}, so the tracker would
+ * never become unreachable.
+ *
+ * <h2>Why a closed tracker leaves no bytes in its ancestors</h2>
+ *
+ * <p>To <i>clear</i> a tracker is to subtract its remaining usage from it and from its ancestors.
+ * {@link Native#clearClosed} reads the usage and then subtracts it, so callers hold this object's monitor to keep two
+ * threads from subtracting the same bytes.
+ *
+ * <ol>
+ * <li>A tracker is <i>detached</i> once it is closed and all of its children are detached. The thread that detaches it
+ *     clears it before going on to the parent. Otherwise, a thread that closes the parent could subtract the child's
+ *     bytes a second time.
+ * <li>A change that has started is applied to all ancestors, whether or not they are detached. So whenever no call is
+ *     in progress, a parent counts exactly the usage of each child. The exception is a stack overflow between two
+ *     levels, which {@link UsageTracker#increase} makes rare.
+ * <li>A counting thread changes the usage and then reads the volatile {@code isDetached}, while the closing thread sets
+ *     that flag and then reads the usage. Either the closing thread sees the bytes and clears them, or the counting
+ *     thread sees the flag and clears them in {@link #clearIfDetached}. Until then, the ancestors can be off by those
+ *     bytes.
  * </ol>
  */
 final class Lifetime {
@@ -19,7 +62,9 @@ final class Lifetime {
     private final Lifetime parent;
     private volatile boolean isClosed;
     private volatile boolean isDetached;
-    /** The children that are not released, and 1 until it is closed. The monitor guards it. */
+    /**
+     * The number of children that are not yet detached, plus 1 until this tracker is closed. Guarded by {@code this}.
+     */
     private int users = 1;
 
     Lifetime(long address, Lifetime parent) {
@@ -35,7 +80,10 @@ final class Lifetime {
         return isDetached;
     }
 
-    /** Returns false if it is too late for that. */
+    /**
+     * Registers a new child, or returns false if this tracker is closed. The monitor keeps another thread from closing
+     * and detaching the tracker between the check and the increment.
+     */
     synchronized boolean addChild() {
         if (!isClosed) {
             users++;
@@ -43,7 +91,11 @@ final class Lifetime {
         return !isClosed;
     }
 
-    /** The caller keeps the native tracker alive, and that one its parents. */
+    /**
+     * Closes the tracker. If no child is still attached, it also detaches the tracker, and every closed ancestor that
+     * was only waiting for that. Any thread may call it, repeatedly. The caller must keep the native tracker from being
+     * freed, which protects the ancestors as well.
+     */
     void close() {
         Lifetime level = closeThisLevel() ? parent : null;
         while (level != null && level.removeUser()) {
@@ -51,7 +103,7 @@ final class Lifetime {
         }
     }
 
-    /** Returns whether this call has released the tracker. */
+    /** Marks the tracker closed and fails its waiting requests. Returns whether this call also detached it. */
     private synchronized boolean closeThisLevel() {
         if (isClosed) {
             return false;
@@ -61,7 +113,10 @@ final class Lifetime {
         return removeUser();
     }
 
-    /** Returns whether that has released the tracker. */
+    /**
+     * Records that this tracker was closed or that a child was detached. If nothing else uses the tracker, subtracts
+     * its remaining bytes from its ancestors and returns true.
+     */
     private synchronized boolean removeUser() {
         if (--users == 0) {
             isDetached = true;
@@ -71,8 +126,9 @@ final class Lifetime {
     }
 
     /**
-     * Must follow each call that can count. It goes on to the released parents: another thread may have cleared one of them while
-     * this thread's bytes were on their way through it.
+     * Subtracts any bytes that the calling thread counted while another thread was closing the tracker. Call it after
+     * every operation that can change the usage. Detached ancestors are cleared as well, because the closing thread may
+     * have cleared one when this thread's change had reached only some of the levels.
      */
     void clearIfDetached() {
         for (Lifetime level = this; level != null && level.isDetached; level = level.parent) {

@@ -2,12 +2,22 @@ package org.queuecore;
 
 import java.util.concurrent.CompletableFuture;
 
-/** A request that completes a future when a tracker is below a percentage. */
+/**
+ * A low-watermark notification: the request behind one {@link UsageTracker#whenBelow} future. {@link Notices} passes it
+ * to a pool thread, which calls {@link #run} to complete or cancel the future. Running it twice is harmless, because a
+ * future keeps its first outcome.
+ */
 final class Notice extends Request implements Runnable {
     final CompletableFuture<Void> future = new CompletableFuture<>();
+    /**
+     * A strong reference, which keeps the {@code Cleaner} from freeing the native tracker while the request is pending.
+     */
     private final UsageTracker tracker;
     private final int percent;
-    /** The one below it on the stack of {@link Notices}. */
+    /**
+     * The next older entry in the lock-free stack {@code Notices.ENDED}. The compare-and-set that pushes this notice
+     * publishes the link to the dispatcher thread.
+     */
     Notice next;
 
     Notice(UsageTracker tracker, int percent) {
@@ -21,8 +31,10 @@ final class Notice extends Request implements Runnable {
     }
 
     /**
-     * Also true if a thread has freed the memory, and had no stack left to tell the native tracker; or if that was closed just before
-     * the request.
+     * Returns whether the future should now be completed or cancelled. The dispatcher thread polls this method. It
+     * checks the tracker as well as {@code hasEnded}, because the native callback can be missed in two cases: the
+     * thread that released the memory overflowed its stack before it could call the library, or another thread closed
+     * the tracker just before the request was registered.
      */
     boolean isDue() {
         return hasEnded || tracker.isClosed() || tracker.isBelow(percent);

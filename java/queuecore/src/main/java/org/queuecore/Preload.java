@@ -4,15 +4,17 @@ import java.util.List;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * Initializes classes and links native methods with the first tracker. The JVM would do so at their first use, when the heap may be
- * full. A class whose initializer has failed is broken for good, and a {@code close} that fails halfway cannot go on.
+ * Initializes classes and links native methods when the first tracker is created. The JVM would otherwise do both on
+ * first use, which may be when the heap is full. An {@code OutOfMemoryError} at that point would do lasting damage: a
+ * class whose initializer has failed stays unusable, and a {@code close} that fails halfway cannot be retried.
  */
 final class Preload {
     static {
         for (Class<?> type : List.of(Processors.class, Waiter.class, Notices.class)) {
             initialize(type);
         }
-        // Otherwise Request.end would call the class loader, below a native frame: see Native.
+        // Resolve LockSupport with a call that does nothing. Otherwise, Request.end would invoke the class loader and
+        // take its locks in a callback from native code, which can deadlock virtual threads (see Native).
         LockSupport.unpark(null);
         long scratch = Native.create();
         if (scratch != 0) {
@@ -27,7 +29,7 @@ final class Preload {
     private Preload() {
     }
 
-    /** The first call runs the initializer of this class. */
+    /** Triggers the static initializer, which the JVM runs exactly once. The body is intentionally empty. */
     static void once() {
     }
 

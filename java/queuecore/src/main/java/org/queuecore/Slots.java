@@ -1,11 +1,18 @@
 package org.queuecore;
 
-/** The numbers by which Java asks the native library for a value. {@code slots.rs} has the same names. */
+/**
+ * The indexes by which Java requests layout values and statistics from the native library. They must match the
+ * constants of the same names in {@code bindings/jni/src/slots.rs}. An index never changes its meaning, because an
+ * older jar may run with a newer library.
+ */
 final class Slots {
     private Slots() {
     }
 
-    /** For {@link Native#layout}. The Rust module {@code queuecore::usage::layout} explains the values. */
+    /**
+     * The arguments of {@link Native#layout}. Each selects an offset or a constant described in
+     * {@code src/usage/layout.rs}.
+     */
     static final class Layout {
         static final int VERSION = 0;
         static final int SHARDS = 1;
@@ -29,7 +36,7 @@ final class Slots {
         }
     }
 
-    /** In the array of {@link Native#stats}. */
+    /** The position of each statistic in the array that {@link Native#stats} fills. */
     static final class Stats {
         static final int USAGE = 0;
         static final int LIMIT = 1;

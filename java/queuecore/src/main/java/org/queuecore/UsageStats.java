@@ -5,39 +5,50 @@ import java.time.temporal.ChronoUnit;
 import java.util.concurrent.TimeUnit;
 import javax.management.ConstructorParameters;
 
-/** The statistics of a {@link UsageTracker} at one moment, and why its producers wait. An MXBean can return them. */
+/**
+ * A snapshot of a tracker's usage and of the requests that wait for space, as returned by {@link UsageTracker#stats}. A
+ * request is a call of {@code reserve} or {@code admit}; {@code whenBelow} futures are not included.
+ *
+ * <p>Instances are immutable, so any thread may use them. The values are not sampled in one atomic step, and can
+ * disagree slightly if other threads were using the tracker. Each value is both a field and a getter, so that an MXBean
+ * can return this class as an attribute.
+ */
 public final class UsageStats {
-    /** The bytes in use. */
+    /** The bytes in use in the tracker and its descendants; negative if more were released than counted. */
     public final long usage;
-    /** The limit in bytes; 0 if there is none. */
+    /** The tracker's own limit in bytes, or 0 if it is unlimited. */
     public final long limit;
-    /** Requests that wait for space now, here or below. */
+    /** The number of requests that are waiting for space in the tracker or its descendants. */
     public final long waiting;
-    /** Requests that have waited until now. */
+    /** The cumulative number of finished waits for space in the tracker and its descendants, successful or not. */
     public final long waits;
-    /** How long all of these have waited together. */
+    /** The total duration of the finished waits that {@link #waits} counts. Waits in progress are not included. */
     public final Duration waited;
-    /** The size of the oldest request that waits; 0 without any. */
+    /** The size in bytes of the oldest request waiting in the tracker or its descendants, or 0 if none is waiting. */
     public final long oldestBytes;
-    /** How long that request has waited. */
+    /** The age of the oldest request waiting in the tracker or its descendants, or zero if none is waiting. */
     public final Duration oldestAge;
-    /** Free bytes that the tracker holds for its first request in line. */
+    /** The free bytes that the tracker has set aside for its first waiting request, so that others cannot starve it. */
     public final long heldBytes;
-    /** Attempts that the tracker or a parent has refused. A call that goes on to wait makes two. */
+    /**
+     * The cumulative number of attempts to reserve or admit bytes in the tracker or its descendants that the tracker or
+     * an ancestor refused. A call that goes on to wait usually counts twice, because it retries before it queues.
+     */
     public final long refusals;
 
     /**
-     * Creates statistics from the values of their getters, as a JMX proxy does.
+     * Creates a snapshot from the given values, without validating them. JMX proxies use this constructor to rebuild an
+     * attribute. To get a tracker's statistics, call {@link UsageTracker#stats} instead.
      *
-     * @param usage the bytes in use
-     * @param limit the limit
-     * @param waiting how many requests wait for space now, here or below
-     * @param waits how many requests have waited until now
-     * @param waitedMicros the total duration of the waits that have ended
-     * @param oldestBytes the size of the oldest request that waits
-     * @param oldestAgeMicros the age of the oldest request that waits
-     * @param heldBytes the free bytes that the tracker holds for its first request in line
-     * @param refusals how many attempts the tracker or a parent has refused
+     * @param usage the bytes in use in the tracker and its descendants
+     * @param limit the limit in bytes, or 0 for unlimited
+     * @param waiting the number of requests that are waiting for space
+     * @param waits the number of finished waits
+     * @param waitedMicros the total duration of the finished waits, in microseconds
+     * @param oldestBytes the size of the oldest waiting request, in bytes
+     * @param oldestAgeMicros the age of the oldest waiting request, in microseconds
+     * @param heldBytes the free bytes that are set aside for the first waiting request
+     * @param refusals the number of attempts that the tracker or an ancestor refused
      */
     @SuppressWarnings("exports") // Only JMX reads the annotation, so callers do not need its module.
     @ConstructorParameters({"usage", "limit", "waiting", "waits", "waitedMicros", "oldestBytes", "oldestAgeMicros", "heldBytes",
@@ -55,7 +66,9 @@ public final class UsageStats {
         this.refusals = refusals;
     }
 
-    /** Reads the statistics of a native tracker. */
+    /**
+     * Takes a snapshot of the native tracker at this address. The caller must keep its {@code UsageTracker} reachable.
+     */
     static UsageStats read(long tracker) {
         long[] numbers = new long[Slots.Stats.LENGTH];
         Native.stats(tracker, numbers);
@@ -65,90 +78,94 @@ public final class UsageStats {
     }
 
     /**
-     * Returns the bytes in use.
+     * Returns the bytes that were in use in the tracker and its descendants when the snapshot was taken.
      *
-     * @return the bytes
+     * @return the usage in bytes, which may exceed the limit, and is negative if more were released than counted
      */
     public long getUsage() {
         return usage;
     }
 
     /**
-     * Returns the limit.
+     * Returns the tracker's own limit, regardless of the limits of its ancestors.
      *
-     * @return the bytes; 0 if there is no limit
+     * @return the limit in bytes, or 0 if the tracker is unlimited
      */
     public long getLimit() {
         return limit;
     }
 
     /**
-     * Returns how many requests wait for space now, here or below.
+     * Returns how many calls of {@code reserve} or {@code admit} were waiting for space in the tracker or its
+     * descendants when the snapshot was taken.
      *
-     * @return the count
+     * @return the number of waiting requests
      */
     public long getWaiting() {
         return waiting;
     }
 
     /**
-     * Returns how many requests have waited until now.
+     * Returns how many waits for space have finished in the tracker and its descendants, successfully or not.
      *
-     * @return the count
+     * @return the number of waits since the tracker was created, excluding those in progress
      */
     public long getWaits() {
         return waits;
     }
 
     /**
-     * Returns the total duration of the waits that have ended.
+     * Returns the total duration of the finished waits for space in the tracker and its descendants. Divide it by
+     * {@link #getWaits} to get the mean.
      *
-     * @return the microseconds
+     * @return the duration in microseconds, excluding waits in progress
      */
     public long getWaitedMicros() {
         return TimeUnit.MICROSECONDS.convert(waited);
     }
 
     /**
-     * Returns the size of the oldest request that waits.
+     * Returns the size of the oldest request that was waiting for space in the tracker or its descendants.
      *
-     * @return the bytes; 0 if no request waits
+     * @return the size in bytes, or 0 if no request was waiting
      */
     public long getOldestBytes() {
         return oldestBytes;
     }
 
     /**
-     * Returns the age of the oldest request that waits.
+     * Returns the age of the oldest request that was waiting for space in the tracker or its descendants.
      *
-     * @return the microseconds; 0 if no request waits
+     * @return the age in microseconds, or 0 if no request was waiting
      */
     public long getOldestAgeMicros() {
         return TimeUnit.MICROSECONDS.convert(oldestAge);
     }
 
     /**
-     * Returns the free bytes that the tracker holds for its first request in line.
+     * Returns the free bytes that the tracker had set aside for its first waiting request, so that later reservations
+     * cannot starve it. These bytes are not part of the usage.
      *
-     * @return the bytes
+     * @return the bytes set aside, or 0 if there were none
      */
     public long getHeldBytes() {
         return heldBytes;
     }
 
     /**
-     * Returns how many attempts the tracker or a parent has refused.
+     * Returns how many attempts to reserve or admit bytes in the tracker or its descendants were refused by the tracker
+     * or an ancestor. A call that goes on to wait usually counts twice, because it retries before it queues.
      *
-     * @return the count
+     * @return the number of refusals since the tracker was created
      */
     public long getRefusals() {
         return refusals;
     }
 
     /**
-     * Returns all fields with their names, for a log.
+     * Returns the names and values of all fields, for logging.
      *
-     * @return one line, whose format may change
+     * @return a single line, whose format may change between releases
      */
     @Override
     public String toString() {

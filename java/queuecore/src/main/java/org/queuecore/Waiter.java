@@ -3,9 +3,22 @@ package org.queuecore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
-/** A thread that waits in Java, while its request is queued in the native tracker. */
+/**
+ * Blocks one call of {@link UsageTracker#reserve} or {@link UsageTracker#admit}, much like a node in a
+ * {@code Semaphore}'s wait queue. The request is queued in the native tracker, but the thread parks in Java, so that it
+ * can be interrupted, and so that a virtual thread releases its carrier.
+ *
+ * <p>The wake-up cannot be lost. The granting thread sets the volatile {@code hasEnded} before it unparks the waiter,
+ * and an unpark that arrives between the waiter's check and its park leaves a permit.
+ *
+ * <p>Invariant: the bytes stay counted only if {@link #reserve} returns true. A timeout or an interrupt can race with a
+ * grant, so every exit from the wait goes through {@link #finish}, which determines the winner.
+ */
 final class Waiter extends Request {
-    /** The thread watches the clock for the tracker: often at first, then seldom. */
+    /**
+     * The native tracker relies on the waiting thread to call {@link Native#tick}, which drives the timeouts that keep
+     * large requests from starving. The interval between ticks backs off from this value to {@link #LONGEST_TICK}.
+     */
     private static final long FIRST_TICK = TimeUnit.MILLISECONDS.toNanos(10);
     private static final long LONGEST_TICK = TimeUnit.SECONDS.toNanos(1);
 
@@ -16,10 +29,15 @@ final class Waiter extends Request {
         LockSupport.unpark(thread);
     }
 
-    /** Returns whether the bytes are reserved. The caller keeps the tracker alive. */
+    /**
+     * Queues a request, waits up to {@code nanoseconds} for it, and returns whether the bytes were counted.
+     * {@code admits} selects the rule of {@code admit} instead of {@code reserve}. The caller must keep {@code owner}
+     * reachable, so that its native address, {@code tracker}, stays valid.
+     */
     boolean reserve(UsageTracker owner, long tracker, long bytes, boolean admits, long nanoseconds) throws InterruptedException {
         long deadline = System.nanoTime() + nanoseconds;
-        // No request has this ticket. The first call of a native method needs memory, which the real one may not get.
+        // Cancel a ticket that no request has, just to make the JVM link the native method. Linking needs memory, so it
+        // could otherwise fail when the real request has to be cancelled, and leave that request queued.
         Native.cancel(tracker, GRANTED);
         Native.tick(tracker);
         long ticket = checked(admits ? Native.admitAsync(tracker, bytes, this) : Native.reserveAsync(tracker, bytes, this));
@@ -34,7 +52,8 @@ final class Waiter extends Request {
             }
             throw e;
         }
-        // If the bytes came first, the caller has to know, and the thread stays interrupted.
+        // If the grant won a race with an interrupt, report success so that the caller knows to release the bytes, and
+        // leave the thread's interrupt flag set.
         if (!finish(tracker, ticket) && Thread.interrupted()) {
             throw new InterruptedException();
         }
@@ -44,7 +63,8 @@ final class Waiter extends Request {
     private void sleep(UsageTracker owner, long tracker, long deadline) {
         for (long tick = FIRST_TICK; !hasEnded && !thread.isInterrupted(); tick = Math.min(tick + tick / 4, LONGEST_TICK)) {
             long left = deadline - System.nanoTime();
-            // Another thread may have closed the tracker just before this request was made, and so not have ended it.
+            // `close` fails only the requests that are already queued. Check its volatile flag too, in case another
+            // thread closed the tracker just before this request was queued.
             if (left <= 0 || owner.isClosed()) {
                 return;
             }
@@ -55,7 +75,11 @@ final class Waiter extends Request {
         }
     }
 
-    /** Ends the request, unless it has ended. Returns whether the bytes are reserved. */
+    /**
+     * Cancels the request if it is still waiting, and returns whether it was granted. If another thread is granting it
+     * concurrently, {@link Native#cancel} waits for that thread's call of {@link #end} and returns false, so
+     * {@code isReserved} has its final value when it is read here.
+     */
     private boolean finish(long tracker, long ticket) {
         return (hasEnded || !Native.cancel(tracker, ticket)) && isReserved;
     }
