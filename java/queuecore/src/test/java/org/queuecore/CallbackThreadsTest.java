@@ -20,9 +20,12 @@ import java.util.function.Supplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledForJreRange;
 
-/** The threads that run the callbacks of whenBelow. They serve a whole process, so each test has a JVM of its own. */
+/**
+ * Tests the threads that run {@code whenBelow} callbacks. They are shared process-wide, so each test starts its own
+ * JVM.
+ */
 class CallbackThreadsTest {
-    /** What the programs share. */
+    /** Helpers shared by the test programs below, each of which runs in a separate JVM. */
     private static final class Callbacks {
         static final InheritableThreadLocal<String> TENANT = new InheritableThreadLocal<>();
 
@@ -32,7 +35,10 @@ class CallbackThreadsTest {
             return tracker;
         }
 
-        /** Returns the result of one callback, once its thread is idle. */
+        /**
+         * Runs {@code callback} from a {@code whenBelow} future, and returns its result once the pool thread is idle
+         * again.
+         */
         static <T> T run(Supplier<T> callback) {
             UsageTracker tracker = fullTracker();
             CompletableFuture<Thread> thread = new CompletableFuture<>();
@@ -61,7 +67,10 @@ class CallbackThreadsTest {
     }
 
     static final class FirstCaller {
-        /** Leaves a future pending, so that the library's first thread lives on. */
+        /**
+         * Calls {@code whenBelow} as a deployed application would, and returns a weak reference to that application's
+         * class loader. The future stays pending, so that the dispatcher thread keeps running.
+         */
         @SuppressWarnings("removal") // Up to Java 23, a thread inherits the access control context too.
         private static Reference<ClassLoader> callFromAnApplication() throws InterruptedException {
             ClassLoader loader = new URLClassLoader(new URL[0]);
@@ -108,7 +117,9 @@ class CallbackThreadsTest {
     }
 
     static final class FuturesInTurn {
-        /** The JVM numbers its threads as they are created. */
+        /**
+         * Returns a new thread's ID. IDs are sequential, so two results show how many threads were created in between.
+         */
         @SuppressWarnings("deprecation") // Thread.threadId() exists since Java 19.
         private static long nextThreadNumber() {
             return new Thread().getId();

@@ -8,7 +8,10 @@ import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-/** A tracker that has never been full answers without a look at native memory. So each test needs many new ones. */
+/**
+ * Tests the shortcut by which {@code isFull} skips native memory until a tracker first becomes full. That happens only
+ * once per tracker, so the tests need many new trackers.
+ */
 class IsFullTest {
     @Test
     void eachWayToTheLimitIsSeen() {

@@ -23,7 +23,7 @@ import org.junit.jupiter.api.Timeout;
 class LevelsAndWaitsTest {
     private static final long LIMIT = 64 << 20;
 
-    /** A thread that has begun to wait. */
+    /** A producer thread that is already waiting for space when the constructor returns. */
     private static final class Producer {
         final FutureTask<Boolean> result;
         final Thread thread;
@@ -157,7 +157,7 @@ class LevelsAndWaitsTest {
         }
     }
 
-    /** All threads reach one new tracker after the other together. Each must end at 0. */
+    /** Makes several threads race to apply {@code use} to each of many new trackers, whose usage must then be 0. */
     private static void onFreshTrackers(Use use) throws Exception {
         UsageTracker[] trackers = Stream.generate(() -> new UsageTracker(LIMIT)).limit(10_000).toArray(UsageTracker[]::new);
         AtomicInteger current = new AtomicInteger();

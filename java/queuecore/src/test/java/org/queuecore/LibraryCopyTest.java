@@ -23,14 +23,14 @@ import org.junit.jupiter.api.condition.EnabledOnOs;
 import org.junit.jupiter.api.condition.OS;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The temporary file from which the jar's library is loaded. */
+/** Tests how the jar's native library is copied to a temporary file and loaded from there. */
 class LibraryCopyTest {
     private static final String CURE = "-Dqueuecore.tmpdir=";
 
     @TempDir
     private Path folder;
 
-    /** Not even root can write to a folder below a file. */
+    /** Returns a path whose parent is a regular file, so that not even root can create a directory there. */
     private Path unwritableFolder() throws IOException {
         return Files.createFile(folder.resolve("file")).resolve("tmp");
     }
@@ -80,7 +80,7 @@ class LibraryCopyTest {
         SeparateJvm.run(FailedWrite.class, "-Djava.io.tmpdir=" + unwritableFolder());
     }
 
-    /** The system refuses a file that is no library at the same step as one in a noexec folder. */
+    /** Simulates a noexec mount with an invalid library file, since both make {@code System.load} fail. */
     @Test
     void aFailedLoadNamesTheCure() throws Exception {
         SeparateJvm.run(FailedLoad.class);
@@ -111,7 +111,7 @@ class LibraryCopyTest {
         }
     }
 
-    /** A library that looks at its copy while that is written, and then fails. */
+    /** A library stream that fails during the copy, with the temporary file's permissions as its error message. */
     static final class WatchedCopy extends InputStream {
         @Override
         public int read() throws IOException {

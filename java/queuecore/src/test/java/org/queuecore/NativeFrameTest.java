@@ -19,9 +19,15 @@ import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledForJreRange;
 
-/** No code below a native frame waits for a monitor that a virtual thread can hold: see {@link Native}. */
+/**
+ * Checks that Java code called from native code never waits for a monitor that a virtual thread can hold, which could
+ * deadlock all carrier threads (see {@link Native}).
+ */
 class NativeFrameTest {
-    /** More virtual threads than carriers make requests, and end them. A freeze needs a race, so not each run would show it. */
+    /**
+     * Makes and completes requests on more virtual threads than there are carriers. The deadlock depends on a race, so
+     * a regression may not show in every run.
+     */
     static final class Crowd {
         private static Void work(UsageTracker shared) throws InterruptedException {
             UsageTracker own = new UsageTracker(100);
@@ -55,7 +61,10 @@ class NativeFrameTest {
         }
     }
 
-    /** One virtual thread offers the only carrier to another one while it loads the library. The other creates the first tracker. */
+    /**
+     * One virtual thread tries to yield the only carrier while loading the library, and another creates the first
+     * tracker.
+     */
     static final class Loading {
         public static void main(String[] arguments) throws Exception {
             FutureTask<UsageTracker> tracker = new FutureTask<>(() -> new UsageTracker(100));
@@ -78,7 +87,9 @@ class NativeFrameTest {
         }
     }
 
-    /** The classes, and the objects in their static fields. */
+    /**
+     * Returns the objects that these classes could lock: the classes themselves, and the values of their static fields.
+     */
     private static List<Object> monitorsOf(Class<?>... types) throws IllegalAccessException {
         List<Object> monitors = new ArrayList<>(List.of(types));
         for (Class<?> type : types) {
@@ -89,7 +100,7 @@ class NativeFrameTest {
                 }
             }
         }
-        // The JVM itself takes the monitor of a thread.
+        // Leave out Thread objects, because the JVM itself locks them.
         monitors.removeIf(monitor -> monitor == null || monitor instanceof Thread);
         return monitors;
     }

@@ -20,7 +20,7 @@ class OutOfMemoryTest {
                         BALLAST[objects] = new byte[size - 1];
                     }
                 } catch (OutOfMemoryError e) {
-                    // The smaller objects share the room of the last one.
+                    // Free the last array, so that the next round can fill its space with smaller ones.
                     if (size > 1) {
                         BALLAST[--objects] = null;
                     }
@@ -37,7 +37,7 @@ class OutOfMemoryTest {
         public static void main(String[] arguments) throws InterruptedException {
             UsageTracker tracker = new UsageTracker(1000);
             tracker.increase(1000);
-            // Loads the classes.
+            // Wait once before filling the heap, so that the classes involved are already loaded.
             tracker.reserve(1, 1, MILLISECONDS);
             int errors = 0;
             for (int attempt = 0; attempt < 24; attempt++) {
@@ -59,7 +59,7 @@ class OutOfMemoryTest {
         }
     }
 
-    /** Runs in a JVM of its own. The usage falls below a mark while the heap is full. */
+    /** Runs in its own JVM, where the usage falls below a {@code whenBelow} watermark while the heap is full. */
     static final class NoticeOnFullHeap {
         public static void main(String[] arguments) throws Exception {
             UsageTracker broker = new UsageTracker(1000);
@@ -110,7 +110,10 @@ class OutOfMemoryTest {
         }
     }
 
-    /** Runs in a JVM of its own. Its first counts find room to load a class, but not for the table of {@link Processors}. */
+    /**
+     * Runs in its own JVM, and first counts bytes when the heap has enough space to load a class, but not to allocate
+     * the table in {@link Processors}.
+     */
     static final class CountOnFullHeap {
         public static void main(String[] arguments) {
             UsageTracker broker = new UsageTracker(1 << 30);
@@ -138,11 +141,11 @@ class OutOfMemoryTest {
             UsageTracker queue = new UsageTracker(0, broker);
             queue.increase(1000);
             FullHeap.fill();
-            FullHeap.fill(); // Takes what the JDK's cleaners have freed since the first collections.
+            FullHeap.fill(); // Fill the space that the JDK's cleaners have freed since the heap was first filled.
             try {
                 queue.close();
             } catch (OutOfMemoryError e) {
-                // The second call must do the work then.
+                // If this close fails, the second one below must still release the bytes.
             }
             FullHeap.empty();
             queue.close();

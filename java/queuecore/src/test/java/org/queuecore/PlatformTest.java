@@ -14,7 +14,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Which native library is chosen, and what a program sees if there is none. */
+/** Tests which native library is selected, and which error the application gets if none fits. */
 class PlatformTest {
     private static final List<String> GLIBC = List.of("linux-x86_64");
     private static final List<String> MUSL = List.of("linux-musl-x86_64", "linux-x86_64");
@@ -94,7 +94,8 @@ class PlatformTest {
     static final class OnFreeBsd {
         public static void main(String[] arguments) {
             String system = System.getProperty("os.name").equals("Linux") ? "linux-" : "";
-            // Not as an option, so that the JDK has set up its file system with the true name.
+            // Initialize the JDK's file system with the real os.name before faking it, which a -D option would not
+            // allow.
             Path.of("");
             System.setProperty("os.name", "FreeBSD");
             System.setProperty("os.arch", "amd64");
@@ -105,7 +106,8 @@ class PlatformTest {
     static final class WithMissingFile {
         public static void main(String[] arguments) {
             LinkFailure.expectInEachUse("missing.so");
-            // Trackers do not try again by themselves. But the failures have broken no class.
+            // Creating a tracker does not retry a failed load. An explicit load must still work afterwards, which shows
+            // that no class initializer has failed.
             System.clearProperty("queuecore.library");
             LinkFailure.expectIn(() -> new UsageTracker(1), "missing.so");
             NativeLibrary.load();

@@ -12,9 +12,9 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.FutureTask;
 
-/** For tests that need options of the JVM, or a library that nobody has used yet. */
+/** Runs a test program in a new JVM, for tests that need JVM options or a native library that is not yet loaded. */
 final class SeparateJvm {
-    /** It only turns a hang into a failure. */
+    /** A generous timeout, whose only purpose is to turn a hang into a test failure. */
     private static final long DEADLINE_MINUTES = 2;
 
     private SeparateJvm() {
@@ -36,7 +36,7 @@ final class SeparateJvm {
         }
     }
 
-    /** The assertion for such a program. */
+    /** Replaces {@code assertEquals} in programs that run in a separate JVM, without JUnit. */
     static void expect(Object expected, Object actual) {
         if (!expected.equals(actual)) {
             throw new AssertionError("expected " + expected + ", but got " + actual);

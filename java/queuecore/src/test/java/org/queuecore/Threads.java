@@ -4,13 +4,15 @@ import java.util.concurrent.ThreadFactory;
 
 /** Creates the threads that the tests start. */
 final class Threads {
-    /** Of virtual threads with {@code -Dthreads=virtual}, and otherwise of platform threads. */
+    /** Creates virtual threads if the tests run with {@code -Dthreads=virtual}, and platform threads otherwise. */
     static final ThreadFactory FACTORY = "virtual".equals(System.getProperty("threads")) ? virtual() : Thread::new;
 
     private Threads() {
     }
 
-    /** Needs Java 21. It looks the methods up by name, since the tests are compiled for Java 11. */
+    /**
+     * Returns a factory of virtual threads, which requires Java 21. Uses reflection, because the tests target Java 11.
+     */
     static ThreadFactory virtual() {
         try {
             Object builder = Thread.class.getMethod("ofVirtual").invoke(null);
