@@ -9,10 +9,21 @@ import org.queuecore.activemq.internal.HeadroomCursor;
 import org.queuecore.activemq.internal.HeadroomQueue;
 import org.queuecore.activemq.internal.PagingEvent;
 
-/** What {@code -Dqueuecore.paging=true} adds to a {@code Queue}, for the rules of {@link QueueStorePrefetchHeadroomMethods}. */
+/**
+ * The template that {@code -Dqueuecore.paging=true} adds to ActiveMQ's {@code Queue}, on top of {@link QueueMethods}.
+ *
+ * <p>{@link QueueStorePrefetchHeadroomMethods} limits reads for expiry, but ActiveMQ implements expiry as a browse, so
+ * the cursor cannot tell the two apart. This template identifies the expiry task by its thread. It also keeps the JMX
+ * copy operation working after the agent has disabled a queue's cache.
+ */
 abstract class QueueHeadroomMethods extends QueueMethods implements HeadroomQueue {
-    /** Null between runs of the expiry task, which never overlap. */
+    /**
+     * The thread that is running this queue's expiry task, or null between runs, which ActiveMQ never overlaps. The
+     * field need not be volatile: a thread only compares it with itself, and always sees that it has cleared its own
+     * entry.
+     */
     private Thread expiryThread;
+    /** Whether the current run of the expiry task was refused a read. Only the task's thread uses this field. */
     private boolean isExpiryLimited;
 
     abstract boolean haveRealConsumer();
@@ -26,7 +37,11 @@ abstract class QueueHeadroomMethods extends QueueMethods implements HeadroomQueu
 
     abstract void originalExpireMessages();
 
-    /** The original pages in all messages at once if the cache is on. Otherwise it copies some twice, and misses others. */
+    /**
+     * Copies messages to another destination, after paging in the whole queue if the agent has disabled its cache.
+     * Stock ActiveMQ pages in everything at once only while the cache is enabled. Otherwise it works page by page, and
+     * copies some messages twice while missing others.
+     */
     public int copyMatchingMessages(ConnectionContext context, MessageReferenceFilter filter, ActiveMQDestination target,
             int maxMessages) throws Exception {
         PendingMessageCursor all = getMessages();
@@ -50,7 +65,7 @@ abstract class QueueHeadroomMethods extends QueueMethods implements HeadroomQueu
         }
     }
 
-    /** In this mode, a browser that stays open after its last message counts as a consumer, as it does for ActiveMQ. */
+    /** Uses ActiveMQ's own test for consumers, which also counts a browser left open after its last message. */
     @Override
     public boolean isIdle() {
         return !haveRealConsumer() || isDisposed();

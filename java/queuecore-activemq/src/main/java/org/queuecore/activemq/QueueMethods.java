@@ -9,13 +9,25 @@ import org.apache.activemq.broker.region.Subscription;
 import org.apache.activemq.usage.MemoryUsage;
 import org.queuecore.activemq.internal.PagedQueue;
 
-/** The methods that both modes of paging put into ActiveMQ's {@code Queue}. */
+/**
+ * The template that both paging modes apply to ActiveMQ's {@code Queue}.
+ *
+ * <p>How much a store cursor may borrow depends on whether its queue has consumers, and on why the queue is reading.
+ * This template provides both facts through {@link PagedQueue}. The cursor asks while holding its own monitor, which
+ * ActiveMQ acquires after the queue's locks, so answering must not take any of those locks.
+ *
+ * <p>The template also fixes two weaknesses of stock ActiveMQ that paging would make worse: concurrent page-ins can
+ * reorder messages, and callbacks accumulate while a producer is blocked.
+ */
 abstract class QueueMethods implements PagedQueue {
+    /** Serializes {@link #pageInMessages}. Holding this monitor also identifies the caller to {@link #isPagingIn}. */
     private Object pageInLock;
+    /** Whether a callback is already registered to wake this queue when memory is no longer full. */
     private AtomicBoolean hasNotFullCallback;
     /**
-     * The subscriptions that are no browsers. ActiveMQ's list has both kinds, and needs a lock of the queue. Its
-     * {@code haveRealConsumer} is also true for a browser that stays open after its last message.
+     * The queue's subscriptions, excluding browsers. Connection threads update this concurrent set, and the cursor and
+     * the retry timer read it without a lock. ActiveMQ's own list includes browsers and requires one of the queue's
+     * locks, and its {@code haveRealConsumer} counts a browser left open after its last message.
      */
     private Set<Subscription> realConsumers;
 
@@ -31,7 +43,10 @@ abstract class QueueMethods implements PagedQueue {
 
     abstract void originalRemoveSubscription(ConnectionContext context, Subscription subscription, long lastDelivered) throws Exception;
 
-    /** The agent calls this at the end of the constructor. */
+    /**
+     * Initializes the added fields. {@link Feature} appends a call to this method, by name, to the queue's constructor,
+     * because a template cannot have field initializers.
+     */
     final void createPagingFields() {
         pageInLock = new Object();
         hasNotFullCallback = new AtomicBoolean();
@@ -39,7 +54,8 @@ abstract class QueueMethods implements PagedQueue {
     }
 
     public void addSubscription(ConnectionContext context, Subscription subscription) throws Exception {
-        // First: the original wakes the queue's thread, which would find the queue idle, and neither borrow nor try again.
+        // Record the consumer before ActiveMQ's method wakes the dispatch thread. Otherwise that thread could still see
+        // a queue without consumers, and would neither borrow nor schedule a retry.
         if (!(subscription instanceof QueueBrowserSubscription)) {
             realConsumers.add(subscription);
         }
@@ -52,14 +68,16 @@ abstract class QueueMethods implements PagedQueue {
     }
 
     public void removeSubscription(ConnectionContext context, Subscription subscription, long lastDelivered) throws Exception {
-        // First: the original wakes the queue's thread, which would borrow for a browser that stays.
+        // Remove the consumer before ActiveMQ's method wakes the dispatch thread. Otherwise that thread could still see
+        // a consumer, and would borrow when only a browser remains.
         realConsumers.remove(subscription);
         originalRemoveSubscription(context, subscription, lastDelivered);
     }
 
     /**
-     * The original takes a page under one lock and dispatches it under another, so the expiry task and the queue's own thread
-     * can swap two pages. Reading where ActiveMQ would not makes that more likely.
+     * Takes a page from the cursor and dispatches it, as one step under {@link #pageInLock}. Stock ActiveMQ uses a
+     * different lock for each half, so the expiry task and the dispatch thread can each take a page and dispatch them
+     * in the wrong order. Paging makes that race more likely, because it reads when ActiveMQ would not.
      */
     protected void pageInMessages(boolean force, int maxPageSize) throws Exception {
         synchronized (pageInLock) {
@@ -67,7 +85,11 @@ abstract class QueueMethods implements PagedQueue {
         }
     }
 
-    /** While a producer is blocked, the original adds a callback at each dispatch. With paging, those go on without end. */
+    /**
+     * Arranges to wake the queue when memory is no longer full, with at most one callback outstanding. While a producer
+     * is blocked, stock ActiveMQ registers another callback on every pass of the dispatch loop. Paging keeps that loop
+     * running at the memory limit, so the callbacks would accumulate without bound.
+     */
     private void registerCallbackForNotFullNotification() {
         if (!hasNotFullCallback.getAndSet(true) && !getMemoryUsage().notifyCallbackWhenNotFull(this::onNotFull)) {
             onNotFull();
@@ -75,6 +97,7 @@ abstract class QueueMethods implements PagedQueue {
     }
 
     private void onNotFull() {
+        // Clear the flag before the wake-up, so that the dispatch thread can register anew if memory is full again.
         hasNotFullCallback.set(false);
         asyncWakeup();
     }
@@ -89,7 +112,10 @@ abstract class QueueMethods implements PagedQueue {
         return realConsumers.isEmpty() || isDisposed();
     }
 
-    /** Not {@code wakeup()}, which dispatches in the calling thread with {@code optimizedDispatch}. */
+    /**
+     * Wakes the queue's dispatch thread. {@code wakeup()} is unsuitable, because with {@code optimizedDispatch} it
+     * would read and dispatch on the calling thread, which is the retry timer that all queues share.
+     */
     @Override
     public void scheduleDispatch() {
         asyncWakeup();

@@ -10,53 +10,103 @@ import org.queuecore.activemq.internal.HeadroomQueue;
 import org.queuecore.activemq.internal.PagingEvent;
 
 /**
- * What {@code -Dqueuecore.paging=true} adds to the store cursor of a queue: the memory above {@link #HEADROOM_MARK} is for
- * producers. The cursor's monitor guards all fields.
+ * The template that {@code -Dqueuecore.paging=true} adds to a queue's store cursor, on top of
+ * {@link QueueStorePrefetchMethods}, to keep memory free for producers.
  *
+ * <p>Stock ActiveMQ lets queues cache and read messages until the broker's memory is full. An idle queue (one without
+ * consumers) keeps those messages indefinitely, so a few idle queues can block sends to all others. This template sets
+ * aside the memory above {@link #HEADROOM_THRESHOLD} as <em>headroom</em> for producers:
  * <ul>
- * <li>The cache of a queue without consumers stops there. Its sends are still audited while they would have been cached.
- * <li>The expiry task of such a queue stops there, unless a message has expired.
- * <li>Each other queue reads only up to there while blocked producers have their turn, and borrows beyond.
+ * <li>An idle queue disables its cache at the threshold, so that further messages go only to the store.
+ * <li>An idle queue's expiry task stops reading at the threshold, unless a message is known to have expired.
+ * <li>While producers are blocked, and briefly afterwards, a queue with consumers borrows from the reserve pool instead
+ *     of reading into the headroom. Otherwise its reads would take the memory that each acknowledgement releases before
+ *     a producer could send.
  * </ul>
+ *
+ * <p>Most of the code compensates for the disabled cache, on which ActiveMQ relies in three ways. Its audit (the record
+ * of recent message IDs) checks only cached sends for duplicates, so {@link #dropIfDuplicate} checks the sends that
+ * would have been cached. Browsers see only messages in memory, so {@link #credit} lets them borrow. The expiry task
+ * has the same restriction, so the cursor tracks the earliest expiration time to know when a read is worth the memory.
+ *
+ * <h2>Invariants</h2>
+ * <ol>
+ * <li>The cache is never disabled early if that would reorder or skip messages ({@link #mustStopCache}).
+ * <li>The extra duplicate check never leaves a new ID in the audit, where it would make the later store read reject the
+ *     message as a duplicate.
+ * <li>{@link #peek} retains no message, and leaves the store's read position at the start of the queue.
+ * <li>The cursor's monitor guards all fields. Producer threads hold it to add a message, and the dispatch, expiry and
+ *     JMX threads hold it throughout a store read.
+ * </ol>
  */
 abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMethods implements HeadroomCursor {
-    private static final int HEADROOM_MARK = 98;
-    /** For an expiry task that has work and gets no loan. Not 100: it keeps what has not expired, and would block producers. */
-    private static final int EXPIRY_MARK = 99;
+    /** The percentage of the broker's memory limit above which memory is kept free for producers. */
+    private static final int HEADROOM_THRESHOLD = 98;
+    /**
+     * The percentage of the broker's memory limit up to which the expiry task may read when a message has expired and
+     * the queue cannot borrow. The task keeps unexpired messages in memory, so at 100 it would block producers.
+     */
+    private static final int EXPIRY_THRESHOLD = 99;
 
-    /** The one answer of {@link #hasSpace} while a message is added; otherwise null. */
+    /**
+     * The result that {@link #hasSpace} must return while {@link #tryAddMessageLast} runs ActiveMQ's code, and null at
+     * other times. False makes ActiveMQ disable the cache. Fixing the result also keeps ActiveMQ from reaching a
+     * different decision than this template when another thread changes the memory usage in between.
+     */
     private Boolean mayCacheMessage;
-    /** While {@link #isCacheOffEarly}, the bytes that the cache has missed; otherwise 0. */
+    /**
+     * The total size of the messages that stock ActiveMQ would have cached since this template disabled the cache. The
+     * first send that is cached, or that ActiveMQ would not have cached either, resets the total to 0.
+     */
     private long uncachedBytes;
-    /** The earliest of the messages that the cursor has seen since it was empty; 0: none expires. */
-    private long firstExpiration;
-    /** Whether the next read returns the store's first message, which the cursor has not seen. */
+    /**
+     * The earliest expiration time, in epoch milliseconds, among the messages added or read since the cursor was last
+     * empty, or 0 if none of them expires.
+     */
+    private long earliestExpiration;
+    /**
+     * Whether the store's read position is at the start of the queue and nothing has been read yet, as after a restart.
+     * The cursor then does not know when the stored messages expire.
+     */
     private boolean isStoreUnread;
+    /** True during {@link #peek}, when messages from the store are inspected and then discarded. */
     private boolean isPeeking;
+    /** The total size of the messages that the current {@link #peek} has inspected. */
     private long peekedBytes;
 
     abstract void originalSetBatch(MessageId position) throws Exception;
 
-    /** Whether ActiveMQ alone could have loaded so much more: into the headroom, or into memory that is free now. */
+    /**
+     * Estimates whether stock ActiveMQ would have had memory for {@code bytes} of additional messages, either in the
+     * headroom or in the memory that is free now.
+     */
     private boolean wouldFitWithoutAgent(long bytes) {
-        return bytes < sharedMemory().getLimit() / 100 * (FULL_MARK - HEADROOM_MARK) || sharedMemory().hasRoom(FULL_MARK, bytes);
+        return bytes < sharedMemory().getLimit() / 100 * (FULL_THRESHOLD - HEADROOM_THRESHOLD)
+                || sharedMemory().hasRoom(FULL_THRESHOLD, bytes);
     }
 
     // ---- The cache
 
     @Override
     public boolean hasSpace() {
-        // Other threads ask for a line in the log.
+        // Other threads call this without the cursor's monitor, from toString() when they log. The fixed result applies
+        // only to the thread that is adding a message, which may reset the field to null at any moment.
         return Thread.holdsLock(this) && mayCacheMessage != null ? mayCacheMessage : super.hasSpace();
     }
 
+    /**
+     * Returns whether the cache must be disabled because this queue is idle and {@code message} would take the broker's
+     * usage into the headroom. A message with a positive reference count is already included in the usage.
+     */
     private boolean mustStopCache(Message message) {
-        // Only the cache sorts all ten priorities, and reads would begin behind a gap.
+        // A prioritized queue keeps its cache, because KahaDB does not sort by all ten priorities. So does a queue
+        // whose cache lacks a recovered XA message: reads would resume after the last cached message and skip that one.
         if (!pagedQueue().isIdle() || prioritizedMessages || hasGapInCache()) {
             return false;
         }
         Gauge shared = sharedMemory();
-        return shared != null && !shared.hasRoom(HEADROOM_MARK, message.getReferenceCount() > 0 ? 0 : message.getSize());
+        return shared != null
+                && !shared.hasRoom(HEADROOM_THRESHOLD, message.getReferenceCount() > 0 ? 0 : message.getSize());
     }
 
     @Override
@@ -64,6 +114,10 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
         return !cacheEnabled && uncachedBytes > 0;
     }
 
+    /**
+     * Adds a sent message, and disables the cache if caching the message would use the headroom. Returns false if the
+     * message was dropped as a duplicate.
+     */
     @Override
     public synchronized boolean tryAddMessageLast(MessageReference node, long wait) throws Exception {
         Message message = node.getMessage();
@@ -86,24 +140,35 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
         }
     }
 
-    /** ActiveMQ audits a send only if it caches the message. */
+    /**
+     * Checks a message that bypasses the cache against the duplicate audit, as stock ActiveMQ would have done when
+     * caching it. Returns true if the message is a duplicate, after ActiveMQ has removed it from the store.
+     */
     private boolean dropIfDuplicate(Message message) throws Exception {
         if (!cacheEnabled && isStoredAsynchronously(message)) {
-            return false; // A read may have found this very message. Stores hide only synchronous ones until they are added.
+            // The store hides a synchronous write from reads until the cursor has been told of it, but not an
+            // asynchronous one. Another thread's read may therefore have recorded this message's ID already, and the
+            // audit would mistake the only copy for a duplicate.
+            return false;
         }
         if (isNewToAudit(message.getMessageId())) {
             return false;
         }
         if (recordUniqueId(message.getMessageId())) {
-            rollback(message.getMessageId()); // The read will record the ID.
+            // Remove the ID again, or the store read that loads this message would reject it as a duplicate.
+            rollback(message.getMessageId());
             return false;
         }
+        // The audit rejects the message again here, so ActiveMQ lists it for removal instead of caching it.
         recoverMessage(message, true);
         dealWithDuplicates();
         return true;
     }
 
-    /** To record a new producer, or a higher number, would push older ones out of the audit. This changes nothing. */
+    /**
+     * Returns true if the audit cannot contain {@code id}, without recording the ID. The audit is bounded, so recording
+     * a new producer or a higher sequence number could evict older entries, which a rollback would not restore.
+     */
     private boolean isNewToAudit(MessageId id) {
         if (audit == null || id.getProducerId() == null) {
             return true;
@@ -120,34 +185,43 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
         if (pagedQueue().isIdle()) {
             return ((HeadroomQueue) queue).isInExpiryTask() ? tryReadForExpiry() : super.tryReadNextPage();
         }
-        return sharedMemory().isProducersTurn() ? tryRead(newPage(HEADROOM_MARK, averageBytes(), credit()))
+        return sharedMemory().isProducersTurn() ? tryRead(newPage(HEADROOM_THRESHOLD, averageBytes(), credit()))
                 : super.tryReadNextPage();
     }
 
-    /** With the cache stopped, a browser would otherwise miss messages that ActiveMQ has in memory. */
+    /**
+     * Also lets an idle queue borrow for browsing. With the cache disabled early, a browser would otherwise miss
+     * messages that stock ActiveMQ would have had in memory.
+     */
     @Override
     Credit credit() {
         Credit credit = super.credit();
         return credit == Credit.NONE ? Credit.BROWSE : credit;
     }
 
-    /** 0 if the store does not know. */
+    /** Returns the average size of the queue's stored messages, or 0 if the store does not report sizes. */
     private long averageBytes() {
         return messageSize() / Math.max(size, queue.getPendingMessageCount());
     }
 
     // ---- Expiry
 
-    /** The expiry task keeps each message that has not expired. So only a task with work may borrow, or pass the mark. */
+    /**
+     * Reads a page for an idle queue's expiry task, and returns false if there is no memory for the read. The task
+     * keeps every unexpired message that it loads, so it may borrow, or failing that use part of the headroom, only if
+     * a message is known to have expired.
+     */
     private boolean tryReadForExpiry() throws Exception {
         long averageBytes = averageBytes();
+        // After a restart, the expiration times are unknown. If a whole page does not fit below the threshold, look
+        // them up without keeping the messages.
         if (isStoreUnread && !cacheEnabled
-                && !newPage(HEADROOM_MARK, averageBytes * Math.min(size, maxBatchSize), Credit.NONE).tryBegin()) {
+                && !newPage(HEADROOM_THRESHOLD, averageBytes * Math.min(size, maxBatchSize), Credit.NONE).tryBegin()) {
             peek();
         }
-        boolean hasWork = firstExpiration > 0 && firstExpiration < System.currentTimeMillis();
-        if (tryRead(newPage(HEADROOM_MARK, averageBytes, hasWork ? Credit.REMOVAL : Credit.NONE))
-                || hasWork && tryRead(newPage(EXPIRY_MARK, averageBytes, Credit.NONE))) {
+        boolean hasExpiredMessage = earliestExpiration > 0 && earliestExpiration < System.currentTimeMillis();
+        if (tryRead(newPage(HEADROOM_THRESHOLD, averageBytes, hasExpiredMessage ? Credit.REMOVAL : Credit.NONE))
+                || hasExpiredMessage && tryRead(newPage(EXPIRY_THRESHOLD, averageBytes, Credit.NONE))) {
             return true;
         }
         ((HeadroomQueue) queue).onExpiryLimited();
@@ -156,12 +230,16 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
 
     private void noteExpiration(Message message) {
         long expiration = message.getExpiration();
-        if (size == 0 || firstExpiration == 0 || expiration > 0 && expiration < firstExpiration) {
-            firstExpiration = expiration;
+        if (size == 0 || earliestExpiration == 0 || expiration > 0 && expiration < earliestExpiration) {
+            earliestExpiration = expiration;
         }
     }
 
-    /** Notes when the first messages from before a restart expire, and keeps none of them. */
+    /**
+     * Scans the store's first page for expiration times without keeping any message, and then rewinds the store. The
+     * scan stops about where stock ActiveMQ would have run out of memory. Call this only while {@link #isStoreUnread}
+     * is true, because rewinding would otherwise make the store return messages twice.
+     */
     private void peek() throws Exception {
         isPeeking = true;
         peekedBytes = 0;
@@ -185,7 +263,8 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
             noteExpiration(message);
         }
         if (isPeeking) {
-            message.setRegionDestination(queue); // The size depends on it.
+            // getSize() includes a per-message overhead that is configured on the destination.
+            message.setRegionDestination(queue);
             peekedBytes += message.getSize();
             return true;
         }

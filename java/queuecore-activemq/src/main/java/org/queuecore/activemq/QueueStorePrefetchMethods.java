@@ -21,37 +21,63 @@ import org.queuecore.activemq.internal.PagingEvent;
 import org.queuecore.activemq.internal.Retry;
 
 /**
- * The methods that both modes of paging put into the store cursor of a queue. They only add to what ActiveMQ does: it alone
- * decides what is cached, audited and expired. The cursor's monitor guards all fields.
+ * The template that both paging modes apply to {@code QueueStorePrefetch}, a queue's store cursor, so that consumers
+ * keep receiving messages at the broker's memory limit.
  *
- * <ul>
- * <li>A read that finds no memory takes a {@link Loan}, so that consumers go on. If that is refused, {@link Retry} wakes the queue.
- * <li>So a read may come while the cached messages are still in the store. It skips them, with {@link CachedMessages}.
- * <li>Nothing is evicted: ActiveMQ deletes a message from the store if it reads it twice.
- * </ul>
+ * <p>ActiveMQ's cursor caches sent messages in {@code batchList} until memory runs short. It then disables the cache,
+ * and refills the list from the store one page at a time. Those reads depend on the whole broker's memory usage: above
+ * 90 %, KahaDB returns one message per read and JDBC none, and at 100 % no read starts. Queues that hold on to memory
+ * can therefore stall all others.
+ *
+ * <p>The patched cursor asks a {@link Page} whether a read may start and continue. Reads fill whole pages above 90 %,
+ * and borrow from the reserve pool when no memory is free ({@link Loan}). If the queue cannot borrow either,
+ * {@link Retry} wakes it once it can read. Reading this early can mean that messages which went through the
+ * cache are still in the store, so reads skip those ({@link CachedMessages}).
+ *
+ * <h2>Invariants</h2>
+ * <ol>
+ * <li>ActiveMQ alone decides which messages are cached, checked for duplicates and expired.
+ * <li>No message is evicted, because ActiveMQ treats a message that it reads twice as a duplicate and deletes it from
+ *     the store.
+ * <li>A loaded message is charged either to the queue's memory or to its loan, never to both.
+ * </ol>
+ *
+ * <h2>Locking</h2>
+ * The cursor's monitor guards all mutable fields. Producer threads hold it to add a message. The dispatch, expiry and
+ * JMX threads hold it throughout a store read, during which the store calls {@link #canRecoveryNextMessage} and
+ * {@link #recoverMessage} on the same thread. The lock order for a read is the cursor's monitor, the reserve pool's
+ * monitor if {@link #tryRead} needs it, and then the store's locks.
  */
 abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
-    /** Marks are percentages of the broker's limit. */
-    static final int FULL_MARK = 100;
-    /** From here, ActiveMQ reads nothing from JDBC. Its producers keep the rest. */
-    private static final int JDBC_MARK = 91;
+    /** The percentage of the broker's memory limit at which reads normally start to borrow. */
+    static final int FULL_THRESHOLD = 100;
+    /**
+     * The percentage of the broker's memory limit at which reads from JDBC start to borrow. Stock ActiveMQ reads
+     * nothing from JDBC above 90 %, which leaves the remaining memory to producers, and paging must not take it away.
+     */
+    private static final int JDBC_THRESHOLD = 91;
 
-    // ActiveMQ's fields.
+    // These three fields already exist in ActiveMQ's class, and are declared here only for the compiler.
     MessageStore store;
     Queue queue;
     private Broker broker;
 
     private CachedMessages cachedMessages;
-    /** The cursor's size once the queue has taken the messages that it is asking for. */
+    /**
+     * The size that the cursor will have once the queue has taken all the messages that it is currently asking for. A
+     * read that exceeds ActiveMQ's own limits stops when only this many messages remain unloaded.
+     */
     private int sizeAfterPageIn;
-    /** Both are null until the first read. */
+    /** The queue's account in the reserve pool. The first read creates both the loan and {@link #retry}. */
     private Loan loan;
     private Retry retry;
-    /** Null between reads. */
+    /** The memory policy of the read in progress, or null between reads. */
     private Page page;
-    /** Of the running read. */
-    private boolean hasRead;
-    private boolean hasSkipped;
+    /** Whether the read in progress has received a message from the store, not counting skipped ones. */
+    private boolean hasLoadedMessage;
+    /** Whether the latest call to the store returned a message that was skipped because it had been cached. */
+    private boolean hasSkippedCached;
+    /** Whether the read in progress has borrowed, or continued where stock ActiveMQ would have stopped. */
     private boolean hasHelped;
 
     QueueStorePrefetchMethods() {
@@ -64,7 +90,10 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
 
     abstract void dealWithDuplicates();
 
-    /** The memory that all destinations share. Null if paging does not apply: without a store, all messages are in memory. */
+    /**
+     * Returns the broker's memory usage, which all destinations share, or null if paging does not apply. In particular,
+     * a non-persistent broker has nothing to page, because all its messages are in memory anyway.
+     */
     final Gauge sharedMemory() {
         MemoryUsage parent = queue.getMemoryUsage().getParent();
         return parent instanceof Gauge && broker != null && broker.getBrokerService().isPersistent() ? (Gauge) parent : null;
@@ -74,20 +103,25 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
         return (PagedQueue) queue;
     }
 
-    // ---- What the cache has taken
+    // ---- Tracking which messages were cached
 
-    /** The agent calls this at the end of the constructor. */
+    /**
+     * Starts an empty record of cached messages. {@link Feature} also appends a call to this method, by name, to the
+     * cursor's constructor, because a template cannot have field initializers.
+     */
     final void forgetCachedMessages() {
         cachedMessages = new CachedMessages();
     }
 
+    /** Adds a sent message as ActiveMQ does, and records whether it was cached, so that reads know what to skip. */
     @Override
     public synchronized boolean tryAddMessageLast(MessageReference node, long wait) throws Exception {
         if (!super.tryAddMessageLast(node, wait)) {
             return false;
         }
         Message message = node.getMessage();
-        // The list compares IDs, so it also has the original of a duplicate, and a message that a read has found first.
+        // Being in batchList does not prove that this message was cached. The list compares IDs, so with the cache
+        // disabled it can match the original of a resent message, or a copy that a store read has already loaded.
         if (!cacheEnabled || !batchList.contains(node)) {
             awaitStore(message);
             cachedMessages.addUncached(message.getMessageId().getFutureOrSequenceLong());
@@ -97,12 +131,19 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
         return true;
     }
 
-    /** A recovered XA transaction commits to the store alone, although the cache is on. */
+    /**
+     * Returns whether the cache is enabled but lacks some of the cursor's messages. This happens when a recovered XA
+     * transaction commits, because its messages go only to the store.
+     */
     final boolean hasGapInCache() {
         return cacheEnabled && size > batchList.size();
     }
 
-    /** ActiveMQ announces each message of such a transaction here, without its sequence number. */
+    /**
+     * Counts a message that a recovered XA transaction has committed. ActiveMQ passes a placeholder without a sequence
+     * number, so the real message could lie within a range recorded as cached. The record is therefore discarded, to
+     * keep reads from skipping the message.
+     */
     @Override
     public synchronized void addMessageFirst(MessageReference node) throws Exception {
         super.addMessageFirst(node);
@@ -111,41 +152,56 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
         }
     }
 
-    /** The cursor has dropped what it had cached, and reads it again. */
+    /**
+     * Rewinds the store to the start of the queue. ActiveMQ does this when it discards its cache, so reads must no
+     * longer skip the messages that were cached.
+     */
     @Override
     protected void resetBatch() {
         originalResetBatch();
         forgetCachedMessages();
     }
 
-    /** The next read must find a message that is not cached. ActiveMQ ensures that only since 5.18.7 and 6.1.5. */
+    /**
+     * Blocks the producer's thread until an uncached message's asynchronous write completes. Otherwise the dispatch
+     * thread's next read could overtake the write and miss the message. ActiveMQ itself waits only since versions
+     * 5.18.7 and 6.1.5.
+     */
     private static void awaitStore(Message message) {
         Object write = message.getMessageId().getFutureOrSequenceLong();
         if (isStoredAsynchronously(message) && write instanceof Future) {
             try {
                 ((Future<?>) write).get();
             } catch (ExecutionException | CancellationException e) {
-                // The sender gets this from the same future.
+                // If the producer expects a reply, Queue.send waits for the same future and reports a failed write.
             } catch (InterruptedException e) {
                 Thread.currentThread().interrupt();
             }
         }
     }
 
-    /** KahaDB uses this old flag for it, and stores it with the message. A copy keeps the flag, however it is stored. */
+    /**
+     * Returns whether KahaDB has flagged the message as written asynchronously, for which it reuses the obsolete
+     * {@code recievedByDFBridge} field. The flag is stored with the message, and a copied or forwarded message keeps it
+     * even if the copy is written synchronously.
+     */
     static boolean isStoredAsynchronously(Message message) {
         return message.isRecievedByDFBridge();
     }
 
     // ---- Reads
 
-    /** The queue calls this before it takes so many messages. */
+    /** Records how many messages the queue is about to take. ActiveMQ calls this at the start of each page-in. */
     @Override
     public synchronized void setMaxBatchSize(int messages) {
         super.setMaxBatchSize(messages);
         sizeAfterPageIn = Math.max(size - messages, 0);
     }
 
+    /**
+     * Reads the next page from the store, or schedules a retry if the queue can neither use the broker's memory nor
+     * borrow. ActiveMQ calls this with the cursor's monitor held, when {@code batchList} is empty and a backlog exists.
+     */
     @Override
     protected void doFillBatch() throws Exception {
         Gauge shared = sharedMemory();
@@ -154,7 +210,9 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
             return;
         }
         if (((Gauge) queue.getMemoryUsage()).hasReached(memoryUsageHighWaterMark)) {
-            return; // ActiveMQ's own rule, and it wakes the queue.
+            // Stock ActiveMQ also stops at the queue's own high-water mark. No retry is needed, because ActiveMQ wakes
+            // a queue when its own usage falls.
+            return;
         }
         if (loan == null) {
             loan = new Loan(shared, parent -> (Gauge) new MemoryUsage((MemoryUsage) parent, "reserve"));
@@ -166,12 +224,15 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
         dealWithDuplicates();
     }
 
-    /** Returns false if there is no memory for the read. */
+    /** Reads a page under this paging mode's rules. Returns false, without reading, if no memory is available. */
     boolean tryReadNextPage() throws Exception {
-        return tryRead(newPage(FULL_MARK, 0, credit()));
+        return tryRead(newPage(FULL_THRESHOLD, 0, credit()));
     }
 
-    /** Browsing and expiry keep what they read. In an idle queue, they would take the reserve from consumers for good. */
+    /**
+     * Returns how much the calling thread's read may borrow. A queue without consumers may not borrow for browsing or
+     * expiry: both leave messages in memory, which would tie up the reserve pool indefinitely.
+     */
     Credit credit() {
         if (!pagedQueue().isIdle()) {
             return Credit.CONSUMER;
@@ -180,26 +241,32 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
     }
 
     private void scheduleRetry() {
-        retry.schedule(newPage(FULL_MARK, 0, Credit.CONSUMER));
+        retry.schedule(newPage(FULL_THRESHOLD, 0, Credit.CONSUMER));
     }
 
-    final Page newPage(int mark, long messageBytes, Credit credit) {
-        return new Page(sharedMemory(), isJdbc(store) ? JDBC_MARK : mark, (Gauge) queue.getMemoryUsage(), memoryUsageHighWaterMark,
-                loan, messageBytes, credit);
+    /**
+     * Creates the memory policy for a read that borrows once {@code messageBytes} no longer fit below {@code threshold}
+     * percent of the broker's limit. A JDBC store always uses {@link #JDBC_THRESHOLD} instead.
+     */
+    final Page newPage(int threshold, long messageBytes, Credit credit) {
+        return new Page(sharedMemory(), isJdbc(store) ? JDBC_THRESHOLD : threshold, (Gauge) queue.getMemoryUsage(),
+                memoryUsageHighWaterMark, loan, messageBytes, credit);
     }
 
-    /** By name, since a broker need not have the class. */
+    /** Recognizes a JDBC store by its class name, because the JDBC module may be missing from the class path. */
     private static boolean isJdbc(MessageStore store) {
         return store instanceof ProxyMessageStore ? isJdbc(((ProxyMessageStore) store).getDelegate())
                 : store.getClass().getName().contains("JDBC");
     }
 
-    /** Returns false if there is no memory for the read. */
+    /** Reads from the store as far as {@code next} allows. Returns false if there is no memory to start the read. */
     final boolean tryRead(Page next) throws Exception {
         if (!next.tryBegin()) {
             return false;
         }
-        // Otherwise the threads of many queues could see the same free bytes, and load a message each.
+        // Reads with a strict memory bound run one at a time per broker, under the reserve pool's monitor, and repeat
+        // the check there. Otherwise the threads of many queues could all see the same free bytes and load a message
+        // each. Other reads only re-enter the cursor's monitor, so that a slow store does not delay other queues.
         synchronized (next.hasStrictBound() ? loan.reserve : this) {
             if (next.hasStrictBound() && !next.tryBegin()) {
                 return false;
@@ -218,23 +285,27 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
         return true;
     }
 
+    /** Reads a page, and moves on to the next one as long as the store returns only previously cached messages. */
     private void readStore() throws Exception {
-        hasRead = false;
+        hasLoadedMessage = false;
         do {
-            hasSkipped = false;
+            hasSkippedCached = false;
             store.recoverNextMessages(maxBatchSize, this);
-        } while (hasSkipped && batchList.isEmpty());
+        } while (hasSkippedCached && batchList.isEmpty());
     }
 
+    /** Tells the store whether to load another message. Stock ActiveMQ refuses above 90 % of the broker's limit. */
     @Override
     public boolean canRecoveryNextMessage() {
         boolean activeMqAllows = super.canRecoveryNextMessage();
         if (page == null) {
             return activeMqAllows;
         }
-        if (!hasRead) {
-            // JDBC asks before each message, KahaDB after. Other queues may have taken the memory during the query.
-            boolean begins = activeMqAllows || page.isBorrowing() || hasSkipped;
+        if (!hasLoadedMessage) {
+            // JDBC calls this before each message and KahaDB after it, so KahaDB gets here only after a skipped
+            // message. During a JDBC query, other queues' threads may have used up the memory that was free at its
+            // start. The read then returns nothing, and must be retried.
+            boolean begins = activeMqAllows || page.isBorrowing() || hasSkippedCached;
             if (!begins) {
                 scheduleRetry();
             }
@@ -245,16 +316,20 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
         return continues;
     }
 
+    /**
+     * Accepts a message from the store or from a send, and returns whether it was added to the cursor. During a store
+     * read, previously cached messages are skipped, and borrowed ones are charged to the loan instead of the queue.
+     */
     @Override
     public synchronized boolean recoverMessage(Message message, boolean isCached) throws Exception {
         if (page == null) {
             return super.recoverMessage(message, isCached);
         }
         if (cachedMessages.wasCached(message.getMessageId().getFutureOrSequenceLong(), isStoredAsynchronously(message))) {
-            hasSkipped = true;
+            hasSkippedCached = true;
             return false;
         }
-        hasRead = true;
+        hasLoadedMessage = true;
         if (page.isBorrowing() && message.getMemoryUsage() == null) {
             message.setMemoryUsage((MemoryUsage) loan.account);
             hasHelped = true;

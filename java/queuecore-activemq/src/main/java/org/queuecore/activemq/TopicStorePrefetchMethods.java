@@ -8,20 +8,32 @@ import org.queuecore.activemq.internal.Gauge;
 import org.queuecore.activemq.internal.PagingEvent;
 
 /**
- * What {@code -Dqueuecore.paging=true} adds to the store cursor of a durable subscription. Once the broker is at 70 %, the original
- * reads one message at a time from KahaDB. This cursor reads a quarter of the subscriber's prefetch, while memory is ample.
+ * The template that {@code -Dqueuecore.paging=true} applies to {@code TopicStorePrefetch}, a durable subscription's
+ * store cursor.
  *
- * <p>The cursor only continues a read that ActiveMQ has begun. JDBC begins none at 70 %, and that must stay so: a read that
- * runs beside concurrent transactions can skip messages for good.
+ * <p>Once the broker's memory usage reaches the cursor's high-water mark (70 % by default), stock ActiveMQ gets only
+ * one message per read from KahaDB. The patched cursor reads ahead by up to a quarter of the subscriber's prefetch
+ * window, as long as usage stays below {@link #READ_AHEAD_THRESHOLD}. It never borrows from the reserve pool.
+ *
+ * <p>Read-ahead only extends a read that has already loaded a message. JDBC loads none at the high-water mark, and that
+ * must not change, because a JDBC read that overlaps concurrent transactions can skip messages permanently.
+ *
+ * <p>The reading thread holds the cursor's monitor throughout a read, and fields are written only under that monitor.
  */
 abstract class TopicStorePrefetchMethods extends AbstractStoreCursor {
-    /** A percentage of the topic's limit and of the broker's. */
-    private static final int READ_AHEAD_MARK = 90;
+    /** Read-ahead stops at this percentage of either the topic's or the broker's memory limit. */
+    private static final int READ_AHEAD_THRESHOLD = 90;
 
-    private boolean isReading;
-    /** A read that has said no never says yes again: JDBC goes on to the next row, and would skip a message. */
-    private boolean hasEnded;
+    /** True during a store read for a subscription to a single topic, the only kind that reads ahead. */
+    private boolean isReadingSingleTopic;
+    /**
+     * Whether {@link #hasSpace} has returned false during this read. It must then keep returning false even if memory
+     * is released, because JDBC moves on to the next row, and accepting that row would skip the refused message.
+     */
+    private boolean hasRefusedMessage;
+    /** Whether the read in progress has continued where stock ActiveMQ would have stopped. */
     private boolean hasHelped;
+    /** The size of the message added last, which serves as an estimate for the next one. */
     private int lastMessageBytes;
 
     private TopicStorePrefetchMethods() {
@@ -34,15 +46,16 @@ abstract class TopicStorePrefetchMethods extends AbstractStoreCursor {
 
     @Override
     protected void doFillBatch() throws Exception {
-        // A subscription of many topics has a cursor for each, and fills them all at once.
+        // A wildcard or composite subscription has one cursor per topic and fills them all at once, so reading ahead
+        // would multiply its memory use by the number of topics.
         ActiveMQDestination topics = getSubscription().getActiveMQDestination();
-        isReading = !topics.isPattern() && !topics.isComposite();
-        hasEnded = false;
+        isReadingSingleTopic = !topics.isPattern() && !topics.isComposite();
+        hasRefusedMessage = false;
         hasHelped = false;
         try {
             originalDoFillBatch();
         } finally {
-            isReading = false;
+            isReadingSingleTopic = false;
         }
         if (hasHelped) {
             PagingEvent.READ_HELPED.record();
@@ -51,24 +64,26 @@ abstract class TopicStorePrefetchMethods extends AbstractStoreCursor {
 
     @Override
     public boolean hasSpace() {
-        // Other threads ask for a line in the log, and must not wait for the read.
-        if (!isReading || !Thread.holdsLock(this)) {
+        // Other threads call this from toString() when they log. The method is not synchronized, so that they do not
+        // wait for a store read, and holdsLock keeps them from changing the reading thread's state.
+        if (!isReadingSingleTopic || !Thread.holdsLock(this)) {
             return super.hasSpace();
         }
-        if (!hasEnded && !super.hasSpace()) {
-            hasEnded = !mayReadAhead();
-            hasHelped |= !hasEnded;
+        if (!hasRefusedMessage && !super.hasSpace()) {
+            hasRefusedMessage = !mayReadAhead();
+            hasHelped |= !hasRefusedMessage;
         }
-        return !hasEnded;
+        return !hasRefusedMessage;
     }
 
     private boolean mayReadAhead() {
         for (MemoryUsage level = regionDestination.getMemoryUsage(); level != null; level = level.getParent()) {
-            if (!((Gauge) level).hasRoom(READ_AHEAD_MARK, lastMessageBytes)) {
+            if (!((Gauge) level).hasRoom(READ_AHEAD_THRESHOLD, lastMessageBytes)) {
                 return false;
             }
         }
-        // Beyond the cursor's size, the store may have newer messages, which the cursor would get twice.
+        // Never read more messages than the cursor has counted. The store may already hold newer ones whose producers
+        // have yet to add them to the cursor, which would then receive them twice.
         return !batchList.isEmpty() && batchList.size() < Math.min(size, getSubscription().getPrefetchSize() / 4);
     }
 

@@ -8,70 +8,99 @@ import java.util.concurrent.Future;
 import java.util.function.Supplier;
 
 /**
- * Knows which of the messages in a store went through the cursor's cache, so that a read can skip them. The cursor's monitor
- * guards it.
+ * Records which stored messages have passed through a cursor's cache, so that store reads can skip them.
  *
- * <p>KahaDB numbers a message when it writes it, and a transaction overtakes the asynchronous writes that wait. So when the cache
- * goes off, no position in the store need have all cached messages before it and all others after it. ActiveMQ then reads cached
- * ones again. It deletes the synchronous ones from the store as duplicates. Those that its audit has forgotten, it counts in
- * place of later messages, which stay in the store until a restart.
+ * <p>When ActiveMQ disables a cache, it positions the store after the last cached message. However, KahaDB assigns a
+ * sequence number only when it writes a message, and a transaction can overtake queued asynchronous writes. There may
+ * then be no position that separates the cached messages from the others, so ActiveMQ reads some cached messages again.
+ * If its duplicate audit recognizes such a message and the write was synchronous, ActiveMQ deletes the message from the
+ * store. If the audit has forgotten the message, the cursor counts it in place of a later one, which stays undelivered
+ * until a restart.
  *
- * <p>Each of the two kinds is written in the order in which the cursor gets it. So the cached messages of a kind are a range of
- * sequence numbers. The rare uncached message within a range is noted singly.
+ * <p>This class relies on one invariant: synchronous writes reach the store in the order in which the cursor receives
+ * them, and so do asynchronous writes. The cached messages of each kind therefore form a range of sequence numbers, and
+ * only the rare uncached message within a range has to be recorded individually.
+ *
+ * <p>The class is not thread-safe. Callers must hold the cursor's monitor. No method waits for the store.
  */
 public final class CachedMessages {
-    /** The sequence number of a message that is not in the store. */
+    /** Stands in for the sequence number of a message that has not been written to the store. */
     private static final long UNKNOWN = -1;
 
-    /** Each supplies the {@code Future} of an asynchronous write, and later its sequence number. */
-    private final Deque<Supplier<Object>> openWrites = new ArrayDeque<>();
+    /**
+     * The asynchronous writes of cached messages that are not yet part of a range, oldest first. Each supplier returns
+     * the write's {@code Future} until KahaDB's writer thread replaces it with the sequence number.
+     */
+    private final Deque<Supplier<Object>> pendingWrites = new ArrayDeque<>();
+    /** The sequence numbers of uncached messages that lie within a cached range, or may do so once it grows. */
     private final Set<Long> uncached = new HashSet<>();
-    private long first = Long.MAX_VALUE;
+    /** The lowest sequence number of any cached message. The synchronous and asynchronous ranges both start here. */
+    private long firstCached = Long.MAX_VALUE;
     private long lastSynchronous = UNKNOWN;
     private long lastAsynchronous = UNKNOWN;
 
-    /** {@code write} supplies the message's {@code getFutureOrSequenceLong()}. */
+    /**
+     * Records that a message was cached. The caller must hold the cursor's monitor.
+     *
+     * @param write supplies the current value of the message ID's {@code getFutureOrSequenceLong()}
+     * @param isAsynchronous whether the message is written asynchronously, in which case the write may still be pending
+     */
     public void addCached(Supplier<Object> write, boolean isAsynchronous) {
         if (isAsynchronous) {
-            openWrites.add(write);
-            collectWrites();
+            pendingWrites.add(write);
+            collectCompletedWrites();
         } else {
             lastSynchronous = extend(lastSynchronous, write.get());
         }
     }
 
-    /** The message must be written. */
+    /**
+     * Records that a message was not cached, so that no read skips it. The caller must hold the cursor's monitor, and
+     * must have waited for the write to complete, because a message without a sequence number is ignored.
+     *
+     * @param write the value of the message ID's {@code getFutureOrSequenceLong()}
+     */
     public void addUncached(Object write) {
-        collectWrites();
+        collectCompletedWrites();
         long sequence = sequence(write);
-        if (sequence != UNKNOWN && (sequence <= Math.max(lastSynchronous, lastAsynchronous) || !openWrites.isEmpty())) {
+        if (sequence != UNKNOWN
+                && (sequence <= Math.max(lastSynchronous, lastAsynchronous) || !pendingWrites.isEmpty())) {
             uncached.add(sequence);
         }
     }
 
-    /** Call it once for each message that a read returns. */
+    /**
+     * Returns whether a message that the store has returned was cached earlier, and must therefore be skipped. Call
+     * this only once per message, because it consumes the record made by {@link #addUncached}. The caller must hold the
+     * cursor's monitor.
+     *
+     * @param write the value of the message ID's {@code getFutureOrSequenceLong()}
+     * @param isAsynchronous whether the message was written asynchronously
+     */
     public boolean wasCached(Object write, boolean isAsynchronous) {
-        collectWrites();
+        collectCompletedWrites();
         long sequence = sequence(write);
-        return !uncached.remove(sequence) && sequence >= first && sequence <= (isAsynchronous ? lastAsynchronous : lastSynchronous);
+        return !uncached.remove(sequence) && sequence >= firstCached
+                && sequence <= (isAsynchronous ? lastAsynchronous : lastSynchronous);
     }
 
-    private void collectWrites() {
-        while (!openWrites.isEmpty() && hasEnded(openWrites.peek().get())) {
-            // Ask again: the store's thread may have replaced the future with the number since this thread took the future.
-            lastAsynchronous = extend(lastAsynchronous, openWrites.remove().get());
+    private void collectCompletedWrites() {
+        while (!pendingWrites.isEmpty() && isComplete(pendingWrites.peek().get())) {
+            // Call the supplier again instead of reusing its result. KahaDB's writer thread may have replaced the
+            // future with the sequence number between this thread's fetching the future and finding it done.
+            lastAsynchronous = extend(lastAsynchronous, pendingWrites.remove().get());
         }
     }
 
-    private static boolean hasEnded(Object write) {
+    private static boolean isComplete(Object write) {
         return !(write instanceof Future) || ((Future<?>) write).isDone();
     }
 
-    /** Returns the new end of a range. */
+    /** Extends the range that ends at {@code last} to include a cached message, and returns the range's new end. */
     private long extend(long last, Object write) {
         long sequence = sequence(write);
         if (sequence != UNKNOWN) {
-            first = Math.min(first, sequence);
+            firstCached = Math.min(firstCached, sequence);
         }
         return Math.max(last, sequence);
     }

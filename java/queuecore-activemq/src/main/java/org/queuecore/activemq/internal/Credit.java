@@ -1,12 +1,23 @@
 package org.queuecore.activemq.internal;
 
-/** What one read may borrow. A queue without consumers keeps its {@link Loan} for any time, so it gets less. */
+/**
+ * How much a store read may borrow from the reserve pool (unrelated to a consumer's prefetch credit). An idle queue,
+ * which has no consumers, may never repay its {@link Loan}, so it is allowed less.
+ */
 public enum Credit {
-    /** For a queue with consumers: its share of the reserve, or at least one message. */
+    /**
+     * A read for a queue with consumers may borrow up to the queue's share of the reserve pool. A queue that has
+     * borrowed nothing gets at least one message, unless the pool is exhausted.
+     */
     CONSUMER,
-    /** For a read that is to remove messages from an idle queue: the share of idle queues, or at least one message. */
+    /**
+     * A read to purge, move, copy, remove, look up or expire an idle queue's messages may borrow while less than a
+     * quarter of the reserve pool is in use. A queue that has borrowed nothing gets at least one message, unless the
+     * pool is exhausted.
+     */
     REMOVAL,
-    /** For a read that only looks at an idle queue: the share of idle queues. */
+    /** A read to browse an idle queue may borrow only while less than a quarter of the reserve pool is in use. */
     BROWSE,
+    /** The read may not borrow, and so can only use the broker's free memory. */
     NONE
 }

@@ -1,24 +1,40 @@
 package org.queuecore.activemq.internal;
 
-/** A {@code MemoryUsage} that the agent has changed, for code that cannot see the broker's classes or the added methods. */
+/**
+ * The interface that the agent adds to ActiveMQ's {@code MemoryUsage}. Templates use it to call the added methods,
+ * which the compiler cannot see, and the agent's other classes use it because their loader may not see ActiveMQ.
+ *
+ * <p>Any thread may call these methods. Queries about usage ignore the parent's limit and reserve nothing, so another
+ * thread may invalidate a result at once.
+ */
 public interface Gauge {
-    /** The same as {@code getPercentUsage() >= percent}, without the cost of an exact percentage. */
+    /** Returns {@code getPercentUsage() >= percent}, without the cost of an exact percentage. Thread-safe. */
     boolean hasReached(int percent);
 
-    /** Whether the usage would stay below a percentage with so many more bytes. */
+    /**
+     * Returns whether the usage would stay below {@code percent} of the limit after adding {@code bytes}. Any thread
+     * may call this method, but it does not reserve the bytes.
+     */
     boolean hasRoom(int percent, long bytes);
 
-    /** Takes a lock: not for each message. */
+    /** Returns the exact usage in bytes. Thread-safe, but takes a lock, so avoid it on the per-message fast path. */
     long getUsage();
 
+    /** Returns the memory limit in bytes, or 0 if there is none. Thread-safe. */
     long getLimit();
 
-    /** Whether a producer waits for this memory, or has just stopped waiting. */
+    /**
+     * Returns whether a producer is blocked at this memory limit, or was within the last 200 ms. Reads should then
+     * leave memory free, so that the producer has time to wake up and send. Thread-safe.
+     */
     boolean isProducersTurn();
 
-    /** Returns the timer that this level shares with its whole tree. */
+    /** Returns the timer for blocked producers, which a broker shares with all its destinations. Thread-safe. */
     WaitTimer waitTimer();
 
-    /** From now on, listeners get at least the changes at and above this percentage. */
+    /**
+     * Ensures that usage listeners are notified of all changes at or above {@code percent}, until the last listener is
+     * removed. They may receive lower changes too. Any thread may call this method, which takes the usage's write lock.
+     */
     void notifyListenersFrom(int percent);
 }

@@ -1,7 +1,11 @@
 package org.queuecore.activemq.internal;
 
-/** What a {@code Queue} needs from a store cursor that leaves memory to producers. */
+/** The interface that {@code paging=true} adds to a queue's store cursor, so that the patched queue can query it. */
 public interface HeadroomCursor {
-    /** Whether the cache is off, but could still be on without the agent. */
+    /**
+     * Returns whether the agent has disabled the cache to keep memory free for producers, while stock ActiveMQ might
+     * still be caching. Any thread may call this method. It takes the cursor's monitor, so it may wait for a store
+     * read.
+     */
     boolean isCacheOffEarly();
 }

@@ -1,62 +1,106 @@
 package org.queuecore.activemq.internal;
 
 /**
- * Decides whether one store read of a queue begins, and where the read ends. A read takes the broker's memory up to a mark,
- * and borrows beyond the mark. One thread uses a page at a time.
+ * The memory policy for one store read of a queue. It decides whether the read starts, where it stops, and which
+ * messages are borrowed from the reserve pool.
+ *
+ * <p>A read uses the broker's memory up to a threshold, and the queue's {@link Loan} beyond that. Once a read has
+ * started to borrow, it borrows all its remaining messages. Borrowed messages are never evicted, so a read goes beyond
+ * stock ActiveMQ's limits only for messages that the queue is asking for right now.
+ *
+ * <p>A page only inspects the memory usage, and reserves nothing. It is not thread-safe: it belongs either to the
+ * reading thread or, once passed to {@link Retry}, to the timer thread.
  */
 public final class Page {
     private final Gauge broker;
-    private final int brokerMark;
+    private final int brokerThreshold;
     private final Gauge queue;
-    private final int queueMark;
+    private final int queueHighWaterMark;
     private final Loan loan;
     private final long messageBytes;
     private final Credit credit;
     private boolean isBorrowing;
-    /** The queue's other messages count against its share, unless the loan only completes a page. */
-    private long heldBytes;
+    /**
+     * The queue's ordinary memory usage at the start of the read, which counts against its share of the reserve pool.
+     * The value is 0 if the read started in free memory, and so borrows only to complete its page.
+     */
+    private long unborrowedBytes;
 
-    /** Marks are percentages. {@code messageBytes} must fit below the broker's mark; with 0, one free byte is enough. */
-    public Page(Gauge broker, int brokerMark, Gauge queue, int queueMark, Loan loan, long messageBytes, Credit credit) {
+    /**
+     * Creates the policy for one read. Any thread may do so, but only one thread at a time may use the result.
+     *
+     * @param broker the broker's memory usage
+     * @param brokerThreshold the percentage of the broker's limit at which the read starts to borrow
+     * @param queue the queue's memory usage
+     * @param queueHighWaterMark the percentage of the queue's limit at which the agent stops extending the read
+     * @param loan the queue's account in the reserve pool
+     * @param messageBytes the bytes that must fit below the threshold to avoid borrowing; with 0, one free byte is
+     *     enough
+     * @param credit how much the read may borrow
+     */
+    public Page(Gauge broker, int brokerThreshold, Gauge queue, int queueHighWaterMark, Loan loan,
+            long messageBytes, Credit credit) {
         this.broker = broker;
-        this.brokerMark = brokerMark;
+        this.brokerThreshold = brokerThreshold;
         this.queue = queue;
-        this.queueMark = queueMark;
+        this.queueHighWaterMark = queueHighWaterMark;
         this.loan = loan;
         this.messageBytes = messageBytes;
         this.credit = credit;
     }
 
     /**
-     * Whether the read may begin now. A queue with consumers and a loan waits until as much memory is free, or half of its share
-     * is. Otherwise each acknowledgement would cause a read, and leave producers no time to send. The consumers lose nothing:
-     * ActiveMQ alone would have spent the free memory on the messages that the loan holds.
+     * Returns whether the read may start now, and decides whether it starts by borrowing. Nothing is reserved, so the
+     * thread that owns the page may call this repeatedly.
+     *
+     * <p>A queue with consumers that has already borrowed waits until the broker's free memory covers its loan, or
+     * until it uses less than half of its share of the reserve pool. Otherwise every acknowledgement would trigger a
+     * read, and leave producers no time to send. Consumers are no worse off, because stock ActiveMQ would have spent
+     * that free memory on the messages that the queue has borrowed.
      */
     public boolean tryBegin() {
-        isBorrowing = !broker.hasRoom(brokerMark, messageBytes + (credit == Credit.CONSUMER ? loan.bytes() : 0));
-        heldBytes = isBorrowing ? queue.getUsage() : 0;
+        isBorrowing = !broker.hasRoom(brokerThreshold, messageBytes + (credit == Credit.CONSUMER ? loan.bytes() : 0));
+        unborrowedBytes = isBorrowing ? queue.getUsage() : 0;
         return !isBorrowing || loan.mayBorrowFirstMessage(credit) || isLoanBelow(loan.share(credit) / 2);
     }
 
-    /** Whether the read goes on. {@code isWanted}: the queue would ask for another message at once. */
+    /**
+     * Returns whether the read may load another message, and switches to borrowing if the broker's usage has reached
+     * the threshold. Only the reading thread may call this, after {@link #tryBegin} has returned true.
+     *
+     * @param activeMqAllows whether stock ActiveMQ would load another message
+     * @param isWanted whether the queue is asking for more messages than the cursor has loaded so far
+     */
     public boolean continues(boolean activeMqAllows, boolean isWanted) {
-        isBorrowing |= !broker.hasRoom(brokerMark, messageBytes);
+        isBorrowing |= !broker.hasRoom(brokerThreshold, messageBytes);
         if (activeMqAllows && !isBorrowing) {
             return true;
         }
-        return isWanted && (isBorrowing ? isLoanBelow(loan.share(credit)) : !queue.hasReached(queueMark));
+        return isWanted && (isBorrowing ? isLoanBelow(loan.share(credit)) : !queue.hasReached(queueHighWaterMark));
     }
 
+    /**
+     * Returns whether the loan plus {@link #unborrowedBytes} is less than {@code bytes}, and the queue would stay below
+     * its high-water mark if the loan counted towards its usage.
+     */
     private boolean isLoanBelow(long bytes) {
-        return heldBytes + loan.bytes() < bytes && queue.hasRoom(queueMark, loan.bytes());
+        return unborrowedBytes + loan.bytes() < bytes && queue.hasRoom(queueHighWaterMark, loan.bytes());
     }
 
-    /** False for a read that ActiveMQ would begin too, and that may pass the limit as ActiveMQ's own do. */
+    /**
+     * Returns whether the read borrows or must fit below the threshold, in which case the caller must lock
+     * {@link Loan#reserve}, repeat {@link #tryBegin} and read under that lock. Any other read would also start in stock
+     * ActiveMQ, and may overshoot the limit as it would there. Only the reading thread may call this, after
+     * {@code tryBegin}.
+     */
     public boolean hasStrictBound() {
         return isBorrowing || messageBytes > 0;
     }
 
-    /** Whether the next message is charged to the loan. */
+    /**
+     * Returns whether the next message must be charged to the queue's loan, as decided by the latest call to
+     * {@link #tryBegin} or {@link #continues}. Only the reading thread may call this.
+     */
     public boolean isBorrowing() {
         return isBorrowing;
     }

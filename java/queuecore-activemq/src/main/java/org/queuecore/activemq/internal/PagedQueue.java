@@ -1,13 +1,22 @@
 package org.queuecore.activemq.internal;
 
-/** What a store cursor needs from a {@code Queue} that the agent has changed. No method takes a lock of the queue. */
+/**
+ * The interface that both paging modes add to ActiveMQ's {@code Queue}, for the store cursor and {@link Retry}. No
+ * method takes any of the queue's locks, so the cursor may call them while holding its own monitor.
+ */
 public interface PagedQueue {
-    /** Whether the queue has no consumer. Browsers do not count, except finished ones in the mode {@code true}. */
+    /**
+     * Returns whether the queue has no consumers or has been disposed of. Browsers are not consumers, except that
+     * {@code paging=true} counts a browser left open after its last message. Any thread may call this method.
+     */
     boolean isIdle();
 
-    /** Whether the calling thread reads to dispatch, browse or expire. Purging, moving, copying and removing take another way. */
+    /**
+     * Returns whether the calling thread is in {@code Queue.pageInMessages}, which loads messages for dispatch,
+     * browsing and expiry. Purge, move, copy, remove and lookup operations bypass that method. Any thread may ask.
+     */
     boolean isPagingIn();
 
-    /** Lets the queue's own thread read and dispatch. */
+    /** Wakes the queue's dispatch thread to read and deliver messages, without waiting for it. Thread-safe. */
     void scheduleDispatch();
 }
