@@ -5,8 +5,11 @@ import org.apache.activemq.usage.SystemUsage;
 import org.queuecore.activemq.internal.Gauge;
 
 /**
- * The methods that the agent puts into the base class of ActiveMQ's cursors. They run for each message, and give the same
- * answers as the originals without asking for an exact percentage.
+ * The template for the base class of ActiveMQ's cursors, which check the memory usage for every message.
+ *
+ * <p>Stock ActiveMQ fetches the exact percentage and compares it with a threshold. The memory tracker can answer
+ * whether a threshold has been reached more cheaply than it can compute the percentage, so these methods ask that
+ * instead. They return the same results as the methods that they replace.
  */
 abstract class AbstractPendingMessageCursorMethods {
     protected SystemUsage systemUsage;

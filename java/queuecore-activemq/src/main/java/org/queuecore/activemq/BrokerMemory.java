@@ -8,10 +8,16 @@ final class BrokerMemory {
     private BrokerMemory() {
     }
 
-    /** Returns nothing if the {@code BrokerService} has not finished its start, or if the agent is not active in it. */
+    /**
+     * Returns the memory usage of a {@code BrokerService}. The result is empty if the broker has not finished starting,
+     * or if the agent is not active in it.
+     *
+     * @throws IllegalStateException if a reflective call to the broker fails
+     */
     static Optional<Gauge> of(Object broker) {
         try {
-            // Before that, getSystemUsage could create a second store beside that of the thread which starts the broker.
+            // getSystemUsage creates the store lazily. Calling it from a JMX thread during startup could race with the
+            // thread that starts the broker, and create a second store.
             if (!(Boolean) call(broker, "broker.BrokerService", "isStarted")) {
                 return Optional.empty();
             }
@@ -23,7 +29,7 @@ final class BrokerMemory {
         }
     }
 
-    /** Looks the getter up in ActiveMQ's class, since a subclass need not be public. */
+    /** Calls a getter through ActiveMQ's public class {@code type}, because the target's class may not be public. */
     private static Object call(Object target, String type, String getter) throws ReflectiveOperationException {
         return Class.forName("org.apache.activemq." + type, false, target.getClass().getClassLoader()).getMethod(getter).invoke(target);
     }

@@ -19,7 +19,13 @@ import org.objectweb.asm.tree.MethodInsnNode;
 import org.objectweb.asm.tree.MethodNode;
 import org.objectweb.asm.tree.VarInsnNode;
 
-/** Inspects the class files of a class loader without loading the classes. Names have slashes. */
+/**
+ * Inspects a class loader's class files, so that the agent can check whether its templates fit this version of
+ * ActiveMQ. Reflection would load the classes, after which the agent could no longer add members to them.
+ *
+ * <p>Class names are in the JVM's internal form, such as {@code org/apache/activemq/usage/Usage}. An instance caches
+ * the files that it parses, and is not thread-safe.
+ */
 final class ClassFiles {
     static final String ACTIVEMQ = "org/apache/activemq/";
 
@@ -49,7 +55,10 @@ final class ClassFiles {
         return node;
     }
 
-    /** Whether a class declares a field or method, or inherits it from one of ActiveMQ's types. */
+    /**
+     * Returns whether {@code owner} declares a field or method with this name and JVM type descriptor, or inherits one
+     * from an ActiveMQ type. Supertypes outside ActiveMQ are not searched.
+     */
     boolean hasMember(ClassNode owner, String name, String type) throws IOException {
         if (owner.methods.stream().anyMatch(method -> method.name.equals(name) && method.desc.equals(type))
                 || owner.fields.stream().anyMatch(field -> field.name.equals(name) && field.desc.equals(type))) {
@@ -68,9 +77,12 @@ final class ClassFiles {
     }
 
     /**
-     * Requires that a class, or a {@code Class.method}, has the code of a version in {@code known-classes.properties}.
+     * Checks that ActiveMQ's code matches a version that the templates were written for, by looking up its checksum in
+     * {@code known-classes.properties}.
      *
-     * @throws IncompatibleClassChangeError if it has not
+     * @param name a class's internal name, followed by {@code .method} to check only the methods with that name
+     * @throws IncompatibleClassChangeError if the checksum is not listed
+     * @throws IOException if the class file cannot be read
      */
     void requireKnown(String name) throws IOException {
         Properties known = new Properties();
@@ -86,14 +98,17 @@ final class ClassFiles {
         }
     }
 
-    /** Covers fields and code, but not the order of members, line numbers or the text of messages. */
+    /**
+     * Computes a checksum of a class's fields and bytecode, or only of the methods named {@code onlyMethod} if that is
+     * not null. Member order, line numbers and string constants are ignored, so that cosmetic changes still match.
+     */
     private static String checksum(ClassNode node, String onlyMethod) {
         List<String> members = new ArrayList<>();
         if (onlyMethod == null) {
             node.fields.forEach(field -> members.add(field.access + field.name + field.desc));
         }
         for (MethodNode method : node.methods) {
-            // Compilers translate the concatenation of objects in different ways.
+            // Skip toString, because the bytecode for its string concatenation depends on the compiler's version.
             if (onlyMethod == null ? !method.name.equals("toString") : method.name.equals(onlyMethod)) {
                 StringBuilder code = new StringBuilder(method.access + method.name + method.desc);
                 method.instructions.forEach(instruction -> code.append(describe(instruction)));
@@ -111,7 +126,8 @@ final class ClassFiles {
         if (instruction instanceof MethodInsnNode) {
             MethodInsnNode call = (MethodInsnNode) instruction;
             if (call.owner.equals("java/lang/String") && call.name.equals("valueOf")) {
-                return ""; // Newer compilers add it to concatenations.
+                // Ignore String.valueOf calls, which only newer compilers insert into string concatenations.
+                return "";
             }
             operand = call.name + call.desc;
         } else if (instruction instanceof FieldInsnNode) {

@@ -3,7 +3,11 @@ package org.queuecore.activemq;
 import org.apache.activemq.broker.region.DurableTopicSubscription;
 import org.queuecore.activemq.internal.HighUsageListener;
 
-/** The method that the agent puts into a durable subscription, which dispatches when the usage falls from 90 % or more. */
+/**
+ * The template that makes {@code DurableTopicSubscription} a {@link HighUsageListener}. ActiveMQ's listener resumes
+ * dispatch when memory usage falls from 90 % or more, and ignores all other changes. A subclass may override the
+ * listener, so it still receives every change.
+ */
 abstract class DurableTopicSubscriptionMethods implements HighUsageListener {
     @Override
     public int lowestPercent() {

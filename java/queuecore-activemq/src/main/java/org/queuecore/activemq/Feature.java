@@ -7,42 +7,60 @@ import java.util.Optional;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * Classes of ActiveMQ that the agent changes together or not at all. A class {@code Foo} gets the members of the template
- * {@code FooMethods}.
+ * A set of ActiveMQ classes that the agent patches together or not at all. Patching a class {@code Foo} copies in the
+ * members of its <em>template</em>, {@code FooMethods}; {@link ClassPatch#addMembers} gives the rules.
+ *
+ * <p>The JVM hands classes to the agent one at a time, as it loads them, but the patches depend on each other. For
+ * example, a patched cursor casts its queue to an interface that only a patched queue implements. Before the first
+ * class is patched, {@link #problem} therefore does a dry run on all the feature's class files. If that fails, none of
+ * them is patched. The result is cached per class loader, because each loader may have its own version of ActiveMQ.
+ *
+ * <p>Any thread that loads a class may call these methods. They hold no lock, which could deadlock with a class
+ * loader's.
  */
 enum Feature {
-    /** Counts memory without a lock. All other features need it. */
+    /** Replaces the counter and lock in {@code MemoryUsage} with the memory tracker. All other features require it. */
     COUNTER(List.of("usage/MemoryUsage"), List.of("usage/Usage", "usage/MemoryUsage")),
-    /** Checks the limits of stores without a lock. */
+    /** Lets a send check the store and temporary storage limits without a lock, unless the percentage has changed. */
     STORE_LIMITS(List.of("usage/Usage"), List.of()),
-    /** Lets cursors compare the usage with their marks without an exact percentage. */
-    CURSOR_MARKS(List.of("broker/region/cursors/AbstractPendingMessageCursor"),
+    /** Lets cursors compare the memory usage with a threshold without computing the exact percentage. */
+    CURSOR_THRESHOLDS(List.of("broker/region/cursors/AbstractPendingMessageCursor"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor")),
-    /** Spares the tracker the events that ActiveMQ's own listeners ignore. */
-    LISTENER_MARKS(List.of("broker/region/cursors/FilePendingMessageCursor", "broker/region/DurableTopicSubscription"),
+    /** Lets the memory tracker skip notifications at low usage, which ActiveMQ's own listeners would ignore. */
+    LISTENER_THRESHOLDS(
+            List.of("broker/region/cursors/FilePendingMessageCursor", "broker/region/DurableTopicSubscription"),
             List.of("broker/region/cursors/FilePendingMessageCursor.onUsageChanged",
                     "broker/region/DurableTopicSubscription.onUsageChanged")),
-    /** The mode {@code consumers}: queues that find no memory borrow, and waiting queues are woken. */
+    /**
+     * {@code paging=consumers}: queues that lack memory borrow from the reserve pool, or are woken once they can read.
+     */
     CONSUMER_PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
                     "broker/region/cursors/QueueStorePrefetch")),
-    /** The mode {@code true}: the same, with {@code FooHeadroomMethods} on top, and durable subscribers read ahead. */
+    /**
+     * {@code paging=true}: extends {@link #CONSUMER_PAGING} with the {@code FooHeadroomMethods} templates, which keep
+     * memory free for producers, and with read-ahead for durable subscribers.
+     */
     FULL_PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch",
                     "broker/region/cursors/TopicStorePrefetch"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
                     "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"));
 
     static final String PAGING_SWITCH = "queuecore.paging";
-    /** The one of the two modes that this process uses, if paging is on. */
-    static final Feature PAGING = word(System.getProperty(PAGING_SWITCH, "")).equals("consumers") ? CONSUMER_PAGING : FULL_PAGING;
+    /** The paging mode that this JVM uses if paging is enabled, which {@link #prepare} decides separately. */
+    static final Feature PAGING =
+            normalized(System.getProperty(PAGING_SWITCH, "")).equals("consumers") ? CONSUMER_PAGING : FULL_PAGING;
 
     private final List<String> changedClasses;
     /**
-     * The templates depend on what these classes or single methods do. Of others, such as {@code Queue}, only the names of
-     * members are checked. Both checks read the class files, without the changes of other agents.
+     * The classes and methods whose behaviour the templates rely on, and whose checksums must therefore be known. For
+     * other classes, such as {@code Queue}, the agent only checks that the members it uses exist. Both checks read the
+     * original class files, so they do not see changes made by other agents.
      */
     private final List<String> checkedCode;
+    /** The reason why the feature is disabled in the whole JVM, or null if it is not. */
     private final AtomicReference<String> processProblem = new AtomicReference<>();
+    /** The result of each class loader's dry run: the reason why it failed, or empty if it succeeded. */
     private final LoaderMap<Optional<String>> loaderProblems = new LoaderMap<>();
     private volatile boolean isWanted = true;
 
@@ -51,9 +69,9 @@ enum Feature {
         this.checkedCode = checkedCode;
     }
 
-    /** Returns null if no feature changes the class. */
+    /** Returns the feature that patches the class with this internal name, or null if there is none. */
     static Feature thatChanges(String name) {
-        for (Feature feature : List.of(COUNTER, STORE_LIMITS, CURSOR_MARKS, LISTENER_MARKS, PAGING)) {
+        for (Feature feature : List.of(COUNTER, STORE_LIMITS, CURSOR_THRESHOLDS, LISTENER_THRESHOLDS, PAGING)) {
             if (feature.changes(name)) {
                 return feature;
             }
@@ -65,6 +83,11 @@ enum Feature {
         return name.startsWith(ClassFiles.ACTIVEMQ) && changedClasses.contains(name.substring(ClassFiles.ACTIVEMQ.length()));
     }
 
+    /**
+     * Applies this feature's templates to a class file, and returns the patched file.
+     *
+     * @throws IncompatibleClassChangeError if a template uses a member that this version of ActiveMQ lacks
+     */
     byte[] change(String name, byte[] file, ClassFiles classFiles) throws IOException {
         ClassPatch patch = new ClassPatch(file, classFiles);
         String simpleName = name.substring(name.lastIndexOf('/') + 1);
@@ -82,14 +105,18 @@ enum Feature {
         return patch.toBytes();
     }
 
-    /** Reads the feature's switch and, if that is on, tries the native methods that it needs. */
+    /**
+     * Reads the system property that enables this feature and, if it is on, runs {@code tryNativeMethods} to test the
+     * native library. Disables the feature if the property is off or invalid, or if the test throws. The agent calls
+     * this at startup, before it patches any class.
+     */
     void prepare(String property, String defaultValue, Runnable tryNativeMethods) {
         String value = System.getProperty(property, defaultValue);
-        String word = word(value);
-        if (List.of("false", "no", "off", "0").contains(word)) {
+        String normalized = normalized(value);
+        if (List.of("false", "no", "off", "0").contains(normalized)) {
             isWanted = false;
             turnOff("it is turned off by -D" + property + "=" + value);
-        } else if (this != CONSUMER_PAGING && !List.of("true", "yes", "on", "1", "").contains(word)) {
+        } else if (this != CONSUMER_PAGING && !List.of("true", "yes", "on", "1", "").contains(normalized)) {
             turnOff("-D" + property + "=" + value + " is neither true nor false" + (this == PAGING ? " nor consumers" : ""));
         } else {
             try {
@@ -100,25 +127,27 @@ enum Feature {
         }
     }
 
-    private static String word(String value) {
+    private static String normalized(String value) {
         return value.strip().toLowerCase(Locale.ROOT);
     }
 
+    /** Returns false if the feature's system property is off, as opposed to the feature having failed. */
     boolean isWanted() {
         return isWanted;
     }
 
-    /** Only the first reason counts, since others follow from it. */
+    /** Disables the feature in the whole JVM. Only the first reason is kept, because later ones follow from it. */
     void turnOff(String reason) {
         processProblem.compareAndSet(null, reason);
     }
 
-    /** Returns why the classes of a loader must stay as they are. */
+    /** Returns the reason why this feature cannot patch the classes of {@code loader}, or empty if it can. */
     Optional<String> problem(ClassLoader loader) {
         if (processProblem.get() != null) {
             return Optional.of(processProblem.get());
         }
-        // Two threads may both do the dry run: a lock that is held while classes load can deadlock.
+        // Two class-loading threads may both miss the cache and repeat the dry run, which is harmless. A lock to
+        // prevent that would be held while classes load, and could deadlock with a class loader's own lock.
         Optional<String> problem = loaderProblems.get(loader);
         if (problem == null) {
             problem = this == COUNTER ? dryRun(loader) : COUNTER.problem(loader).or(() -> dryRun(loader));

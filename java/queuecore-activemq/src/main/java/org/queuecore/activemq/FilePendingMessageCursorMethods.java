@@ -5,7 +5,11 @@ import org.apache.activemq.broker.region.cursors.FilePendingMessageCursor;
 import org.queuecore.activemq.internal.Gauge;
 import org.queuecore.activemq.internal.HighUsageListener;
 
-/** The methods that the agent puts into the cursor that moves non-persistent messages to disk at its high water mark. */
+/**
+ * The template that makes {@code FilePendingMessageCursor} a {@link HighUsageListener}. ActiveMQ's listener spools
+ * non-persistent messages to disk when memory usage reaches the cursor's high-water mark, and ignores changes below it.
+ * A subclass may override the listener, so it still receives every change.
+ */
 abstract class FilePendingMessageCursorMethods extends AbstractPendingMessageCursor implements HighUsageListener {
     private FilePendingMessageCursorMethods() {
         super(false);
@@ -20,6 +24,7 @@ abstract class FilePendingMessageCursorMethods extends AbstractPendingMessageCur
     public void setMemoryUsageHighWaterMark(int percent) {
         boolean isLower = percent < memoryUsageHighWaterMark;
         super.setMemoryUsageHighWaterMark(percent);
+        // MemoryUsage reads lowestPercent() only when a listener is added, so it must be told of a lower value.
         if (isLower && systemUsage != null && systemUsage.getMemoryUsage() instanceof Gauge) {
             ((Gauge) systemUsage.getMemoryUsage()).notifyListenersFrom(percent);
         }

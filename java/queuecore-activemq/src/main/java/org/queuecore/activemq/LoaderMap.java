@@ -5,8 +5,12 @@ import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 
 /**
- * A value for each of a few class loaders, which it does not keep from the garbage collector. It takes no lock: the JVM calls
- * {@link Agent#transform} from a native frame, where a thread must not wait for a virtual thread that has lost its carrier.
+ * A thread-safe map from class loaders to values. Keys are weak references, so the map does not keep a loader from
+ * being garbage collected. Lookups are linear, because only a few loaders ever load ActiveMQ.
+ *
+ * <p>Unlike a synchronized {@code WeakHashMap}, this map takes no lock. The JVM calls {@link Agent#transform} from a
+ * native frame, which pins a virtual thread to its carrier. If pinned threads occupied all carriers while waiting for
+ * an unmounted virtual thread to pass on a lock, they would deadlock.
  */
 final class LoaderMap<V> {
     private static final class Entry<V> extends WeakReference<ClassLoader> {
@@ -20,7 +24,10 @@ final class LoaderMap<V> {
 
     private final Queue<Entry<V>> entries = new ConcurrentLinkedQueue<>();
 
-    /** Returns the first value that was put for the loader, or null. The bootstrap loader has none. */
+    /**
+     * Returns the first value stored for {@code loader}, or null if there is none. The result is always null for the
+     * bootstrap loader, whose null key cannot be told apart from a cleared reference.
+     */
     V get(ClassLoader loader) {
         for (Entry<V> entry : entries) {
             if (loader != null && entry.get() == loader) {

@@ -2,56 +2,68 @@ package org.queuecore.activemq;
 
 import org.queuecore.activemq.internal.Loan;
 
-/** What {@code org.queuecore:type=UsageTracker} shows about paging. Counts are for all brokers of the process. */
+/**
+ * The paging attributes of the agent's MBean, {@code org.queuecore:type=UsageTracker}. Paging lets queues keep reading
+ * from the store at the broker's memory limit, and is enabled with {@code -Dqueuecore.paging}.
+ *
+ * <p>The counters cover all brokers in this JVM, and are not reset when a broker restarts. Any thread may read the
+ * attributes, and none of the getters declared here throws an exception.
+ */
 public interface PagingMXBean extends UsageTrackerMXBean {
     /**
-     * Returns whether the broker pages by the rules of queuecore.
+     * Returns whether paging is active in the most recently started broker. Any thread may call this method.
      *
-     * @return false if that is off or not possible; {@link #getStatus} says which
+     * @return false if paging is disabled or the agent could not apply it; {@link #getStatus} gives the reason
      */
     boolean isPagingActive();
 
     /**
-     * Returns the mode of paging, as {@code -Dqueuecore.paging} names it.
+     * Returns the paging mode of the most recently started broker, as a value of {@code -Dqueuecore.paging}. Any thread
+     * may call this method.
      *
-     * @return {@code consumers} or {@code true}; {@code off} if paging is not active
+     * @return {@code consumers} or {@code true}, or {@code off} if paging is not active
      */
     default String getPagingMode() {
         return isPagingActive() ? "true" : "off";
     }
 
     /**
-     * Returns how often a store read went ahead that ActiveMQ would have refused or cut short.
+     * Returns the number of store reads that borrowed from the reserve pool, or continued where stock ActiveMQ would
+     * have stopped for lack of memory. Any thread may call this method.
      *
-     * @return the count
+     * @return the total for all brokers since the JVM started
      */
     long getReadsHelped();
 
     /**
-     * Returns how often a waiting queue was woken because it could read again.
+     * Returns how many times the agent has woken a queue that was waiting for memory to read from the store. Any thread
+     * may call this method.
      *
-     * @return the count
+     * @return the total for all brokers since the JVM started
      */
     long getQueuesWoken();
 
     /**
-     * Returns how often a queue stopped caching to leave memory to others.
+     * Returns how many times a queue without consumers has disabled its cache to keep memory free for producers. Any
+     * thread may call this method.
      *
-     * @return the count
+     * @return the total for all brokers since the JVM started; always 0 unless the paging mode is {@code true}
      */
     long getCachesStopped();
 
     /**
-     * Returns how often an expiry scan stopped early to leave memory to others.
+     * Returns how many runs of a queue's expiry task were refused a store read to keep memory free for producers. Any
+     * thread may call this method.
      *
-     * @return the count
+     * @return the total for all brokers since the JVM started; always 0 unless the paging mode is {@code true}
      */
     long getExpiryScansLimited();
 
     /**
-     * Returns the size of the messages that queues hold in the reserve. ActiveMQ's own memory figures do not include them.
+     * Returns the memory that queues have currently borrowed from the reserve pool, an extra 10 % above each broker's
+     * memory limit. ActiveMQ's own memory figures do not include borrowed messages. Any thread may call this method.
      *
-     * @return the bytes
+     * @return the total for all brokers in this JVM, in bytes
      */
     default long getBorrowedBytes() {
         return Loan.totalBytes();
