@@ -8,14 +8,14 @@ import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** One way to count memory: the options of a virtual machine. Each round has a virtual machine of its own. */
+/** A memory accounting implementation to benchmark, selected by JVM options. Each round runs in a new JVM. */
 final class Engine {
     private static final Pattern RESULT = Pattern.compile("^result (.*)$", Pattern.MULTILINE);
 
     final String name;
     private final List<String> options;
 
-    /** The classes, if any, come before the benchmark's own class path. */
+    /** Creates an engine. Unless {@code classes} is empty, it is prepended to the class path to override ActiveMQ's. */
     Engine(String name, String classes, String... options) {
         this.name = name;
         this.options = new ArrayList<>(List.of(options));
@@ -27,7 +27,7 @@ final class Engine {
         return new RunningBroker(command(BrokerBench.class, workload, threads));
     }
 
-    /** Returns the number that the benchmark has printed. */
+    /** Runs a benchmark in a new JVM, and returns the result that it prints. */
     double run(Class<?> bench, String workload, int threads) throws IOException, InterruptedException {
         List<String> command = command(bench, workload, threads);
         Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
@@ -43,7 +43,8 @@ final class Engine {
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
         List<String> command = new ArrayList<>(List.of(java, "-Xmx2g"));
         if (bench == BrokerBench.class) {
-            // Threads wait for the compiler. Otherwise it competes with all of them, and the warm-up takes longer.
+            // Make threads wait for JIT compilation. A background compiler would compete with all of them for the CPUs,
+            // which lengthens the warm-up.
             command.add("-Xbatch");
         }
         command.addAll(options);

@@ -12,7 +12,7 @@ final class Jmh {
     }
 
     static void printRate(Class<?> bench, String usage, int threads) throws RunnerException {
-        // The JIT compiler shares the processors with the threads, and so takes longer if there are many.
+        // The JIT compiler shares the CPUs with the benchmark's threads, so more threads require a longer warm-up.
         int crowding = Math.max(1, Math.min(threads / Runtime.getRuntime().availableProcessors(), 3));
         // This virtual machine was started for one measurement, so JMH need not start another one.
         Runner runner = new Runner(new OptionsBuilder()

@@ -6,9 +6,9 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
 
-/** One workload with several engines. They take turns, so that all of them suffer from the same disturbances. */
+/** One row of results: a workload measured with several engines, interleaved so that noise affects them equally. */
 final class Row {
-    /** What a benchmark prints, and how it is shown. */
+    /** The unit of a benchmark's result, with the label and scale used to print it. */
     enum Unit {
         MILLIONS("million messages/s", 1e6), THOUSANDS("thousand messages/s", 1e3), PERCENT("percent", 1),
         PARKS("parks per million messages", 1);
@@ -39,7 +39,7 @@ final class Row {
         this.unit = unit;
     }
 
-    /** Adds engines. The first one of the row is what the others are compared with. */
+    /** Adds engines to the row. The row's first engine is the baseline for the others. */
     Row with(Class<?> bench, Engine... more) {
         for (Engine engine : more) {
             engines.add(engine);
@@ -71,7 +71,7 @@ final class Row {
         return objects;
     }
 
-    /** One result for each engine. Another one begins in each round. */
+    /** Measures each engine once. The order rotates with each round, so that no engine always runs first. */
     private double[] measureOnce(int round) throws IOException, InterruptedException {
         double[] results = new double[engines.size()];
         for (int turn = 0; turn < engines.size(); turn++) {
@@ -82,8 +82,8 @@ final class Row {
     }
 
     /**
-     * The same for brokers. The machine's speed drifts by more than they differ in the time that a warm-up takes. So all are warmed
-     * up first, and then take turns in short windows.
+     * Measures a whole broker with each engine. During one warm-up, the machine's speed drifts by more than the engines
+     * differ, so all brokers are warmed up first and then measured alternately in short windows.
      */
     private double[] measureBrokers(int round) throws IOException, InterruptedException {
         RunningBroker[] brokers = new RunningBroker[engines.size()];

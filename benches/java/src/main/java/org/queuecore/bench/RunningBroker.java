@@ -12,7 +12,7 @@ final class RunningBroker {
     private final Process process;
     private final BufferedReader output;
 
-    /** Returns when the broker is warm. */
+    /** Starts the broker's JVM, and blocks until its warm-up is complete. */
     RunningBroker(List<String> command) throws IOException {
         this.command = String.join(" ", command);
         process = new ProcessBuilder(command).redirectErrorStream(true).start();
@@ -29,14 +29,14 @@ final class RunningBroker {
         return result;
     }
 
-    /** The broker ends with its input, and so also if this program ends. */
+    /** Stops the broker by closing its standard input, which also happens automatically if this program exits. */
     void stop() throws IOException, InterruptedException {
         process.getOutputStream().close();
         output.lines().forEach(line -> { });
         process.waitFor();
     }
 
-    /** Returns the rest of the next line that begins so. */
+    /** Waits for the broker to print a line that starts with {@code beginning}, and returns the rest of that line. */
     private String awaitLine(String beginning) throws IOException {
         StringBuilder others = new StringBuilder();
         for (String line = output.readLine(); line != null; line = output.readLine()) {

@@ -11,7 +11,7 @@ import org.openjdk.jmh.annotations.State;
 import org.openjdk.jmh.infra.ThreadParams;
 import org.queuecore.UsageTracker;
 
-/** The operation of {@link CounterBench} at half of the limit, for a program that uses {@link UsageTracker} itself. */
+/** Runs the workload of {@link CounterBench} directly on {@link UsageTracker}, at half of the memory limit. */
 @BenchmarkMode(Mode.Throughput)
 @OutputTimeUnit(TimeUnit.SECONDS)
 public class TrackerBench {

@@ -8,9 +8,9 @@ import java.util.concurrent.atomic.LongAdder;
 final class WarmUp {
     private static final long WINDOW_MILLIS = 4000;
     private static final int MOST_WINDOWS = 45;
-    /** A window is steady if it has at most so many times the messages of the one before, */
+    /** A measurement window counts as steady only if its throughput is at most this multiple of the previous one's. */
     private static final double MOST_GROWTH = 1.05;
-    /** and if the JIT compiler has worked for at most so long in it. */
+    /** A measurement window counts as steady only if the JIT compiler ran for at most this long during it. */
     private static final long MOST_COMPILATION_MILLIS = WINDOW_MILLIS / 10;
 
     private WarmUp() {

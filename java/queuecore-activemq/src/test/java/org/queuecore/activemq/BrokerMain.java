@@ -44,7 +44,10 @@ import org.apache.activemq.usage.Usage;
 import org.apache.activemq.util.IntrospectionSupport;
 import org.apache.derby.jdbc.EmbeddedDataSource;
 
-/** The program of a {@link BrokerProcess}: answers one command per line. It uses no JMS class, so it runs with each version. */
+/**
+ * The main class of a {@link BrokerProcess}, which answers one command per input line. It uses no JMS class, so that it
+ * runs with both the javax and the jakarta versions of ActiveMQ.
+ */
 final class BrokerMain {
     private final AtomicLong reads = new AtomicLong();
     private final AtomicLong peakBytes = new AtomicLong();
@@ -134,7 +137,7 @@ final class BrokerMain {
         return (Queue) broker.getDestination(new ActiveMQQueue(name));
     }
 
-    /** Returns the port. */
+    /** Starts a broker with the given {@code name=value} settings, and returns its TCP port. */
     private int start(File folder, List<String> settings) throws Exception {
         Map<String, String> values = new HashMap<>(Map.of("mebibytes", "64", "expireMessagesPeriod", "0"));
         settings.forEach(setting -> values.put(setting.split("=")[0], setting.split("=")[1]));
@@ -167,7 +170,7 @@ final class BrokerMain {
         return connector.getConnectUri().getPort();
     }
 
-    /** As a slow disk would. KahaDB has one thread for them. */
+    /** Simulates a slow disk by blocking the single thread that performs KahaDB's asynchronous writes. */
     private void holdAsynchronousWrites() throws ReflectiveOperationException, IOException {
         Field writer = KahaDBStore.class.getDeclaredField("queueExecutor");
         writer.setAccessible(true);
@@ -175,7 +178,7 @@ final class BrokerMain {
         ((ExecutorService) writer.get(store)).execute(heldWrites::acquireUninterruptibly);
     }
 
-    /** All at the same time, as the broker's timer starts them. */
+    /** Runs the expiry tasks of all matching queues concurrently, as the broker's timer would. */
     private void runExpiryTasks(String namePattern) throws Exception {
         Method expire = Queue.class.getDeclaredMethod("expireMessages");
         expire.setAccessible(true);
@@ -197,7 +200,7 @@ final class BrokerMain {
         peakBytes.accumulateAndGet(memory.getUsage(), Math::max);
     }
 
-    /** A class of its own, so that KahaDB runs without the JDBC jars. */
+    /** Isolates the references to JDBC classes, so that the KahaDB tests run without the JDBC jars. */
     private static final class Derby {
         static PersistenceAdapter open(File folder) {
             System.setProperty("derby.stream.error.field", "java.lang.System.err");

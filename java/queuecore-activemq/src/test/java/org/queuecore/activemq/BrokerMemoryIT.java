@@ -29,7 +29,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** The bytes and waits in the agent's MBean, with brokers in this virtual machine. */
+/** Tests the memory and producer wait attributes of the agent's MBean, with brokers embedded in this JVM. */
 @Timeout(120)
 class BrokerMemoryIT {
     private static final int LIMIT = 1 << 20;
@@ -107,7 +107,10 @@ class BrokerMemoryIT {
         });
     }
 
-    /** An open transaction keeps the deleted queue full. ActiveMQ moves the callback there, and never runs it. */
+    /**
+     * An open transaction can keep a deleted queue's memory full. ActiveMQ then moves a blocked producer's callback
+     * from the broker's {@code MemoryUsage} to the queue's and never runs it, but the wait timer must still stop.
+     */
     @Test
     void aWaitAtADeletedQueueEndsWhenItsMemoryHasRoom() throws Exception {
         MemoryUsage brokerMemory = startBroker();

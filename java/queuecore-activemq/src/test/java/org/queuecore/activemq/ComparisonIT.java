@@ -17,8 +17,8 @@ import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * Runs each {@link Scenario} in both modes of paging. {@code -Dfills=50,98.5} compares them with a broker without the agent, with
- * idle queues at these percentages, and prints the scores.
+ * Runs each {@link Scenario} with paging. With {@code -Dfills=50,98.5}, the test compares both paging modes with stock
+ * ActiveMQ while idle queues hold those percentages of the memory limit, and prints the scores.
  */
 @Timeout(300)
 class ComparisonIT {
@@ -43,7 +43,10 @@ class ComparisonIT {
         full.close();
     }
 
-    /** In the mode {@code true}, which has all the code of the other. Its read-ahead costs memory at any level. */
+    /**
+     * Uses {@code paging=true}, which includes all the code of {@code paging=consumers}. {@code DURABLE_AHEAD} is
+     * excluded, because read-ahead for durable subscribers costs memory however little the idle queues hold.
+     */
     @ParameterizedTest
     @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "DURABLE_AHEAD")
     void aHealthyBrokerReachesTheFullScore(Scenario scenario) throws Exception {

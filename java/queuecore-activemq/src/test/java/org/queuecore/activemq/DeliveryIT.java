@@ -21,8 +21,9 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Each message once and in order, under random {@link Traffic}, while the broker's memory jumps across all marks, and after
- * {@code kill -9}. {@code -Dseeds=N} makes N longer runs, each with an unchanged broker as a control.
+ * Checks that every message is delivered once and in order under random {@link Traffic}, while the broker's memory
+ * usage jumps across all paging thresholds, and after {@code kill -9}. {@code -Dseeds=N} selects N longer runs, each
+ * with stock ActiveMQ as a control.
  */
 @Timeout(value = 1, unit = TimeUnit.HOURS)
 @Tag("slow")
@@ -31,8 +32,8 @@ class DeliveryIT {
     private static final List<Integer> OCCUPIED_PERCENTS = List.of(0, 0, 40, 68, 75, 88, 94, 97, 98, 100);
     private static final String SAFE_TOPIC = "topic://UNCACHED";
     /**
-     * An unchanged broker fails too if a durable subscriber reads beside transactions, or reconnects before its cache goes off.
-     * So the faults of this topic are only printed.
+     * A topic whose delivery faults are printed but do not fail the test. Stock ActiveMQ has such faults too, if a
+     * durable subscriber reads during concurrent transactions or reconnects before its cache is disabled.
      */
     private static final String RACY_TOPIC = "topic://RACY";
 
@@ -67,7 +68,8 @@ class DeliveryIT {
                 }
                 faults.keySet().removeIf(fault -> fault.startsWith(RACY_TOPIC));
                 if (mode == Mode.CONSUMERS && store.equals("jdbc")) {
-                    faults.remove(SAFE_TOPIC + " lost"); // This mode leaves topics to ActiveMQ, which loses these by itself.
+                    // This mode does not patch topic cursors, and stock ActiveMQ loses these messages with JDBC too.
+                    faults.remove(SAFE_TOPIC + " lost");
                 }
                 assertEquals(Map.of(), faults, name);
             }

@@ -20,9 +20,9 @@ final class Endpoint implements AutoCloseable {
 
     final ActiveMQConnection connection;
     final Session session;
-    /** Null in a receiver. */
+    /** The JMS producer, or null if this endpoint only receives. */
     final MessageProducer producer;
-    /** Null in a sender. */
+    /** The JMS consumer, or null if this endpoint only sends. */
     final MessageConsumer consumer;
 
     private Endpoint(BrokerProcess broker, String name, int mode, boolean isSender) throws JMSException {
@@ -43,24 +43,27 @@ final class Endpoint implements AutoCloseable {
         return new Endpoint(broker, name, mode, true);
     }
 
-    /** For a name that begins with {@code topic://}, it is a durable subscriber. */
+    /** Connects a consumer, which is a durable subscriber if {@code name} starts with {@code topic://}. */
     static Endpoint receiver(BrokerProcess broker, String name, int mode) throws JMSException {
         return new Endpoint(broker, name, mode, false);
     }
 
-    /** Can hold any number of unacknowledged messages. Its small prefetch makes it ask for more within each page. */
+    /**
+     * Connects a consumer that can hold any number of unacknowledged messages. Its prefetch window is smaller than a
+     * page, so it asks the broker for more messages partway through each page.
+     */
     static Endpoint holder(BrokerProcess broker, String name) throws JMSException {
         return receiver(broker, name + "?consumer.prefetchSize=100", Session.CLIENT_ACKNOWLEDGE);
     }
 
-    /** Sends the numbers from 0. */
+    /** Sends {@code count} messages, numbered from 0, over a new connection. */
     static void fill(BrokerProcess broker, String name, int count) throws JMSException {
         try (Endpoint sender = sender(broker, name, Session.AUTO_ACKNOWLEDGE)) {
             sender.sendRange(0, count);
         }
     }
 
-    /** Expects the numbers from 0. */
+    /** Consumes {@code count} messages over a new connection, and asserts that they are numbered in order from 0. */
     static void drain(BrokerProcess broker, String name, int count) throws JMSException {
         try (Endpoint receiver = receiver(broker, name, Session.AUTO_ACKNOWLEDGE)) {
             receiver.expectRange(0, count);
@@ -78,7 +81,7 @@ final class Endpoint implements AutoCloseable {
         producer.send(message(number, bytes));
     }
 
-    /** Returns when the broker has handled the sends that did not wait for it. */
+    /** Makes a round trip to the broker, to wait until it has handled this connection's asynchronous sends. */
     void awaitBroker() throws JMSException {
         session.createTemporaryQueue();
     }
@@ -89,7 +92,7 @@ final class Endpoint implements AutoCloseable {
         }
     }
 
-    /** Returns the last message. */
+    /** Asserts that messages {@code first} to {@code end - 1} arrive in order, and returns the last one. */
     Message expectRange(int first, int end) throws JMSException {
         Message message = null;
         for (int number = first; number < end; number++) {

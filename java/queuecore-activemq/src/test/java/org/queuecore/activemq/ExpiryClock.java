@@ -20,7 +20,7 @@ import java.util.jar.Manifest;
  * As a Java agent, this class takes the place of {@code System} in the classes that compare an expiration with the time.
  */
 public final class ExpiryClock implements ClassFileTransformer {
-    /** In milliseconds. Such a message expires only through {@link #advance}, since no test runs that long. */
+    /** A time to live, in milliseconds, that outlasts every test, so that only {@link #advance} expires a message. */
     static final long TIME_TO_LIVE = TimeUnit.DAYS.toMillis(1);
 
     private static final Set<String> READERS = Set.of("org/apache/activemq/command/Message",
@@ -30,7 +30,10 @@ public final class ExpiryClock implements ClassFileTransformer {
     private ExpiryClock() {
     }
 
-    /** Writes the agent's jar, and returns the JVM's option. It must follow that of queuecore, whose code it also changes. */
+    /**
+     * Writes a jar for this clock's agent, and returns its {@code -javaagent} option. The option must follow
+     * queuecore's, because the clock also has to patch the code that queuecore adds.
+     */
     static String agentOption(Path folder) throws IOException {
         Manifest manifest = new Manifest();
         manifest.getMainAttributes().put(Attributes.Name.MANIFEST_VERSION, "1.0");

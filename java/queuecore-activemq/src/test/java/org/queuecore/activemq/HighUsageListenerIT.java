@@ -11,13 +11,13 @@ import org.apache.activemq.usage.MemoryUsage;
 import org.apache.activemq.usage.SystemUsage;
 import org.junit.jupiter.api.Test;
 
-/** Events are left out only while all listeners would ignore them. */
+/** Checks that the agent omits usage notifications only while every listener would ignore them. */
 class HighUsageListenerIT {
     private final SystemUsage system = new SystemUsage();
     private final MemoryUsage memory = system.getMemoryUsage();
     private int events;
 
-    /** Goes to a percentage, one at a time. */
+    /** Moves the usage to {@code percent} in steps of 1 %, and returns the number of notifications. */
     private int eventsOnTheWayTo(int percent) {
         events = 0;
         while (memory.getUsage() != percent) {

@@ -8,7 +8,7 @@ import java.util.Locale;
 enum Mode {
     OFF, CONSUMERS, TRUE;
 
-    /** The quick tests take one mode each, and the slow ones all that apply. */
+    /** Returns the modes to test: all of {@code slow} with {@code -Dslow=true}, and otherwise only {@code quick}. */
     static List<Mode> select(Mode quick, Mode... slow) {
         return Boolean.getBoolean("slow") ? List.of(slow) : List.of(quick);
     }

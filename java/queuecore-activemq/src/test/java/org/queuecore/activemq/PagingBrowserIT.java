@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** JMS browsers in the mode {@code consumers}. */
+/** Tests JMS browsers with {@code paging=consumers}. */
 @Timeout(300)
 class PagingBrowserIT {
     private static BrokerProcess broker;
@@ -102,7 +102,7 @@ class PagingBrowserIT {
         }
     }
 
-    /** Returns how many messages a browser gets from the store, beside another one that is open. */
+    /** Returns how many messages a browser receives from the store while a second browser is left open. */
     private static int browse(BrokerProcess process, Path data, int percent) throws Exception {
         process.start(data, "mebibytes=16", "useCache=false");
         fill(process, "WORK", 100);

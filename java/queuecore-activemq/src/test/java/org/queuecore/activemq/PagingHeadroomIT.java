@@ -18,7 +18,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The edges of the rules that only {@code -Dqueuecore.paging=true} has. */
+/** Tests edge cases of the rules that are specific to {@code -Dqueuecore.paging=true}. */
 @Timeout(300)
 class PagingHeadroomIT {
     private static BrokerProcess broker;

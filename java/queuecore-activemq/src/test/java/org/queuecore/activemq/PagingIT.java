@@ -31,7 +31,10 @@ import org.junit.jupiter.params.Parameter;
 import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Each stall of docs/activemq.md happens unless the mode of paging cures it. {@code -Dfigures=true} prints the counts. */
+/**
+ * Checks that each stall described in docs/activemq.md occurs unless the paging mode fixes it. {@code -Dfigures=true}
+ * prints the measured counts.
+ */
 @Timeout(300)
 @ParameterizedClass(name = "paging={0}")
 @MethodSource("modes")
@@ -45,7 +48,7 @@ class PagingIT {
     private Path folder;
     private String testName;
 
-    /** The stalls themselves are among the slow tests. */
+    /** Only the slow suite runs the modes in which stalls occur. The quick suite just checks the fixes. */
     static List<Mode> modes() {
         return Mode.select(Mode.TRUE, Mode.values());
     }
@@ -70,7 +73,7 @@ class PagingIT {
         broker.stop();
     }
 
-    /** Each mode has the cures of the one before it. */
+    /** Returns whether the mode under test has the fixes of {@code cure}. Each mode includes the previous one's. */
     private boolean has(Mode cure) {
         return mode.compareTo(cure) >= 0;
     }
@@ -98,8 +101,9 @@ class PagingIT {
     }
 
     /**
-     * With plain sends, a race with the store decides whether a cache ends just below the limit, or at it and blocks the
-     * producer. So the 100 messages around that point have a transaction each.
+     * Fills a queue without blocking the producer. With non-transacted sends, a race with the store decides whether
+     * caching stops just below the memory limit, or reaches it and blocks the producer. The 100 messages around that
+     * point are therefore sent in one transaction each.
      */
     private static void fillUpToTheLimit(String name, int count, int firstNearLimit) throws JMSException {
         try (Endpoint plain = Endpoint.sender(broker, name, AUTO_ACKNOWLEDGE);
@@ -118,7 +122,7 @@ class PagingIT {
         fillUpToTheLimit("IDLE2", 2500, 1750);
         fillUpToTheLimit("IDLE3", 100, 0);
         fillUpToTheLimit("WORK", 2000, 0);
-        // Whichever queue is first takes the last free memory.
+        // The queue whose expiry task runs first takes the last free memory, so run the idle queues' tasks first.
         broker.ask("expire", "IDLE.*");
         broker.ask("expire", "WORK");
         broker.ask("reads");
@@ -149,7 +153,7 @@ class PagingIT {
         try (Endpoint receiver = Endpoint.receiver(broker, "WORK", AUTO_ACKNOWLEDGE)) {
             assertNull(receiver.consumer.receive(STALL_MILLIS));
         }
-        // The cure without the agent.
+        // Per-queue memory limits prevent the stall without paging.
         broker.start(folder.resolve("limited"), "memoryLimit=" + (10 << 20));
         fillIdleQueues();
         fill(broker, "EMPTY", 1);
@@ -191,7 +195,8 @@ class PagingIT {
                 drain(broker, "WORK", 5000);
             }
             assertFigure("peak", 100, Mode.CONSUMERS, 102);
-            // This one needs more than its share before it acknowledges. Then only another queue drains.
+            // The BATCH consumer needs more than its queue can borrow before it acknowledges. Memory is then released
+            // only by another queue, for which stock ActiveMQ would not wake BATCH.
             try (Endpoint batch = Endpoint.holder(broker, "BATCH")) {
                 int received = 0;
                 while (batch.consumer.receive(STALL_MILLIS) != null) {

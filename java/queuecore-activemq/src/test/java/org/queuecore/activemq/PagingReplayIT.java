@@ -21,12 +21,15 @@ import org.junit.jupiter.params.Parameter;
 import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** A transaction overtakes the writes of cached messages, and stops the cache. So the store returns the cached ones again. */
+/**
+ * Tests reads that return previously cached messages. The store returns them when a transaction overtakes their
+ * asynchronous writes and then causes the cache to be disabled.
+ */
 @Timeout(300)
 @ParameterizedClass(name = "paging={0}")
 @MethodSource("modes")
 class PagingReplayIT {
-    /** More than the 64 producers that the audit remembers. */
+    /** A number of producers that exceeds the 64 that ActiveMQ's duplicate audit remembers. */
     private static final int MANY = 80;
     private static BrokerProcess broker;
 
@@ -104,7 +107,10 @@ class PagingReplayIT {
         sender.awaitBroker();
     }
 
-    /** The commit stores its message, and then waits for the held writes. */
+    /**
+     * Makes a transaction overtake the blocked asynchronous writes. The commit runs on another thread, because it waits
+     * for those writes after storing its own message.
+     */
     private static void commitBeforeHeldWrites(Endpoint transacted) throws Exception {
         FutureTask<Void> commit = new FutureTask<>(() -> {
             transacted.session.commit();

@@ -32,7 +32,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The edges of both modes of paging: what they must not break, and their bounds. */
+/** Tests edge cases of both paging modes: the ActiveMQ behaviour that they must preserve, and their memory bounds. */
 @Timeout(300)
 @ParameterizedClass(name = "paging={0}")
 @MethodSource("modes")
@@ -43,7 +43,7 @@ class PagingRulesIT {
     private Path folder;
 
     PagingRulesIT(Mode mode) {
-        // JUnit wants a place for the argument, which only launch needs.
+        // JUnit requires a constructor parameter or field for the mode, although only launch() uses it.
     }
 
     static List<Mode> modes() {
@@ -311,7 +311,8 @@ class PagingRulesIT {
             broker.occupy(percent);
             try (Endpoint receiver = Endpoint.receiver(broker, "WORK", AUTO_ACKNOWLEDGE)) {
                 receiver.expectRange(0, 1);
-                assertAtMost(percent, "percent"); // Producers keep what ActiveMQ alone leaves them.
+                // Paging must leave producers as much free memory as stock ActiveMQ does.
+                assertAtMost(percent, "percent");
                 receiver.expectRange(1, 50);
             }
         }

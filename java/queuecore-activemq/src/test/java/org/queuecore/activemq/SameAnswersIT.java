@@ -12,7 +12,7 @@ import java.util.function.LongFunction;
 import org.apache.activemq.usage.MemoryUsage;
 import org.junit.jupiter.api.Test;
 
-/** The changed classes against the unchanged ones, which come from a class loader that does not see the agent. */
+/** Compares the patched classes with stock ones, which come from a class loader that cannot see the agent. */
 class SameAnswersIT {
     @Test
     void randomOperations() throws Exception {

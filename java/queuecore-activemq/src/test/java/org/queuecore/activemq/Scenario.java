@@ -15,9 +15,9 @@ import java.util.concurrent.TimeUnit;
 import org.apache.activemq.ActiveMQSession;
 import org.apache.activemq.command.ActiveMQBytesMessage;
 
-/** Work that paging could harm, beside idle queues. Each scenario returns a score; more is better. */
+/** Workloads that paging could harm while idle queues hold memory. Each returns a score, and higher is better. */
 enum Scenario {
-    /** The messages that expire behind one that does not. */
+    /** Counts the messages that the expiry task removes from behind a message that never expires. */
     EXPIRY(97, 50) {
         @Override
         int run(Trial trial) throws Exception {
@@ -25,7 +25,9 @@ enum Scenario {
             return expire(trial, sendShortLived(trial));
         }
     },
-    /** The same, with messages that the broker has not seen since its start. */
+    /**
+     * Counts expired messages like {@link #EXPIRY}, but sends them before a restart, so the cursor has not seen them.
+     */
     EXPIRY_AFTER_RESTART(98, 50) {
         @Override
         int run(Trial trial) throws Exception {
@@ -34,7 +36,9 @@ enum Scenario {
             return expire(trial, sent);
         }
     },
-    /** The duplicates that are dropped: a consumed message is sent again to an empty queue, and then behind a new message. */
+    /**
+     * Counts the duplicates dropped when a consumed message is resent to an empty queue, and then behind a new message.
+     */
     RESEND(98, 2) {
         @Override
         int run(Trial trial) throws Exception {
@@ -58,7 +62,7 @@ enum Scenario {
             return 3 - trial.broker.number("size", "WORK");
         }
     },
-    /** The messages that the JMX operation copies, and a point for reporting all. */
+    /** Counts the messages that the JMX copy operation copies, plus one point if it reports having copied them all. */
     COPY(92, 501) {
         @Override
         int run(Trial trial) throws Exception {
@@ -70,7 +74,10 @@ enum Scenario {
             return trial.broker.number("size", "COPY") + (reported == 500 ? 1 : 0);
         }
     },
-    /** 1 if many queues with a large message each stay within the limit and the reserve, plus a message for each of the two. */
+    /**
+     * Scores 1 if many queues with one large message each stay within the memory limit plus the reserve pool. The limit
+     * and the pool may each be exceeded by one message.
+     */
     HEAP(100, 1) {
         @Override
         int run(Trial trial) throws Exception {
@@ -86,7 +93,7 @@ enum Scenario {
             return percent <= 116 ? 1 : 0;
         }
     },
-    /** 1 if three sends pass before slow consumers have acknowledged a quarter of their backlogs. */
+    /** Scores 1 if three sends complete before slow consumers have acknowledged a quarter of their backlogs. */
     PRODUCER_TURN(75, 1) {
         @Override
         int run(Trial trial) throws Exception {
@@ -120,7 +127,7 @@ enum Scenario {
             return trial.broker.number("size", "OUT") / 3;
         }
     },
-    /** The messages that a durable subscriber receives and sends on, in a broker at 98 %. */
+    /** Counts the messages that a durable subscriber receives and forwards to a queue at 98 % memory usage. */
     FORWARD(98, 200) {
         @Override
         int run(Trial trial) throws Exception {
@@ -140,7 +147,7 @@ enum Scenario {
             return score;
         }
     },
-    /** The messages for a consumer that commits every 20. Others have filled the broker since the messages came. */
+    /** Counts the messages received in transactions of 20, when the broker's memory filled up after they were sent. */
     BATCH_AT_FULL(98, 100) {
         @Override
         int run(Trial trial) throws Exception {
@@ -151,7 +158,7 @@ enum Scenario {
             return trial.receiveInBatches("WORK", fullScore, 20);
         }
     },
-    /** The messages for a consumer that commits every 10, after an operator has browsed idle queues of the full broker. */
+    /** Counts the messages received in transactions of 10, after idle queues were browsed at the memory limit. */
     BROWSED_AT_FULL(100, 50) {
         @Override
         int run(Trial trial) throws Exception {
@@ -167,7 +174,10 @@ enum Scenario {
             return trial.receiveInBatches("WORK", fullScore, 10);
         }
     },
-    /** The messages of one batch in a full broker. The first 30 hold 3 %, and the other 20 came when the broker was at 98 %. */
+    /**
+     * Counts the messages received in a single transaction at the memory limit. The first 30 use 3 % of the limit, and
+     * the other 20 were sent at 98 % usage.
+     */
     TAIL_AT_FULL(92, 50) {
         @Override
         int run(Trial trial) throws Exception {
@@ -180,7 +190,7 @@ enum Scenario {
             return trial.receiveInBatches("WORK", fullScore, fullScore);
         }
     },
-    /** The duplicates that are dropped for good, if a network bridge sends three consumed messages again. */
+    /** Counts the duplicates that are dropped permanently when a network bridge resends three consumed messages. */
     RESEND_BRIDGED(92, 3) {
         @Override
         int run(Trial trial) throws Exception {
@@ -192,7 +202,8 @@ enum Scenario {
             List<ActiveMQBytesMessage> consumed = new ArrayList<>();
             for (int number = 0; number < fullScore; number++) {
                 ActiveMQBytesMessage message = Endpoint.message(number, 10);
-                message.setRecievedByDFBridge(true); // The first broker's KahaDB has set it.
+                // KahaDB on the forwarding broker would have set this flag, which marks an asynchronous write.
+                message.setRecievedByDFBridge(true);
                 sender.producer.send(message);
                 message.setProducerId(message.getMessageId().getProducerId());
                 consumed.add(message);
@@ -207,7 +218,10 @@ enum Scenario {
             return fullScore - trial.broker.number("size", "WORK");
         }
     },
-    /** The memory, in whole percent, that is left of 30 when a durable subscriber with a prefetch of 15 % hangs. */
+    /**
+     * Scores the percentage of memory that remains free after a durable subscriber stalls. Initially 30 % is free, and
+     * the subscriber's prefetch window holds 15 %.
+     */
     DURABLE_AHEAD(50, 15) {
         @Override
         int run(Trial trial) throws Exception {
@@ -220,7 +234,10 @@ enum Scenario {
         }
     };
 
-    /** Up to this percentage in idle queues, the mode {@code true} must reach the full score. The quick test runs this row. */
+    /**
+     * The highest percentage of memory held by idle queues at which {@code paging=true} must reach the full score. The
+     * quick test runs at this percentage.
+     */
     final int healthyFill;
     final int fullScore;
 
@@ -229,10 +246,14 @@ enum Scenario {
         this.fullScore = fullScore;
     }
 
-    /** The mode {@code true} must match both controls, except where docs/activemq.md states its price. */
+    /**
+     * Returns the score required of {@code paging=true}. It must match stock ActiveMQ both with and without a cache,
+     * except for the drawbacks listed in docs/activemq.md.
+     */
     int goalOfModeTrue(double fill, int unchanged, int withoutCache) {
         if (this == DURABLE_AHEAD) {
-            return unchanged - 4; // A quarter of the prefetch.
+            // Read-ahead may use a quarter of the prefetch window, or about 4 % of the memory limit.
+            return unchanged - 4;
         }
         if (fill <= healthyFill) {
             return fullScore;

@@ -20,17 +20,21 @@ final class Traffic {
     private final String name;
     private final Lock turn = new ReentrantLock(true);
     private final int producers;
-    /** For a topic with one producer: it takes turns with the subscriber, and no message expires. */
+    /** True for a topic with one producer. The producer then alternates with the subscriber, and no message expires. */
     private final boolean isStrictlySequential;
-    /** A message's number modulo {@link #producers} is its producer. */
+    /**
+     * How many messages each producer has sent. A message's number modulo {@link #producers} identifies its producer.
+     */
     private final int[] sendCounts;
-    /** Sent and not rolled back. */
+    /** The messages that were sent and not rolled back. */
     private final Set<Integer> mayArrive = ConcurrentHashMap.newKeySet();
-    /** The broker has confirmed them, and they do not expire. */
+    /** The messages that the broker has confirmed and that never expire. */
     private final Set<Integer> mustArrive = ConcurrentHashMap.newKeySet();
-    /** The acknowledgement was sent, but the broker may have died before it. */
+    /**
+     * The messages that the consumer has acknowledged, although the broker may have been killed before recording that.
+     */
     private final Set<Integer> arrived = ConcurrentHashMap.newKeySet();
-    /** The broker has confirmed the acknowledgement. */
+    /** The messages whose acknowledgement the broker has confirmed. */
     private final List<Integer> acknowledged = new ArrayList<>();
 
     Traffic(String name, int producers) {
@@ -40,7 +44,7 @@ final class Traffic {
         sendCounts = new int[producers];
     }
 
-    /** What a client holds while it is connected. */
+    /** Returns the lock that a client holds while connected. The lock is shared only if clients must alternate. */
     Lock clientLock() {
         return isStrictlySequential ? turn : new ReentrantLock();
     }
@@ -88,9 +92,11 @@ final class Traffic {
 
     /** Connects, receives a few batches, and may leave without acknowledging the last one. */
     void consume(BrokerProcess broker, Random random) throws JMSException {
-        // KahaDB confirms other acknowledgements of a subscriber before they are on the disk.
+        // Durable subscribers always use transactions, because KahaDB confirms their non-transacted acknowledgements
+        // before those are on disk.
         boolean isTransacted = name.startsWith("topic:") || random.nextBoolean();
-        // ActiveMQ reorders the messages of several producers if a consumer takes only a part of what the last one left.
+        // With several producers, the prefetch window must cover the backlog. ActiveMQ reorders their messages if a
+        // consumer takes only some of those that the previous consumer left unacknowledged.
         String options = "?consumer.prefetchSize=" + (producers > 1 ? 10_000 : List.of(1, 10, 100, 1000).get(random.nextInt(4)));
         try (Endpoint receiver = Endpoint.receiver(broker, name + options, isTransacted ? SESSION_TRANSACTED : CLIENT_ACKNOWLEDGE)) {
             receiver.connection.setSendAcksAsync(false);
@@ -126,7 +132,7 @@ final class Traffic {
         }
     }
 
-    /** What has gone wrong, once all clients have ended. */
+    /** Returns the delivery faults that occurred. Call this only after all client threads have finished. */
     List<String> faults() {
         List<String> faults = new ArrayList<>();
         Set<Integer> seen = new TreeSet<>();

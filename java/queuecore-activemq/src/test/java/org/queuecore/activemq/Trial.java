@@ -36,7 +36,9 @@ final class Trial implements AutoCloseable {
         broker.start(folder, "useCache=" + usesCache);
     }
 
-    /** Long while the goal is not reached, so that a busy machine cannot fail the test. */
+    /**
+     * Returns the receive timeout, which is long until the goal is reached so that a busy machine cannot fail the test.
+     */
     int timeoutMillis(int score) {
         return score < goal ? 60_000 : 1000;
     }
@@ -54,7 +56,10 @@ final class Trial implements AutoCloseable {
         assertEquals(fill, broker.number("percent"), "the fill");
     }
 
-    /** Returns how many messages were sent before memory was full. A transaction each makes the usage exact after a send. */
+    /**
+     * Sends up to {@code count} messages, and returns how many were sent before memory was full. Each has its own
+     * transaction, so that the usage is exact after every send.
+     */
     int send(String name, int count, int bytes, long timeToLive) throws Exception {
         try (Endpoint sender = Endpoint.sender(broker, name, SESSION_TRANSACTED)) {
             sender.producer.setTimeToLive(timeToLive);
@@ -67,7 +72,10 @@ final class Trial implements AutoCloseable {
         }
     }
 
-    /** Returns how many messages came, up to {@code count}, before the first that did not. */
+    /**
+     * Receives up to {@code count} messages in transactions of {@code batch}. Returns how many arrived before a
+     * timeout.
+     */
     int receiveInBatches(String name, int count, int batch) throws JMSException {
         Endpoint receiver = receiver(name, SESSION_TRANSACTED);
         int received = 0;
@@ -105,7 +113,8 @@ final class Trial implements AutoCloseable {
 
     @Override
     public void close() throws IOException, JMSException {
-        broker.occupy(-200); // A blocked producer could not close.
+        // Release memory first, because a producer that is blocked by flow control cannot close.
+        broker.occupy(-200);
         closeClients();
         broker.stop();
     }

@@ -85,7 +85,10 @@ final class UsageScript implements LongFunction<List<String>> {
         return random.nextInt(8) == 0 ? 0 : scale / 4 + bytes(2);
     }
 
-    /** No level may fall below 0: ActiveMQ's percentage would be negative, and the tracker's is 0. */
+    /**
+     * Returns the most that can be released without making {@code usage} or an ancestor negative. The implementations
+     * deliberately differ there: ActiveMQ reports a negative percentage, and the tracker reports 0.
+     */
     private static long leastUsage(MemoryUsage usage) {
         return usage == null ? Long.MAX_VALUE : Math.min(usage.getUsage(), leastUsage(usage.getParent()));
     }
@@ -121,7 +124,8 @@ final class UsageScript implements LongFunction<List<String>> {
             case 8:
                 lines.add("waits " + usage.notifyCallbackWhenNotFull(() -> lines.add("callback " + step)));
                 break;
-            case 9: // Just below, at or above a mark.
+            // Move the usage to within one byte of the high-water mark or the limit.
+            case 9:
                 long mark = usage.getLimit() * (random.nextBoolean() ? 70 : 100) / 100;
                 usage.increaseUsage(Math.max(mark - usage.getUsage() + random.nextInt(3) - 1, -leastUsage(usage)));
                 break;
@@ -134,7 +138,10 @@ final class UsageScript implements LongFunction<List<String>> {
         }
     }
 
-    /** Not always everything: an exact answer could bring the others up to date. */
+    /**
+     * Records the results of the usage queries. The exact queries run only at random, because they could refresh stale
+     * state and so hide a wrong answer from the others.
+     */
     private void describe(MemoryUsage usage) {
         int mark = random.nextBoolean() ? 70 : random.nextInt(130) - 5;
         SystemUsage system = new SystemUsage() {
