@@ -16,8 +16,8 @@ package org.queuecore;
  *     {@link UsageTracker} owns one reference. The cleaning action drops that reference with {@link Native#free} as its
  *     last step. The action runs once, and only when the {@code UsageTracker} is phantom reachable, so that not even a
  *     finalizer can still use it. The other callers of {@code Native.free} free trackers that no other Java code has
- *     seen: the scratch trackers of {@link Counter} and {@link Preload}, and a child whose constructor finds the parent
- *     closed.
+ *     seen: the scratch trackers of {@link Counter} and {@link Preload}, and a tracker whose constructor finds the parent
+ *     closed or runs out of heap before it has registered the action.
  * <li><b>Every access outside the cleaning action keeps the {@code UsageTracker} reachable.</b> Running one of its
  *     methods is not enough, because the JVM may collect {@code this} as soon as the method has loaded the address.
  *     Each access is therefore followed by {@code Reference.reachabilityFence(this)}, or by a fence on the parent when
@@ -97,7 +97,17 @@ final class Lifetime {
      * freed, which protects the ancestors as well.
      */
     void close() {
-        Lifetime level = closeThisLevel() ? parent : null;
+        if (closeThisLevel() && parent != null) {
+            parent.removeChild();
+        }
+    }
+
+    /**
+     * Undoes {@link #addChild}, and detaches this tracker and its ancestors if they are closed and were only waiting
+     * for that child. The native child must still exist, because it keeps these trackers from being freed.
+     */
+    void removeChild() {
+        Lifetime level = this;
         while (level != null && level.removeUser()) {
             level = level.parent;
         }

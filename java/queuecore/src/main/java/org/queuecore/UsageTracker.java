@@ -84,15 +84,24 @@ public final class UsageTracker implements AutoCloseable {
             throw new IllegalStateException("the parent is closed");
         }
         address = tracker;
-        counter = new Counter(tracker, parent == null ? null : parent.counter);
-        Lifetime own = new Lifetime(tracker, parent == null ? null : parent.lifetime);
-        lifetime = own;
-        COUNT.incrementAndGet();
-        CLEANER.register(this, () -> {
-            COUNT.decrementAndGet();
-            own.close();
+        try {
+            counter = new Counter(tracker, parent == null ? null : parent.counter);
+            Lifetime own = new Lifetime(tracker, parent == null ? null : parent.lifetime);
+            lifetime = own;
+            CLEANER.register(this, () -> {
+                COUNT.decrementAndGet();
+                own.close();
+                Native.free(tracker);
+            });
+        } catch (OutOfMemoryError e) {
+            // No cleaning action is registered, so nothing else would ever detach this child from its parent.
+            if (parent != null) {
+                parent.lifetime.removeChild();
+            }
             Native.free(tracker);
-        });
+            throw e;
+        }
+        COUNT.incrementAndGet();
         setLimit(limit);
     }
 

@@ -169,6 +169,38 @@ class OutOfMemoryTest {
         }
     }
 
+    /** Runs in its own JVM. Frees a full heap object by object, so that each allocation of a constructor fails once. */
+    static final class CreateOnFullHeap {
+        public static void main(String[] arguments) {
+            UsageTracker broker = new UsageTracker(1000);
+            UsageTracker tenant = new UsageTracker(0, broker);
+            tenant.increase(1000);
+            FullHeap.fill();
+            FullHeap.fill();
+            UsageTracker queue = null;
+            int errors = 0;
+            while (queue == null) {
+                try {
+                    queue = new UsageTracker(0, tenant);
+                } catch (OutOfMemoryError e) {
+                    errors++;
+                    FullHeap.BALLAST[--FullHeap.objects] = null;
+                }
+            }
+            FullHeap.empty();
+            expect(true, errors > 0);
+            queue.close();
+            expect(1000L, broker.usage());
+            tenant.close();
+            expect(0L, broker.usage());
+        }
+    }
+
+    @Test
+    void aChildThatCouldNotBeCreatedDoesNotKeepItsClosedParentsBytes() throws Exception {
+        runWithSmallHeap(CreateOnFullHeap.class);
+    }
+
     @Test
     void aWaitThatRunsOutOfMemoryLeavesNoRequest() throws Exception {
         runWithSmallHeap(FullHeap.class);
