@@ -122,7 +122,8 @@ impl Usage {
         }
     }
 
-    /// Counts a change on all levels. Unlike `add`, it may ask the C library for the CPU number, and informs ThreadSanitizer.
+    /// Counts a change at all levels. Unlike `add`, it may ask the C library for the CPU number, and informs
+    /// ThreadSanitizer.
     #[cold]
     #[inline(never)]
     pub(crate) fn add_with_calls(&self, change: i64) -> Wakeups {
@@ -143,7 +144,7 @@ impl Usage {
         self.parent.as_ref().map_or(wakeups, |parent| wakeups | parent.add_with_calls(change))
     }
 
-    /// Tries to reserve bytes at all levels without waiting for any lock in the common case. A refusal is not final.
+    /// Tries to reserve bytes at all levels without waiting for any lock. A refusal is not final.
     #[inline(always)]
     pub(crate) fn reserve_quickly(&self, bytes: i64) -> Reserved {
         if tsan::is_active() {

@@ -1,12 +1,13 @@
 //! The tracker's `add`, `is_full` and `percent`, split into short steps for the C interface.
 //!
-//! A Rust caller inlines the tracker, but a C caller pays for every saved register and every jump on each call. Each step here
-//! has no loop, calls no function and uses few registers, so it needs little or no stack frame. It returns the step that must
-//! follow, which `ffi/per_message` turns into a tail call. `benches/compare.sh tracker` checks the resulting instruction count.
+//! A Rust caller inlines the tracker, but a C caller pays for every saved register and every jump on each call. Each
+//! step here has no loop, calls no function and uses few registers, so it needs little or no stack frame. It returns
+//! the step that must follow, which `ffi/per_message` turns into a tail call. `benches/compare.sh tracker` checks the
+//! resulting instruction count.
 //!
 //! # Invariant
-//! Together, the steps make the same writes in the same order as those methods, and base them on the same reads. The counter's
-//! invariants therefore apply unchanged, and threads may mix both forms on one tracker.
+//! Together, the steps make the same writes in the same order as those methods, and base them on the same reads. The
+//! counter's invariants therefore apply unchanged, and threads may mix both forms on one tracker.
 
 use super::counter::SlowPath;
 use super::tracker::Usage;

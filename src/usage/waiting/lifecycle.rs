@@ -275,7 +275,8 @@ impl Usage {
             drop(locked);
             spare.get_or_allocate(own_heap)?;
             locked = self.lock();
-            // Another producer may have registered while this one allocated. Replacing its waiters would lose its request.
+            // Another producer may have registered while this one allocated. Replacing its waiters would lose its
+            // request.
             if !locked.waiters.is_allocated() {
                 std::mem::swap(&mut locked.waiters, &mut spare);
             }
