@@ -6,7 +6,8 @@ import java.util.concurrent.locks.LockSupport;
 /**
  * Initializes classes and links native methods when the first tracker is created. The JVM would otherwise do both on
  * first use, which may be when the heap is full. An {@code OutOfMemoryError} at that point would do lasting damage: a
- * class whose initializer has failed stays unusable, and a {@code close} that fails halfway cannot be retried.
+ * class whose initializer has failed stays unusable, a {@code close} that fails halfway cannot be retried, and a
+ * release that cannot reach the library may stay counted (see {@link Counter#add}).
  */
 final class Preload {
     static {
@@ -18,6 +19,8 @@ final class Preload {
         LockSupport.unpark(null);
         long scratch = Native.create();
         if (scratch != 0) {
+            Native.follow(scratch, 0, 0, false);
+            Native.checkWords(scratch);
             Native.stop(scratch);
             Native.start(scratch);
             Native.close(scratch);

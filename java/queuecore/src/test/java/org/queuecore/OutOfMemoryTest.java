@@ -196,6 +196,32 @@ class OutOfMemoryTest {
         }
     }
 
+    /**
+     * Runs in its own JVM, which first needs the slow paths of {@link Counter#add} while the heap is full. It calls
+     * them directly, because only a rare race leads to {@code checkWords}, and {@code add} would suppress the error.
+     */
+    static final class SlowPathOnFullHeap {
+        public static void main(String[] arguments) {
+            new UsageTracker(1000).close();
+            long tracker = Native.create();
+            FullHeap.fill();
+            FullHeap.fill();
+            try {
+                Native.checkWords(tracker);
+                Native.follow(tracker, 0, 0, false);
+            } catch (OutOfMemoryError e) {
+                FullHeap.empty();
+                throw new AssertionError("the slow path of a count needs heap", e);
+            }
+            FullHeap.empty();
+        }
+    }
+
+    @Test
+    void aFullHeapDoesNotKeepAReleaseFromReachingTheLibrary() throws Exception {
+        runWithSmallHeap(SlowPathOnFullHeap.class);
+    }
+
     @Test
     void aChildThatCouldNotBeCreatedDoesNotKeepItsClosedParentsBytes() throws Exception {
         runWithSmallHeap(CreateOnFullHeap.class);
