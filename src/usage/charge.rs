@@ -52,12 +52,12 @@ impl Shared<Usage> {
     /// Completes a reservation after `reserve_quickly`: runs the wake-ups, and retries a refusal with the exact usage.
     #[inline(always)]
     pub(crate) fn finish_reservation(&self, goal: Goal, result: Reserved) -> Result<()> {
-        if result == Reserved::Done { Ok(()) } else { self.reserve_for_broker(goal, result) }
+        if result == Reserved::Done { Ok(()) } else { self.finish_and_report_refusal(goal, result) }
     }
 
     #[inline(never)]
-    fn reserve_for_broker(&self, goal: Goal, result: Reserved) -> Result<()> {
-        let Err(refusing) = self.reserve_slowly(goal, result) else { return Ok(()) };
+    fn finish_and_report_refusal(&self, goal: Goal, result: Reserved) -> Result<()> {
+        let Err(refusing) = self.finish_quick_attempt(goal, result) else { return Ok(()) };
         let error = full(refusing.counter.limit());
         refusing.note_refusal(goal);
         Err(error)
@@ -68,11 +68,11 @@ impl Shared<Usage> {
     #[inline(always)]
     pub(crate) fn reserve_for_cache(&self, bytes: i64) -> bool {
         let result = self.reserve_quickly(bytes);
-        result == Reserved::Done || self.reserve_slowly(Goal::Reserve(bytes), result).is_ok()
+        result == Reserved::Done || self.finish_quick_attempt(Goal::Reserve(bytes), result).is_ok()
     }
 
     #[inline(never)]
-    fn reserve_slowly(&self, goal: Goal, result: Reserved) -> std::result::Result<(), &Usage> {
+    fn finish_quick_attempt(&self, goal: Goal, result: Reserved) -> std::result::Result<(), &Usage> {
         if result == Reserved::NeedsWakeups || goal.bytes() == 0 {
             return Ok(self.run_wakeups(Wakeups::Needed));
         }
@@ -144,7 +144,7 @@ impl Usage {
         self.parent.as_ref().map_or(wakeups, |parent| wakeups | parent.add_with_calls(change))
     }
 
-    /// Tries to reserve bytes at all levels without waiting for any lock. A refusal is not final.
+    /// Tries to reserve bytes at all levels without taking a tracker's lock. A refusal is not final.
     #[inline(always)]
     pub(crate) fn reserve_quickly(&self, bytes: i64) -> Reserved {
         if tsan::is_active() {
@@ -269,12 +269,13 @@ impl Usage {
         })
     }
 
-    /// Runs `attempt` on this level's counter, and returns whether it succeeded. Its second argument says whether it
-    /// may take bytes that are set aside.
+    /// Runs `attempt` on this level's counter, and returns whether it succeeded. The closure's second argument says
+    /// whether it may take bytes that are set aside.
     ///
-    /// The first try takes no lock, and can fail because of precharge or bytes that are set aside. The second one runs
-    /// in exact mode and under the tracker's lock, where the fairness rules decide that argument. The results of
-    /// `refresh` can be discarded, because `charge` and `charge_here` always report that wake-ups are needed.
+    /// The first try waits for no lock, and can fail because of precharge or bytes that are set aside. The second one
+    /// runs in exact mode and under the tracker's lock, where the fairness rules decide that argument. The results of
+    /// `update_and_invalidate` can be discarded, because `charge` and `charge_here` always report that wake-ups are
+    /// needed.
     fn attempt_here(
         &self,
         need: i64,
@@ -292,7 +293,7 @@ impl Usage {
             && locked.waiters.fairness.may_bypass(child_usage, limit)
         {
             // Small queues may be the only callers of this tracker, so they have to check for a stall too.
-            let (snapshot, _) = self.refresh(&mut locked, None);
+            let (snapshot, _) = self.update_and_invalidate(&mut locked, None);
             if counter.fits(snapshot.usage, need, true)
                 && locked
                     .waiters
@@ -304,7 +305,7 @@ impl Usage {
         }
         // Tell the fairness rules of this refusal, which can start setting bytes aside or reveal a stall.
         if request.is_none() && locked.waiters.first_bytes() > 0 {
-            _ = self.refresh(&mut locked, Some(need));
+            _ = self.update_and_invalidate(&mut locked, Some(need));
         }
         let may_take_set_aside = request.is_some_and(|request| {
             locked.waiters.may_take_set_aside(request, counter.limit(), locked.timing())

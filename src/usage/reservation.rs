@@ -209,7 +209,7 @@ pub enum AcquireError {
     },
     /// The request is larger than a limit, so it cannot succeed unless that limit is raised.
     TooLarge {
-        /// The limit that the request exceeds, in bytes.
+        /// A limit that the request exceeds, in bytes. A parent's limit may be lower still.
         limit: u64,
     },
     /// The request failed for a reason other than a limit, such as [`Error::Stopped`].

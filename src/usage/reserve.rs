@@ -25,7 +25,8 @@ impl Shared<Usage> {
     /// [run callbacks](Usage#threads-and-callbacks).
     ///
     /// # Errors
-    /// - [`Error::Full`] if the bytes do not fit, or the free bytes are set aside for a waiting reservation.
+    /// - [`Error::Full`] if the bytes do not fit, or the free bytes are set aside for a waiting reservation. It can
+    ///   also be spurious, because a child briefly counts another thread's request that a parent then refuses.
     /// - [`Error::Invalid`] if `bytes` exceeds 2^56.
     #[inline(always)]
     pub fn try_reserve(&self, bytes: u64) -> Result<()> {
@@ -40,7 +41,8 @@ impl Shared<Usage> {
     /// No bytes are counted after an error.
     /// - [`Error::Timeout`] if the timeout expires.
     /// - [`Error::Full`] as soon as `bytes` exceeds one of the limits, even one that is lowered during the wait.
-    /// - [`Error::Stopped`] if it has to wait and this tracker or a parent is stopped, or if `close` ends the wait.
+    /// - [`Error::Stopped`] if it has to wait and this tracker or a parent is stopped, or if this tracker is closed
+    ///   during the wait.
     /// - [`Error::Misuse`] if it would deadlock by waiting in a callback that this tracker or a parent is running.
     /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     #[inline]
@@ -89,20 +91,24 @@ impl Shared<Usage> {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Full`] if this tracker or a parent has reached its limit, or [`Error::Invalid`] if `bytes` exceeds 2^56.
+    /// [`Error::Full`] if this tracker or a parent has reached its limit, or [`Error::Invalid`] if `bytes` exceeds
+    /// 2^56. `Full` can be spurious, because a child briefly counts another thread's request that a parent then
+    /// refuses.
     #[inline]
     pub fn try_admit(&self, bytes: u64) -> Result<()> {
         self.try_count(Goal::Admit, bytes)
     }
 
     /// Blocks until neither this tracker nor any parent is full, and counts `bytes`, even if they exceed a limit.
-    /// Release them with [`decrease`](Self::decrease). A `timeout` of `None` waits indefinitely. Any thread may call it
-    /// outside a callback, and it can [run callbacks](Usage#threads-and-callbacks).
+    /// Release them with [`decrease`](Self::decrease). A request for 0 bytes succeeds immediately. A `timeout` of
+    /// `None` waits indefinitely. Any thread may call it outside a callback, and it can
+    /// [run callbacks](Usage#threads-and-callbacks).
     ///
     /// # Errors
     /// No bytes are counted after an error.
     /// - [`Error::Timeout`] if the timeout expires.
-    /// - [`Error::Stopped`] if it has to wait and this tracker or a parent is stopped, or if `close` ends the wait.
+    /// - [`Error::Stopped`] if it has to wait and this tracker or a parent is stopped, or if this tracker is closed
+    ///   during the wait.
     /// - [`Error::Misuse`] if it would deadlock by waiting in a callback that this tracker or a parent is running.
     /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     pub fn admit(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {

@@ -17,9 +17,8 @@
 //!            over one window <------ values of `now` that allow a push ----->
 //! ```
 //!
-//! An insertion time before `base` is stored as `base`. Unless the window is later extended, that cannot revive an
-//! expired ID, because the log pushes only while `now` is more than a window after `base`, when both times count as
-//! expired.
+//! An insertion time before `base` is stored as `base`. The log pushes only while `now` is more than a window after
+//! `base`, so both times have already expired. No ID is therefore revived, unless the window is later extended.
 //!
 //! # Invariants
 //! 1. Places are assigned in ascending order, and are not reused until `reset`. The arrays never grow.

@@ -174,8 +174,9 @@ impl Log {
         if number == self.head.number {
             self.head.oldest = oldest;
         } else if oldest != NEVER && !self.has_expired(oldest) {
-            // This record expires before any that cleanup is waiting for, so make its chunk the head now. When
-            // consumers acknowledge an old backlog, cleanup then finds the erased records without a tree search.
+            // With this record's time as the deadline, nothing else has expired. It is thus the next to expire, so make
+            // its chunk the head now. When consumers acknowledge an old backlog, cleanup then finds the erased records
+            // without a tree search.
             self.write_back_head();
             self.make_head(number, false);
         } else {

@@ -39,7 +39,8 @@
 //! - A **dense** chunk has an array element for every place, and a **sparse** chunk only for its remaining records. A
 //!   dense chunk is **thin** if it is at most a quarter full and has at most 64 records. *Compaction* makes it sparse.
 //! - The **deadline** is `now` minus the window, or `LATEST` if the window is 0. A remembered record inserted at or
-//!   before the deadline has expired. All times are nanoseconds on the broker's clock.
+//!   before the deadline has expired. All times are nanoseconds on the broker's clock. After that clock has restarted,
+//!   records more than a window and a day ahead of it expire too (`../cleanup.rs`).
 //!
 //! The rest of `src/history` also calls a record a "message" or a "key", and the broker the "host". In the index and in
 //! [`Moves`], an "entry" is an item stored in a bucket or chunk, not a handle. "Row" in a name means a record, and
@@ -67,7 +68,7 @@
 //! `../mod.rs`) takes a fixed maximum number of steps, and each works on one chunk, a few index buckets, or a few paths
 //! through the tree. Some small tables do take linear time; they are listed under the exceptions below.
 //!
-//! The steps are, in order:
+//! These are the steps, of which the first three interleave:
 //!
 //! 1. **Cleanup** (`../cleanup.rs`, `expiry.rs`). Two comparisons tell whether a record is due. The insert removes at
 //!    most four, however many have expired, which keeps pace because it adds only one. Finding each takes at most a
@@ -90,17 +91,17 @@
 //! - **Tree searches and updates** (`tree.rs`). Each removal or new chunk causes at most a few. They take O(log chunks)
 //!   time, in a tree that never has more than 31 levels.
 //! - **Compaction** (`chunk.rs`). Each removal, and closing the old tail, copies at most 64 records of one chunk.
-//!   [`Moves`] counts these copies together with those of the index. Resizing and all but the first removal of step 1
-//!   are postponed if they might take the insert beyond 256 moves. Compaction does not check that budget.
+//!   [`Moves`] counts these copies together with those of the index. To aim for at most 256 moves, an insert postpones
+//!   further cleanup after 32 moves, and resizing after 192. Its first removal and any compaction always run.
 //! - **Allocation and freeing.** A dense chunk has arrays of at most 20 KiB and 8 KiB, and an index segment has at most
 //!   2 MiB (`../index/level.rs`). Neither is initialized in advance. Tree nodes and overflow buckets come in segments
 //!   of about 2 KiB and 16 KiB, which are initialized when allocated (`../pool.rs`). Steady traffic reuses its chunks,
 //!   and a change of chunk size frees at most 32 spare chunks and 32 value arrays at once (`spares.rs`).
 //!
 //! ## Exceptions
-//! The worst case of an insert is strictly O(n) in the size of the history, because of the first four items below.
-//! Their constants are small, because they touch only a few words per segment or memory mapping, and no records. The
-//! last two items have no bound that the library can enforce.
+//! Strictly speaking, the worst case of an insert is O(n) in the size of the history, because of the first four items
+//! below. Their constants are small, because they touch only a few words per segment or memory mapping, and no records.
+//! The last two items have no bound that the library can enforce.
 //!
 //! - **A pool's segment table doubles** (`Pool::add` in `../pool.rs`). The table is a `Vec`, so the insert that
 //!   outgrows it copies all of it. The tree's table has 16 bytes per 32 chunks, or about 50 KB for 100 million IDs in

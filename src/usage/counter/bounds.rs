@@ -83,17 +83,18 @@ impl Counter {
     /// Puts every total out of bounds until the next `set_bounds`. The empty range in `state` keeps a rebalance on
     /// another thread from publishing the old bounds again.
     pub(super) fn invalidate_bounds(&self, state: &mut State) {
-        state.bounds = 0..0;
+        state.usage_range = 0..0;
         self.high.store(INVALID_HIGH, Release);
     }
 
     /// Invalidates the bounds, so that the next `run_wakeups` examines this tracker although its usage has not changed.
-    pub(in crate::usage) fn force_wakeups(&self) -> Wakeups {
+    pub(in crate::usage) fn require_wakeups(&self) -> Wakeups {
         self.configure(|_| {})
     }
 
-    /// Drains the shards, calls `interest` with the exact usage, and publishes the bounds that its result requires.
-    /// Returns that usage. The caller holds the tracker's lock, and `interest` runs under the counter's lock as well.
+    /// Switches to exact mode, calls `interest` with the exact usage, and publishes the bounds that its result
+    /// requires. Returns that usage. The caller holds the tracker's lock, and `interest` runs under the counter's lock
+    /// as well.
     pub(in crate::usage) fn set_bounds(&self, interest: impl FnOnce(i64) -> Interest) -> i64 {
         let mut state = sync::lock(&self.state);
         self.high.store(INVALID_HIGH, Release);
@@ -134,7 +135,7 @@ impl Counter {
         }
         store_if_changed(&self.low, bounds.start);
         self.high.store(bounds.end, Release);
-        state.bounds = bounds;
+        state.usage_range = bounds;
         usage
     }
 }

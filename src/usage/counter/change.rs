@@ -42,7 +42,7 @@ impl Counter {
     #[inline(always)]
     pub(in crate::usage) fn add_to_total(&self, change: i64) -> Option<SlowPath> {
         let total = self.total.fetch_add(change, AcqRel).wrapping_add(change);
-        (!self.is_in_bounds(total) || self.is_rebalance_due()).then_some(SlowPath::Check)
+        (!self.is_in_bounds(total) || self.count_down()).then_some(SlowPath::Check)
     }
 
     /// The fast path for a change that `unit_for` has accepted. Returns `None` if nothing remains to be done.
@@ -97,11 +97,12 @@ impl Counter {
         if !self.is_in_bounds(total) {
             return Wakeups::Needed;
         }
-        let is_due = self.is_rebalance_due();
+        let is_due = self.count_down();
         if !is_due && change.abs() >= self.unit.load(Relaxed) * LARGEST_CHANGE {
             return Wakeups::NotNeeded;
         }
-        // The change is already counted, so if another thread holds the counter's lock, a later change can do the rest.
+        // The change is already counted, so if any thread holds the counter's lock, including this one, a later change
+        // can do the rest.
         let Some(mut state) = sync::try_lock(&self.state) else { return Wakeups::NotNeeded };
         if is_due {
             self.rebalance(&mut state, change)
@@ -114,7 +115,7 @@ impl Counter {
     /// Decrements `countdown`, or returns true if it has already reached 0. A separate load and store are cheaper than
     /// an atomic decrement, and an update that is lost to another thread only shifts the time of the rebalance.
     #[inline(always)]
-    pub(super) fn is_rebalance_due(&self) -> bool {
+    pub(super) fn count_down(&self) -> bool {
         let left = self.countdown.load(Relaxed);
         if left > 0 {
             self.countdown.store(left - 1, Relaxed);

@@ -13,7 +13,7 @@ use std::num::NonZeroU8;
 /// The number of changes between two samples. Together with the sample's own two changes, the period is a prime number,
 /// so that the samples reach every position in a repeating pattern of calls.
 pub(super) const BETWEEN_SAMPLES: i32 = 59;
-/// Replaces `BETWEEN_SAMPLES` after 255 consecutive samples on one CPU, so that sampling costs a single-threaded
+/// Replaces `BETWEEN_SAMPLES` after 255 consecutive samples without a move, so that sampling costs a single-threaded
 /// tracker almost nothing.
 const BETWEEN_UNCONTENDED_SAMPLES: i32 = 1019;
 /// A tracker is contended if this many samples see the cache line move within `WINDOW_MILLISECONDS`.

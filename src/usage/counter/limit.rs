@@ -60,7 +60,7 @@ impl Counter {
         if !fits || self.total.compare_exchange(total, total + bytes, AcqRel, Relaxed).is_err() {
             return Some(SlowPath::NotCounted);
         }
-        (!self.is_in_bounds(total + bytes) || self.is_rebalance_due()).then_some(SlowPath::Check)
+        (!self.is_in_bounds(total + bytes) || self.count_down()).then_some(SlowPath::Check)
     }
 
     /// Adds `bytes` to `total` if `need` bytes would fit. The two differ for a page, which has to leave some memory

@@ -2,10 +2,10 @@
 //!
 //! Every publish and every acknowledgement changes the usage, so a single atomic counter would bounce its cache line
 //! between all CPUs. Linux's `percpu_counter` and Java's `LongAdder` avoid that by accumulating changes per CPU or per
-//! thread, but their shared value lags behind, so it cannot enforce a limit. This counter works the other way round,
-//! like the per-CPU stock of a Linux memory cgroup. A CPU adds a batch of bytes to the shared `total` in advance, and
-//! keeps this precharge in its shard. Unlike a cgroup's fixed batch, ours shrinks with the headroom, down to nothing.
-//! `src/GLOSSARY.md` defines the terms.
+//! thread, and add them to the result later, so checking a limit exactly means summing all of them. This counter works
+//! the other way round, like the per-CPU stock of a Linux memory cgroup. A CPU adds a batch of bytes to the shared
+//! `total` in advance (a refill), and keeps this precharge in its shard. Unlike a cgroup's fixed batch, ours shrinks
+//! with the headroom, down to nothing. `src/GLOSSARY.md` defines the terms.
 //!
 //! ```text
 //!   total = usage + precharge       one atomic counter, shared by all CPUs
@@ -19,43 +19,52 @@
 //!
 //! A counter starts in exact mode, where the shards are unused and `total` is the usage. Once it has seen contention, a
 //! rebalance can switch it to sharded mode. Most changes then touch only a shard, and queries such as `is_below` are
-//! answered from cached percentages. Any call that needs the exact usage for a decision drains the shards, which
-//! returns the counter to exact mode until the next rebalance. The interval between rebalances grows with the number of
-//! shards, so with any pattern of calls, draining costs only a fraction of what a plain atomic counter would.
+//! answered from cached percentages. The wake-ups, a refused reservation and a query that the cached percentages cannot
+//! answer all drain the shards, which returns the counter to exact mode until the next rebalance. The interval between
+//! rebalances grows with the number of shards, so with any pattern of calls, draining costs only a fraction of what a
+//! plain atomic counter would.
 //!
 //! A counter knows nothing of requests or parents, and runs no callbacks. This file has its fields and queries,
 //! `change.rs` counts, `limit.rs` reserves, `precharge.rs` rebalances and drains, and `bounds.rs` sets the bounds.
 //!
 //! # Invariants
-//! 1. `total` is the usage plus the precharge. Only the holder of the counter's lock moves bytes between `total` and a
-//!    shard. It adds to `total` first and subtracts from it last, so `total` is never below the usage.
-//! 2. A shard holds between 0 and `unit * CAPACITY` bytes. A decrease can exceed that briefly if it races with a drain,
-//!    so it rereads `unit` afterwards, and drains the shards itself if necessary. `make_exact` clears `unit` before it
-//!    empties a shard, so either the drain includes the decrease, or the decrease sees the new `unit`.
-//! 3. While `low <= total < high`, the usage is within `State::bounds`, and `percents` and `percent` are correct. To
-//!    that end, sharded mode raises `low` by the most precharge that `total` can contain: the capacity of all shards,
-//!    and of one more for a refill in progress.
+//! 1. `total` is the usage plus the precharge, or more during a refill or a drain, which both hold the counter's lock.
+//!    A refill raises `total` before it fills the shard, and a drain empties the shards before it lowers `total`. So
+//!    `total` is never below the usage.
+//! 2. A shard holds between 0 and `unit * CAPACITY` bytes. A rebalance chooses `unit`, which is 0 in exact mode. A
+//!    decrease can exceed that briefly if it races with a drain, so it rereads `unit` afterwards, and drains the shards
+//!    itself if necessary. `make_exact` clears `unit` before it empties a shard, so either the drain includes the
+//!    decrease, or the decrease sees the new `unit`.
+//! 3. While `low <= total < high`, the usage is within `State::usage_range`, and `percents` and `percent` are correct.
+//!    In sharded mode, the usage can be below `total` by the capacity of all shards plus one refill, so `low` is raised
+//!    by that much.
 //! 4. A change that takes `total` out of the bounds returns [`Wakeups::Needed`], and the wake-ups set new bounds.
 //! 5. A thread that sets the bounds first invalidates or narrows them, and then reads `total` with an `AcqRel`
 //!    read-modify-write. Every change of `total` is such an operation too. So a concurrent change either comes first
 //!    and is included in what the thread reads, or comes later and sees these bounds or newer ones.
-//! 6. A refill succeeds only if `total` stays below `high`. In sharded mode, `high` is at most `reservable`, which is
-//!    at most the limit.
-//! 7. While `has_changed` is set, `low` is above `high`. Every binding that checks the bounds therefore calls the
-//!    library, and one of these calls reports the new percentage.
+//! 6. A refill adds precharge only in sharded mode, and only if `total` stays below `high`. In that mode, `high` is at
+//!    most `reservable`: the limit, minus the size of the first reservation in line.
+//! 7. If a binding such as Java's watches the percentage, the bounds are empty while a new percentage is unreported
+//!    (`has_changed`). Every change then calls the library, and one of these calls reports it.
 //!
 //! # Why a reservation cannot exceed the limit
 //! The usage is never above `total` (invariant 1), so it is enough that neither reservations nor precharge take `total`
-//! above the limit.
+//! above the limit. Each level of a tree checks its own limit in this way (`charge.rs`).
 //!
 //! - **A reservation from a shard** leaves `total` unchanged. Its compare-and-swap keeps the shard from going negative,
 //!   so it only takes bytes that `total` already counts.
 //! - **Any other reservation** raises `total` with a compare-and-swap, from a value at which its bytes fit.
-//! - **A refill** also uses a compare-and-swap, and stays below the limit (invariant 6).
+//! - **A refill** also uses a compare-and-swap, and stays below the limit (invariant 6). The only other source of
+//!   precharge is a decrease into a shard, which leaves `total` unchanged.
 //!
-//! `increase` and `admit` may exceed the limit, and `set_limit` may lower it below the usage. The shards are drained
-//! before any such call returns, so a later reservation finds no precharge to take. Precharge cannot cause a refusal
-//! either, because a reservation that does not fit is retried in exact mode (`attempt_here` in `charge.rs`).
+//! Three other calls may leave the usage above the limit, after which no precharge must remain available. `admit` and
+//! `set_limit` drain the shards first. An `increase` past the limit also passes `high`, so its wake-ups drain them
+//! before it returns. A reservation that starts afterwards finds that `unit` is 0, and skips the shards. One that
+//! overlaps such a call may still succeed, as if it had come first. Java has two documented exceptions: a change that
+//! races with `close`, and a stack overflow in `Counter.add`.
+//!
+//! Precharge cannot cause a refusal either, because a reservation that does not fit is retried in exact mode
+//! (`attempt_here` in `charge.rs`).
 
 mod bounds;
 mod change;
@@ -102,8 +111,9 @@ pub(super) struct Counter {
     /// The usage plus the precharge, in bytes.
     pub(super) total: AtomicI64,
     pub(super) thresholds: Thresholds,
-    /// How many more changes of `total` may take the fast path before a rebalance is due. Threads update it without
-    /// synchronization, because a lost update only affects the timing.
+    /// How many more changes of `total` may take the fast path before a rebalance is due, or, while a reservation is in
+    /// line, before one has to read the clock. Threads update it without synchronization, because a lost update only
+    /// affects the timing.
     pub(super) countdown: sync::Hint,
     /// Set when sampling detects contention. The next wake-ups allocate the shards, because the broker's allocator must
     /// not run under the counter's lock.
@@ -115,7 +125,8 @@ pub(super) struct Counter {
     pub(super) high: AtomicI64,
     /// The lower bound of `total`, inclusive.
     pub(super) low: AtomicI64,
-    /// An eighth of a shard's capacity in bytes, or 0 in exact mode.
+    /// The scale of the shards in bytes, which a rebalance chooses, or 0 in exact mode. A shard holds up to 8 units,
+    /// and accepts changes of less than 2.
     pub(super) unit: AtomicI64,
     pub(super) shards: Shards,
     /// The range of percentages that the usage can have within the bounds, from which `is_below` answers. The upper 32
@@ -131,8 +142,8 @@ pub(super) struct Counter {
     /// The limit minus the size of the first reservation in line. Other reservations can raise the usage this far
     /// without delaying that one.
     pub(super) reservable: AtomicI64,
-    /// How many more bytes other reservations may take above `reservable`. Once this is 0 or less, those bytes are set
-    /// aside for the first reservation in line.
+    /// The remaining budget for overtaking. Each reservation that ends above `reservable` subtracts its size. Once this
+    /// is 0 or less, the bytes above `reservable` are set aside for the first reservation in line.
     pub(super) allowance: AtomicI64,
     /// The consumers' pauses, which are timed only while a reservation is in line. No rebalance runs during that time,
     /// and `countdown` instead decides which changes read the clock.
@@ -147,8 +158,8 @@ pub(super) struct Counter {
 
 struct State {
     /// The range of the usage that the last `set_bounds` computed. Sharded mode narrows `low` and `high` further.
-    bounds: Range<i64>,
-    /// Whether the rounded percentage is the same throughout `bounds`, so that `Counter::percent` can cache it.
+    usage_range: Range<i64>,
+    /// Whether the rounded percentage is the same throughout `usage_range`, so that `Counter::percent` can cache it.
     caches_percent: bool,
     contention: Contention,
 }
@@ -161,7 +172,7 @@ impl Counter {
             countdown: sync::Hint::new(BETWEEN_SAMPLES),
             is_contended: AtomicBool::new(false),
             state: Mutex::new(State {
-                bounds: -NEVER..NEVER,
+                usage_range: -NEVER..NEVER,
                 caches_percent: false,
                 contention: Contention::default(),
             }),
@@ -188,7 +199,7 @@ impl Counter {
     }
 
     /// Returns the usage without locking. Returns `None` if the counter was in sharded mode at any time during the
-    /// call, which implies that the usage was below `reservable`.
+    /// call, which implies that the usage was below `reservable`, apart from increases that have not returned yet.
     #[inline]
     pub(super) fn exact(&self) -> Option<i64> {
         let epoch = self.epoch.load(Acquire);
@@ -223,7 +234,8 @@ impl Counter {
     /// precharge.
     #[inline(always)]
     pub(super) fn is_clearly_below_limit(&self) -> bool {
-        // In sharded mode, the usage is below the limit, and reading `total` would contend with other CPUs.
+        // In sharded mode, the usage is below the limit, apart from increases that have not returned yet. Reading
+        // `total` would contend with other CPUs.
         if self.unit.load(Relaxed) != 0 {
             // This case is common. The hint only keeps jumps out of the path of a tracker without contention.
             std::hint::cold_path();
@@ -301,7 +313,7 @@ impl Counter {
         let precharge: i64 = self.shards.iter().map(|shard| shard.load(Relaxed)).sum();
         assert_eq!(total - precharge, usage, "1");
         assert!(self.shards.iter().all(|shard| (0..=unit * CAPACITY).contains(&shard.load(Relaxed))), "2");
-        assert!(state.bounds.contains(&usage) && (unit == 0 || self.is_in_bounds(total)), "3 and 4");
+        assert!(state.usage_range.contains(&usage) && (unit == 0 || self.is_in_bounds(total)), "3 and 4");
         assert!(unit == 0 || high <= self.reservable.load(Relaxed), "6");
     }
 }

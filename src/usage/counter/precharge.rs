@@ -52,13 +52,14 @@ impl Counter {
     /// size. The shards start empty, and get their precharge from decreases and from `refill`.
     fn try_enter_sharded_mode(&self, state: &State, change: i64) {
         let (usage, limit) = (self.total.load(Acquire), self.limit());
-        let (mut low, mut high) = (state.bounds.start, state.bounds.end.min(self.reservable.load(Relaxed)));
+        let (mut low, mut high) =
+            (state.usage_range.start, state.usage_range.end.min(self.reservable.load(Relaxed)));
         if !(low..high).contains(&usage) {
             return;
         }
         let all_units = CAPACITY * (self.shards.len() as i64 + 1);
-        // Shards are half full on average, but `low` has to allow for full ones (invariant 3). So they may span only
-        // half of the distance to the lower bound.
+        // `low` rises by the shards' full capacity (invariant 3), although they are only half full on average. To leave
+        // `total` a margin above it, the capacity may use only half of the distance to the lower bound.
         let unit_within =
             |low: i64, high: i64| (high - usage.max(0)).min((usage - low) / 2).min(MAX_BYTES) / all_units;
         let unit_without_thresholds = unit_within(low, high);
@@ -151,8 +152,8 @@ impl Counter {
 }
 
 /// The number of changes of `total` between two rebalances in exact mode. It grows with the number of shards, which
-/// amortizes the cost of draining them. Including the change that rebalances, the period is odd, so that rebalances see
-/// both sizes if a broker alternates between two.
+/// amortizes the cost of draining them. Including the change that rebalances, the period is odd, so two alternating
+/// message sizes take turns at triggering the rebalance.
 fn rebalance_period(shards: usize) -> i32 {
     if cfg!(loom) { 1 } else { 56 + 4 * shards as i32 }
 }

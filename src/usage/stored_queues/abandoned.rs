@@ -35,9 +35,10 @@ pub(in crate::usage) struct Abandoned {
 struct List {
     first: Option<PoolOwner>,
     last: Option<PoolOwner>,
-    /// How many trackers have ever been pushed. `left` counts how many have been popped.
-    joined: u64,
-    left: u64,
+    /// The running totals of `push` and `pop`, by which a thread tells the trackers that were listed before it started
+    /// from later ones.
+    pushed: u64,
+    popped: u64,
 }
 
 impl List {
@@ -50,7 +51,7 @@ impl List {
             Some(before) => sync::lock(&before.abandoned().link).next = Some(tracker.clone()),
             None => self.first = Some(tracker.clone()),
         }
-        self.joined += 1;
+        self.pushed += 1;
     }
 
     fn pop(&mut self) -> Option<PoolOwner> {
@@ -59,7 +60,7 @@ impl List {
         if self.first.is_none() {
             self.last = None;
         }
-        self.left += 1;
+        self.popped += 1;
         Some(first)
     }
 }
@@ -123,10 +124,10 @@ impl PoolOwner {
     /// faster than this thread removes them, so later ones wait for the next call.
     pub(in crate::usage) fn release_abandoned_below(&self) {
         let root = self.tracker(Source::Free);
-        let joined_before = sync::lock(&self.abandoned().list).joined;
+        let pushed_before = sync::lock(&self.abandoned().list).pushed;
         loop {
             let mut list = sync::lock(&self.abandoned().list);
-            if list.left >= joined_before {
+            if list.popped >= pushed_before {
                 return;
             }
             let Some(first) = list.pop() else { return };

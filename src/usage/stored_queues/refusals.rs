@@ -4,25 +4,27 @@
 use crate::sync::{AtomicI64, Ordering::*};
 
 /// The smallest and the largest size among the reservations that were refused since the last `clear`.
-pub struct Refusals {
+pub struct RefusedSizes {
     smallest: AtomicI64,
     largest: AtomicI64,
 }
 
-impl Refusals {
+impl RefusedSizes {
     const NO_SMALLEST: i64 = i64::MAX;
     const NO_LARGEST: i64 = 0;
 
-    pub fn new() -> Refusals {
-        Refusals {
-            smallest: AtomicI64::new(Refusals::NO_SMALLEST),
-            largest: AtomicI64::new(Refusals::NO_LARGEST),
+    pub fn new() -> RefusedSizes {
+        RefusedSizes {
+            smallest: AtomicI64::new(RefusedSizes::NO_SMALLEST),
+            largest: AtomicI64::new(RefusedSizes::NO_LARGEST),
         }
     }
 
     pub fn sizes(&self) -> impl Iterator<Item = i64> {
         let sizes = [self.smallest.load(Relaxed), self.largest.load(Relaxed)];
-        sizes.into_iter().filter(|bytes| ![Refusals::NO_SMALLEST, Refusals::NO_LARGEST].contains(bytes))
+        sizes
+            .into_iter()
+            .filter(|bytes| ![RefusedSizes::NO_SMALLEST, RefusedSizes::NO_LARGEST].contains(bytes))
     }
 
     /// Records a refused size, and returns whether it is a new minimum or maximum. It loads before it writes, so that
@@ -35,15 +37,15 @@ impl Refusals {
     }
 
     pub fn remove(&self, bytes: i64) {
-        _ = self.smallest.compare_exchange(bytes, Refusals::NO_SMALLEST, Relaxed, Relaxed);
-        _ = self.largest.compare_exchange(bytes, Refusals::NO_LARGEST, Relaxed, Relaxed);
+        _ = self.smallest.compare_exchange(bytes, RefusedSizes::NO_SMALLEST, Relaxed, Relaxed);
+        _ = self.largest.compare_exchange(bytes, RefusedSizes::NO_LARGEST, Relaxed, Relaxed);
     }
 
     /// Forgets both sizes. A group's thread clears its watcher's sizes first, and then the tracker's `known_refusals`.
     /// Release ordering ensures that a producer whose `add` sees the second also sees the first. Otherwise, the watcher
     /// could lose that producer's size, while the tracker would consider it known and never report it again.
     pub fn clear(&self) {
-        self.smallest.store(Refusals::NO_SMALLEST, Release);
-        self.largest.store(Refusals::NO_LARGEST, Release);
+        self.smallest.store(RefusedSizes::NO_SMALLEST, Release);
+        self.largest.store(RefusedSizes::NO_LARGEST, Release);
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! A tracker cannot evict anything itself, so a producer could wait indefinitely behind caches. Each group therefore
 //! registers a [`Watcher`], much as a Linux cache registers a shrinker. The tracker calls it when a request begins to
-//! wait or is refused. Unlike a shrinker, it only wakes the group, which then asks what is missing and evicts on its
-//! own thread.
+//! wait or is refused. Unlike a shrinker, it only wakes the group, which asks what is missing and evicts when the
+//! broker next calls it.
 //!
 //! A waiting reservation is among the tracker's requests, but a refused one leaves no trace. So each watcher remembers
 //! its size, until it fits or that watcher has done what it can. Of several, it keeps the smallest and the largest.
@@ -15,9 +15,10 @@
 //! 1. No lock is held while a watcher runs or is dropped.
 //! 2. A watcher keeps its index until it is removed, so a thread that calls them one by one misses none that existed
 //!    when it began.
-//! 3. Whenever a request begins to wait at a level, the watchers of that level are called, and no others.
+//! 3. Whenever a request that groups would evict for begins to wait at a level, the watchers of that level are called,
+//!    and no others.
 
-use super::refusals::Refusals;
+use super::refusals::RefusedSizes;
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
@@ -43,7 +44,7 @@ type Callback = Box<dyn Fn(&Usage, Cause) + Send + Sync, Heap>;
 /// One group's callback at a tracker, and the events that the group has yet to handle.
 struct Watcher {
     callback: Callback,
-    refusals: Refusals,
+    refusals: RefusedSizes,
     /// The size of the largest reservation that another group's evictions have made fit, or 0 if there is none.
     success_of_others: AtomicU64,
 }
@@ -51,10 +52,10 @@ struct Watcher {
 /// The watchers of one tracker. They are created on first use, so that requests at a tracker without groups take no
 /// lock here.
 struct Watchers {
-    places: Mutex<Vec<Option<Shared<Watcher>>>>,
+    slots: Mutex<Vec<Option<Shared<Watcher>>>>,
     /// The refused sizes that all watchers already know. Only a smaller or larger size is reported to them, so
     /// producers that poll a full tracker seldom take a lock here.
-    known_refusals: Refusals,
+    known_refusals: RefusedSizes,
     /// The sum of the bytes that all groups could evict for a low-watermark notification.
     offers: Mutex<EvictionOffer>,
 }
@@ -106,7 +107,7 @@ pub(crate) struct EvictionOffer {
 pub(crate) struct Watch {
     usage: Shared<Usage>,
     watcher: Shared<Watcher>,
-    place: usize,
+    slot: usize,
 }
 
 impl Watch {
@@ -115,29 +116,30 @@ impl Watch {
         usage: &Shared<Usage>,
         callback: impl Fn(&Usage, Cause) + Send + Sync + 'static,
     ) -> Result<Watch> {
-        // Use the system allocator, because the broker's may be gone by the time another thread drops the last pointer.
+        // Use Rust's global allocator, because the broker's may be gone by the time another thread drops the last
+        // pointer.
         let heap = Heap::default();
         let callback = Box::try_new_in(callback, heap.clone()).map_err(|_| Error::NoMemory)?;
         let callback: Callback = allocator_api2::unsize_box!(callback);
         let watcher = Shared::new(
-            Watcher { callback, refusals: Refusals::new(), success_of_others: AtomicU64::new(0) },
+            Watcher { callback, refusals: RefusedSizes::new(), success_of_others: AtomicU64::new(0) },
             &heap,
         )?;
 
         let watchers = usage.groups.watchers.get_or_init(|| Watchers {
-            places: Mutex::default(),
-            known_refusals: Refusals::new(),
+            slots: Mutex::default(),
+            known_refusals: RefusedSizes::new(),
             offers: Mutex::default(),
         });
-        let mut places = sync::lock(&watchers.places);
-        let place = places.iter().position(Option::is_none).unwrap_or(places.len());
-        if place == places.len() {
-            places.try_reserve_exact(1).map_err(|_| Error::NoMemory)?;
-            places.push(None);
+        let mut slots = sync::lock(&watchers.slots);
+        let slot = slots.iter().position(Option::is_none).unwrap_or(slots.len());
+        if slot == slots.len() {
+            slots.try_reserve_exact(1).map_err(|_| Error::NoMemory)?;
+            slots.push(None);
         }
-        places[place] = Some(watcher.clone());
+        slots[slot] = Some(watcher.clone());
         watchers.known_refusals.clear();
-        Ok(Watch { usage: usage.clone(), watcher, place })
+        Ok(Watch { usage: usage.clone(), watcher, slot })
     }
 
     #[inline]
@@ -151,8 +153,8 @@ impl Watch {
         self.usage.shortage_of_oldest().or_else(|| self.shortage_of_refused())
     }
 
-    /// Like `shortage`, but skips reservations that lack more than `bytes`. Such a reservation, which may never fit,
-    /// can hide the queued ones behind it only during the first 10 ms that its thread sleeps.
+    /// Like `shortage`, but skips reservations that lack more than `bytes`. The search cannot skip a blocking request
+    /// during its first 10 ms (`COALESCING`), so such a request can hide later ones for that long.
     pub fn shortage_within(&self, bytes: u64) -> Option<Shortage> {
         let counter = &self.usage.counter;
         let max_need = (counter.limit() - counter.usage().max(0)).saturating_add_unsigned(bytes);
@@ -165,7 +167,7 @@ impl Watch {
         self.watcher.refusals.sizes().find_map(|refused| {
             let shortage = self.usage.shortage_of(None, refused);
             if shortage.is_none() {
-                self.usage.forget_refusals_of(refused);
+                self.usage.forget_refused_size(refused);
             }
             shortage
         })
@@ -214,7 +216,7 @@ impl Watch {
 impl Drop for Watch {
     fn drop(&mut self) {
         if let Some(watchers) = self.usage.groups.watchers.get() {
-            sync::lock(&watchers.places)[self.place] = None;
+            sync::lock(&watchers.slots)[self.slot] = None;
         }
     }
 }
@@ -264,8 +266,8 @@ impl Drop for GroupOffer {
 impl Usage {
     fn for_each_watcher(&self, action: impl Fn(&Watcher)) {
         let Some(watchers) = self.groups.watchers.get() else { return };
-        for place in 0.. {
-            let Some(watcher) = sync::lock(&watchers.places).get(place).cloned() else { return };
+        for slot in 0.. {
+            let Some(watcher) = sync::lock(&watchers.slots).get(slot).cloned() else { return };
             if let Some(watcher) = watcher {
                 action(&watcher);
             }
@@ -290,9 +292,9 @@ impl Usage {
 
     /// Discards the refusal that preceded a request, once that request no longer waits at this level. Otherwise, groups
     /// would evict for the same reservation a second time.
-    pub(in crate::usage) fn forget_refusal_of(&self, goal: Goal) {
+    pub(in crate::usage) fn forget_refused_goal(&self, goal: Goal) {
         if let Some(bytes) = least_free_bytes(goal) {
-            self.forget_refusals_of(bytes);
+            self.forget_refused_size(bytes);
         }
     }
 
@@ -310,7 +312,7 @@ impl Usage {
         }
     }
 
-    fn forget_refusals_of(&self, bytes: i64) {
+    fn forget_refused_size(&self, bytes: i64) {
         self.for_each_watcher(|watcher| watcher.refusals.remove(bytes));
         self.pass_on_next_refusal();
     }

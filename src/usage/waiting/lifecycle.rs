@@ -1,7 +1,7 @@
 //! The life of a request, from the refused call to its [`Outcome`].
 //!
-//! A grant, a timeout, a cancellation and a shutdown can all race to end one request, each under a different tracker's
-//! lock or none. They all go through `end`, where the request's own lock picks one winner.
+//! A grant, a timeout, a cancellation and a shutdown can all race to end one request, from different levels and with no
+//! tracker's lock held. They all go through `end`, where the request's own lock picks one winner.
 //!
 //! ```text
 //! submit --> register --> attempt -------------------> end --> callback, or the thread wakes --> unregister
@@ -40,7 +40,7 @@ use std::time::Duration;
 
 /// Whether a call of `attempt` or `end` has ended the request.
 #[derive(Clone, Copy, PartialEq)]
-pub(in crate::usage) enum Ending {
+pub(in crate::usage) enum EndResult {
     /// The request still waits, or another call has ended it or is about to.
     NotEnded,
     Ended,
@@ -75,7 +75,7 @@ impl Shared<Usage> {
                     && waiters.is_queued(request.ticket)
                 {
                     waiters.queue(&request, level.counter.limit(), false, child_usage);
-                    wakeups |= level.counter.force_wakeups();
+                    wakeups |= level.counter.require_wakeups();
                 }
             }
             self.run_wakeups(wakeups);
@@ -154,11 +154,11 @@ impl Shared<Usage> {
                 }
                 None => {
                     drop(locked);
-                    (Ending::NotEnded, Wakeups::Needed)
+                    (EndResult::NotEnded, Wakeups::Needed)
                 }
             };
         self.run_wakeups(wakeups);
-        if ending != Ending::NotEnded {
+        if ending != EndResult::NotEnded {
             return Ok(());
         }
         self.wait_while(|waiters| {
@@ -196,7 +196,7 @@ impl Shared<Usage> {
         }
         let mut wakeups = self.counter.configure(|counter| counter.limit.store(limit, Relaxed));
         self.counter.allowance.fetch_min(limit / 2, Relaxed);
-        wakeups |= self.refresh(&mut locked, None).1;
+        wakeups |= self.update_and_invalidate(&mut locked, None).1;
         self.cursors.note_new_limit();
         let changed_at = sync::next_number();
         drop(locked);
@@ -288,7 +288,8 @@ impl Usage {
         if is_for_broker && request.goal.exceeds(self.counter.limit()) {
             return Err(full(self.counter.limit()));
         }
-        // Only the notifier can grant requests here, so it would deadlock if it blocked in one of its callbacks.
+        // Only the notifier retries the requests that are queued here, so it would deadlock if it blocked in one of its
+        // callbacks.
         if request.is_sleeper() && locked.notifier == Some(sync::thread_number()) {
             return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
         }
@@ -313,7 +314,7 @@ impl Usage {
             waiters.queue(request, self.counter.limit(), is_coalescing, child_usage);
         }
         self.has_admits.store(locked.waiters.has(ADMIT), Relaxed);
-        self.counter.force_wakeups()
+        self.counter.require_wakeups()
     }
 
     /// Unregisters a request here and at all parents. `waited` is its waiting time for the statistics, or `None` if it
@@ -344,7 +345,7 @@ impl Usage {
         let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
         // Other requests may have been waiting behind this one, or for its thread to wake up.
         let wakeups =
-            if was_queued || was_waking { self.counter.force_wakeups() } else { Wakeups::NotNeeded };
+            if was_queued || was_waking { self.counter.require_wakeups() } else { Wakeups::NotNeeded };
         let needs_no_timer =
             node.is_some() && request.asker == Asker::Future && waiters.timer.remove_future();
         if node.is_some() && request.is_for_space_at(self) {
@@ -368,7 +369,7 @@ impl Usage {
 impl Access<'_> {
     /// Grants the request, or queues it at the level that refuses it. `queued_at` is the level where it has been queued
     /// so far, or `None` on the first attempt.
-    pub(in crate::usage) fn attempt(self, queued_at: Option<&Usage>) -> (Ending, Wakeups) {
+    pub(in crate::usage) fn attempt(self, queued_at: Option<&Usage>) -> (EndResult, Wakeups) {
         let (charge, mut wakeups) = self.payer().charge(self.goal, Some(&self));
         if let Some(level) = queued_at
             && !matches!(charge, Charge::RefusedBy(refusing) if std::ptr::eq(refusing, level))
@@ -377,36 +378,37 @@ impl Access<'_> {
                 waiters.dequeue(self.ticket);
             }
             self.moved_from.store(level.address(), Relaxed);
-            level.forget_refusal_of(self.goal);
+            level.forget_refused_goal(self.goal);
         }
         if let Charge::RefusedBy(level) = charge {
             // Queue the request even if it is already queued there. That updates its search keys, without which the
             // notifier could select and retry it indefinitely.
-            return (Ending::NotEnded, wakeups | level.enqueue(&self));
+            return (EndResult::NotEnded, wakeups | level.enqueue(&self));
         }
         // The bytes are charged, but another thread may have cancelled the request, or flagged it in `end_all`. Nobody
-        // would ever release the bytes then, so the last line subtracts them.
+        // would ever release the bytes then, so the last line subtracts them. `NewLimit` is the weakest flag, so this
+        // check covers all of them.
         if !self.is_doomed(Doom::NewLimit) {
             if queued_at.is_none() {
                 // The request was never queued, so we do not know which level refused the call that led to it.
-                self.payer().levels().for_each(|level| level.forget_refusal_of(self.goal));
+                self.payer().levels().for_each(|level| level.forget_refused_goal(self.goal));
             }
             let (ending, more) = self.end(Outcome::Granted);
             wakeups |= more;
-            if ending != Ending::NotEnded {
+            if ending != EndResult::NotEnded {
                 return (ending, wakeups);
             }
         }
-        (Ending::NotEnded, wakeups | self.payer().add(-self.bytes()))
+        (EndResult::NotEnded, wakeups | self.payer().add(-self.bytes()))
     }
 
     /// Sets the request's outcome, unless it already has one, and then wakes its thread or task or runs its callback.
-    pub(super) fn end(self, outcome: Outcome) -> (Ending, Wakeups) {
+    pub(super) fn end(self, outcome: Outcome) -> (EndResult, Wakeups) {
         match self.decide(outcome) {
-            None => return (Ending::NotEnded, Wakeups::NotNeeded),
+            None => return (EndResult::NotEnded, Wakeups::NotNeeded),
             // In these two stages, the thread that made the request will see the outcome and unregister it.
-            Some(Stage::Sleeping) => return (Ending::WokeThread, Wakeups::NotNeeded),
-            Some(Stage::Running) => return (Ending::Ended, Wakeups::NotNeeded),
+            Some(Stage::Sleeping) => return (EndResult::WokeThread, Wakeups::NotNeeded),
+            Some(Stage::Running) => return (EndResult::Ended, Wakeups::NotNeeded),
             Some(stage) => debug_assert!(stage == Stage::Published, "a request gets one outcome"),
         }
         let tells_asker = outcome != Outcome::Cancelled;
@@ -419,7 +421,7 @@ impl Access<'_> {
         if tells_asker && self.asker == Asker::Future {
             call_host(|| self.take_waker().into_iter().for_each(Waker::wake));
         }
-        (Ending::Ended, wakeups)
+        (EndResult::Ended, wakeups)
     }
 
     fn unregister(self) -> Wakeups {

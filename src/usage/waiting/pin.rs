@@ -10,8 +10,8 @@
 //! removes its last child or cursor afterwards, waits until the pins of other threads are released.
 //!
 //! `attempt` and `end` require an [`Access`], which only this file creates, so the compiler checks that their caller
-//! either owns the request or holds a pin. No other function may call `Request::decide` or `unregister` on a request
-//! that it does not own.
+//! either owns the request or holds a pin. Only `end` may call `Request::decide`, and only `end` and the request's
+//! creator may call `unregister`.
 //!
 //! # Invariants
 //! 1. A thread takes a pin only while the tracker cannot finish closing: under the lock of a parent at which one of its

@@ -35,7 +35,8 @@ impl ChildUsage<'_> {
 }
 
 /// A child's peak usage, as counted by each parent. Several parents can set bytes aside at once, so there are three
-/// slots, indexed by the parent's depth modulo 3.
+/// slots, indexed by the parent's depth modulo 3. Parents that share a slot overwrite each other's peak, which can only
+/// make them count too much.
 #[derive(Default)]
 pub(in crate::usage) struct Peaks([Peak; 3]);
 

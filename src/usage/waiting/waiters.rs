@@ -28,7 +28,7 @@ use crate::usage::counter::percent::{NEVER, lowest_usage_at, percent_of};
 use std::time::Duration;
 
 /// A context switch costs more than handling a message. So during its first 10 ms of sleep, a thread is woken only once
-/// the limit divided by this number is free, which lets it publish many messages before it blocks again.
+/// 1/64 of the limit is free, which lets it publish many messages before it blocks again.
 const COALESCING_DIVISOR: i64 = 64;
 
 /// The result of `Waiters::update`.
@@ -79,7 +79,7 @@ impl Empty for Waiters {
     /// Whether `trim` may free this state. Having no request is not enough: a cooldown may be running, and the thread
     /// that ended the last request may have yet to update `fairness` and to unsubscribe from the timer.
     fn is_empty(&self) -> bool {
-        self.requests.is_empty() && self.fairness.is_idle(&Now::new(sync::now)) && !self.timer.is_active()
+        self.requests.is_empty() && self.fairness.is_idle(&Now::new(sync::now)) && !self.timer.was_listed()
     }
 }
 
@@ -164,7 +164,8 @@ impl Waiters {
         self.fairness.first.as_ref().map_or(0, |first| first.bytes)
     }
 
-    /// Whether a request may take bytes that are set aside.
+    /// Whether a waiting request may take bytes that are set aside. It may if it is the first in line or was made
+    /// before that one got its place, or if it has a callback and setting aside does not block such requests.
     pub fn may_take_set_aside(&self, request: &Request, limit: i64, timing: Timing) -> bool {
         self.fairness.first.as_ref().is_none_or(|first| request.ticket <= first.place)
             || !request.is_sleeper() && !self.blocks_callback_requests(limit, timing)
@@ -221,6 +222,7 @@ impl Waiters {
             merged.need > free || counter.is_setting_aside(),
             "invariant 1: a request that fits waits only while bytes are set aside"
         );
+        // If a request fits but is held back, `min(usage)` makes every further fall of the usage run the wake-ups.
         Plan {
             lower_bound: lowest_usage_at(merged.below as u32, limit).max(limit - enough + 1).min(usage),
             next: None,

@@ -8,13 +8,13 @@
 //! # Invariants
 //! 1. A call finishes its accounting at all levels before it runs any callback. Until then, a level with pending work
 //!    stays out of bounds, and the call carries a [`Wakeups`] value that it must pass to `run_wakeups`.
-//! 2. A tracker has at most one notifier. Other threads, and calls from its own callbacks, only update the bounds and
-//!    return. The notifier gives up its role and checks for more work in one critical section of the tracker's lock, so
-//!    it cannot miss what they have left.
+//! 2. A tracker has at most one notifier. Other threads, and calls from its own callbacks, only tell the groups, update
+//!    the bounds and return. The notifier gives up its role and checks for more work in one critical section of the
+//!    tracker's lock, so it cannot miss what they have left.
 
 use super::callback::call_host;
 use super::keys::ADMIT;
-use super::lifecycle::Ending;
+use super::lifecycle::EndResult;
 use super::listener::Listener;
 use super::timer;
 use super::waiters::Plan;
@@ -57,7 +57,7 @@ impl Shared<Usage> {
             && !tsan::is_active()
         {
             counter.shards.allocate();
-            for_parents |= counter.force_wakeups();
+            for_parents |= counter.require_wakeups();
         }
         if !counter.needs_wakeups() {
             return for_parents;
@@ -133,7 +133,7 @@ impl Shared<Usage> {
         // While `waking` is set, no other sleeping thread is woken here. Leave it set only if the thread was really
         // asleep, because it then clears the field as soon as it runs. A thread that was awake may be inside a slow
         // callback, and would hold up all the others.
-        if ending != Ending::WokeThread
+        if ending != EndResult::WokeThread
             && let Some(waiters) = locked.waiters.get_mut()
         {
             waiters.waking.take_if(|waking| *waking == ticket);
@@ -146,7 +146,7 @@ impl Shared<Usage> {
     pub(in crate::usage) fn set_listener(&self, listener: Option<Listener>) -> Wakeups {
         let mut locked = self.lock();
         let old = std::mem::replace(&mut locked.listener, listener);
-        let (Snapshot { usage, .. }, wakeups) = self.refresh(&mut locked, None);
+        let (Snapshot { usage, .. }, wakeups) = self.update_and_invalidate(&mut locked, None);
         if let Some(new) = &mut locked.listener {
             new.reported = self.counter.step_at(usage).start as i32;
         }
@@ -166,22 +166,25 @@ impl Shared<Usage> {
     pub(in crate::usage) fn tick_level(&self) -> Wakeups {
         let mut locked = self.lock();
         locked.has_ticks = true;
-        let wakeups =
-            if locked.waiters.first_bytes() > 0 { self.counter.force_wakeups() } else { Wakeups::NotNeeded };
+        let wakeups = if locked.waiters.first_bytes() > 0 {
+            self.counter.require_wakeups()
+        } else {
+            Wakeups::NotNeeded
+        };
         drop(locked);
         wakeups | self.run_wakeups_here()
     }
 }
 
 impl Usage {
-    /// Refreshes the levels whose wake-ups this thread has yet to run, before it enters a callback. The callback may
-    /// read their percentages, or wait for a thread that sleeps at one of them. That would deadlock, so this sets a
-    /// sleeping thread's alarm, which makes it run the wake-ups itself.
+    /// Updates the levels whose wake-ups this thread has yet to run, before it enters a callback. The callback may read
+    /// their percentages. It may also wait for a sleeping thread that this one has yet to wake, and then both would
+    /// hang. So this sets a sleeping thread's alarm, which makes that thread run the wake-ups itself within 10 ms.
     pub(super) fn before_callback(&self) -> Wakeups {
         let mut wakeups = Wakeups::NotNeeded;
         for level in self.levels().filter(|level| level.counter.needs_wakeups()) {
             let mut locked = level.lock();
-            let (snapshot, more) = level.refresh(&mut locked, None);
+            let (snapshot, more) = level.update_and_invalidate(&mut locked, None);
             if snapshot.next.is_some() {
                 locked.waiters.set_alarm();
             }
@@ -193,13 +196,17 @@ impl Usage {
     /// Brings the fairness state and the cached percentage up to date, for a caller that cannot run callbacks yet. It
     /// leaves the bounds invalid, so that the next `run_wakeups` does any work that was found. `refused` is the size of
     /// a reservation that has just failed.
-    pub(in crate::usage) fn refresh(&self, locked: &mut Locked, refused: Option<i64>) -> (Snapshot, Wakeups) {
-        (self.update_bounds(locked, refused), self.counter.force_wakeups())
+    pub(in crate::usage) fn update_and_invalidate(
+        &self,
+        locked: &mut Locked,
+        refused: Option<i64>,
+    ) -> (Snapshot, Wakeups) {
+        (self.update_bounds(locked, refused), self.counter.require_wakeups())
     }
 
     /// Selects the next request to retry, and sets the bounds that the requests and the listener need. Valid bounds
     /// tell other threads that there is nothing to do, so the caller must do the work itself, or know that the notifier
-    /// will. Any other caller uses `refresh`.
+    /// will. Any other caller uses `update_and_invalidate`.
     fn update_bounds(&self, locked: &mut Locked, refused: Option<i64>) -> Snapshot {
         let mut next = None;
         let usage = self.counter.set_bounds(|usage| {

@@ -140,6 +140,7 @@ final class Counter {
             // The mask (the number of shards minus 1) is a single byte. Memory cannot load bytes, so extract it from
             // the aligned, little-endian int that contains it.
             int mask = Memory.getInt(tracker + (MASK & ~3)) >>> 8 * (MASK & 3) & 0xff;
+            // The library publishes the array of shards before a nonzero `unit`, so this pointer is not null.
             long shard = Memory.aligned(Memory.getLong(tracker + SHARDS) + (Processors.current() & mask) * (long) SHARD_STRIDE);
             long old = Memory.getLong(shard);
             long precharge = old - bytes;
@@ -150,6 +151,8 @@ final class Counter {
                 try {
                     return Memory.getLong(tracker + UNIT) != unit && Native.checkWords(tracker);
                 } catch (VirtualMachineError e) {
+                    // The ancestors must still count the change. If the stack has overflowed during the very race
+                    // above, the released bytes stay counted until the counter next leaves sharded mode.
                     return false;
                 }
             }
@@ -174,8 +177,9 @@ final class Counter {
             return follow(tracker, total, bytes);
         } catch (VirtualMachineError e) {
             // This tracker has counted the bytes, so return normally to let the ancestors count them too. A wake-up
-            // that was due is only delayed: `total` stays out of bounds, so the next change or a Waiter's next tick
-            // runs it, and the periodic sweep in Notices completes `whenBelow` futures.
+            // that was due is only delayed: `total` stays out of bounds, so its next change or a Waiter's next tick
+            // runs it, and the periodic sweep in Notices completes `whenBelow` futures. Until then, the shards stay in
+            // use, so reservations can take their precharge even if this change has exceeded the limit.
             return false;
         }
     }

@@ -12,12 +12,12 @@ package org.queuecore;
  * <h2>Why Java never touches a freed tracker</h2>
  *
  * <ol>
- * <li><b>Only the {@code Cleaner} frees a tracker.</b> The native tracker is reference-counted, and its
- *     {@link UsageTracker} owns one reference. The cleaning action drops that reference with {@link Native#free} as its
- *     last step. The action runs once, and only when the {@code UsageTracker} is phantom reachable, so that not even a
- *     finalizer can still use it. The other callers of {@code Native.free} free trackers that no other Java code has
- *     seen: the scratch trackers of {@link Counter} and {@link Preload}, and a tracker whose constructor finds the parent
- *     closed or runs out of heap before it has registered the action.
+ * <li><b>Only the {@code Cleaner} drops Java's reference to a constructed tracker.</b> The native tracker is
+ *     reference-counted, and its {@link UsageTracker} owns one reference. The cleaning action drops that reference with
+ *     {@link Native#free} as its last step. The action runs once, and only when the {@code UsageTracker} is phantom
+ *     reachable, so that not even a finalizer can still use it. The other callers of {@code Native.free} free trackers
+ *     that no other Java code has seen: the scratch trackers of {@link Counter} and {@link Preload}, and a tracker
+ *     whose constructor finds the parent closed or runs out of heap before it has registered the action.
  * <li><b>Every access outside the cleaning action keeps the {@code UsageTracker} reachable.</b> Running one of its
  *     methods is not enough, because the JVM may collect {@code this} as soon as the method has loaded the address.
  *     Each access is therefore followed by {@code Reference.reachabilityFence(this)}, or by a fence on the parent when
@@ -31,7 +31,9 @@ package org.queuecore;
  *     cancels a {@code whenBelow} request ends with a fence of its own.
  * <li><b>Ancestors and shards live at least as long as the tracker.</b> A native child owns a reference to its native
  *     parent. Walking up the tree is thus safe even in a cleaning action, although the parent's action may have run
- *     first. The shards are allocated at most once, and are freed only with their tracker.
+ *     first, and in a constructor that fails after its fence. A thread that grants a child's request from a parent
+ *     holds a native reference of its own ({@code src/usage/waiting/pin.rs}). The shards are allocated at most once,
+ *     and are freed only with their tracker.
  * </ol>
  *
  * <p>A new method that uses the address, the {@code Counter} or this class must end with a fence too. This class must

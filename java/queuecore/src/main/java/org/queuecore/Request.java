@@ -22,8 +22,9 @@ abstract class Request {
     private static final long NO_MEMORY = -2;
 
     /**
-     * Whether the request succeeded. The completing thread writes this field before {@code hasEnded}, and both are
-     * volatile, so a thread that sees {@code hasEnded} cannot mistake a grant for a failure.
+     * Whether the request succeeded, even if it is a {@link Notice} and reserves nothing. The completing thread writes
+     * this field before {@code hasEnded}, and both are volatile, so a thread that sees {@code hasEnded} cannot mistake
+     * a grant for a failure.
      */
     volatile boolean isReserved;
     volatile boolean hasEnded;

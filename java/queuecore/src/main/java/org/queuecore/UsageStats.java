@@ -32,7 +32,8 @@ public final class UsageStats {
     public final long heldBytes;
     /**
      * The cumulative number of attempts to reserve or admit bytes in the tracker or its descendants that the tracker or
-     * an ancestor refused. A call that goes on to wait usually counts twice, because it retries before it queues.
+     * an ancestor refused. A call that goes on to wait usually counts twice, because it retries before it queues. An
+     * {@code admit} that queues behind another counts once.
      */
     public final long refusals;
 
