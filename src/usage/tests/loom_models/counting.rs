@@ -147,3 +147,26 @@ fn only_one_request_is_admitted_beyond_the_limit() {
         usage.check(102);
     });
 }
+
+/// Another thread keeps releasing bytes into a shard, while this one puts the usage above the limit in each of three
+/// ways.
+#[test]
+fn no_precharge_can_be_reserved_once_the_limit_is_exceeded() {
+    let calls: [fn(&Shared<Usage>); 3] = [
+        |usage| usage.change(BIG),
+        |usage| usage.try_admit(100).unwrap(),
+        |usage| usage.set_limit(2).unwrap(),
+    ];
+    for exceed_limit in calls {
+        model(1, move || {
+            let usage = sharded_tracker();
+            usage.change(8);
+            assert!(usage.is_sharded());
+            let other =
+                spawn(0, &usage, |usage| [-1, -2].into_iter().for_each(|change| usage.change(change)));
+            exceed_limit(&usage);
+            assert!(usage.try_reserve(1).is_err());
+            other.join().unwrap();
+        });
+    }
+}
