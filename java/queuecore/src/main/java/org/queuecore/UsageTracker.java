@@ -88,12 +88,13 @@ public final class UsageTracker implements AutoCloseable {
             counter = new Counter(tracker, parent == null ? null : parent.counter);
             Lifetime own = new Lifetime(tracker, parent == null ? null : parent.lifetime);
             lifetime = own;
+            setLimit(limit);
             CLEANER.register(this, () -> {
                 COUNT.decrementAndGet();
                 own.close();
                 Native.free(tracker);
             });
-        } catch (OutOfMemoryError e) {
+        } catch (VirtualMachineError e) {
             // No cleaning action is registered, so nothing else would ever detach this child from its parent.
             if (parent != null) {
                 parent.lifetime.removeChild();
@@ -102,7 +103,7 @@ public final class UsageTracker implements AutoCloseable {
             throw e;
         }
         COUNT.incrementAndGet();
-        setLimit(limit);
+        Reference.reachabilityFence(this);
     }
 
     /**

@@ -172,7 +172,7 @@ class OutOfMemoryTest {
     /** Runs in its own JVM. Frees a full heap object by object, so that each allocation of a constructor fails once. */
     static final class CreateOnFullHeap {
         public static void main(String[] arguments) {
-            UsageTracker broker = new UsageTracker(1000);
+            UsageTracker broker = new UsageTracker(0);
             UsageTracker tenant = new UsageTracker(0, broker);
             tenant.increase(1000);
             FullHeap.fill();
@@ -181,7 +181,7 @@ class OutOfMemoryTest {
             int errors = 0;
             while (queue == null) {
                 try {
-                    queue = new UsageTracker(0, tenant);
+                    queue = new UsageTracker(1000, tenant);
                 } catch (OutOfMemoryError e) {
                     errors++;
                     FullHeap.BALLAST[--FullHeap.objects] = null;
@@ -191,6 +191,26 @@ class OutOfMemoryTest {
             expect(true, errors > 0);
             queue.close();
             expect(1000L, broker.usage());
+            tenant.close();
+            expect(0L, broker.usage());
+        }
+    }
+
+    /** Runs in its own JVM. Creating a child fails at each stack depth in turn, until it succeeds. */
+    static final class CreateOnFullStack {
+        private static UsageTracker createAtTheEndOfTheStack(UsageTracker parent) {
+            try {
+                return createAtTheEndOfTheStack(parent);
+            } catch (StackOverflowError e) {
+                return new UsageTracker(1000, parent);
+            }
+        }
+
+        public static void main(String[] arguments) {
+            UsageTracker broker = new UsageTracker(1000);
+            UsageTracker tenant = new UsageTracker(0, broker);
+            tenant.increase(1000);
+            createAtTheEndOfTheStack(tenant).close();
             tenant.close();
             expect(0L, broker.usage());
         }
@@ -225,6 +245,7 @@ class OutOfMemoryTest {
     @Test
     void aChildThatCouldNotBeCreatedDoesNotKeepItsClosedParentsBytes() throws Exception {
         runWithSmallHeap(CreateOnFullHeap.class);
+        runWithSmallHeap(CreateOnFullStack.class);
     }
 
     @Test
