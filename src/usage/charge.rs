@@ -108,7 +108,8 @@ impl Usage {
         let mut level = self;
         loop {
             if let Some(unit) = level.counter.unit_for(change) {
-                // Sharded mode is common. The hint only keeps jumps out of the path of a tracker without contention.
+                // This branch is not rare. It is marked cold only so that the compiler lays out the code for exact mode
+                // without jumps.
                 std::hint::cold_path();
                 let Some(processor) = sync::known_processor() else { return level.add_with_calls(change) };
                 if let Some(slow_path) = level.counter.add_sharded(change, unit, processor) {

@@ -39,8 +39,9 @@
 //! - A **dense** chunk has an array element for every place, and a **sparse** chunk only for its remaining records. A
 //!   dense chunk is **thin** if it is at most a quarter full and has at most 64 records. *Compaction* makes it sparse.
 //! - The **deadline** is `now` minus the window, or `LATEST` if the window is 0. A remembered record inserted at or
-//!   before the deadline has expired. All times are nanoseconds on the broker's clock. After that clock has restarted,
-//!   records more than a window and a day ahead of it expire too (`../cleanup.rs`).
+//!   before the deadline has expired. All times are nanoseconds on the broker's clock. Remembered records more than a
+//!   window and a day ahead of `now` also count as expired, and cleanup removes them one window after the clock has
+//!   restarted (`../cleanup.rs`).
 //!
 //! The rest of `src/history` also calls a record a "message" or a "key", and the broker the "host". In the index and in
 //! [`Moves`], an "entry" is an item stored in a bucket or chunk, not a handle. "Row" in a name means a record, and
@@ -308,8 +309,8 @@ impl Log {
     /// the capacity of a new chunk. Records copied by a compaction are counted in `moves`.
     ///
     /// # Errors
-    /// If a new chunk is needed, [`Error::NoMemory`], or [`Error::Full`] at the limit of 2^22 chunks. The log then
-    /// holds the same records as before.
+    /// [`Error::NoMemory`] if a new chunk cannot be allocated, or [`Error::Full`] if it would exceed the limit of 2^22
+    /// chunks. The log then holds the same records as before.
     #[inline(always)]
     pub(super) fn push(&mut self, row: &Row, now: i64, log_len: u32, moves: &mut Moves) -> Result<Entry> {
         let is_in_range = self.tail_clock_range.0 <= now && now <= self.tail_clock_range.1;

@@ -43,8 +43,8 @@ impl Log {
     ///
     /// The marker is only for comparisons. Its chunk number is always 0, so it does not identify a record.
     pub(in super::super) fn end_marker(&self) -> Entry {
-        // Without a tail, the next record starts a new generation, so the marker can cover all of the current one. A
-        // tail receives its first record as soon as it is opened, so `end - 1` cannot underflow.
+        // Without a tail, the next record starts a new generation, so the marker can use the current generation's last
+        // possible place. A tail receives its first record as soon as it is opened, so `end - 1` cannot underflow.
         let end = self.dense(self.tail).map_or(MAX_ROWS, |tail| tail.next_place());
         Entry::new(self.generation, join(0, end - 1))
     }

@@ -83,9 +83,9 @@ impl Counter {
         self.after_change(self.total.load(Acquire), change)
     }
 
-    /// The slow path after a change of `total`: checks the new value against the bounds, and then rebalances or refills
-    /// this CPU's shard if that is due. While a reservation is in line, it times the consumers' pauses instead of doing
-    /// either.
+    /// The slow path after a change of `total`. It always checks the new value against the bounds. If a reservation is
+    /// in line, it also records the time for stall detection (`pauses.rs`). Otherwise, it rebalances the counter or
+    /// refills this CPU's shard when that is due.
     #[inline]
     pub(in crate::usage) fn after_change(&self, total: i64, change: i64) -> Wakeups {
         if self.has_reservation_in_line() {

@@ -19,8 +19,8 @@
 //!
 //! A counter starts in exact mode, where the shards are unused and `total` is the usage. Once it has seen contention, a
 //! rebalance can switch it to sharded mode. Most changes then touch only a shard, and queries such as `is_below` are
-//! answered from cached percentages. The wake-ups, a refused reservation and a query that the cached percentages cannot
-//! answer all drain the shards, which returns the counter to exact mode until the next rebalance. The interval between
+//! answered from cached percentages. The wake-ups, a refused reservation and a percentage query that misses the cached
+//! values all drain the shards, which returns the counter to exact mode until the next rebalance. The interval between
 //! rebalances grows with the number of shards, so with any pattern of calls, draining costs only a fraction of what a
 //! plain atomic counter would.
 //!
@@ -237,7 +237,8 @@ impl Counter {
         // In sharded mode, the usage is below the limit, apart from increases that have not returned yet. Reading
         // `total` would contend with other CPUs.
         if self.unit.load(Relaxed) != 0 {
-            // This case is common. The hint only keeps jumps out of the path of a tracker without contention.
+            // This branch is not rare. It is marked cold only so that the compiler lays out the code for exact mode
+            // without jumps.
             std::hint::cold_path();
             return true;
         }

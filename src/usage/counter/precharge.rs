@@ -58,8 +58,8 @@ impl Counter {
             return;
         }
         let all_units = CAPACITY * (self.shards.len() as i64 + 1);
-        // `low` rises by the shards' full capacity (invariant 3), although they are only half full on average. To leave
-        // `total` a margin above it, the capacity may use only half of the distance to the lower bound.
+        // `self.low` will be `low` plus the shards' full capacity (invariant 3), but the shards are only half full on
+        // average. Cap their capacity at `(usage - low) / 2`, so that `total` stays well above `self.low`.
         let unit_within =
             |low: i64, high: i64| (high - usage.max(0)).min((usage - low) / 2).min(MAX_BYTES) / all_units;
         let unit_without_thresholds = unit_within(low, high);

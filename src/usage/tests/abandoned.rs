@@ -25,7 +25,8 @@ fn a_tick_serves_all_that_were_listed_before_it_and_ends_although_more_keep_comi
 
     root.tick();
     root.stop_listening();
-    // The busy tenant was still on the list when it abandoned its second byte.
+    // The tick has released two bytes of `busy`, because the second was abandoned while `busy` was still listed. The
+    // third byte waits for the next tick.
     assert_eq!((quiet.bytes(), busy.bytes()), (49, 48));
     root.tick();
     assert_eq!(busy.bytes(), 47);

@@ -24,7 +24,8 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
-    /// Submits a request. The thread that ends it calls `notify`, unless it ends during this call or is cancelled.
+    /// Submits a request. The thread that ends the request calls `notify`, unless the request ends during this call or
+    /// is cancelled.
     pub fn new(
         usage: &Shared<Usage>,
         goal: Goal,
@@ -70,7 +71,8 @@ impl Pending {
 
 #[cfg(any(feature = "async", all(test, loom)))]
 impl Pending {
-    /// Submits the request of a future. The thread that ends it wakes `waker`, unless it ends during this call.
+    /// Submits the request of a future. The thread that ends the request wakes `waker`, unless the request ends during
+    /// this call.
     pub(in crate::usage) fn with_waker(
         usage: &Shared<Usage>,
         goal: Goal,

@@ -164,8 +164,9 @@ impl Waiters {
         self.fairness.first.as_ref().map_or(0, |first| first.bytes)
     }
 
-    /// Whether a waiting request may take bytes that are set aside. It may if it is the first in line or was made
-    /// before that one got its place, or if it has a callback and setting aside does not block such requests.
+    /// Whether a waiting request may take bytes that are set aside. That is allowed for the first reservation in line,
+    /// and for requests that were made before that reservation got its place. Asynchronous requests may take them too,
+    /// unless `blocks_callback_requests` is true.
     pub fn may_take_set_aside(&self, request: &Request, limit: i64, timing: Timing) -> bool {
         self.fairness.first.as_ref().is_none_or(|first| request.ticket <= first.place)
             || !request.is_sleeper() && !self.blocks_callback_requests(limit, timing)

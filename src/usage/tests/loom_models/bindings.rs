@@ -81,7 +81,8 @@ fn bindings_use_shards_while_the_limit_is_set() {
     });
 }
 
-/// The steps of `Counter.java` for its flag `mayBeFull`: one thread counts, and another lowers the limit to that usage.
+/// Models how `Counter.java` sets `mayBeFull`. One thread adds 5 bytes while another lowers the limit to 5, and at
+/// least one of them must see that the tracker is full.
 #[test]
 fn java_notices_a_limit_that_is_lowered_during_a_count() {
     model(2, || {

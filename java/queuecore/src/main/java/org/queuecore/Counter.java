@@ -152,7 +152,8 @@ final class Counter {
                     return Memory.getLong(tracker + UNIT) != unit && Native.checkWords(tracker);
                 } catch (VirtualMachineError e) {
                     // The ancestors must still count the change. If the stack has overflowed during the very race
-                    // above, the released bytes stay counted until the counter next leaves sharded mode.
+                    // above, the released bytes stay counted until the shards are next drained, which may never happen
+                    // if the tracker stays full.
                     return false;
                 }
             }
