@@ -7,10 +7,10 @@
 //!
 //! # Invariants
 //! 1. When a reservation returns, either all levels count its bytes or none does. Until a rollback, a child can count
-//!    too much and refuse another thread, so the wake-ups always run after one.
+//!    too much and refuse another thread, so the wake-ups always run after a rollback.
 //! 2. The methods of `Usage` in this file run no callbacks, and only report whether [`Wakeups`] are needed. A callback
-//!    may destroy the tracker, so the C API holds a reference while it runs them. This split lets it skip that
-//!    contended reference count in the common case.
+//!    may destroy the tracker, so the C API holds a reference while it runs the wake-ups. This split lets the C API
+//!    skip that contended reference count in the common case.
 
 use super::counter::{Attempt, Counter, SlowPath, Wakeups};
 use super::tracker::{Usage, full};
@@ -64,7 +64,7 @@ impl Shared<Usage> {
     }
 
     /// Like `try_reserve`, for a message that a cursor would like to cache. Groups are not told of a refusal, so they
-    /// evict nothing for it.
+    /// evict nothing for the message.
     #[inline(always)]
     pub(crate) fn reserve_for_cache(&self, bytes: i64) -> bool {
         let result = self.reserve_quickly(bytes);
@@ -123,8 +123,8 @@ impl Usage {
         }
     }
 
-    /// Counts a change at all levels. Unlike `add`, it may ask the C library for the CPU number, and informs
-    /// ThreadSanitizer.
+    /// Counts a change at all levels. Unlike `add`, this method may ask the C library for the CPU number, and it
+    /// reports the change to ThreadSanitizer.
     #[cold]
     #[inline(never)]
     pub(crate) fn add_with_calls(&self, change: i64) -> Wakeups {
@@ -137,7 +137,7 @@ impl Usage {
     }
 
     /// Completes the slow path at this level, and counts the change at the levels above. It does not use `add` for
-    /// those, because the two functions could then recurse once per level and overflow the stack in a deep tree.
+    /// those levels, because the two functions could then recurse once per level and overflow the stack in a deep tree.
     #[cold]
     #[inline(never)]
     pub(crate) fn finish_adding(&self, change: i64, slow_path: SlowPath) -> Wakeups {
@@ -161,7 +161,7 @@ impl Usage {
     }
 
     /// Continues `reserve_quickly` at the level with index `first`, where this tracker is 0. `slow_path` is the result
-    /// of that level's fast path, or `None` if it has not been tried.
+    /// of that level's fast path, or `None` if the fast path has not been tried.
     #[inline(never)]
     fn reserve_from(&self, first: usize, mut slow_path: Option<SlowPath>, bytes: i64) -> Reserved {
         let (processor, mut wakeups) = (sync::processor(), Wakeups::NotNeeded);
@@ -169,7 +169,7 @@ impl Usage {
             let attempt = match slow_path.take().or_else(|| counter.reserve_quickly(bytes, processor)) {
                 None => Attempt::Counted(Wakeups::NotNeeded),
                 // A rollback does not restore the allowance, so check the parents before this level uses up any of its
-                // own.
+                // allowance.
                 Some(SlowPath::NotCounted)
                     if self.counters().skip(level + 1).any(|parent| parent.refuses(bytes)) =>
                 {
@@ -223,8 +223,8 @@ impl Usage {
         let need = goal.need(self.counter.limit());
         match goal {
             Goal::Below(_) => true,
-            // A child's wake-ups run before its parent's, so without the second check, its requests would overtake
-            // older ones that are queued at the parent.
+            // A child's wake-ups run before its parent's, so without the second check, the child's requests would
+            // overtake older ones that are queued at the parent.
             Goal::Admit(_) => {
                 self.is_below(100)
                     && request.is_none_or(|it| !self.lock().waiters.has_admit_before(it.ticket))
@@ -248,7 +248,8 @@ impl Usage {
         }
     }
 
-    /// Counts bytes at this level alone if they fit below its limit, even those that are set aside for a request.
+    /// Counts bytes at this level alone if they fit below its limit. This may take bytes that are set aside for a
+    /// request.
     pub(super) fn charge_here(&self, bytes: i64) -> (Charge<'_>, Wakeups) {
         let reserve = |counter: &Counter, _| counter.reserve_in_total(bytes, bytes, true) != Attempt::Refused;
         let charge = if self.attempt_here(bytes, None, None, reserve) {
@@ -259,8 +260,9 @@ impl Usage {
         (charge, Wakeups::Needed)
     }
 
-    /// Returns what this tracker would use with the reservation, so that `level` can decide whether it is a small
-    /// queue. Returns `None` if that rule does not apply, because `level` is this tracker or the goal is not `Reserve`.
+    /// Returns what this tracker would use with the reservation, so that `level` can decide whether this tracker is a
+    /// small queue. Returns `None` if that rule does not apply, because `level` is this tracker or the goal is not
+    /// `Reserve`.
     pub(super) fn child_usage(&self, level: &Usage, goal: Goal) -> Option<ChildUsage<'_>> {
         let is_from_child = matches!(goal, Goal::Reserve(_)) && !ptr::eq(self, level);
         is_from_child.then(|| ChildUsage {
@@ -270,13 +272,13 @@ impl Usage {
         })
     }
 
-    /// Runs `attempt` on this level's counter, and returns whether it succeeded. The closure's second argument says
-    /// whether it may take bytes that are set aside.
+    /// Runs `attempt` on this level's counter, and returns whether the attempt succeeded. The closure's second argument
+    /// says whether it may take bytes that are set aside.
     ///
-    /// The first try waits for no lock, and can fail because of precharge or bytes that are set aside. The second one
-    /// runs in exact mode and under the tracker's lock, where the fairness rules decide that argument. The results of
-    /// `update_and_invalidate` can be discarded, because `charge` and `charge_here` always report that wake-ups are
-    /// needed.
+    /// The first try waits for no lock, and can fail because of precharge or bytes that are set aside. The second try
+    /// runs in exact mode and under the tracker's lock, where the fairness rules decide whether it may take those
+    /// bytes. The results of `update_and_invalidate` can be discarded, because `charge` and `charge_here` always report
+    /// that wake-ups are needed.
     fn attempt_here(
         &self,
         need: i64,
@@ -314,8 +316,8 @@ impl Usage {
         counter.while_exact(|| attempt(counter, may_take_set_aside))
     }
 
-    /// Subtracts a refused reservation from the `levels` lowest levels. It discards their `Wakeups`, because the
-    /// wake-ups run after every refusal anyway.
+    /// Subtracts a refused reservation from the `levels` lowest levels. The resulting `Wakeups` are discarded, because
+    /// the wake-ups run after every refusal anyway.
     #[cold]
     fn roll_back(&self, bytes: i64, levels: usize) {
         self.counters().take(levels).for_each(|counter| _ = counter.add(-bytes, sync::processor()));

@@ -12,7 +12,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-/// A guard for bytes that a tracker counts. Dropping it releases them, at the tracker and all of its parents.
+/// A guard for bytes that a tracker counts. Dropping the guard releases the bytes, at the tracker and all of its
+/// parents.
 ///
 /// Any thread may use or drop a reservation. Releasing bytes can grant waiting requests, and [run their
 /// callbacks](Usage#threads-and-callbacks) on that thread.
@@ -113,8 +114,9 @@ impl<'a> Reservation<'a> {
         Ok(())
     }
 
-    /// Converts this reservation into one that keeps its tracker alive instead of borrowing it, so that it can move to
-    /// another task. All owned reservations of a tracker update one reference count, on which threads can contend.
+    /// Converts this reservation into one that keeps its tracker alive instead of borrowing it, so that the reservation
+    /// can move to another task. All owned reservations of a tracker update one reference count, on which threads can
+    /// contend.
     #[inline]
     pub fn into_owned(self) -> Reservation<'static> {
         Reservation::owned(self.usage().clone(), self.detach())
@@ -138,7 +140,7 @@ impl fmt::Debug for Reservation<'_> {
 
 impl Shared<Usage> {
     /// Reserves `bytes` without waiting, like [`try_reserve`](Self::try_reserve), and returns a guard that releases
-    /// them on drop. Any thread may call it, and it can [run callbacks](Usage#threads-and-callbacks).
+    /// them on drop. Any thread may call this method, and it can [run callbacks](Usage#threads-and-callbacks).
     ///
     /// # Errors
     /// [`Error::Full`] if the bytes are not available now, or [`Error::Invalid`] if `bytes` exceeds 2^56.
@@ -148,8 +150,8 @@ impl Shared<Usage> {
     }
 
     /// Blocks until `bytes` are reserved, like [`reserve`](Self::reserve), and returns a guard that releases them on
-    /// drop. A `timeout` of `None` waits indefinitely. Any thread may call it outside a callback, and it can [run
-    /// callbacks](Usage#threads-and-callbacks).
+    /// drop. A `timeout` of `None` waits indefinitely. Any thread may call this method outside a callback, and it can
+    /// [run callbacks](Usage#threads-and-callbacks).
     ///
     /// # Errors
     /// [`Error::Timeout`] if the timeout expires, [`Error::Full`] if `bytes` exceeds a limit, [`Error::Stopped`] on
@@ -160,7 +162,7 @@ impl Shared<Usage> {
 
     /// Returns a guard for bytes that this tracker already counts, for example after `increase` or `reserve_async`. The
     /// guard releases them on drop, so do not also call `decrease`. The tracker cannot check that the bytes were
-    /// counted. Any thread may call it.
+    /// counted. Any thread may call this method.
     ///
     /// # Errors
     /// [`Error::Invalid`] if `bytes` exceeds 2^56.
@@ -169,8 +171,8 @@ impl Shared<Usage> {
     }
 
     /// Reserves `bytes` without waiting, like [`try_reserve`](Self::try_reserve), and returns a guard that keeps the
-    /// tracker alive, so that it can move to another task. Any thread may call it, and it can [run
-    /// callbacks](Usage#threads-and-callbacks).
+    /// tracker alive, so that the guard can move to another task. Any thread may call this method, and it can
+    /// [run callbacks](Usage#threads-and-callbacks).
     ///
     /// ```
     /// # use queuecore::{Heap, usage::{AcquireError, Options, Usage}};

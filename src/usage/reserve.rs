@@ -21,12 +21,12 @@ pub(crate) type Rule = fn(i64) -> Goal;
 
 impl Shared<Usage> {
     /// Counts `bytes` at this tracker and all parents if they fit within every limit, without waiting. Release them
-    /// with [`decrease`](Self::decrease). A request for 0 bytes always succeeds. Any thread may call it, and it can
-    /// [run callbacks](Usage#threads-and-callbacks).
+    /// with [`decrease`](Self::decrease). A request for 0 bytes always succeeds. Any thread may call this method, and
+    /// it can [run callbacks](Usage#threads-and-callbacks).
     ///
     /// # Errors
-    /// - [`Error::Full`] if the bytes do not fit, or the free bytes are set aside for a waiting reservation. It can
-    ///   also be spurious, because a child briefly counts another thread's request that a parent then refuses.
+    /// - [`Error::Full`] if the bytes do not fit, or the free bytes are set aside for a waiting reservation. The error
+    ///   can also be spurious, because a child briefly counts another thread's request that a parent then refuses.
     /// - [`Error::Invalid`] if `bytes` exceeds 2^56.
     #[inline(always)]
     pub fn try_reserve(&self, bytes: u64) -> Result<()> {
@@ -34,16 +34,17 @@ impl Shared<Usage> {
     }
 
     /// Blocks until `bytes` fit within the limits of this tracker and all parents, and counts them. Release them with
-    /// [`decrease`](Self::decrease). A `timeout` of `None` waits indefinitely. Any thread may call it outside a
-    /// callback, and it can [run callbacks](Usage#threads-and-callbacks).
+    /// [`decrease`](Self::decrease). A `timeout` of `None` waits indefinitely. Any thread may call this method outside
+    /// a callback, and it can [run callbacks](Usage#threads-and-callbacks).
     ///
     /// # Errors
     /// No bytes are counted after an error.
     /// - [`Error::Timeout`] if the timeout expires.
     /// - [`Error::Full`] as soon as `bytes` exceeds one of the limits, even one that is lowered during the wait.
-    /// - [`Error::Stopped`] if it has to wait and this tracker or a parent is stopped, or if this tracker is closed
-    ///   during the wait.
-    /// - [`Error::Misuse`] if it would deadlock by waiting in a callback that this tracker or a parent is running.
+    /// - [`Error::Stopped`] if the call has to wait and this tracker or a parent is stopped, or if this tracker is
+    ///   closed during the wait.
+    /// - [`Error::Misuse`] if the call would deadlock by waiting in a callback that this tracker or a parent is
+    ///   running.
     /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     #[inline]
     pub fn reserve(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
@@ -51,20 +52,20 @@ impl Shared<Usage> {
     }
 
     /// Reserves `bytes` like [`reserve`](Self::reserve), but calls back instead of blocking. Call [`tick`](Self::tick)
-    /// regularly if you use it. For a future, use `acquire_owned`.
+    /// regularly if you use this method. For a future, use `acquire_owned`.
     ///
     /// Returns `None` if the bytes were reserved immediately, in which case `callback` never runs. Otherwise, it
-    /// returns a ticket for [`cancel`](Self::cancel). Unless you cancel it, `callback` then runs once: with `Ok` when
-    /// the bytes are reserved, with [`Error::Full`] if a limit is lowered below `bytes`, or with [`Error::Stopped`] on
-    /// shutdown.
+    /// returns a ticket for [`cancel`](Self::cancel). Unless you cancel the request, `callback` then runs once: with
+    /// `Ok` when the bytes are reserved, with [`Error::Full`] if a limit is lowered below `bytes`, or with
+    /// [`Error::Stopped`] on shutdown.
     ///
-    /// Any thread may call it. The callback can run [on any thread](Usage#threads-and-callbacks), even before this call
-    /// returns, and should not block.
+    /// Any thread may call this method. The callback can run [on any thread](Usage#threads-and-callbacks), even before
+    /// this call returns, and should not block.
     ///
     /// # Errors
     /// After an error, no bytes are counted and `callback` never runs.
     /// - [`Error::Full`] if `bytes` exceeds the limit of this tracker or a parent.
-    /// - [`Error::Stopped`] if it would have to wait and this tracker or a parent is stopped.
+    /// - [`Error::Stopped`] if the request would have to wait and this tracker or a parent is stopped.
     /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     pub fn reserve_async(
         &self,
@@ -74,12 +75,13 @@ impl Shared<Usage> {
         self.count_or_call_back(Goal::Reserve, bytes, callback)
     }
 
-    /// Counts `bytes` at this tracker and all parents unless one of them is full, without waiting. Release them with
-    /// [`decrease`](Self::decrease). Any thread may call it, and it can [run callbacks](Usage#threads-and-callbacks).
+    /// Counts `bytes` at this tracker and all parents without waiting, unless one of these trackers is full. Release
+    /// the bytes with [`decrease`](Self::decrease). Any thread may call this method, and it can
+    /// [run callbacks](Usage#threads-and-callbacks).
     ///
-    /// Each tracker checks and counts in one atomic step, so at most one request exceeds its limit. The size does not
-    /// matter, so large requests cannot starve, and no `tick` is needed. Bytes that are set aside for `reserve` count
-    /// as free, and a request for 0 bytes always succeeds.
+    /// Each tracker checks and counts in one atomic step, so at most one request exceeds that tracker's limit. A
+    /// request's size does not matter, so large requests cannot starve, and no `tick` is needed. Bytes that are set
+    /// aside for a waiting reservation count as free, and a request for 0 bytes always succeeds.
     ///
     /// ```
     /// # use queuecore::{Heap, usage::{Options, Usage}};
@@ -101,33 +103,35 @@ impl Shared<Usage> {
 
     /// Blocks until neither this tracker nor any parent is full, and counts `bytes`, even if they exceed a limit.
     /// Release them with [`decrease`](Self::decrease). A request for 0 bytes succeeds immediately. A `timeout` of
-    /// `None` waits indefinitely. Any thread may call it outside a callback, and it can
+    /// `None` waits indefinitely. Any thread may call this method outside a callback, and it can
     /// [run callbacks](Usage#threads-and-callbacks).
     ///
     /// # Errors
     /// No bytes are counted after an error.
     /// - [`Error::Timeout`] if the timeout expires.
-    /// - [`Error::Stopped`] if it has to wait and this tracker or a parent is stopped, or if this tracker is closed
-    ///   during the wait.
-    /// - [`Error::Misuse`] if it would deadlock by waiting in a callback that this tracker or a parent is running.
+    /// - [`Error::Stopped`] if the call has to wait and this tracker or a parent is stopped, or if this tracker is
+    ///   closed during the wait.
+    /// - [`Error::Misuse`] if the call would deadlock by waiting in a callback that this tracker or a parent is
+    ///   running.
     /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     pub fn admit(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
         self.count_or_wait(Goal::Admit, bytes, timeout)
     }
 
     /// Counts `bytes` like [`admit`](Self::admit), but calls back instead of blocking. Waiting requests are granted in
-    /// FIFO order, except that a request at a full child does not hold up those of other children. It needs no `tick`.
+    /// FIFO order, except that a request at a full child does not hold up those of other children. You do not need to
+    /// call `tick`.
     ///
     /// Returns `None` if the bytes were counted immediately, in which case `callback` never runs. Otherwise, it returns
-    /// a ticket for [`cancel`](Self::cancel). Unless you cancel it, `callback` then runs once: with `Ok` when the bytes
-    /// are counted, or with [`Error::Stopped`] on shutdown.
+    /// a ticket for [`cancel`](Self::cancel). Unless you cancel the request, `callback` then runs once: with `Ok` when
+    /// the bytes are counted, or with [`Error::Stopped`] on shutdown.
     ///
-    /// Any thread may call it. The callback can run [on any thread](Usage#threads-and-callbacks), even before this call
-    /// returns, and should not block.
+    /// Any thread may call this method. The callback can run [on any thread](Usage#threads-and-callbacks), even before
+    /// this call returns, and should not block.
     ///
     /// # Errors
     /// After an error, no bytes are counted and `callback` never runs.
-    /// - [`Error::Stopped`] if it would have to wait and this tracker or a parent is stopped.
+    /// - [`Error::Stopped`] if the request would have to wait and this tracker or a parent is stopped.
     /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
     pub fn admit_async(
         &self,
@@ -175,8 +179,8 @@ impl Shared<Usage> {
 }
 
 impl Usage {
-    /// Whether an asynchronous `admit` has to queue behind earlier ones, even if no level is full. One of them may be
-    /// from the same producer, whose messages would otherwise be reordered.
+    /// Whether an asynchronous `admit` request has to queue behind earlier `admit` requests, even if no level is full.
+    /// An earlier request may be from the same producer, whose messages would otherwise be reordered.
     #[inline]
     pub(crate) fn must_queue(&self, goal: Goal) -> bool {
         matches!(goal, Goal::Admit(1..)) && self.levels().any(|level| level.has_admits.load(Relaxed))

@@ -6,8 +6,8 @@
 //! resulting instruction count.
 //!
 //! # Invariant
-//! Together, the steps make the same writes in the same order as those methods, and base them on the same reads. The
-//! counter's invariants therefore apply unchanged, and threads may mix both forms on one tracker.
+//! Together, the steps make the same writes in the same order as `add`, `is_full` and `percent`, and base the writes on
+//! the same reads. The counter's invariants therefore apply unchanged, and threads may mix both forms on one tracker.
 
 use super::counter::SlowPath;
 use super::tracker::Usage;
@@ -17,7 +17,8 @@ use crate::sync::{self, tsan};
 /// jump. That case is measurably slower with three levels per step, or with a loop over all levels.
 const LEVELS: usize = 2;
 
-/// The next step of a change. All levels below the given one have counted it, and have no waiter or listener to notify.
+/// The next step of a change. All levels below the given one have counted the change, and have no waiter or listener to
+/// notify.
 #[must_use = "the remaining levels have not counted the change"]
 pub(crate) enum Next<'a> {
     /// All levels have counted the change.
@@ -34,8 +35,8 @@ pub(crate) enum Next<'a> {
 }
 
 impl Usage {
-    /// The first step of a change. Adds it to `total` at up to `LEVELS` levels, and stops at one that needs its shard
-    /// or a slow path.
+    /// The first step of a change. Adds the change to `total` at up to `LEVELS` levels, and stops at a level that needs
+    /// its shard or a slow path.
     #[inline(always)]
     pub(crate) fn add_to_totals(&self, change: i64) -> Next<'_> {
         // Only `add_with_calls` annotates the change for a program that runs under ThreadSanitizer.
@@ -74,7 +75,7 @@ impl Usage {
     }
 
     /// Skips up to `LEVELS` levels that are clearly below their limits. Returns the level whose
-    /// [`is_full`](Usage::is_full) gives the answer, or `None` if no level is full.
+    /// [`is_full`](Usage::is_full) the caller still has to check, or `None` if no level is full.
     #[inline(always)]
     pub(crate) fn first_possibly_full(&self) -> Option<&Usage> {
         let mut level = self;

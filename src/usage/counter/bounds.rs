@@ -3,8 +3,8 @@
 //!
 //! A semaphore such as tokio's takes its wait list's lock on every release. Here, the tracker instead works out in
 //! advance how far the usage can move before anybody has to be woken, and publishes that range in `low` and `high`. A
-//! thread compares the new `total` with them, and takes the tracker's lock only if it is outside. Invariants 3 to 5 in
-//! `counter/mod.rs` state what the bounds guarantee.
+//! thread compares the new `total` with these bounds, and takes the tracker's lock only if `total` is outside them.
+//! Invariants 3 to 5 in `counter/mod.rs` state what the bounds guarantee.
 
 use super::percent::{EVERY_STEP, NEVER, lowest_usage_at};
 use super::{Counter, NO_PERCENT, State};
@@ -48,7 +48,7 @@ impl BitOrAssign for Wakeups {
     }
 }
 
-/// What a tracker's waiting requests and listener require of its counter, which derives the bounds from this.
+/// The requirements of a tracker's waiting requests and listener, from which the counter derives its bounds.
 pub(in crate::usage) struct Interest {
     /// The wake-ups must run as soon as the usage falls below this many bytes.
     pub lower_bound: i64,
@@ -92,15 +92,16 @@ impl Counter {
         self.configure(|_| {})
     }
 
-    /// Switches to exact mode, calls `interest` with the exact usage, and publishes the bounds that its result
-    /// requires. Returns that usage. The caller holds the tracker's lock, and `interest` runs under the counter's lock
-    /// as well.
+    /// Switches to exact mode, calls `interest` with the exact usage, and publishes the bounds that the returned
+    /// `Interest` requires. Returns the exact usage. The caller holds the tracker's lock, and `interest` runs under the
+    /// counter's lock as well.
     pub(in crate::usage) fn set_bounds(&self, interest: impl FnOnce(i64) -> Interest) -> i64 {
         let mut state = sync::lock(&self.state);
         self.high.store(INVALID_HIGH, Release);
         self.make_exact(&state);
-        // Adding 0, unlike a load, orders this thread against every concurrent change of `total` (invariant 5). A
-        // change that `usage` misses is sure to see the invalid `high` from above, or the new bounds.
+        // Adding 0, unlike a load, orders this thread against every concurrent change of `total` (invariant 5). If
+        // another thread's change is missing from `usage`, that thread is sure to see either the invalid `high` stored
+        // above, or the new bounds.
         let (usage, limit) = (self.total.fetch_add(0, AcqRel), self.limit());
         tsan::acquire(self);
         let interest = interest(usage);
@@ -140,8 +141,8 @@ impl Counter {
     }
 }
 
-/// Skips a store that would change nothing, because it would still invalidate the cache line on every CPU that reads
-/// it. The caller holds the counter's lock, so no other thread writes between the load and the store.
+/// Skips a store that would change nothing, because even such a store invalidates the cache line on every CPU that
+/// reads the line. The caller holds the counter's lock, so no other thread writes between the load and the store.
 fn store_if_changed(number: &AtomicI64, value: i64) {
     if number.load(Relaxed) != value {
         number.store(value, Release);

@@ -21,8 +21,8 @@ pub(crate) enum SlowPath {
 }
 
 impl Counter {
-    /// Adds `change` bytes, which may be negative. Wake-ups are needed if `total` has left the bounds, or if contention
-    /// was detected, because the wake-ups also allocate the shards.
+    /// Adds `change` bytes, which may be negative. Wake-ups are needed if `total` has left the bounds. They are also
+    /// needed if contention was detected, because they allocate the shards.
     #[inline(always)]
     pub(in crate::usage) fn add(&self, change: i64, processor: usize) -> Wakeups {
         let slow_path = match self.unit_for(change) {
@@ -50,9 +50,9 @@ impl Counter {
     pub(in crate::usage) fn add_sharded(&self, change: i64, unit: i64, processor: usize) -> Option<SlowPath> {
         match self.add_to_shard(change, unit, processor) {
             None => Some(SlowPath::NotCounted),
-            // Another thread may have drained the shards since this one read `unit`. The released bytes would then stay
-            // in the shard, `total` would stay too high, and a waiting request could miss them. Our compare-and-swap
-            // has synchronized with that thread's swap, so this load sees the new `unit`.
+            // Another thread may have drained the shards since the current thread read `unit`. The released bytes would
+            // then stay in the shard, `total` would stay too high, and a waiting request could miss them. Our
+            // compare-and-swap has synchronized with that thread's swap, so this load sees the new `unit`.
             Some(precharge) => {
                 (change < 0 && precharge > self.unit.load(Acquire) * CAPACITY).then_some(SlowPath::Drain)
             }
@@ -101,8 +101,8 @@ impl Counter {
         if !is_due && change.abs() >= self.unit.load(Relaxed) * LARGEST_CHANGE {
             return Wakeups::NotNeeded;
         }
-        // The change is already counted, so if any thread holds the counter's lock, including this one, a later change
-        // can do the rest.
+        // Do not wait if any thread, including the current one, holds the counter's lock. The change is already
+        // counted, and a later change can do the rebalance or refill.
         let Some(mut state) = sync::try_lock(&self.state) else { return Wakeups::NotNeeded };
         if is_due {
             self.rebalance(&mut state, change)

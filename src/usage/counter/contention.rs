@@ -38,8 +38,8 @@ impl Contention {
         if self.samples_without_move == u8::MAX { BETWEEN_UNCONTENDED_SAMPLES } else { BETWEEN_SAMPLES }
     }
 
-    /// Records the CPU of one sampled change. Returns `None` after a sample's first change, and whether the tracker is
-    /// contended after its second.
+    /// Records the CPU of one sampled change. Returns `None` for a sample's first change. For the second change,
+    /// returns whether the tracker is contended.
     pub(super) fn sample(&mut self, processor: usize) -> Option<bool> {
         let processor = NonZeroU8::MIN.saturating_add(processor as u8);
         let Some(first) = self.first.take() else {

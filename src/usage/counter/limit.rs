@@ -3,10 +3,10 @@
 //! The check and the addition are one compare-and-swap, so two threads cannot both take the last free bytes.
 //! `counter/mod.rs` explains why the shards do not weaken that.
 //!
-//! While a reservation waits in line, `reservable` is the limit minus its size. Other reservations may still go above
-//! `reservable`, but each one that does so uses up some of the `allowance`. Once none is left, those bytes are set
-//! aside, and only a caller that passes `may_take_set_aside` gets them. This enforces the decisions of
-//! `waiting/fairness.rs` without the tracker's lock.
+//! While a reservation waits in line, `reservable` is the limit minus that reservation's size. Other reservations may
+//! still go above `reservable`, but each one that does so uses up some of the `allowance`. Once the allowance is used
+//! up, the bytes above `reservable` are set aside, and only a caller that passes `may_take_set_aside` gets them. This
+//! enforces the decisions of `waiting/fairness.rs` without the tracker's lock.
 
 use super::{Counter, LARGEST_CHANGE, SlowPath, Wakeups};
 use crate::sync::{Ordering::*, tsan};
@@ -46,9 +46,9 @@ impl Counter {
         self.exact().is_some_and(|usage| !self.fits(usage, bytes, false))
     }
 
-    /// The fast path of a reservation: one compare-and-swap on this CPU's shard or on `total`, which never goes above
-    /// `reservable`. Returns `None` if the bytes are counted and nothing remains to be done. After `NotCounted`, the
-    /// caller continues with `reserve_in_total`, because `finish` would ignore the limit.
+    /// The fast path of a reservation: one compare-and-swap on this CPU's shard or on `total`. This path never raises
+    /// `total` above `reservable`. Returns `None` if the bytes are counted and nothing remains to be done. After
+    /// `NotCounted`, the caller continues with `reserve_in_total`, because `finish` would ignore the limit.
     #[inline(always)]
     pub(in crate::usage) fn reserve_quickly(&self, bytes: i64, processor: usize) -> Option<SlowPath> {
         let unit = self.unit.load(Relaxed);
@@ -63,8 +63,8 @@ impl Counter {
         (!self.is_in_bounds(total + bytes) || self.count_down()).then_some(SlowPath::Check)
     }
 
-    /// Adds `bytes` to `total` if `need` bytes would fit. The two differ for a page, which has to leave some memory
-    /// free.
+    /// Adds `bytes` to `total` if `need` bytes would fit. The two amounts differ for a page, which has to leave some
+    /// memory free.
     pub(in crate::usage) fn reserve_in_total(
         &self,
         bytes: i64,
@@ -90,8 +90,8 @@ impl Counter {
         let add = |end| {
             self.total.fetch_update(AcqRel, Relaxed, |total| (total < end).then(|| total + bytes)).is_ok()
         };
-        // If the bytes reach the limit, drain the shards first. Precharge can make the tracker look full, and another
-        // thread must not be able to reserve from its shard once this one has crossed the limit.
+        // If the bytes would take `total` to the limit, drain the shards first, for two reasons. Precharge can make the
+        // tracker look full. And once this call has crossed the limit, no other thread may reserve from a shard.
         let is_added = add(limit - bytes) || self.while_exact(|| add(limit));
         tsan::acquire(self);
         if is_added { Attempt::Counted(Wakeups::Needed) } else { Attempt::Refused }

@@ -32,9 +32,9 @@
 //!    A refill raises `total` before it fills the shard, and a drain empties the shards before it lowers `total`. So
 //!    `total` is never below the usage.
 //! 2. A shard holds between 0 and `unit * CAPACITY` bytes. A rebalance chooses `unit`, which is 0 in exact mode. A
-//!    decrease can exceed that briefly if it races with a drain, so it rereads `unit` afterwards, and drains the shards
-//!    itself if necessary. `make_exact` clears `unit` before it empties a shard, so either the drain includes the
-//!    decrease, or the decrease sees the new `unit`.
+//!    decrease can briefly overfill a shard if it races with a drain, so the decreasing thread rereads `unit`
+//!    afterwards, and drains the shards itself if necessary. `make_exact` clears `unit` before it empties a shard, so
+//!    either the drain includes the decrease, or the decrease sees the new `unit`.
 //! 3. While `low <= total < high`, the usage is within `State::usage_range`, and `percents` and `percent` are correct.
 //!    In sharded mode, the usage can be below `total` by the capacity of all shards plus one refill, so `low` is raised
 //!    by that much.
@@ -45,7 +45,7 @@
 //! 6. A refill adds precharge only in sharded mode, and only if `total` stays below `high`. In that mode, `high` is at
 //!    most `reservable`: the limit, minus the size of the first reservation in line.
 //! 7. If a binding such as Java's watches the percentage, the bounds are empty while a new percentage is unreported
-//!    (`has_changed`). Every change then calls the library, and one of these calls reports it.
+//!    (`has_changed`). Every change then calls the library, and one of these calls reports the percentage.
 //!
 //! # Why a reservation cannot exceed the limit
 //! The usage is never above `total` (invariant 1), so it is enough that neither reservations nor precharge take `total`
@@ -58,10 +58,10 @@
 //!   precharge is a decrease into a shard, which leaves `total` unchanged.
 //!
 //! Three other calls may leave the usage above the limit, after which no precharge must remain available. `admit` and
-//! `set_limit` drain the shards first. An `increase` past the limit also passes `high`, so its wake-ups drain them
-//! before it returns. A reservation that starts afterwards finds that `unit` is 0, and skips the shards. One that
-//! overlaps such a call may still succeed, as if it had come first. Java has two documented exceptions: a change that
-//! races with `close`, and a stack overflow in `Counter.add`.
+//! `set_limit` drain the shards first. An `increase` past the limit also passes `high`, so its wake-ups drain the
+//! shards before the call returns. A reservation that starts afterwards finds that `unit` is 0, and skips the shards. A
+//! reservation that overlaps such a call may still succeed, as if it had come first. Java has two documented
+//! exceptions: a change that races with `close`, and a stack overflow in `Counter.add`.
 //!
 //! Precharge cannot cause a refusal either, because a reservation that does not fit is retried in exact mode
 //! (`attempt_here` in `charge.rs`).
@@ -111,9 +111,9 @@ pub(super) struct Counter {
     /// The usage plus the precharge, in bytes.
     pub(super) total: AtomicI64,
     pub(super) thresholds: Thresholds,
-    /// How many more changes of `total` may take the fast path before a rebalance is due, or, while a reservation is in
-    /// line, before one has to read the clock. Threads update it without synchronization, because a lost update only
-    /// affects the timing.
+    /// How many more changes of `total` may take the fast path before a rebalance is due. While a reservation is in
+    /// line, this instead counts down to the next change that has to read the clock. Threads update the field without
+    /// synchronization, because a lost update only affects the timing.
     pub(super) countdown: sync::Hint,
     /// Set when sampling detects contention. The next wake-ups allocate the shards, because the broker's allocator must
     /// not run under the counter's lock.
@@ -140,10 +140,10 @@ pub(super) struct Counter {
     /// The limit in bytes, or `NEVER` for an unlimited tracker.
     pub(super) limit: AtomicI64,
     /// The limit minus the size of the first reservation in line. Other reservations can raise the usage this far
-    /// without delaying that one.
+    /// without delaying the first.
     pub(super) reservable: AtomicI64,
-    /// The remaining budget for overtaking. Each reservation that ends above `reservable` subtracts its size. Once this
-    /// is 0 or less, the bytes above `reservable` are set aside for the first reservation in line.
+    /// The remaining budget for overtaking. Each reservation that ends above `reservable` subtracts its size. Once the
+    /// budget is 0 or less, the bytes above `reservable` are set aside for the first reservation in line.
     pub(super) allowance: AtomicI64,
     /// The consumers' pauses, which are timed only while a reservation is in line. No rebalance runs during that time,
     /// and `countdown` instead decides which changes read the clock.
@@ -152,7 +152,7 @@ pub(super) struct Counter {
     pub(super) step: AtomicU8,
     /// Whether a language binding has called `watch_percent`, so that `has_changed` has to be maintained.
     pub(super) is_watched: AtomicBool,
-    /// Set when the percentage changes, and cleared when `follow` or `check_words` reports that to a binding.
+    /// Set when the percentage changes, and cleared when `follow` or `check_words` reports the change to a binding.
     pub(super) has_changed: AtomicBool,
 }
 
@@ -199,7 +199,8 @@ impl Counter {
     }
 
     /// Returns the usage without locking. Returns `None` if the counter was in sharded mode at any time during the
-    /// call, which implies that the usage was below `reservable`, apart from increases that have not returned yet.
+    /// call. Sharded mode implies that the usage was below `reservable`, apart from increases that have not returned
+    /// yet.
     #[inline]
     pub(super) fn exact(&self) -> Option<i64> {
         let epoch = self.epoch.load(Acquire);
@@ -255,7 +256,8 @@ impl Counter {
         })
     }
 
-    /// Answers `is_below` from the cached range of percentages, or returns `None` if that takes the exact usage.
+    /// Answers `is_below` from the cached range of percentages, or returns `None` if the answer requires the exact
+    /// usage.
     #[inline(always)]
     pub(super) fn known_below(&self, percent: u32) -> Option<bool> {
         let percents = self.percents.load(Acquire);
@@ -292,7 +294,7 @@ impl Counter {
     }
 
     /// Returns the exact usage, for a query that the cached percentages cannot answer. It also records the query's
-    /// threshold, so that after the next rebalance they can.
+    /// threshold, so that the cached percentages can answer the same query after the next rebalance.
     #[inline]
     fn exact_usage_for(&self, threshold: u32) -> i64 {
         let exact = self.exact();

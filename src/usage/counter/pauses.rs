@@ -20,8 +20,8 @@ impl Pauses {
         self.longest.store(0, Relaxed);
     }
 
-    /// Records a change of the usage, and returns whether the clock has advanced since the last one. It writes only in
-    /// that case, so that busy threads do not contend on these fields.
+    /// Records a change of the usage, and returns whether the clock has advanced since the previous change. The fields
+    /// are written only if the clock has advanced, so that busy threads do not contend on them.
     pub fn record(&self, is_decrease: bool) -> bool {
         let now = sync::milliseconds() as i32;
         let pause = now.wrapping_sub(self.last_change.load(Relaxed));

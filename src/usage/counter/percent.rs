@@ -40,8 +40,9 @@ pub(in crate::usage) fn step_around(percent: u32, step: u8) -> Range<u32> {
     first..first + u32::from(step)
 }
 
-/// A bit set of the percentages below 100 that were recently passed to `is_below`. Any thread may add one without a
-/// lock. If a concurrent `clear` loses it, the next such query merely has to drain the shards again.
+/// A bit set of the percentages below 100 that were recently passed to `is_below`. Any thread may add a percentage
+/// without a lock. If a concurrent `clear` erases the addition, the next query for that percentage merely has to drain
+/// the shards again.
 #[repr(transparent)]
 pub(in crate::usage) struct Thresholds([AtomicU64; 2]);
 

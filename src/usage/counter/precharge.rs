@@ -16,8 +16,9 @@ use crate::sync::{self, Ordering::*};
 const SHARDED_PERIOD_FACTOR: i32 = 16;
 
 impl Counter {
-    /// Resets the precharge in this CPU's shard, so that it can absorb several more changes in the same direction as
-    /// `change`, and at least one in the opposite direction. If the CPU has no shard yet, this makes a rebalance due.
+    /// Resets the precharge in this CPU's shard, so that the shard can absorb several more changes in the same
+    /// direction as `change`, and at least one in the opposite direction. If the CPU has no shard yet, this makes a
+    /// rebalance due.
     pub(super) fn refill(&self, change: i64) {
         let Some(shard) = self.shards.get(sync::processor()) else { return self.countdown.store(0, Relaxed) };
         let units = if change > 0 { CAPACITY - LARGEST_CHANGE } else { LARGEST_CHANGE };
@@ -41,15 +42,16 @@ impl Counter {
         } else if let Some(is_contended) = state.contention.sample(sync::processor()) {
             self.countdown.store(state.contention.counts_to_next_sample(), Relaxed);
             self.is_contended.store(is_contended, Relaxed);
-            // The broker reads the percentage, but it is not cached. The wake-ups that this forces will cache it.
+            // The broker reads the percentage, which is not cached yet. Invalidating the bounds forces the wake-ups,
+            // and they will cache the percentage.
             if !state.caches_percent && self.thresholds.contains(EVERY_STEP) {
                 self.invalidate_bounds(state);
             }
         }
     }
 
-    /// Switches from exact to sharded mode, if there is enough headroom for shards that can absorb a change of this
-    /// size. The shards start empty, and get their precharge from decreases and from `refill`.
+    /// Switches from exact to sharded mode, if there is enough headroom for shards that can absorb a change as large as
+    /// `change`. The shards start empty, and get their precharge from decreases and from `refill`.
     fn try_enter_sharded_mode(&self, state: &State, change: i64) {
         let (usage, limit) = (self.total.load(Acquire), self.limit());
         let (mut low, mut high) =
@@ -75,8 +77,8 @@ impl Counter {
         let unit = unit_within(low, high);
         let is_enough = change.abs() < unit * LARGEST_CHANGE;
         if !is_enough || unit < unit_without_thresholds / 8 {
-            // The thresholds may be what keeps the shards small. Forget them, so that the next rebalance respects only
-            // those that the broker still queries.
+            // The thresholds may be what keeps the shards small. Clear the thresholds, so that the next rebalance
+            // respects only those that the broker still queries.
             self.thresholds.clear();
         }
         if !is_enough {
@@ -87,7 +89,7 @@ impl Counter {
         self.low.store(low + unit * all_units, Release);
         self.high.store(high, Release);
         // Another thread may have changed `total` and checked it against the old, wider bounds. This read-modify-write
-        // sees any such change (invariant 5), and the counter stays in exact mode if it is outside the new bounds.
+        // sees any such change (invariant 5), and the counter stays in exact mode if `total` is outside the new bounds.
         if self.is_in_bounds(self.total.fetch_add(0, AcqRel)) {
             self.epoch.fetch_add(1, AcqRel);
             self.percent.store(percent | SHARDED, Release);
@@ -116,8 +118,8 @@ impl Counter {
         if self.unit.load(Relaxed) == 0 {
             return false;
         }
-        // Clear `unit` before draining, so that a thread whose decrease arrives after the drain notices it (invariant
-        // 2).
+        // Clear `unit` before draining, so that a thread whose decrease arrives after the drain sees the new `unit`
+        // (invariant 2).
         self.unit.store(0, Release);
         self.drain_shards();
         self.percents.store(ALL_PERCENTS, Release);
@@ -129,7 +131,8 @@ impl Counter {
         true
     }
 
-    /// Restarts the countdown. While a reservation is in line, it is set to 0, so that the next change times a pause.
+    /// Restarts the countdown to the next rebalance. While a reservation is in line, the countdown is set to 0 instead,
+    /// so that the next change reads the clock to measure the consumers' pause.
     pub(super) fn postpone_rebalance(&self) {
         self.countdown.store(
             if self.has_reservation_in_line() { 0 } else { rebalance_period(self.shards.len()) },
@@ -143,7 +146,7 @@ impl Counter {
     }
 
     /// Runs `attempt` in exact mode and under the counter's lock, so that no other thread can add precharge to `total`
-    /// and make it fail. Other threads can still count their own bytes meanwhile.
+    /// and make the attempt fail. Other threads can still count their own bytes meanwhile.
     pub(in crate::usage) fn while_exact(&self, attempt: impl FnOnce() -> bool) -> bool {
         let state = sync::lock(&self.state);
         self.make_exact(&state);

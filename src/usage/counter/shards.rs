@@ -68,7 +68,8 @@ impl Shards {
     }
 
     /// Extends `mask` to the CPUs that the process has started to use since the last call. The caller holds the
-    /// counter's lock and has drained the shards, because the bounds of sharded mode depend on their number.
+    /// counter's lock and has drained the shards, because the bounds of sharded mode depend on the number of shards in
+    /// use.
     pub(in crate::usage) fn widen(&self) {
         let mask = mask_for(sync::processors_in_use()).min(self.last.load(Acquire));
         if mask > self.mask.load(Relaxed) {
@@ -89,8 +90,8 @@ impl Shards {
         if processor > mask.into() && mask < self.last.load(Relaxed) {
             return None;
         }
-        // SAFETY: the acquiring load of `first` makes the initialized array visible, and it lives as long as `self`.
-        // The index is at most `mask`, which `widen` never raises above the array's last index.
+        // SAFETY: the acquiring load of `first` makes the initialized array visible, and the array lives as long as
+        // `self`. The index is at most `mask`, which `widen` never raises above the array's last index.
         Some(unsafe { first.add(processor & usize::from(mask)).as_ref() })
     }
 

@@ -2,13 +2,13 @@
 //!
 //! Releasing them would run those requests' callbacks, which could deadlock on a lock that the broker holds during
 //! pulls. Without a hard limit, a pull therefore abandons the bytes at the queue's parent, which defers their release.
-//! They are released by the next call other than a pull of any cursor with that parent, or by a `tick` at any tracker
-//! with the same root. A tick only travels upwards, so the root lists the trackers below it that may have abandoned
-//! bytes.
+//! The bytes are released when any cursor with that parent next gets a call other than a pull, or when `tick` is called
+//! at any tracker with the same root. A tick only travels upwards, so the root lists the trackers below it that may
+//! have abandoned bytes.
 //!
 //! # Invariants
-//! 1. A tracker with abandoned bytes is the root or is on its list, or a thread is about to list it or to take the
-//!    bytes.
+//! 1. A tracker with abandoned bytes is the root or is on the root's list, unless a thread is about to list the tracker
+//!    or to take the bytes.
 //! 2. A tracker is on the list only while one of its children has a cursor. The list therefore keeps nothing alive that
 //!    the broker has destroyed, and a thread may pin the tracker (`waiting/pin.rs`) under the list's lock.
 //! 3. The list's lock is taken before that of a link. No other lock is held with them.
@@ -35,8 +35,8 @@ pub(in crate::usage) struct Abandoned {
 struct List {
     first: Option<PoolOwner>,
     last: Option<PoolOwner>,
-    /// The running totals of `push` and `pop`, by which a thread tells the trackers that were listed before it started
-    /// from later ones.
+    /// The running totals of pushed and popped trackers. A thread that processes the list uses them to distinguish the
+    /// trackers that were listed before it started from those listed later.
     pushed: u64,
     popped: u64,
 }
@@ -74,14 +74,14 @@ struct Link {
 
 impl PoolOwner {
     /// Releases bytes without running a callback. If a request waits for them, the release is deferred until
-    /// `release_abandoned` or a tick. Only a request that another thread queues during this call can get its callback
-    /// here.
+    /// `release_abandoned` or a tick. A callback can run here only if another thread queues its request during this
+    /// call.
     pub fn abandon(&self, reserved: ReservedBytes) {
         for source in Source::ALL.into_iter().filter(|source| reserved[*source] > 0) {
             let tracker = self.tracker(source);
             if tracker.path().any(|level| level.lock().waiters.has(QUEUED)) {
                 // Add the bytes before joining the list. Otherwise, a tick on another thread could take this tracker
-                // off the list and miss them.
+                // off the list and miss the bytes.
                 self.abandoned().bytes[source].fetch_add(reserved[source], Release);
                 self.join_list();
             } else {
@@ -105,7 +105,7 @@ impl PoolOwner {
         self.abandoned().bytes.map(|bytes| bytes.swap(0, Acquire))
     }
 
-    /// Releases the abandoned bytes when a cursor is dropped. It may be the parent's last cursor, so this also takes
+    /// Releases the abandoned bytes when a cursor is dropped. That cursor may be the parent's last, so this also takes
     /// the parent off the root's list.
     pub fn release_abandoned_before_drop(&self) {
         self.release_abandoned();
@@ -121,7 +121,7 @@ impl PoolOwner {
     }
 
     /// Releases the bytes of the trackers that are on this root's list now. Pulls on other threads may add trackers
-    /// faster than this thread removes them, so later ones wait for the next call.
+    /// faster than this thread removes them, so trackers that are added later wait for the next call.
     pub(in crate::usage) fn release_abandoned_below(&self) {
         let root = self.tracker(Source::Free);
         let pushed_before = sync::lock(&self.abandoned().list).pushed;
@@ -131,7 +131,8 @@ impl PoolOwner {
                 return;
             }
             let Some(first) = list.pop() else { return };
-            // Pin the tracker under the list's lock, because the broker may be destroying it on another thread.
+            // Pin the tracker under the list's lock, because the broker may be destroying the tracker on another
+            // thread.
             let pinned = root.pin(Some(first.tracker(Source::Free)));
             drop(list);
             // The results can be discarded, because the wake-ups run at every level up to the root anyway.

@@ -1,9 +1,10 @@
-//! Counts the queues that divide a tracker's quotas, across all groups below it. If each group counted only its own,
-//! each would hand out a quarter of the limit. `group/weights.rs` turns the counts into quotas.
+//! Counts the queues that divide a tracker's quotas, across all groups below it. If each group counted only its own
+//! queues, each would hand out a quarter of the limit. `group/weights.rs` turns the counts into quotas.
 //!
 //! # Invariants
 //! 1. The counts are the sum of what the groups below have added. A group subtracts only what it has added before, so
-//!    no count is ever negative. Adding a queue creates the counts of all its parents, before it can have a claim.
+//!    no count is ever negative. Adding a queue creates the counts of all its parents, before the queue can have a
+//!    claim.
 //! 2. The number of weighted queues and the sum of their weights share one atomic word. A thread that reads them while
 //!    other groups make changes therefore always gets a mean weight that was true at some moment.
 //!
@@ -13,8 +14,8 @@ use crate::sync::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use crate::usage::tracker::Usage;
 use std::ops::{Add, Sub};
 
-/// How many low bits of `SharedClaims::weighted` hold the sum of the weights; the others count the queues. A weight has
-/// 8 bits, so both parts suffice for 2^28 queues, whose bookkeeping alone would take 500 GB.
+/// How many low bits of `SharedClaims::weighted` hold the sum of the weights; the remaining bits count the queues. A
+/// weight has 8 bits, so both parts suffice for 2^28 queues, whose bookkeeping alone would take 500 GB.
 const WEIGHTS_BITS: u32 = 36;
 
 /// The number and weight of the queues that take part in dividing a tracker's quotas.
@@ -58,7 +59,7 @@ impl Sub for Claims {
     }
 }
 
-/// The sum of the [`Claims`] of all groups below a tracker, which their threads update atomically.
+/// The sum of the [`Claims`] of all groups below a tracker. The groups' threads update the sum atomically.
 #[derive(Default)]
 pub(super) struct SharedClaims {
     equal_queues: AtomicU32,

@@ -1,5 +1,5 @@
 //! Remembers the sizes of refused reservations, so that groups can evict for producers that do not wait. `shortage.rs`
-//! explains why it keeps two.
+//! explains why two sizes are kept.
 
 use crate::sync::{AtomicI64, Ordering::*};
 
@@ -27,8 +27,8 @@ impl RefusedSizes {
             .filter(|bytes| ![RefusedSizes::NO_SMALLEST, RefusedSizes::NO_LARGEST].contains(bytes))
     }
 
-    /// Records a refused size, and returns whether it is a new minimum or maximum. It loads before it writes, so that
-    /// producers that repeat a known size do not contend.
+    /// Records a refused size, and returns whether it is a new minimum or maximum. Each field is read before it is
+    /// written, so that producers that repeat a known size do not contend.
     pub fn add(&self, bytes: i64) -> bool {
         let is_smallest =
             bytes < self.smallest.load(Relaxed) && bytes < self.smallest.fetch_min(bytes, AcqRel);
@@ -42,8 +42,9 @@ impl RefusedSizes {
     }
 
     /// Forgets both sizes. A group's thread clears its watcher's sizes first, and then the tracker's `known_refusals`.
-    /// Release ordering ensures that a producer whose `add` sees the second also sees the first. Otherwise, the watcher
-    /// could lose that producer's size, while the tracker would consider it known and never report it again.
+    /// Release ordering ensures that if a producer's `add` finds `known_refusals` cleared, the producer also finds the
+    /// watcher's sizes cleared. Otherwise, the watcher could lose that producer's size, while the tracker would
+    /// consider the size known and never report it again.
     pub fn clear(&self) {
         self.smallest.store(RefusedSizes::NO_SMALLEST, Release);
         self.largest.store(RefusedSizes::NO_LARGEST, Release);

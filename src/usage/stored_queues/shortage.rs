@@ -1,22 +1,23 @@
 //! Tells the groups below a tracker that somebody needs memory.
 //!
 //! A tracker cannot evict anything itself, so a producer could wait indefinitely behind caches. Each group therefore
-//! registers a [`Watcher`], much as a Linux cache registers a shrinker. The tracker calls it when a request begins to
-//! wait or is refused. Unlike a shrinker, it only wakes the group, which asks what is missing and evicts when the
-//! broker next calls it.
+//! registers a [`Watcher`], much as a Linux cache registers a shrinker. The tracker calls the watcher when a request
+//! begins to wait or is refused. Unlike a shrinker, a watcher only wakes its group. During the broker's next call to
+//! the group, the group asks what is missing and evicts.
 //!
 //! A waiting reservation is among the tracker's requests, but a refused one leaves no trace. So each watcher remembers
-//! its size, until it fits or that watcher has done what it can. Of several, it keeps the smallest and the largest.
-//! With only one size, either a hopeless reservation or one that fits a moment later would hide all others.
+//! the refused size, until that size fits or the watcher has done what it can. If several sizes were refused, the
+//! watcher keeps the smallest and the largest. With only one size, either a hopeless reservation or one that fits a
+//! moment later would hide all others.
 //!
 //! `LowWatermark`, `EvictionOffer` and `GroupOffer` are needed only for low-watermark notifications.
 //!
 //! # Invariants
 //! 1. No lock is held while a watcher runs or is dropped.
-//! 2. A watcher keeps its index until it is removed, so a thread that calls them one by one misses none that existed
-//!    when it began.
-//! 3. Whenever a request that groups would evict for begins to wait at a level, the watchers of that level are called,
-//!    and no others.
+//! 2. A watcher keeps its index until it is removed, so a thread that calls the watchers one by one misses none that
+//!    existed when the loop began.
+//! 3. Whenever a request begins to wait at a level, and groups would evict for it, the watchers of that level are
+//!    called. The watchers of other levels are not.
 
 use super::refusals::RefusedSizes;
 use crate::error::{Error, Result};
@@ -45,7 +46,7 @@ type Callback = Box<dyn Fn(&Usage, Cause) + Send + Sync, Heap>;
 struct Watcher {
     callback: Callback,
     refusals: RefusedSizes,
-    /// The size of the largest reservation that another group's evictions have made fit, or 0 if there is none.
+    /// The size of the largest reservation that fitted thanks to another group's evictions, or 0 if there is none.
     success_of_others: AtomicU64,
 }
 
@@ -111,13 +112,13 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// Registers a watcher at `usage`, or fails if an allocation does. Any thread may call `callback`.
+    /// Registers a watcher at `usage`. Returns an error if an allocation fails. Any thread may call `callback`.
     pub fn new(
         usage: &Shared<Usage>,
         callback: impl Fn(&Usage, Cause) + Send + Sync + 'static,
     ) -> Result<Watch> {
-        // Use Rust's global allocator, because the broker's may be gone by the time another thread drops the last
-        // pointer.
+        // Use Rust's global allocator, because the broker's allocator may be gone by the time another thread drops the
+        // last pointer.
         let heap = Heap::default();
         let callback = Box::try_new_in(callback, heap.clone()).map_err(|_| Error::NoMemory)?;
         let callback: Callback = allocator_api2::unsize_box!(callback);
@@ -147,8 +148,8 @@ impl Watch {
         &self.usage
     }
 
-    /// Returns a reservation to evict for: the oldest queued one if it does not fit, or else the smallest remembered
-    /// refusal that still does not fit. This takes the tracker's lock.
+    /// Returns a reservation to evict for. The first choice is the oldest queued reservation, if it does not fit. The
+    /// second is the smallest remembered refusal that still does not fit. This takes the tracker's lock.
     pub fn shortage(&self) -> Option<Shortage> {
         self.usage.shortage_of_oldest().or_else(|| self.shortage_of_refused())
     }
@@ -178,14 +179,14 @@ impl Watch {
         self.watcher.refusals.sizes().next().is_some()
     }
 
-    /// Whether this watcher remembers a refused reservation, or the oldest queued one does not fit. Unlike `shortage`,
-    /// it does not discard refusals that would fit by now. This takes the tracker's lock.
+    /// Whether this watcher remembers a refused reservation, or the oldest queued reservation does not fit. Unlike
+    /// `shortage`, this method does not discard refusals that would fit by now. This takes the tracker's lock.
     pub fn has_refusal_or_shortage(&self) -> bool {
         self.has_refusal() || self.usage.shortage_of_oldest().is_some()
     }
 
-    /// Whether any request waits for space, here or below, or this watcher has a refusal. This takes the tracker's
-    /// lock.
+    /// Whether any request waits for space, here or below, or this watcher remembers a refused reservation. This takes
+    /// the tracker's lock.
     pub fn has_request_or_refusal(&self) -> bool {
         self.has_refusal() || self.usage.lock().waiters.waiting > 0
     }
@@ -298,8 +299,8 @@ impl Usage {
         }
     }
 
-    /// Tells the watchers that this level has refused a producer's reservation, unless the size is within the range
-    /// that they already know, or can never fit.
+    /// Tells the watchers that this level has refused a producer's reservation. Does nothing if the size can never fit,
+    /// or is within the range of sizes that the watchers already know.
     pub(in crate::usage) fn note_refusal(&self, goal: Goal) {
         if let Some(watchers) = self.groups.watchers.get()
             && let Some(bytes) = least_free_bytes(goal).filter(|bytes| *bytes <= self.counter.limit())
@@ -323,8 +324,8 @@ impl Usage {
         }
     }
 
-    /// Calls the watchers once each time that a group finds this level newly above the eviction threshold. Calling them
-    /// for every read would cost time in proportion to the number of groups.
+    /// Calls the watchers once whenever a group finds that this level has risen above the eviction threshold. Calling
+    /// the watchers for every read would cost time in proportion to the number of groups.
     pub(crate) fn announce_threshold(&self, is_above: bool) {
         let is_announced = &self.groups.is_announced;
         if is_announced.load(Relaxed) != is_above
@@ -338,8 +339,8 @@ impl Usage {
 
 /// Queries for the groups.
 impl Usage {
-    /// Returns the shortage of the oldest reservation that is queued here, unless it fits. This takes the tracker's
-    /// lock.
+    /// Returns how much memory the oldest reservation queued here lacks, or `None` if that reservation fits or none is
+    /// queued. This takes the tracker's lock.
     pub(crate) fn shortage_of_oldest(&self) -> Option<Shortage> {
         self.shortage_of_oldest_up_to(i64::MAX)
     }
@@ -373,7 +374,7 @@ impl Usage {
     }
 }
 
-/// Returns how many bytes must be free to grant the goal, or `None` if it is not a producer's request for bytes.
+/// Returns how many bytes must be free to grant the goal, or `None` if the goal is not a producer's request for bytes.
 fn least_free_bytes(goal: Goal) -> Option<i64> {
     match goal {
         Goal::Reserve(bytes) => Some(bytes),

@@ -4,7 +4,8 @@ use super::*;
 
 const ONE_BYTE: ReservedBytes = ReservedBytes { free: 1, pool: 0, turn: 0 };
 
-/// The listener stands in for pulls on other threads: whenever the tick releases a byte, it abandons another one.
+/// The listener stands in for pulls on other threads: whenever the tick releases a byte, the listener abandons another
+/// byte.
 #[test]
 fn a_tick_serves_all_that_were_listed_before_it_and_ends_although_more_keep_coming() {
     let root = tracker(100, None);

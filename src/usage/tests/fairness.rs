@@ -1,5 +1,5 @@
-//! Simulates producers and consumers, and compares their waiting times at a real tracker with those at a simple model
-//! of the rules in `waiting/fairness.rs`.
+//! Simulates producers and consumers, and compares how long the producers wait at a real tracker with how long they
+//! wait in a simple model of the rules in `waiting/fairness.rs`.
 
 use super::played::{now, pass_time, played_tracker};
 use super::*;

@@ -17,7 +17,8 @@ fn a_reservation_that_loses_its_space_at_a_parent_rolls_back_the_levels_below() 
         thread::scope(|scope| {
             let _locked = broker.lock();
             scope.spawn(|| assert!(queue.try_reserve(10).is_err()));
-            // If the thread is slower than this sleep, its first check refuses it, and the test passes as well.
+            // If the spawned thread takes longer than this sleep, the reservation fails its first check, and the test
+            // still passes.
             thread::sleep(Duration::from_millis(2));
             _ = group.counter.add(100, sync::processor());
             _ = broker.counter.add(-100, sync::processor());
@@ -80,8 +81,8 @@ fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
     }
 }
 
-/// Tries to fill the broker after the requesting thread has seen free space at both levels, while the test holds the
-/// lock of the queue's counter.
+/// While holding the lock of the queue's counter, the test tries to fill the broker after the requesting thread has
+/// seen free space at both levels. The queue must end up with none of the request's bytes.
 #[test]
 fn a_request_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below() {
     for _ in 0..5 {

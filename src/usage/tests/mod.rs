@@ -1,4 +1,5 @@
-//! The tests that need a tracker's private state or a simulated clock. Those of the public API are in `tests/usage`.
+//! The tests that need a tracker's private state or a simulated clock. The tests of the public API are in
+//! `tests/usage`.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 #[cfg(not(loom))]

@@ -98,7 +98,7 @@ fn a_request_that_ends_while_it_is_being_woken_lets_the_next_one_go_on() {
     assert!(next.is_granted());
 }
 
-/// This test uses the real clock. It cannot fail on a busy machine, which only makes the sleep longer.
+/// This test uses the real clock. A busy machine cannot make the test fail, because load only makes the sleep longer.
 #[test]
 fn a_thread_does_not_wake_before_its_alarm() {
     let usage = Usage::new(Options::default(), &Heap::default()).unwrap();

@@ -66,7 +66,8 @@ fn small_queues_do_not_starve_a_request_that_needs_their_memory() {
     let mut message = queue.try_acquire(10).ok();
     broker.decrease(1).unwrap();
     for _ in 0..100 {
-        // The new reservation is made before the old one is dropped, so the queue never becomes empty by itself.
+        // The assignment makes the new reservation before it drops the old one, so the queue becomes empty only when a
+        // reservation is refused.
         message = queue.try_acquire(10).ok();
         wait(&broker, 1);
     }

@@ -1,5 +1,5 @@
-//! Tests that a large request is granted despite steady small traffic, and that one that never fits does not block that
-//! traffic. The clock is simulated.
+//! Tests that a large request is granted despite steady small traffic, and that the traffic is not blocked by a request
+//! that never fits. The clock is simulated.
 
 use super::played::{pass_time, played_tracker};
 use super::*;
@@ -82,8 +82,8 @@ impl Traffic {
         self.freed * self.piece
     }
 
-    /// Runs the traffic until `is_served` returns true. Returns false if that takes longer than releasing twice the
-    /// limit.
+    /// Runs the traffic until `is_served` returns true. Returns false if that has not happened in the time needed to
+    /// release twice the limit.
     fn serves(&mut self, is_served: impl Fn() -> bool) -> bool {
         (0..2 * LIMIT / self.piece).any(|_| self.step() > 0 && is_served())
     }

@@ -11,7 +11,8 @@ pub(crate) enum Goal {
     /// are set aside, but none are set aside for it.
     Admit(i64),
     /// Reserve `bytes` for a store read, once every level is below `start` percent and would stay within `end` percent.
-    /// Bytes that are set aside for another request block it as they do `Reserve`, but none are set aside for it.
+    /// Bytes that are set aside for another request block this goal in the same way as they block `Reserve`. However,
+    /// no bytes are ever set aside for a page.
     Page { bytes: i64, start: u32, end: u32 },
     /// Wait until the tracker where the request was made is below this percentage. No bytes are added.
     Below(i32),

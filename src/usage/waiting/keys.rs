@@ -12,8 +12,8 @@
 pub(in crate::usage) struct Keys {
     /// How many bytes must be free before the reservation is retried.
     pub need: i64,
-    /// Equal to `need` if the request is from a small queue, which may take bytes that are set aside, or else
-    /// `NO_NEED`.
+    /// Equal to `need` if the request is from a small queue, which may take bytes that are set aside. For any other
+    /// request, this is `NO_NEED`.
     pub small_queue_need: i64,
     /// The size of a producer's reservation in line, or 0 for any other request. Merging keeps the largest.
     pub producer_bytes: i64,
@@ -35,14 +35,14 @@ pub(in crate::usage) const NO_PLACE: u64 = u64::MAX;
 pub(in crate::usage) const FOR_SPACE: u8 = 1;
 /// The request is queued at this tracker. Without this flag, all keys except `FOR_SPACE` are as in `Keys::NONE`.
 pub(in crate::usage) const QUEUED: u8 = 1 << 1;
-/// The request belongs to a blocking call, whose thread sleeps until it ends.
+/// The request belongs to a blocking call, whose thread sleeps until the request ends.
 pub(in crate::usage) const SLEEPER: u8 = 1 << 2;
 /// The request belongs to a Rust future.
 pub(in crate::usage) const FUTURE: u8 = 1 << 3;
 /// The request's goal is `Goal::Admit`.
 pub(in crate::usage) const ADMIT: u8 = 1 << 4;
-/// The request's thread has slept for less than 10 ms. To save context switches, it is woken during that time only if
-/// at least 1/64 of the limit is free.
+/// The request's thread has slept for less than 10 ms. To save context switches, the thread is woken during that time
+/// only if at least 1/64 of the limit is free.
 pub(in crate::usage) const COALESCING: u8 = 1 << 5;
 /// The request is a low-watermark notification, which the broker has made with `notify_below`.
 pub(in crate::usage) const LOW_WATERMARK: u8 = 1 << 6;

@@ -48,7 +48,7 @@ pub(in crate::usage) enum EndResult {
     WokeThread,
 }
 
-/// When the caller of an asynchronous method learns the outcome.
+/// Tells the caller of an asynchronous method whether the outcome is known now or will be delivered later.
 pub(super) enum Answer {
     /// The request has ended during the call, so its callback will not run.
     Now(Outcome),
@@ -66,8 +66,9 @@ impl Shared<Usage> {
                 self.run_wakeups(request.access().unregister());
                 return outcome.result();
             }
-            // The thread has woken without an outcome, for its 10 ms alarm or its deadline. Queue the request again
-            // without `COALESCING`, and force the wake-ups, which grant it if it fits and check for a stall.
+            // The thread has woken without an outcome, because its 10 ms alarm or its deadline has expired. Queue the
+            // request again without `COALESCING`, and force the wake-ups, which grant the request if it fits and check
+            // for a stall.
             let mut wakeups = Wakeups::NotNeeded;
             for level in self.path() {
                 let child_usage = self.child_usage(level, goal);
@@ -86,8 +87,9 @@ impl Shared<Usage> {
         }
     }
 
-    /// Makes a request with a callback, and returns its ticket. Returns `None` if it was granted immediately, in which
-    /// case the callback never runs. `store_ticket` receives the ticket before any thread can run the callback.
+    /// Makes a request with a callback, and returns its ticket. Returns `None` if the request was granted immediately,
+    /// in which case the callback never runs. `store_ticket` receives the ticket before any thread can run the
+    /// callback.
     pub(crate) fn call_back(
         &self,
         goal: Goal,
@@ -143,8 +145,8 @@ impl Shared<Usage> {
         Ok(request)
     }
 
-    /// Implements [`cancel`](Self::cancel). If another thread has already ended the request, this waits until its
-    /// callback has returned, so that the broker can then free whatever the callback uses.
+    /// Implements [`cancel`](Self::cancel). If another thread has already ended the request, this waits until the
+    /// request's callback has returned, so that the broker can then free whatever the callback uses.
     pub(in crate::usage) fn cancel_request(&self, ticket: u64) -> Result<()> {
         let locked = self.lock();
         let (ending, wakeups) =
@@ -215,10 +217,11 @@ impl Shared<Usage> {
 
     /// Ends every registered request for which `outcome_of` returns an outcome.
     ///
-    /// It first flags them all with `doom` under the tracker's lock. Ending one request can free memory, and the flag
-    /// keeps any thread from granting that to the next. If a callback calls this again and flags nothing new, it leaves
-    /// the requests to the outer call, which bounds the recursion. A call on another thread does help to end them,
-    /// because the callback may be waiting for that thread.
+    /// All of these requests are first flagged with `doom` under the tracker's lock. Ending one request can free
+    /// memory, and the flag keeps any thread from granting that memory to the next request. If a callback calls
+    /// `end_all` again and flags nothing new, the inner call leaves the requests to the outer call, which bounds the
+    /// recursion. A call on another thread does help to end the requests, because the callback may be waiting for that
+    /// thread.
     fn end_all(&self, doom: Doom, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
         let mut has_doomed = false;
         for request in self.lock().waiters.registered_from(0).filter(|request| outcome_of(request).is_some())
@@ -262,8 +265,9 @@ impl Shared<Usage> {
 
 /// The bookkeeping for a request at one level.
 impl Usage {
-    /// Registers a request at this level, or fails if it must not wait here. Missing `Waiters` are allocated from
-    /// `own_heap`, this level's heap, because they can outlive the heap of a request from a child.
+    /// Registers a request at this level, or fails if the request must not wait here. If the level has no `Waiters`
+    /// yet, they are allocated from its own heap, `own_heap`, because they can outlive the heap that a child's request
+    /// uses.
     fn register(&self, request: Shared<Request>, own_heap: &Heap) -> Result<()> {
         let keys = Keys { kinds: if request.is_for_space_at(self) { FOR_SPACE } else { 0 }, ..Keys::NONE };
         let heap = request.heap().clone();
@@ -275,8 +279,8 @@ impl Usage {
             drop(locked);
             spare.get_or_allocate(own_heap)?;
             locked = self.lock();
-            // Another producer may have registered while this one allocated. Replacing its waiters would lose its
-            // request.
+            // Another producer may have registered a request while this thread was allocating. Replacing the `Waiters`
+            // would then lose that request.
             if !locked.waiters.is_allocated() {
                 std::mem::swap(&mut locked.waiters, &mut spare);
             }
@@ -300,8 +304,8 @@ impl Usage {
         Ok(())
     }
 
-    /// Queues a request at this level, unless another thread has unregistered it meanwhile. It forces the wake-ups,
-    /// which notice any memory that was released between the refusal and now.
+    /// Queues a request at this level, unless another thread has unregistered it meanwhile. Queueing forces the
+    /// wake-ups, which notice any memory that was released between the refusal and now.
     fn enqueue(&self, request: &Request) -> Wakeups {
         let child_usage = request.payer().child_usage(self, request.goal);
         let mut locked = self.lock();
@@ -317,13 +321,15 @@ impl Usage {
         self.counter.require_wakeups()
     }
 
-    /// Unregisters a request here and at all parents. `waited` is its waiting time for the statistics, or `None` if it
-    /// failed to register.
+    /// Unregisters a request here and at all parents. `waited` is the request's waiting time for the statistics, or
+    /// `None` if registration failed.
     fn unregister(&self, request: &Request, waited: Option<Duration>) -> Wakeups {
-        // Free the nodes only after all levels are updated, because the broker's allocator may call any of them.
+        // Free the nodes only after all levels are updated, because the broker's allocator may call any of these
+        // trackers.
         let (mut wakeups, mut removed) = (Wakeups::NotNeeded, Removed::default());
         for level in self.levels() {
-            // A request is registered from its origin upwards. So if this level lacks it, the parents do too.
+            // A request is registered from its origin upwards. So if it is not registered at this level, it is not
+            // registered at the parents either.
             let Some(more) = level.unregister_here(request, waited, &mut removed) else { break };
             wakeups |= more;
         }
@@ -343,7 +349,7 @@ impl Usage {
         let node = waiters.requests.remove(ticket);
         let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
         let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
-        // Other requests may have been waiting behind this one, or for its thread to wake up.
+        // Other requests may have been waiting behind the removed request, or waiting for its thread to wake up.
         let wakeups =
             if was_queued || was_waking { self.counter.require_wakeups() } else { Wakeups::NotNeeded };
         let needs_no_timer =
@@ -386,11 +392,11 @@ impl Access<'_> {
             return (EndResult::NotEnded, wakeups | level.enqueue(&self));
         }
         // The bytes are charged, but another thread may have cancelled the request, or flagged it in `end_all`. Nobody
-        // would ever release the bytes then, so the last line subtracts them. `NewLimit` is the weakest flag, so this
-        // check covers all of them.
+        // would ever release the bytes then, so the last line of this function subtracts them. `NewLimit` is the
+        // weakest flag, so this check covers every flag.
         if !self.is_doomed(Doom::NewLimit) {
             if queued_at.is_none() {
-                // The request was never queued, so we do not know which level refused the call that led to it.
+                // The request was never queued, so we do not know which level refused the original call.
                 self.payer().levels().for_each(|level| level.forget_refused_goal(self.goal));
             }
             let (ending, more) = self.end(Outcome::Granted);
@@ -402,7 +408,8 @@ impl Access<'_> {
         (EndResult::NotEnded, wakeups | self.payer().add(-self.bytes()))
     }
 
-    /// Sets the request's outcome, unless it already has one, and then wakes its thread or task or runs its callback.
+    /// Sets the request's outcome, and then wakes the request's thread or task, or runs its callback. Does nothing if
+    /// the request already has an outcome.
     pub(super) fn end(self, outcome: Outcome) -> (EndResult, Wakeups) {
         match self.decide(outcome) {
             None => return (EndResult::NotEnded, Wakeups::NotNeeded),

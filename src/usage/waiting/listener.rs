@@ -1,8 +1,8 @@
 //! The callback that the broker installs with `listen`, to follow a tracker's percentage.
 //!
-//! The tracker queues no events, so a slow listener cannot build up a backlog. It only remembers the last percentage
-//! that it reported, and the next call goes from there to the current one. The tracker's lock guards this state, and
-//! only the notifier calls the listener, so calls never overlap.
+//! The tracker queues no events, so a slow listener cannot build up a backlog. The tracker only remembers the last
+//! percentage that it reported, and the next call reports the change from that percentage to the current one. The
+//! tracker's lock guards this state, and only the notifier calls the listener, so calls never overlap.
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
@@ -28,8 +28,8 @@ impl Listener {
         Ok(Listener { function: Shared::<Function>::new(unsize_box!(function), heap)?, reported: 0 })
     }
 
-    /// If the percentage has changed, returns a closure that reports it. The caller runs that after releasing the
-    /// tracker's lock.
+    /// If the percentage has changed, returns a closure that reports the change. The caller runs the closure after
+    /// releasing the tracker's lock.
     pub(in crate::usage) fn report(&mut self, percent: i32) -> Option<impl FnOnce() + use<>> {
         let old = std::mem::replace(&mut self.reported, percent);
         let function = (old != percent).then(|| self.function.clone())?;

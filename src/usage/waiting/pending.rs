@@ -1,7 +1,7 @@
 //! An RAII handle for the request of a cursor or a future.
 //!
-//! Either can be dropped at any time, even while another thread grants its request. To keep those bytes from leaking,
-//! they belong to the handle until `take` transfers them, and dropping the handle releases them.
+//! A cursor or a future can be dropped at any time, even while another thread grants its request. To keep the granted
+//! bytes from leaking, they belong to the handle until `take` transfers them, and dropping the handle releases them.
 
 use super::goal::Goal;
 use super::pin::OwnRequest;
@@ -11,10 +11,11 @@ use crate::memory::Shared;
 use crate::usage::counter::Wakeups;
 use crate::usage::tracker::Usage;
 
-/// A request that is cancelled on drop, or whose bytes are released if it was granted but not taken.
+/// A handle that cancels its request on drop. If the request was granted and `take` has not been called, dropping the
+/// handle releases the bytes.
 ///
-/// Dropping it never waits for a callback on another thread, which may be blocked on a lock that the caller holds. The
-/// owner must keep a pointer to the tracker for longer than this handle.
+/// Dropping the handle never waits for a callback on another thread, which may be blocked on a lock that the caller
+/// holds. The owner must keep a pointer to the tracker for longer than this handle.
 pub(crate) struct Pending {
     request: OwnRequest,
     /// Whether `take` has transferred the granted bytes to its caller.
@@ -58,7 +59,8 @@ impl Pending {
         self.outcome() == Some(Outcome::Granted)
     }
 
-    /// Cancels the request if it still waits. Returns the granted bytes, which the caller now has to release, or 0.
+    /// Cancels the request if it still waits. Returns the granted bytes, which the caller now has to release, or 0 if
+    /// there are none.
     pub fn take(&mut self) -> u64 {
         self.wakeups |= self.request.access().end(Outcome::Cancelled).1;
         if self.is_granted() && !std::mem::replace(&mut self.is_taken, true) {
@@ -81,7 +83,7 @@ impl Pending {
         Pending::submit(usage, Request::new(usage, goal, Asker::Future, None).with_waker(waker))
     }
 
-    /// Returns the outcome, or stores `waker` to be woken when there is one. If the request still waits, this also
+    /// Returns the outcome, or stores `waker` to be woken when the request ends. If the request still waits, this also
     /// checks its trackers for a stall, because the timer may have woken the task for that purpose.
     pub(in crate::usage) fn poll(&self, waker: &std::task::Waker) -> Option<Outcome> {
         if let Some(outcome) = self.request.listen(waker) {

@@ -1,9 +1,9 @@
 //! Pins a child tracker while a thread that came from a parent works on one of its requests.
 //!
 //! The broker may free a tracker's allocator as soon as the tracker is closed and its children and cursors are gone.
-//! Ending a request uses that allocator. That is safe for the thread that made the request, because it is inside a call
-//! to that tracker or owns a pointer to it. But a thread that releases memory at a sibling can find the request at
-//! their parent, and the broker cannot know that it is using the child.
+//! Ending a request uses that allocator. That is safe for the thread that made the request, because that thread is
+//! inside a call to the tracker or owns a pointer to the tracker. But a thread that releases memory at a sibling can
+//! find the request at the common parent, and the broker cannot know that this thread is using the child.
 //!
 //! A reference count would keep the tracker alive, but not the broker's allocator. Such a thread therefore pins the
 //! child, as a database pins a buffer page; this is unrelated to `std::pin`. The call that closes the tracker, or that
@@ -14,10 +14,11 @@
 //! creator may call `unregister`.
 //!
 //! # Invariants
-//! 1. A thread takes a pin only while the tracker cannot finish closing: under the lock of a parent at which one of its
-//!    requests is registered, under the lock of the list in `abandoned.rs`, or while it has pinned a child.
-//! 2. While a thread holds a pin, it runs only callbacks of that tracker, its descendants and their cursors. Closing a
-//!    tracker thus never waits for the callback of an unrelated one.
+//! 1. A thread takes a pin only while the tracker cannot finish closing: under the lock of a parent at which one of the
+//!    tracker's requests is registered, under the lock of the list in `abandoned.rs`, or while the thread has pinned a
+//!    child of the tracker.
+//! 2. While a thread holds a pin, it runs only callbacks of the pinned tracker, its descendants and their cursors.
+//!    Closing a tracker thus never waits for the callback of an unrelated one.
 //! 3. A thread drops its pointer and decrements `pins` in one critical section of the root's lock, under which the
 //!    closing thread also reads `pins`.
 
@@ -43,8 +44,8 @@ impl Deref for Access<'_> {
     }
 }
 
-/// The pointer to a request that its creator holds, which needs no pin. It must not outlive the creator's call to the
-/// tracker, or the creator's pointer to the tracker.
+/// The pointer through which a request's creator uses the request without a pin. This pointer must not outlive the
+/// creator's call to the tracker, or the creator's pointer to the tracker.
 pub(in crate::usage) struct OwnRequest(Shared<Request>);
 
 impl OwnRequest {
@@ -57,7 +58,7 @@ impl OwnRequest {
         Access(&self.0)
     }
 
-    /// Returns a pointer to store in a level's `Waiters`. A thread that finds it there needs a pin to get an
+    /// Returns a pointer to store in a level's `Waiters`. A thread that finds the request there needs a pin to get an
     /// [`Access`].
     pub fn share(&self) -> Shared<Request> {
         self.0.clone()
@@ -90,9 +91,9 @@ impl Drop for PinFrame {
 }
 
 impl Shared<Usage> {
-    /// Pins the tracker where `request` was made, releases this tracker's lock, and runs `work` on the request. It then
-    /// runs the wake-ups of the request's levels below this one. The returned `Wakeups` are for this tracker and its
-    /// parents.
+    /// Pins the tracker where `request` was made, releases this tracker's lock, and runs `work` on the request.
+    /// Afterwards, runs the wake-ups from the pinned tracker up to, but not including, this tracker. The returned
+    /// `Wakeups` are for this tracker and its parents.
     pub(super) fn with_origin_pinned<T>(
         &self,
         locked: MutexGuard<'_, Locked>,
@@ -105,9 +106,9 @@ impl Shared<Usage> {
         self.run_pinned(pinned, move || work(Access(&request)), Shared::run_wakeups_here)
     }
 
-    /// Runs `work` while `pinned`, the result of `pin`, is held. It then runs the wake-ups from that level up to, but
-    /// not including, this one, pinning each parent before it unpins the child. `work` must drop its own pointers to
-    /// those levels before it returns.
+    /// Runs `work` while `pinned`, the result of `pin`, is held. Afterwards, runs the wake-ups from the pinned level up
+    /// to, but not including, this tracker, pinning each parent before it unpins the child. `work` must drop its own
+    /// pointers to those levels before it returns.
     pub(in crate::usage) fn run_pinned<T>(
         &self,
         pinned: Option<Shared<Usage>>,
@@ -138,7 +139,8 @@ impl Shared<Usage> {
 
     fn unpin(&self, level: Shared<Usage>) {
         // The root's lock keeps a thread in `wait_until_unpinned` from continuing before our pointer is gone.
-        // Otherwise, the broker could free the allocator, and this thread would then use it to free the tracker.
+        // Otherwise, the broker could free the allocator, and this thread would then use that allocator to free the
+        // tracker.
         let locked = self.root().lock();
         let pins = level.pins.fetch_sub(1, Relaxed);
         debug_assert!(pins > 0, "each pin is released once");
@@ -157,7 +159,7 @@ impl Shared<Usage> {
     }
 
     /// Applies `change` under the tracker's lock. If the tracker is then closed and has no children or cursors, this
-    /// waits until other threads have released their pins on it and on its reserve pool.
+    /// waits until other threads have released their pins on the tracker and on its reserve pool.
     pub(in crate::usage) fn wait_until_unpinned(&self, change: impl FnOnce(&mut Locked)) {
         let mut locked = self.lock();
         change(&mut locked);

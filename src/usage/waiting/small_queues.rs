@@ -1,7 +1,7 @@
 //! Exempts small queues from waiting while bytes are set aside for a large reservation.
 //!
 //! A queue that carries only heartbeats or replies should not suffer the latency of a neighbour's huge message. A child
-//! that uses very little memory may therefore keep reserving. Thousands of them could still starve the large
+//! that uses very little memory may therefore keep reserving. Thousands of such children could still starve the large
 //! reservation, so their total is capped. Each child counts with its peak usage rather than with the sum of its
 //! reservations, so that it can reserve and release the same few bytes any number of times.
 //!
@@ -17,7 +17,8 @@ const ONE_QUEUE_DIVISOR: i64 = 256;
 /// All small queues together may take the parent's limit divided by this number.
 const ALL_QUEUES_DIVISOR: i64 = 16;
 
-/// The tracker at which a reservation was made, and its usage, from which a parent decides whether it is a small queue.
+/// The tracker at which a reservation was made, and its usage. A parent uses these to decide whether that tracker is a
+/// small queue.
 #[derive(Clone, Copy)]
 pub(in crate::usage) struct ChildUsage<'a> {
     pub child: &'a Usage,
@@ -53,8 +54,8 @@ pub(super) fn is_small(child_usage: ChildUsage, limit: i64) -> bool {
 /// The memory that small queues have taken since the current first reservation reached the front of the line.
 #[derive(Default)]
 pub(super) struct SmallQueues {
-    /// A unique number that tags the children's peaks, so that those recorded for an earlier reservation are ignored.
-    /// It is 0 until the first peak is recorded.
+    /// A unique number that tags the children's peaks, so that peaks recorded for an earlier reservation are ignored.
+    /// The number is 0 until the first peak is recorded.
     generation: u64,
     bytes: i64,
 }

@@ -33,7 +33,8 @@ impl<T> Node<T> {
         Box::try_new_in(node, heap.clone()).map_err(|_| Error::NoMemory)
     }
 
-    /// Returns the node's heap priority. Hashing the ticket makes it pseudo-random, which keeps the tree balanced.
+    /// Returns the node's heap priority. Hashing the ticket makes the priority pseudo-random, which keeps the tree
+    /// balanced.
     fn priority(&self) -> u64 {
         foldhash::quality::FixedState::default().hash_one(self.ticket)
     }
@@ -190,8 +191,8 @@ impl<T> Treap<T> {
     }
 }
 
-/// A list of removed nodes, which are freed when it is dropped. It links the nodes to each other, so it never
-/// allocates.
+/// A list of removed nodes, which are freed when the list is dropped. The list links the nodes to each other, so it
+/// never allocates.
 pub(in crate::usage) struct Removed<T>(Treap<T>);
 
 impl<T> Default for Removed<T> {

@@ -1,9 +1,9 @@
 //! The requests that are registered at one tracker, and the choice of which one to retry next.
 //!
-//! A request can be blocked by any level, but only a release at that level can help it. It is therefore queued only
-//! there, although it is registered at all of its levels. `update` selects the oldest queued request that can proceed,
-//! subject to `fairness.rs`. If there is none, it computes the usage at which that can change, which becomes the
-//! counter's lower bound. The tracker's lock guards all of this state.
+//! A request can be blocked by any level, but only a release at the blocking level can help it. The request is
+//! therefore queued only there, although it is registered at all of its levels. `update` selects the oldest queued
+//! request that can proceed, subject to `fairness.rs`. If no request can proceed, `update` computes the usage at which
+//! that can change, and this usage becomes the counter's lower bound. The tracker's lock guards all of this state.
 //!
 //! # Invariants
 //! 1. After `update`, one of three things is true: it has selected a request; a woken thread is about to run the
@@ -28,7 +28,7 @@ use crate::usage::counter::percent::{NEVER, lowest_usage_at, percent_of};
 use std::time::Duration;
 
 /// A context switch costs more than handling a message. So during its first 10 ms of sleep, a thread is woken only once
-/// 1/64 of the limit is free, which lets it publish many messages before it blocks again.
+/// 1/64 of the limit is free, which lets the thread publish many messages before it blocks again.
 const COALESCING_DIVISOR: i64 = 64;
 
 /// The result of `Waiters::update`.
@@ -40,8 +40,8 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Returns a plan that no release has to trigger again, because no request waits or another `update` will follow
-    /// anyway.
+    /// Returns a plan in which no release triggers another `update`. Use it when no request waits, or when another
+    /// `update` will follow anyway.
     pub fn without_lower_bound(usage: i64, next: Option<u64>) -> Plan {
         Plan { lower_bound: (-NEVER).min(usage), next }
     }
@@ -51,7 +51,7 @@ pub(in crate::usage) struct Waiters {
     pub requests: Treap<Shared<Request>>,
     pub fairness: Fairness,
     /// The ticket of a request whose thread has been woken, but has not run yet. To avoid a thundering herd, no other
-    /// thread is woken meanwhile. That thread wakes the next one if enough memory is left.
+    /// thread is woken meanwhile. Once the woken thread runs, it wakes the next one if enough memory is left.
     pub waking: Option<u64>,
     /// Whether a request would fit but the bytes are set aside, so that the tracker needs periodic checks for a stall.
     pub wants_alarm: bool,
@@ -172,8 +172,8 @@ impl Waiters {
             || !request.is_sleeper() && !self.blocks_callback_requests(limit, timing)
     }
 
-    /// Whether setting aside also blocks requests with a callback. They cannot check for a stall themselves, so this
-    /// normally requires ticks, a sleeping thread or a future to do it for them.
+    /// Whether setting aside also blocks requests with a callback. Such requests cannot check for a stall themselves,
+    /// so they are normally blocked only if ticks, a sleeping thread or a future will make that check.
     fn blocks_callback_requests(&self, limit: i64, timing: Timing) -> bool {
         timing.has_ticks
             || self.has(SLEEPER | FUTURE)
@@ -184,9 +184,9 @@ impl Waiters {
                 .is_some_and(|first| first.blocks_callback_requests_without_timer(limit))
     }
 
-    /// Applies the fairness rules at this exact usage, and selects the next request to retry or else the lower bound.
-    /// `refused` is the size of a reservation that has just failed. The caller holds the tracker's and the counter's
-    /// lock.
+    /// Applies the fairness rules at this exact usage, and selects the next request to retry. If no request can
+    /// proceed, computes the lower bound instead. `refused` is the size of a reservation that has just failed. The
+    /// caller holds the tracker's and the counter's lock.
     pub(super) fn update(
         &mut self,
         usage: i64,
@@ -284,8 +284,8 @@ impl Waiters {
         } else if self.fairness.first.as_ref().is_none_or(|first| first.place != place)
             && let Some(node) = self.requests.oldest(|keys| keys.place <= place)
         {
-            // An older request that moves here from another level can displace the first one. That is neither a stall
-            // nor a cancellation, so it must not start a cooldown.
+            // An older request that moves here from another level can displace the first reservation in line. That is
+            // neither a stall nor a cancellation, so it must not start a cooldown.
             let is_displaced = self.fairness.first.as_ref().is_some_and(|first| self.is_queued(first.ticket));
             match &mut self.fairness.first {
                 Some(first) if is_displaced => first.blocked_others_for = Duration::ZERO,
@@ -297,7 +297,8 @@ impl Waiters {
         }
     }
 
-    /// Returns the first reservation in line if it fits, or else the oldest request that fits and may overtake it.
+    /// Returns the first reservation in line if it fits. Otherwise, returns the oldest request that fits and may
+    /// overtake that reservation.
     fn next_in_line(&self, free: i64, counter: &Counter, timing: Timing) -> Option<&Node<Shared<Request>>> {
         if self.requests.merged().need > free {
             return None;

@@ -8,9 +8,9 @@
 //! # Invariants
 //! 1. A call finishes its accounting at all levels before it runs any callback. Until then, a level with pending work
 //!    stays out of bounds, and the call carries a [`Wakeups`] value that it must pass to `run_wakeups`.
-//! 2. A tracker has at most one notifier. Other threads, and calls from its own callbacks, only tell the groups, update
-//!    the bounds and return. The notifier gives up its role and checks for more work in one critical section of the
-//!    tracker's lock, so it cannot miss what they have left.
+//! 2. A tracker has at most one notifier. Other threads, and calls from the notifier's own callbacks, only tell the
+//!    groups, update the bounds and return. The notifier gives up its role and checks for more work in one critical
+//!    section of the tracker's lock, so it cannot miss work that those calls have left.
 
 use super::callback::call_host;
 use super::keys::ADMIT;
@@ -31,8 +31,8 @@ pub(in crate::usage) struct Snapshot {
 }
 
 impl Shared<Usage> {
-    /// If `wakeups` says so, runs the wake-ups of this tracker and all parents. That runs the broker's callbacks, so
-    /// the caller must hold no lock.
+    /// Runs the wake-ups of this tracker and all parents if `wakeups` is `Needed`. The wake-ups run the broker's
+    /// callbacks, so the caller must hold no lock.
     #[inline(always)]
     pub(crate) fn run_wakeups(&self, wakeups: Wakeups) {
         if wakeups == Wakeups::Needed {
@@ -47,11 +47,11 @@ impl Shared<Usage> {
         self.path().for_each(|level| _ = level.run_wakeups_here());
     }
 
-    /// Runs the wake-ups of this level alone. Returns whether its parents now need theirs, for example after a grant.
+    /// Runs the wake-ups of this level alone. Returns whether the parents' wake-ups now have to run too, for example
+    /// after a grant.
     pub(in crate::usage) fn run_wakeups_here(&self) -> Wakeups {
         let (counter, mut for_parents) = (&self.counter, Wakeups::NotNeeded);
-        // Under ThreadSanitizer, allocate no shards, because it could not see the order of calls that use different
-        // ones.
+        // Allocate no shards under ThreadSanitizer, which could not see the order of calls that use different shards.
         if counter.is_contended.load(Relaxed)
             && counter.is_contended.swap(false, Relaxed)
             && !tsan::is_active()
@@ -64,8 +64,8 @@ impl Shared<Usage> {
         }
         let mut locked = self.lock();
         loop {
-            // Tell the groups before updating the bounds. Once those are valid, the thread that queued the request sees
-            // no need for wake-ups, so nobody else would announce it.
+            // Tell the groups before updating the bounds. Once the bounds are valid, the thread that queued the request
+            // sees no need for wake-ups, so nobody else would announce the request.
             while std::mem::take(&mut locked.has_unannounced_request) {
                 drop(locked);
                 self.announce_request();
@@ -130,9 +130,9 @@ impl Shared<Usage> {
         let (ending, wakeups) =
             self.with_origin_pinned(locked, request, |request| request.attempt(Some(self)));
         let mut locked = self.lock();
-        // While `waking` is set, no other sleeping thread is woken here. Leave it set only if the thread was really
-        // asleep, because it then clears the field as soon as it runs. A thread that was awake may be inside a slow
-        // callback, and would hold up all the others.
+        // While `waking` is set, no other sleeping thread is woken here. Leave the field set only if the request's
+        // thread was really asleep, because that thread then clears the field as soon as it runs. A thread that was
+        // awake may be inside a slow callback, and would hold up all the others.
         if ending != EndResult::WokeThread
             && let Some(waiters) = locked.waiters.get_mut()
         {
@@ -162,7 +162,8 @@ impl Shared<Usage> {
         wakeups
     }
 
-    /// Checks this level for a stall, and records that the broker calls `tick`, on which the level relies from now on.
+    /// Checks this level for a stall, and records that the broker calls `tick`. From now on, the level relies on
+    /// further ticks.
     pub(in crate::usage) fn tick_level(&self) -> Wakeups {
         let mut locked = self.lock();
         locked.has_ticks = true;
@@ -177,9 +178,10 @@ impl Shared<Usage> {
 }
 
 impl Usage {
-    /// Updates the levels whose wake-ups this thread has yet to run, before it enters a callback. The callback may read
-    /// their percentages. It may also wait for a sleeping thread that this one has yet to wake, and then both would
-    /// hang. So this sets a sleeping thread's alarm, which makes that thread run the wake-ups itself within 10 ms.
+    /// Prepares for a callback by updating the levels whose wake-ups the current thread has yet to run, because the
+    /// callback may read their percentages. The callback may also wait for a sleeping thread that the current thread
+    /// has yet to wake, and then both threads would hang. To prevent that, this method sets a sleeping thread's alarm,
+    /// which makes that thread run the wake-ups itself within 10 ms.
     pub(super) fn before_callback(&self) -> Wakeups {
         let mut wakeups = Wakeups::NotNeeded;
         for level in self.levels().filter(|level| level.counter.needs_wakeups()) {
@@ -193,9 +195,9 @@ impl Usage {
         wakeups
     }
 
-    /// Brings the fairness state and the cached percentage up to date, for a caller that cannot run callbacks yet. It
-    /// leaves the bounds invalid, so that the next `run_wakeups` does any work that was found. `refused` is the size of
-    /// a reservation that has just failed.
+    /// Brings the fairness state and the cached percentage up to date, for a caller that cannot run callbacks yet. The
+    /// bounds are left invalid, so that the next `run_wakeups` does any work that was found. `refused` is the size of a
+    /// reservation that has just failed.
     pub(in crate::usage) fn update_and_invalidate(
         &self,
         locked: &mut Locked,

@@ -9,7 +9,7 @@ use crate::sync::{AtomicU64, Mutex};
 use crate::usage::counter::{CAPACITY, LARGEST_CHANGE};
 use std::sync::Arc;
 
-/// Counts as `layout.rs` describes it for bindings. Returns whether the percentage has changed.
+/// Counts a change in the way that `layout.rs` prescribes for bindings. Returns whether the percentage has changed.
 fn count_in_binding(usage: &Shared<Usage>, change: i64) -> bool {
     let counter = &usage.counter;
     let unit = counter.unit.load(Acquire);
@@ -28,8 +28,9 @@ fn count_in_binding(usage: &Shared<Usage>, change: i64) -> bool {
     (suits_shard || !is_within) && usage.follow(total, change, false)
 }
 
-/// Two threads count as a binding does, and publish each change of the percentage. One of them then runs `call`, which
-/// reports no change, but may update the bounds before the other thread has checked them.
+/// Two threads count as a binding does, and publish each change of the percentage. One of them then runs `call`. That
+/// function does not report a change of the percentage, but may update the bounds before the other thread has checked
+/// them.
 fn bindings_publish(
     preemptions: usize,
     limit: i64,
@@ -98,9 +99,9 @@ fn java_notices_a_limit_that_is_lowered_during_a_count() {
     });
 }
 
-/// Models Java's `close` while another thread raises the limit that blocks a request, at the parent or at the tracker
-/// itself. The tracker has a child that is not freed, so the native `close` does not wait for pins, and `clear_closed`
-/// has to.
+/// Models Java's `close` while another thread raises the limit that blocks a request. That limit is either the parent's
+/// or the tracker's own. The tracker has a child that is not freed, so the native `close` does not wait for pins, and
+/// `clear_closed` has to wait for them instead.
 #[test]
 fn a_closed_tracker_is_cleared_while_its_request_is_tried() {
     for limits in [[4, 0], [0, 4]] {

@@ -53,7 +53,7 @@ fn two_threads_allocate_the_shards() {
     });
 }
 
-/// The usage stays below 10 %, while the precharge takes `total` above that.
+/// The usage stays below 10 %, while the precharge takes `total` above 10 %.
 #[test]
 fn precharge_is_not_mistaken_for_usage() {
     model(2, || {
@@ -148,8 +148,8 @@ fn only_one_request_is_admitted_beyond_the_limit() {
     });
 }
 
-/// Another thread keeps releasing bytes into a shard, while this one puts the usage above the limit in each of three
-/// ways.
+/// Another thread keeps releasing bytes into a shard, while the main thread puts the usage above the limit in each of
+/// three ways.
 #[test]
 fn no_precharge_can_be_reserved_once_the_limit_is_exceeded() {
     let calls: [fn(&Shared<Usage>); 3] = [

@@ -32,7 +32,8 @@ fn two_pages_leave_the_last_memory() {
     });
 }
 
-/// One thread abandons bytes while another cancels the request that waits for them, and both then try to release them.
+/// One thread abandons bytes while another cancels the request that waits for them. Both threads then try to release
+/// the 4 abandoned bytes, so the usage must fall from 10 to exactly 6.
 #[test]
 fn abandoned_bytes_are_released_once() {
     model(1, || {
@@ -53,7 +54,8 @@ fn abandoned_bytes_are_released_once() {
     });
 }
 
-/// One thread abandons bytes at a tenant that is already on the root's list, while a tick takes the tenant off it.
+/// One thread abandons bytes at a tenant that is already on the root's list, while a tick takes the tenant off the
+/// list. After one more tick, all 3 abandoned bytes must have been released.
 #[test]
 fn abandoned_bytes_are_found_by_the_next_tick() {
     model(2, || {
@@ -72,8 +74,8 @@ fn abandoned_bytes_are_found_by_the_next_tick() {
     });
 }
 
-/// Both threads race to allocate the tracker's `Waiters`, and one of them also calls `trim`, which frees them if they
-/// are empty.
+/// Both threads race to allocate the tracker's `Waiters`, and one thread also calls `trim`, which frees the `Waiters`
+/// if they are empty.
 #[test]
 fn a_trim_loses_no_request() {
     model(2, || {

@@ -1,6 +1,7 @@
 //! Models of futures, and of the timer that wakes them to check for a stall.
 //!
-//! A future that is polled during a model is a real one. The others only wait, so their `Pending` request is enough.
+//! A model uses a real future only if it polls that future. A future that only waits is represented by its `Pending`
+//! request.
 
 use super::*;
 use crate::sync::AtomicU64;
@@ -19,14 +20,15 @@ impl std::task::Wake for Task {
     }
 }
 
-/// The future of `acquire_owned`, and then its reservation. Dropping it releases the bytes.
+/// Holds the future that `acquire_owned` returns and, once that future completes, the reservation. Dropping this struct
+/// releases the bytes.
 struct Acquisition {
     future: Pin<Box<dyn Future<Output = std::result::Result<Reservation<'static>, AcquireError>>>>,
     reservation: Option<Reservation<'static>>,
 }
 
 impl Acquisition {
-    /// Polls a new future once, which must leave it waiting.
+    /// Creates a future, polls it once, and asserts that it is still waiting.
     fn start(usage: &Shared<Usage>, bytes: u64, waker: &Waker) -> Acquisition {
         let mut started = Acquisition { future: Box::pin(usage.acquire_owned(bytes)), reservation: None };
         assert!(!started.poll(waker));
@@ -57,7 +59,8 @@ fn a_future_that_moves_to_another_task_sees_its_outcome_or_is_woken() {
     });
 }
 
-/// One thread releases bytes that get set aside and runs the timer, while the other drops the last future.
+/// One thread releases bytes, which get set aside, and then runs the timer. Meanwhile, the other thread drops the last
+/// future. The timer must have no tracker left afterwards.
 #[test]
 fn the_timer_keeps_no_tracker_without_futures() {
     model(1, || {
@@ -76,7 +79,7 @@ fn the_timer_keeps_no_tracker_without_futures() {
     });
 }
 
-/// This test has only one thread. It is a loom model because only those builds let a test drive the timer itself.
+/// This test has only one thread. It is a loom model because only loom builds let a test drive the timer itself.
 #[test]
 fn the_timer_wakes_twice_as_many_futures_each_time() {
     model(1, || {
@@ -92,7 +95,8 @@ fn the_timer_wakes_twice_as_many_futures_each_time() {
     });
 }
 
-/// Another thread takes the free bytes for a moment, while the future that the timer woke is being polled.
+/// Another thread takes the free bytes for a moment, while the future that the timer woke is being polled. The timer
+/// must still wake that future a second time.
 #[test]
 fn a_future_that_was_polled_is_woken_again() {
     model(1, || {
@@ -117,7 +121,7 @@ fn a_future_that_was_polled_is_woken_again() {
     });
 }
 
-/// Returns a full tracker with a limit of 10 bytes, and the waiting requests of futures with these sizes.
+/// Returns a full tracker with a limit of 10 bytes, and one waiting future's request for each size in `sizes`.
 fn waiting_futures<const N: usize>(sizes: [i64; N], task: &Arc<Task>) -> (Shared<Usage>, [Pending; N]) {
     let usage = tracker(10, None);
     usage.change(10);
@@ -126,7 +130,7 @@ fn waiting_futures<const N: usize>(sizes: [i64; N], task: &Arc<Task>) -> (Shared
     (usage, futures)
 }
 
-/// The first future is dropped before, during or after its grant.
+/// The first future is dropped before, during or after its grant. The second future must be granted in every case.
 #[test]
 fn a_future_that_leaves_makes_way_for_the_next_one() {
     model(2, || {
@@ -158,7 +162,7 @@ fn all_futures_that_fit_are_granted_and_woken() {
 }
 
 /// The timer finds nothing to do and stops, while another thread releases bytes that get set aside for the large
-/// future.
+/// future. The timer must be running afterwards.
 #[test]
 fn the_timer_stops_while_no_future_fits_and_starts_again() {
     model(2, || {

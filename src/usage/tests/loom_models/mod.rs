@@ -15,7 +15,8 @@ use loom::thread::{self, JoinHandle};
 /// With this limit, a tracker's shards take changes of up to 5 bytes.
 const BIG: i64 = 90;
 
-/// Runs `body` in all interleavings with up to this many preemptions. `LOOM_MAX_PREEMPTIONS` overrides the number.
+/// Runs `body` in all interleavings with up to the given number of preemptions. `LOOM_MAX_PREEMPTIONS` overrides the
+/// number.
 fn model(preemptions: usize, body: impl Fn() + Send + Sync + 'static) {
     let mut builder = loom::model::Builder::new();
     builder.preemption_bound = builder.preemption_bound.or(Some(preemptions));
@@ -52,7 +53,8 @@ fn spawn(
     thread::spawn(move || on(number, || part(&usage)))
 }
 
-/// Advances the clock by a second whenever it is read, so that every short timeout has expired when it is checked.
+/// Makes the clock advance by a second on every read, so that every short timeout has expired by the time it is
+/// checked.
 fn let_time_run() {
     TICK.set(Duration::from_secs(1));
 }
