@@ -34,8 +34,8 @@ final class CallbackPool {
     }
 
     /**
-     * Runs the task on a pool thread. The task must throw nothing but a {@code VirtualMachineError}, because anything
-     * else would kill a thread that the pool still counts.
+     * Runs the task on a pool thread. The only throwable that may escape from the task is a
+     * {@code VirtualMachineError}. Any other would kill a thread that the pool still counts.
      */
     synchronized void execute(Runnable task) {
         if (tasks.size() >= idleThreads && threads < maxThreads) {
@@ -64,8 +64,8 @@ final class CallbackPool {
             task.run();
             Daemons.reset(Thread.currentThread(), threadName);
         } catch (VirtualMachineError e) {
-            // Survive a full heap or a stack overflow: `threads` still counts this thread, so it would never be
-            // replaced.
+            // Keep this thread alive after a full heap or a stack overflow. If it died, `threads` would still count it,
+            // so the pool would never start a replacement.
         }
         return true;
     }

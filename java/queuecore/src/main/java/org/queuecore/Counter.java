@@ -33,11 +33,11 @@ package org.queuecore;
  *
  * <ol>
  * <li>In sharded mode, try to apply a small change to this CPU's shard with one compare-and-set. If that succeeds, the
- *     change is counted. Read {@code unit} again, and call {@link Native#checkWords} only if it differs.
+ *     change is counted. Read {@code unit} again, and call {@link Native#checkWords} only if the value has changed.
  * <li>Otherwise, add the change to {@code total} atomically.
- * <li>After changing {@code total}, call {@link Native#follow} if {@code total} is out of bounds, if step 1 was tried
- *     and failed, or if {@code countdown} has reached 0, which means that the library's periodic <i>rebalance</i> is
- *     due. Otherwise, just decrement {@code countdown}.
+ * <li>After changing {@code total}, call {@link Native#follow} in any of three cases: {@code total} is out of bounds,
+ *     step 1 was tried and failed, or {@code countdown} has reached 0. The last case means that the library's periodic
+ *     <i>rebalance</i> is due. If none of the three applies, just decrement {@code countdown}.
  * </ol>
  *
  * <h2>Invariants</h2>
@@ -46,8 +46,8 @@ package org.queuecore;
  * <li>Java writes only the shards, {@code total} and {@code countdown}. Only the library moves precharge between
  *     {@code total} and the shards, or changes the mode and the bounds.
  * <li>Every load has at least acquire ordering, so the loads take effect in the order in which they are written here.
- * <li>A thread that moves {@code total} out of bounds calls the library, because a wake-up may depend on it. The other
- *     calls in step 3 only improve performance.
+ * <li>A thread that moves {@code total} out of bounds calls the library, because a wake-up may depend on that call. The
+ *     other calls in step 3 only improve performance.
  * </ol>
  *
  * <p>Do not put helper methods between the fast paths and {@link Memory}. The JIT compiler inlines 15 calls deep, and
@@ -96,7 +96,7 @@ final class Counter {
     /**
      * False only if the usage has never reached the limit, in which case {@link #isFull} need not read native memory. A
      * thread that reaches the limit in {@link #add} or {@link #setLimit} sets the flag before it returns. Native code
-     * cannot set it, so Java does so in advance of anything that lets native code change the usage: making a
+     * cannot set the flag, so Java also sets it before any operation that lets native code change the usage: making a
      * reservation, or creating a child. The flag is never cleared.
      */
     private volatile boolean mayBeFull;
@@ -127,8 +127,9 @@ final class Counter {
     }
 
     /**
-     * Adds {@code bytes}, which may be negative, to this tracker but not to its ancestors. Any thread may call it. Once
-     * the bytes are counted, it suppresses stack and heap errors, so that the caller still updates the ancestors.
+     * Adds {@code bytes}, which may be negative, to this tracker but not to its ancestors. Any thread may call this
+     * method. Once the bytes are counted, the method suppresses stack and heap errors, so that the caller still updates
+     * the ancestors.
      *
      * @return whether the percentage has changed, if {@link UsageTracker#watchPercent} is on
      */
@@ -151,9 +152,9 @@ final class Counter {
                 try {
                     return Memory.getLong(tracker + UNIT) != unit && Native.checkWords(tracker);
                 } catch (VirtualMachineError e) {
-                    // The ancestors must still count the change. If the stack has overflowed during the very race
-                    // above, the released bytes stay counted until the shards are next drained, which may never happen
-                    // if the tracker stays full.
+                    // The ancestors must still count the change. If a stack overflow coincided with the race described
+                    // above, the released bytes stay counted until the shards are next drained. A tracker that stays
+                    // full may never drain them.
                     return false;
                 }
             }
@@ -178,16 +179,18 @@ final class Counter {
             return follow(tracker, total, bytes);
         } catch (VirtualMachineError e) {
             // This tracker has counted the bytes, so return normally to let the ancestors count them too. A wake-up
-            // that was due is only delayed: `total` stays out of bounds, so its next change or a Waiter's next tick
-            // runs it, and the periodic sweep in Notices completes `whenBelow` futures. Until then, the shards stay in
-            // use, so reservations can take their precharge even if this change has exceeded the limit.
+            // that was due is only delayed: `total` stays out of bounds, so the next change to `total` or a Waiter's
+            // next tick performs the wake-up. The periodic sweep in Notices completes `whenBelow` futures. Until the
+            // delayed wake-up, the shards stay in use, so reservations can take their precharge even if this change has
+            // exceeded the limit.
             return false;
         }
     }
 
     /**
      * Runs the native slow path after a change of {@code total}, and returns whether the percentage has changed. The
-     * native call also reports this thread's CPU, which Java cannot query, so it is cached for choosing a shard.
+     * native call also reports this thread's CPU, which Java cannot query. The CPU number is cached for choosing a
+     * shard.
      */
     private static boolean follow(long tracker, long total, long bytes) {
         int cpu = Native.follow(tracker, total, bytes, false);
@@ -201,7 +204,8 @@ final class Counter {
             return false;
         }
         long tracker = Memory.aligned(address);
-        // The lowest bit of `percent` is set in sharded mode, which implies that the usage is below the limit.
+        // The lowest bit of `percent` is set in sharded mode. In that mode, the usage is below the limit, apart from
+        // increases that have not returned yet.
         return (Memory.getInt(tracker + PERCENT) & 1) == 0 && Memory.getLong(tracker + TOTAL) >= Memory.getLong(tracker + LIMIT);
     }
 
@@ -247,9 +251,9 @@ final class Counter {
     }
 
     /**
-     * Returns the exact usage, or -1 if the caller has to make a JNI call instead. That call is needed in sharded mode,
-     * and also if the library has not yet registered {@code threshold}, so that it can size the shards to stay clear of
-     * that percentage.
+     * Returns the exact usage, or -1 if the caller has to make a JNI call instead. The JNI call is needed in sharded
+     * mode. It is also needed while {@code threshold} is missing from the library's record of queried percentages. The
+     * library uses that record to size the shards so that they stay clear of those percentages.
      *
      * @param threshold the argument of {@link #isBelow}, or 0 when called from {@link #percent}
      */

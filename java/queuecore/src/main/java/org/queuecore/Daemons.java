@@ -46,7 +46,7 @@ final class Daemons {
         return group;
     }
 
-    /** Resets the thread properties that may have been inherited from its creator or changed by a callback. */
+    /** Resets the properties that a thread may have inherited from its creator, or that a callback may have changed. */
     static void reset(Thread thread, String name) {
         try {
             thread.setName(name);

@@ -18,27 +18,27 @@ package org.queuecore;
  *     reachable, so that not even a finalizer can still use it. The other callers of {@code Native.free} free trackers
  *     that no other Java code has seen: the scratch trackers of {@link Counter} and {@link Preload}, and a tracker
  *     whose constructor fails before it has registered the action.
- * <li><b>Every access outside the cleaning action keeps the {@code UsageTracker} reachable.</b> Running one of its
- *     methods is not enough, because the JVM may collect {@code this} as soon as the method has loaded the address.
- *     Each access is therefore followed by {@code Reference.reachabilityFence(this)}, or by a fence on the parent when
- *     the constructor creates a child. There are two exceptions. {@code setLimit} and {@code setPercentStep} are
- *     {@code synchronized}, and an object stays reachable while its monitor is held. {@code whenBelow} calls
- *     {@link Native#notifyBelow} with a {@link Notice}, which refers to the tracker and, as a JNI argument, is
- *     reachable throughout the call.
+ * <li><b>Every access outside the cleaning action keeps the {@code UsageTracker} reachable.</b> Running one of the
+ *     tracker's methods is not enough, because the JVM may collect {@code this} as soon as the method has loaded the
+ *     address. Each access is therefore followed by {@code Reference.reachabilityFence(this)}, or by a fence on the
+ *     parent when the constructor creates a child. There are two exceptions. {@code setLimit} and
+ *     {@code setPercentStep} are {@code synchronized}, and an object stays reachable while its monitor is held.
+ *     {@code whenBelow} calls {@link Native#notifyBelow} with a {@link Notice}, which refers to the tracker and, as a
+ *     JNI argument, is reachable throughout the call.
  * <li><b>Helpers use the address only during such an access.</b> {@code Counter}, {@link Waiter}, {@link UsageStats}
- *     and this class use it only when a {@code UsageTracker} method or the cleaning action calls them. Code that runs
- *     later holds the {@code UsageTracker} itself: a {@code Notice} goes through its methods, and the callback that
- *     cancels a {@code whenBelow} request ends with a fence of its own.
+ *     and this class use the address only when a {@code UsageTracker} method or the cleaning action calls them. Code
+ *     that runs later holds the {@code UsageTracker} itself: a {@code Notice} calls the tracker's methods, and the
+ *     callback that cancels a {@code whenBelow} request ends with a fence of its own.
  * <li><b>Ancestors and shards live at least as long as the tracker.</b> A native child owns a reference to its native
- *     parent. Walking up the tree is thus safe even in a cleaning action, although the parent's action may have run
- *     first, and in a constructor that fails after its fence. A thread that grants a child's request from a parent
- *     holds a native reference of its own ({@code src/usage/waiting/pin.rs}). The shards are allocated at most once,
- *     and are freed only with their tracker.
+ *     parent. Walking up the tree is thus safe in a cleaning action, even if the parent's action has run first. The
+ *     walk is also safe in a constructor that fails after its fence. A thread that grants a child's request from a
+ *     parent holds a native reference of its own ({@code src/usage/waiting/pin.rs}). The shards are allocated at most
+ *     once, and are freed only with their tracker.
  * </ol>
  *
  * <p>A new method that uses the address, the {@code Counter} or this class must end with a fence too. This class must
- * never refer to the {@code UsageTracker}, because the cleaning action holds the {@code Lifetime}, so the tracker would
- * never become unreachable.
+ * never refer to the {@code UsageTracker}: the cleaning action holds the {@code Lifetime}, so such a reference would
+ * keep the tracker reachable forever.
  *
  * <h2>Why a closed tracker leaves no bytes in its ancestors</h2>
  *
@@ -47,8 +47,8 @@ package org.queuecore;
  * threads from subtracting the same bytes.
  *
  * <ol>
- * <li>A tracker is <i>detached</i> once it is closed and all of its children are detached. The thread that detaches it
- *     clears it before going on to the parent. Otherwise, a thread that closes the parent could subtract the child's
+ * <li>A tracker is <i>detached</i> once it is closed and all of its children are detached. The detaching thread clears
+ *     the tracker before going on to the parent. Otherwise, a thread that closes the parent could subtract the child's
  *     bytes a second time.
  * <li>A change that has started is applied to all ancestors, whether or not they are detached. So whenever no call is
  *     in progress, a parent counts exactly the usage of each child. The exception is a stack overflow between two
@@ -94,9 +94,9 @@ final class Lifetime {
     }
 
     /**
-     * Closes the tracker. If no child is still attached, it also detaches the tracker, and every closed ancestor that
-     * was only waiting for that. Any thread may call it, repeatedly. The caller must keep the native tracker from being
-     * freed, which protects the ancestors as well.
+     * Closes the tracker. If no child is still attached, this method also detaches the tracker, and then each closed
+     * ancestor that is left without attached children. Any thread may call this method, repeatedly. The caller must
+     * keep the native tracker from being freed, which protects the ancestors as well.
      */
     void close() {
         if (closeThisLevel() && parent != null) {
@@ -105,8 +105,9 @@ final class Lifetime {
     }
 
     /**
-     * Undoes {@link #addChild}, and detaches this tracker and its ancestors if they are closed and were only waiting
-     * for that child. The native child must still exist, because it keeps these trackers from being freed.
+     * Undoes {@link #addChild}. If this tracker is closed and has no attached child left, it is detached, and the same
+     * rule is applied to each ancestor in turn. The native child must still exist, because it keeps these trackers from
+     * being freed.
      */
     void removeChild() {
         Lifetime level = this;
@@ -138,9 +139,9 @@ final class Lifetime {
     }
 
     /**
-     * Subtracts any bytes that the calling thread counted while another thread was closing the tracker. Call it after
-     * every operation that can change the usage. Detached ancestors are cleared as well, because the closing thread may
-     * have cleared one when this thread's change had reached only some of the levels.
+     * Subtracts any bytes that the calling thread counted while another thread was closing the tracker. Call this
+     * method after every operation that can change the usage. Detached ancestors are cleared as well, because the
+     * closing thread may have cleared an ancestor when this thread's change had reached only some of the levels.
      */
     void clearIfDetached() {
         for (Lifetime level = this; level != null && level.isDetached; level = level.parent) {

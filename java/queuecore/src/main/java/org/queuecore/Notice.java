@@ -3,9 +3,9 @@ package org.queuecore;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A low-watermark notification: the request behind one {@link UsageTracker#whenBelow} future. {@link Notices} passes it
- * to a pool thread, which calls {@link #run} to complete or cancel the future. Running it twice is harmless, because a
- * future keeps its first outcome.
+ * A low-watermark notification: the request behind one {@link UsageTracker#whenBelow} future. {@link Notices} passes
+ * the notice to a pool thread, which calls {@link #run} to complete or cancel the future. Running a notice twice is
+ * harmless, because a future keeps its first outcome.
  */
 final class Notice extends Request implements Runnable {
     final CompletableFuture<Void> future = new CompletableFuture<>();
@@ -31,7 +31,7 @@ final class Notice extends Request implements Runnable {
     }
 
     /**
-     * Returns whether the future should now be completed or cancelled. The dispatcher thread polls this method. It
+     * Returns whether the future should now be completed or cancelled. The dispatcher thread polls this method, which
      * checks the tracker as well as {@code hasEnded}, because the native callback can be missed in two cases: the
      * thread that released the memory overflowed its stack before it could call the library, or another thread closed
      * the tracker just before the request was registered.

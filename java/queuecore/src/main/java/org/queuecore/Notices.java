@@ -12,7 +12,7 @@ import java.util.concurrent.locks.LockSupport;
  * Completes the futures of {@link UsageTracker#whenBelow} on background threads.
  *
  * <p>Completing a {@code CompletableFuture} runs the application's callbacks, which may block. The thread that releases
- * memory cannot do that, because it learns of the notification in a callback from native code, where it must neither
+ * memory cannot run them, because it learns of the notification in a callback from native code, where it must neither
  * lock nor allocate (see {@link Request}). That rules out even submitting to an executor. The thread therefore only
  * pushes the {@link Notice} onto a lock-free stack and unparks a <i>dispatcher</i> thread, which submits the notice to
  * a {@link CallbackPool}.
@@ -23,10 +23,11 @@ import java.util.concurrent.locks.LockSupport;
  * <h2>Invariants</h2>
  *
  * <ol>
- * <li>A notice is in {@code PENDING} from before its native request is made until the pool has accepted it, its future
- *     is done, or the request is refused. The sweep therefore finds any notice whose hand-over failed.
+ * <li>A notice enters {@code PENDING} before its native request is made. It stays there until the pool has accepted the
+ *     notice, the future is done, or the request is refused. The sweep therefore finds any notice whose hand-over
+ *     failed.
  * <li>A dispatcher is running whenever a notice is pending. {@link #add} and {@link #tryRetire} both hold the class's
- *     monitor, so the dispatcher cannot exit just as another thread adds a notice that relies on it.
+ *     monitor, so the dispatcher cannot exit just as another thread adds a notice.
  * <li>{@link #pushEnded} takes no monitor. Native code calls it, and blocking there could deadlock virtual threads, as
  *     {@link Native} explains.
  * </ol>

@@ -7,24 +7,24 @@ package org.queuecore;
  *
  * <p>The native library reports the outcome by calling {@link #end}, usually on the thread that released memory. That
  * thread may be out of heap or stack. If the call throws, the library sets {@code isReserved} and {@code hasEnded}
- * through JNI instead, which needs neither. The owner polls the request about once per second, so the missing wake-up
- * only delays it.
+ * through JNI instead, which needs neither heap nor stack. The owner polls the request about once per second, so the
+ * missing wake-up only causes a delay.
  *
  * <p>{@code bindings/jni/src/lib.rs} looks up {@code end} and both fields by name, so do not rename them.
  */
 abstract class Request {
     /**
-     * A native method that queues a request returns a positive ticket, which identifies it to {@link Native#cancel}. If
-     * the request was not queued, the method returns one of these three codes instead.
+     * A native method that queues a request returns a positive ticket, which identifies the request to
+     * {@link Native#cancel}. If the request was not queued, the method returns one of these three codes instead.
      */
     static final long GRANTED = 0;
     static final long REFUSED = -1;
     private static final long NO_MEMORY = -2;
 
     /**
-     * Whether the request succeeded, even if it is a {@link Notice} and reserves nothing. The completing thread writes
-     * this field before {@code hasEnded}, and both are volatile, so a thread that sees {@code hasEnded} cannot mistake
-     * a grant for a failure.
+     * Whether the request succeeded. Despite its name, the field also applies to a {@link Notice}, which reserves
+     * nothing. The completing thread writes this field before {@code hasEnded}, and both are volatile, so a thread that
+     * sees {@code hasEnded} cannot mistake a grant for a failure.
      */
     volatile boolean isReserved;
     volatile boolean hasEnded;

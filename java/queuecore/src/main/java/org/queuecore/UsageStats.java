@@ -28,12 +28,15 @@ public final class UsageStats {
     public final long oldestBytes;
     /** The age of the oldest request waiting in the tracker or its descendants, or zero if none is waiting. */
     public final Duration oldestAge;
-    /** The free bytes that the tracker has set aside for its first waiting request, so that others cannot starve it. */
+    /**
+     * The free bytes that the tracker has set aside for its first waiting request, so that later reservations cannot
+     * starve that request.
+     */
     public final long heldBytes;
     /**
-     * The cumulative number of attempts to reserve or admit bytes in the tracker or its descendants that the tracker or
-     * an ancestor refused. A call that goes on to wait usually counts twice, because it retries before it queues. An
-     * {@code admit} that queues behind another counts once.
+     * The cumulative number of refused attempts to reserve or admit bytes in the tracker or its descendants. Only
+     * refusals by the tracker or an ancestor count. A call that goes on to wait usually counts twice, because it
+     * retries before it queues. An {@code admit} that queues behind another {@code admit} counts once.
      */
     public final long refusals;
 
@@ -145,7 +148,7 @@ public final class UsageStats {
 
     /**
      * Returns the free bytes that the tracker had set aside for its first waiting request, so that later reservations
-     * cannot starve it. These bytes are not part of the usage.
+     * cannot starve that request. These bytes are not part of the usage.
      *
      * @return the bytes set aside, or 0 if there were none
      */

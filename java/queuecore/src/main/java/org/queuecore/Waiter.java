@@ -30,9 +30,9 @@ final class Waiter extends Request {
     }
 
     /**
-     * Queues a request, waits up to {@code nanoseconds} for it, and returns whether the bytes were counted.
-     * {@code admits} selects the rule of {@code admit} instead of {@code reserve}. The caller must keep {@code owner}
-     * reachable, so that its native address, {@code tracker}, stays valid.
+     * Queues a request, waits up to {@code nanoseconds} for it, and returns whether the bytes were counted. The request
+     * behaves like {@code admit} if {@code admits} is true, and like {@code reserve} otherwise. The caller must keep
+     * {@code owner} reachable, so that its native address, {@code tracker}, stays valid.
      */
     boolean reserve(UsageTracker owner, long tracker, long bytes, boolean admits, long nanoseconds) throws InterruptedException {
         long deadline = System.nanoTime() + nanoseconds;
@@ -63,8 +63,8 @@ final class Waiter extends Request {
     private void sleep(UsageTracker owner, long tracker, long deadline) {
         for (long tick = FIRST_TICK; !hasEnded && !thread.isInterrupted(); tick = Math.min(tick + tick / 4, LONGEST_TICK)) {
             long left = deadline - System.nanoTime();
-            // `close` fails only the requests that are already queued. Check its volatile flag too, in case another
-            // thread closed the tracker just before this request was queued.
+            // `close` fails only the requests that are already queued. Check the tracker's volatile `isClosed` flag
+            // too, in case another thread closed the tracker just before this request was queued.
             if (left <= 0 || owner.isClosed()) {
                 return;
             }
@@ -77,8 +77,8 @@ final class Waiter extends Request {
 
     /**
      * Cancels the request if it is still waiting, and returns whether it was granted. If another thread is granting it
-     * concurrently, {@link Native#cancel} waits for that thread's call of {@link #end} and returns false, so
-     * {@code isReserved} has its final value when it is read here.
+     * concurrently, {@link Native#cancel} waits until that thread has called {@link #end}, and returns false. As a
+     * result, {@code isReserved} has its final value when it is read here.
      */
     private boolean finish(long tracker, long ticket) {
         return (hasEnded || !Native.cancel(tracker, ticket)) && isReserved;

@@ -21,8 +21,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledForJreRange;
 
 /**
- * Tests the threads that run {@code whenBelow} callbacks. They are shared process-wide, so each test starts its own
- * JVM.
+ * Tests the threads that run {@code whenBelow} callbacks. These threads are shared process-wide, so each test starts
+ * its own JVM.
  */
 class CallbackThreadsTest {
     /** Helpers shared by the test programs below, each of which runs in a separate JVM. */
@@ -36,8 +36,8 @@ class CallbackThreadsTest {
         }
 
         /**
-         * Runs {@code callback} from a {@code whenBelow} future, and returns its result once the pool thread is idle
-         * again.
+         * Runs {@code callback} from a {@code whenBelow} future, and returns the callback's result once the pool thread
+         * is idle again.
          */
         static <T> T run(Supplier<T> callback) {
             UsageTracker tracker = fullTracker();
@@ -120,7 +120,7 @@ class CallbackThreadsTest {
         /**
          * Returns a new thread's ID. IDs are sequential, so two results show how many threads were created in between.
          */
-        @SuppressWarnings("deprecation") // Thread.threadId() exists since Java 19.
+        @SuppressWarnings("deprecation") // The replacement for getId(), threadId(), requires Java 19.
         private static long nextThreadNumber() {
             return new Thread().getId();
         }
@@ -177,7 +177,7 @@ class CallbackThreadsTest {
         }
 
         public static void main(String[] arguments) {
-            UsageTracker.count(); // Starts the JDK's cleaner thread.
+            UsageTracker.count(); // Start the JDK's cleaner thread before the security manager is installed.
             System.setSecurityManager(new StrictPolicy());
             for (int round = 0; round < 2 * Notices.MOST_THREADS; round++) {
                 expect(true, Callbacks.run(() -> Thread.currentThread().isDaemon()));

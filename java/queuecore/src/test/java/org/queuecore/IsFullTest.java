@@ -9,8 +9,8 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 /**
- * Tests the shortcut by which {@code isFull} skips native memory until a tracker first becomes full. That happens only
- * once per tracker, so the tests need many new trackers.
+ * Tests the shortcut in {@code isFull}, which does not read native memory until a tracker first becomes full. Each
+ * tracker makes that transition only once, so the tests create many trackers.
  */
 class IsFullTest {
     @Test

@@ -13,16 +13,16 @@ import javax.management.ObjectName;
 import javax.management.openmbean.CompositeData;
 import org.junit.jupiter.api.Test;
 
-/** An application's MXBean can return {@link UsageStats}. */
+/** Checks that an application's MXBean can return {@link UsageStats} as an attribute. */
 class JmxTest {
     private static final UsageStats STATS = new UsageStats(1, 2, 3, 4, 5, 6, 7, 8, 9);
 
     private final MBeanServer server = MBeanServerFactory.newMBeanServer();
 
-    /** JMX needs a public interface. */
+    /** A sample application MXBean, which is public because JMX requires a public interface. */
     public interface QueueMXBean {
         /**
-         * Returns the attribute.
+         * Returns the value of the {@code Memory} attribute.
          *
          * @return the statistics
          */
@@ -57,7 +57,8 @@ class JmxTest {
 
     static final class WithoutJmx {
         public static void main(String[] arguments) throws ReflectiveOperationException {
-            // Reflection, as in a JSON library, resolves the types of all public methods.
+            // Reflection, as a JSON library would use it, resolves the types in all public method signatures. This call
+            // would therefore fail if any of those types required the JMX module.
             expect(100L, UsageStats.class.getMethod("getLimit").invoke(new UsageTracker(100).stats()));
         }
     }

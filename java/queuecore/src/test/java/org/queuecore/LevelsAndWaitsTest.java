@@ -157,7 +157,10 @@ class LevelsAndWaitsTest {
         }
     }
 
-    /** Makes several threads race to apply {@code use} to each of many new trackers, whose usage must then be 0. */
+    /**
+     * Makes several threads race to apply {@code use} to each of many new trackers, and then asserts that every
+     * tracker's usage is 0.
+     */
     private static void onFreshTrackers(Use use) throws Exception {
         UsageTracker[] trackers = Stream.generate(() -> new UsageTracker(LIMIT)).limit(10_000).toArray(UsageTracker[]::new);
         AtomicInteger current = new AtomicInteger();

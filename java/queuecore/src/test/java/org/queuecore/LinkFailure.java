@@ -2,7 +2,7 @@ package org.queuecore;
 
 import java.util.List;
 
-/** Assertions on the text of an {@link UnsatisfiedLinkError}, for the programs of {@link SeparateJvm}. */
+/** Assertions on the text of an {@link UnsatisfiedLinkError}, for the test programs that {@link SeparateJvm} runs. */
 final class LinkFailure {
     private LinkFailure() {
     }

@@ -20,8 +20,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledForJreRange;
 
 /**
- * Checks that Java code called from native code never waits for a monitor that a virtual thread can hold, which could
- * deadlock all carrier threads (see {@link Native}).
+ * Checks that Java code called from native code never waits for a monitor that a virtual thread can hold. Such a wait
+ * could deadlock all carrier threads (see {@link Native}).
  */
 class NativeFrameTest {
     /**
@@ -62,8 +62,8 @@ class NativeFrameTest {
     }
 
     /**
-     * One virtual thread tries to yield the only carrier while loading the library, and another creates the first
-     * tracker.
+     * Checks that loading the library cannot deadlock virtual threads that share a single carrier. One thread tries to
+     * yield in the middle of loading, while another creates the first tracker.
      */
     static final class Loading {
         public static void main(String[] arguments) throws Exception {

@@ -8,7 +8,10 @@ import java.util.concurrent.Future;
 import org.junit.jupiter.api.Test;
 
 class OutOfMemoryTest {
-    /** Runs in a JVM of its own. Frees a full heap object by object, so that each allocation of a wait fails once. */
+    /**
+     * Checks that a wait in {@code reserve} leaves no request behind when it runs out of heap. The program runs in a
+     * separate JVM, and frees a full heap object by object, so that each allocation made by the call fails once.
+     */
     static final class FullHeap {
         private static final Object[] BALLAST = new Object[100_000];
         private static int objects;
@@ -59,7 +62,10 @@ class OutOfMemoryTest {
         }
     }
 
-    /** Runs in its own JVM, where the usage falls below a {@code whenBelow} watermark while the heap is full. */
+    /**
+     * Checks that a decrease updates the parent and completes a {@code whenBelow} future even while the heap is full.
+     * Runs in a separate JVM.
+     */
     static final class NoticeOnFullHeap {
         public static void main(String[] arguments) throws Exception {
             UsageTracker broker = new UsageTracker(1000);
@@ -80,7 +86,10 @@ class OutOfMemoryTest {
         }
     }
 
-    /** Runs in a JVM of its own. A parent may miss a count that overflows the stack, but all later counts are exact. */
+    /**
+     * Checks that counting still works after a stack overflow. The parent may miss the change during which the stack
+     * overflowed, but must count all later changes exactly. Runs in a separate JVM.
+     */
     static final class FullStack {
         private static final UsageTracker BROKER = new UsageTracker(1000);
         private static final UsageTracker QUEUE = new UsageTracker(1000, BROKER);
@@ -111,8 +120,8 @@ class OutOfMemoryTest {
     }
 
     /**
-     * Runs in its own JVM, and first counts bytes when the heap has enough space to load a class, but not to allocate
-     * the table in {@link Processors}.
+     * Checks that counting works if the first {@code increase} happens on a nearly full heap. The heap has enough space
+     * to load a class, but not to allocate the table in {@link Processors}. Runs in a separate JVM.
      */
     static final class CountOnFullHeap {
         public static void main(String[] arguments) {
@@ -134,7 +143,10 @@ class OutOfMemoryTest {
         }
     }
 
-    /** Runs in a JVM of its own, whose first close comes while the heap is full. */
+    /**
+     * Checks that closing a tracker while the heap is full leaks no bytes in its parent. Runs in a separate JVM, so
+     * that {@code close} has never been called before.
+     */
     static final class CloseOnFullHeap {
         public static void main(String[] arguments) {
             UsageTracker broker = new UsageTracker(1000);
@@ -153,7 +165,10 @@ class OutOfMemoryTest {
         }
     }
 
-    /** Runs in a JVM of its own, whose first stop and start happen while the heap is full. */
+    /**
+     * Checks that a tracker can be stopped and restarted while the heap is full. Runs in a separate JVM, so that
+     * {@code stop} and {@code start} have never been called before.
+     */
     static final class StopOnFullHeap {
         public static void main(String[] arguments) {
             UsageTracker broker = new UsageTracker(1000);
@@ -169,7 +184,11 @@ class OutOfMemoryTest {
         }
     }
 
-    /** Runs in its own JVM. Frees a full heap object by object, so that each allocation of a constructor fails once. */
+    /**
+     * Checks that closing a parent still releases its bytes after a child's constructor has run out of heap. The
+     * program runs in a separate JVM, and frees a full heap object by object, so that each allocation made by the
+     * constructor fails once.
+     */
     static final class CreateOnFullHeap {
         public static void main(String[] arguments) {
             UsageTracker broker = new UsageTracker(0);
@@ -196,7 +215,10 @@ class OutOfMemoryTest {
         }
     }
 
-    /** Runs in its own JVM. Creating a child fails at each stack depth in turn, until it succeeds. */
+    /**
+     * Checks that closing a parent still releases its bytes after a child's constructor has overflowed the stack. The
+     * program runs in a separate JVM, and retries the constructor one frame higher each time until the call succeeds.
+     */
     static final class CreateOnFullStack {
         private static UsageTracker createAtTheEndOfTheStack(UsageTracker parent) {
             try {
@@ -217,8 +239,9 @@ class OutOfMemoryTest {
     }
 
     /**
-     * Runs in its own JVM, which first needs the slow paths of {@link Counter#add} while the heap is full. It calls
-     * them directly, because only a rare race leads to {@code checkWords}, and {@code add} would suppress the error.
+     * Checks that the slow paths of {@link Counter#add} work if they are first needed while the heap is full. The
+     * program runs in a separate JVM. It calls the native methods directly, because only a rare race leads to
+     * {@code checkWords}, and {@code add} would suppress the error.
      */
     static final class SlowPathOnFullHeap {
         public static void main(String[] arguments) {

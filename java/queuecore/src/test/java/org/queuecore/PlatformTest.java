@@ -22,7 +22,10 @@ class PlatformTest {
     @TempDir
     private Path folder;
 
-    /** The headers of an ELF program. The path of its loader is far from the start, as after patchelf. */
+    /**
+     * Returns the headers of an ELF executable that uses the given dynamic loader. The loader's path lies far from the
+     * start of the file, as it does in an executable that patchelf has modified.
+     */
     private static byte[] programWith(String loader) {
         byte[] path = (loader + "\0").getBytes(StandardCharsets.US_ASCII);
         int table = 64;
@@ -94,8 +97,8 @@ class PlatformTest {
     static final class OnFreeBsd {
         public static void main(String[] arguments) {
             String system = System.getProperty("os.name").equals("Linux") ? "linux-" : "";
-            // Initialize the JDK's file system with the real os.name before faking it, which a -D option would not
-            // allow.
+            // Initialize the JDK's file system while os.name still has its real value. Faking the name with a -D option
+            // would take effect too early for that.
             Path.of("");
             System.setProperty("os.name", "FreeBSD");
             System.setProperty("os.arch", "amd64");

@@ -57,7 +57,9 @@ class RequestsTest {
         assertEquals(1, allRun.arriveAndAwaitAdvance());
     }
 
-    /** Overflows the stack, and tries the decrease in each frame on the way back, until it returns. */
+    /**
+     * Overflows the stack, and then retries the decrease in each frame as the stack unwinds, until one call succeeds.
+     */
     private void decreaseAtTheEndOfTheStack() {
         try {
             decreaseAtTheEndOfTheStack();

@@ -20,7 +20,7 @@ final class SeparateJvm {
     private SeparateJvm() {
     }
 
-    /** Runs a program without JUnit, and fails if it throws or hangs. */
+    /** Runs {@code main} in a new JVM without JUnit, and fails the test if the program throws or hangs. */
     static void run(Class<?> main, String... options) throws Exception {
         List<String> command = new ArrayList<>(List.of(Path.of(System.getProperty("java.home"), "bin", "java").toString()));
         command.addAll(List.of(options));

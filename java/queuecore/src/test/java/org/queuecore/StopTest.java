@@ -41,7 +41,7 @@ class StopTest {
         List.of(queue, tenant, broker).forEach(UsageTracker::close);
     }
 
-    /** Makes the call on another thread, and returns once it is waiting. */
+    /** Makes the call on another thread, and returns once that thread is waiting for space. */
     private Future<Boolean> blocked(Callable<Boolean> call) throws InterruptedException {
         long before = broker.stats().waiting;
         Future<Boolean> result = threads.submit(call);
@@ -142,14 +142,15 @@ class StopTest {
     }
 
     /**
-     * Runs due notices until the given number have completed normally. The real sweep rarely catches a notice during
-     * {@code whenBelow}, because it runs once per second and hands each notice to a pool.
+     * Imitates the sweep in {@link Notices} by running due notices until {@code count} of them have completed normally.
+     * The real sweep runs only once per second and hands each notice to a pool, so it rarely runs a notice while
+     * {@code whenBelow} is still in progress.
      */
     private static Void sweepUntilCompleted(int count) throws ReflectiveOperationException, InterruptedException {
         Field pending = Notices.class.getDeclaredField("PENDING");
         pending.setAccessible(true);
         for (int completed = 0; completed < count;) {
-            Thread.sleep(1); // On a single core, waking up preempts the caller of whenBelow.
+            Thread.sleep(1); // On a single core, this thread preempts the caller of whenBelow when it wakes up.
             for (Object entry : (Iterable<?>) pending.get(null)) {
                 Notice notice = (Notice) entry;
                 if (notice.isDue() && !notice.future.isDone()) {

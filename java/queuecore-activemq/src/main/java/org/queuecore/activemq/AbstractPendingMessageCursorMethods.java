@@ -8,8 +8,8 @@ import org.queuecore.activemq.internal.Gauge;
  * The template for the base class of ActiveMQ's cursors, which check the memory usage for every message.
  *
  * <p>Stock ActiveMQ fetches the exact percentage and compares it with a threshold. The memory tracker can answer
- * whether a threshold has been reached more cheaply than it can compute the percentage, so these methods ask that
- * instead. They return the same results as the methods that they replace.
+ * whether a threshold has been reached more cheaply than it can compute the percentage, so the patched methods only ask
+ * about the threshold. They return the same results as the methods that they replace.
  */
 abstract class AbstractPendingMessageCursorMethods {
     protected SystemUsage systemUsage;

@@ -10,7 +10,7 @@ final class BrokerMemory {
 
     /**
      * Returns the memory usage of a {@code BrokerService}. The result is empty if the broker has not finished starting,
-     * or if the agent is not active in it.
+     * or if the agent is not active in that broker.
      *
      * @throws IllegalStateException if a reflective call to the broker fails
      */

@@ -99,8 +99,9 @@ final class ClassFiles {
     }
 
     /**
-     * Computes a checksum of a class's fields and bytecode, or only of the methods named {@code onlyMethod} if that is
-     * not null. Member order, line numbers and string constants are ignored, so that cosmetic changes still match.
+     * Computes a checksum of a class's fields and bytecode. If {@code onlyMethod} is not null, the checksum covers only
+     * the methods with that name. Member order, line numbers and string constants are ignored, so that cosmetic changes
+     * still match.
      */
     private static String checksum(ClassNode node, String onlyMethod) {
         List<String> members = new ArrayList<>();

@@ -12,16 +12,19 @@ import java.util.concurrent.atomic.AtomicReference;
  *
  * <p>The JVM hands classes to the agent one at a time, as it loads them, but the patches depend on each other. For
  * example, a patched cursor casts its queue to an interface that only a patched queue implements. Before the first
- * class is patched, {@link #problem} therefore does a dry run on all the feature's class files. If that fails, none of
- * them is patched. The result is cached per class loader, because each loader may have its own version of ActiveMQ.
+ * class is patched, {@link #problem} therefore does a dry run on all the feature's class files. If the dry run fails,
+ * none of those classes is patched. The result is cached per class loader, because each loader may have its own version
+ * of ActiveMQ.
  *
- * <p>Any thread that loads a class may call these methods. They hold no lock, which could deadlock with a class
- * loader's.
+ * <p>Any thread that loads a class may call these methods. The methods take no lock, because doing so could deadlock
+ * with a class loader's own lock.
  */
 enum Feature {
     /** Replaces the counter and lock in {@code MemoryUsage} with the memory tracker. All other features require it. */
     COUNTER(List.of("usage/MemoryUsage"), List.of("usage/Usage", "usage/MemoryUsage")),
-    /** Lets a send check the store and temporary storage limits without a lock, unless the percentage has changed. */
+    /**
+     * Lets a send check the store and temporary storage limits without a lock while the usage percentage is unchanged.
+     */
     STORE_LIMITS(List.of("usage/Usage"), List.of()),
     /** Lets cursors compare the memory usage with a threshold without computing the exact percentage. */
     CURSOR_THRESHOLDS(List.of("broker/region/cursors/AbstractPendingMessageCursor"),
@@ -47,7 +50,7 @@ enum Feature {
                     "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"));
 
     static final String PAGING_SWITCH = "queuecore.paging";
-    /** The paging mode that this JVM uses if paging is enabled, which {@link #prepare} decides separately. */
+    /** The paging mode selected for this JVM. {@link #prepare} decides separately whether paging is enabled at all. */
     static final Feature PAGING =
             normalized(System.getProperty(PAGING_SWITCH, "")).equals("consumers") ? CONSUMER_PAGING : FULL_PAGING;
 
@@ -106,9 +109,9 @@ enum Feature {
     }
 
     /**
-     * Reads the system property that enables this feature and, if it is on, runs {@code tryNativeMethods} to test the
-     * native library. Disables the feature if the property is off or invalid, or if the test throws. The agent calls
-     * this at startup, before it patches any class.
+     * Reads the system property that enables this feature and, if the property is on, runs {@code tryNativeMethods} to
+     * test the native library. Disables the feature if the property is off or invalid, or if the test throws. The agent
+     * calls this at startup, before it patches any class.
      */
     void prepare(String property, String defaultValue, Runnable tryNativeMethods) {
         String value = System.getProperty(property, defaultValue);
@@ -131,7 +134,10 @@ enum Feature {
         return value.strip().toLowerCase(Locale.ROOT);
     }
 
-    /** Returns false if the feature's system property is off, as opposed to the feature having failed. */
+    /**
+     * Returns whether the configuration asks for this feature, even if the feature has failed. The result is false only
+     * if its system property is off.
+     */
     boolean isWanted() {
         return isWanted;
     }
@@ -146,8 +152,8 @@ enum Feature {
         if (processProblem.get() != null) {
             return Optional.of(processProblem.get());
         }
-        // Two class-loading threads may both miss the cache and repeat the dry run, which is harmless. A lock to
-        // prevent that would be held while classes load, and could deadlock with a class loader's own lock.
+        // Two class-loading threads may both miss the cache and repeat the dry run, which is harmless. A lock around
+        // the dry run would be held while classes load, and could deadlock with a class loader's own lock.
         Optional<String> problem = loaderProblems.get(loader);
         if (problem == null) {
             problem = this == COUNTER ? dryRun(loader) : COUNTER.problem(loader).or(() -> dryRun(loader));

@@ -7,8 +7,8 @@ import org.queuecore.activemq.internal.HighUsageListener;
 
 /**
  * The template that makes {@code FilePendingMessageCursor} a {@link HighUsageListener}. ActiveMQ's listener spools
- * non-persistent messages to disk when memory usage reaches the cursor's high-water mark, and ignores changes below it.
- * A subclass may override the listener, so it still receives every change.
+ * non-persistent messages to disk when memory usage reaches the cursor's high-water mark, and ignores changes below the
+ * mark. Subclasses still receive every change, because they may override the listener.
  */
 abstract class FilePendingMessageCursorMethods extends AbstractPendingMessageCursor implements HighUsageListener {
     private FilePendingMessageCursorMethods() {

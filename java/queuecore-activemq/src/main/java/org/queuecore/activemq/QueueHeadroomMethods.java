@@ -18,9 +18,9 @@ import org.queuecore.activemq.internal.PagingEvent;
  */
 abstract class QueueHeadroomMethods extends QueueMethods implements HeadroomQueue {
     /**
-     * The thread that is running this queue's expiry task, or null between runs, which ActiveMQ never overlaps. The
-     * field need not be volatile: a thread only compares it with itself, and always sees that it has cleared its own
-     * entry.
+     * The thread that is running this queue's expiry task, or null between runs. ActiveMQ never overlaps two runs. The
+     * field need not be volatile: a thread only checks whether it is the expiry thread itself, and always sees its own
+     * write of null at the end of a run.
      */
     private Thread expiryThread;
     /** Whether the current run of the expiry task was refused a read. Only the task's thread uses this field. */
@@ -38,9 +38,9 @@ abstract class QueueHeadroomMethods extends QueueMethods implements HeadroomQueu
     abstract void originalExpireMessages();
 
     /**
-     * Copies messages to another destination, after paging in the whole queue if the agent has disabled its cache.
-     * Stock ActiveMQ pages in everything at once only while the cache is enabled. Otherwise it works page by page, and
-     * copies some messages twice while missing others.
+     * Copies messages to another destination. If the agent has disabled the queue's cache, the whole queue is paged in
+     * first. Stock ActiveMQ pages in everything at once only while the cache is enabled. Without the cache, ActiveMQ
+     * works page by page, and copies some messages twice while missing others.
      */
     public int copyMatchingMessages(ConnectionContext context, MessageReferenceFilter filter, ActiveMQDestination target,
             int maxMessages) throws Exception {
@@ -65,7 +65,10 @@ abstract class QueueHeadroomMethods extends QueueMethods implements HeadroomQueu
         }
     }
 
-    /** Uses ActiveMQ's own test for consumers, which also counts a browser left open after its last message. */
+    /**
+     * Returns whether the queue has no consumers or has been disposed of. This override uses ActiveMQ's own check,
+     * which treats a browser as a consumer if the browser is left open after its last message.
+     */
     @Override
     public boolean isIdle() {
         return !haveRealConsumer() || isDisposed();

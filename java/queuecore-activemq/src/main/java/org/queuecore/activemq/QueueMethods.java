@@ -20,14 +20,15 @@ import org.queuecore.activemq.internal.PagedQueue;
  * reorder messages, and callbacks accumulate while a producer is blocked.
  */
 abstract class QueueMethods implements PagedQueue {
-    /** Serializes {@link #pageInMessages}. Holding this monitor also identifies the caller to {@link #isPagingIn}. */
+    /** Serializes {@link #pageInMessages}. {@link #isPagingIn} checks whether the calling thread holds this monitor. */
     private Object pageInLock;
     /** Whether a callback is already registered to wake this queue when memory is no longer full. */
     private AtomicBoolean hasNotFullCallback;
     /**
      * The queue's subscriptions, excluding browsers. Connection threads update this concurrent set, and the cursor and
-     * the retry timer read it without a lock. ActiveMQ's own list includes browsers and requires one of the queue's
-     * locks, and its {@code haveRealConsumer} counts a browser left open after its last message.
+     * the retry timer read it without a lock. ActiveMQ's own list is unsuitable, because it includes browsers and
+     * requires one of the queue's locks. ActiveMQ's {@code haveRealConsumer} is unsuitable too, because it treats a
+     * browser left open after its last message as a consumer.
      */
     private Set<Subscription> realConsumers;
 
@@ -76,8 +77,9 @@ abstract class QueueMethods implements PagedQueue {
 
     /**
      * Takes a page from the cursor and dispatches it, as one step under {@link #pageInLock}. Stock ActiveMQ uses a
-     * different lock for each half, so the expiry task and the dispatch thread can each take a page and dispatch them
-     * in the wrong order. Paging makes that race more likely, because it reads when ActiveMQ would not.
+     * different lock for taking and for dispatching, so the expiry task and the dispatch thread can each take a page
+     * and dispatch the two pages in the wrong order. Paging makes that race more likely, because it reads when ActiveMQ
+     * would not.
      */
     protected void pageInMessages(boolean force, int maxPageSize) throws Exception {
         synchronized (pageInLock) {
@@ -97,7 +99,8 @@ abstract class QueueMethods implements PagedQueue {
     }
 
     private void onNotFull() {
-        // Clear the flag before the wake-up, so that the dispatch thread can register anew if memory is full again.
+        // Clear the flag before the wake-up, so that the dispatch thread can register a new callback if memory is full
+        // again.
         hasNotFullCallback.set(false);
         asyncWakeup();
     }

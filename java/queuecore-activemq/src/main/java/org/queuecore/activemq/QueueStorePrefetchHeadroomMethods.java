@@ -13,12 +13,13 @@ import org.queuecore.activemq.internal.PagingEvent;
  * The template that {@code -Dqueuecore.paging=true} adds to a queue's store cursor, on top of
  * {@link QueueStorePrefetchMethods}, to keep memory free for producers.
  *
- * <p>Stock ActiveMQ lets queues cache and read messages until the broker's memory is full. An idle queue (one without
- * consumers) keeps those messages indefinitely, so a few idle queues can block sends to all others. This template sets
- * aside the memory above {@link #HEADROOM_THRESHOLD} as <em>headroom</em> for producers:
+ * <p>Stock ActiveMQ lets queues cache and read messages until the broker's memory is full. A queue without consumers
+ * keeps those messages indefinitely, so a few such queues can block sends to all others. This template sets aside the
+ * memory above {@link #HEADROOM_THRESHOLD} as <em>headroom</em> for producers:
  * <ul>
- * <li>An idle queue disables its cache at the threshold, so that further messages go only to the store.
- * <li>An idle queue's expiry task stops reading at the threshold, unless a message is known to have expired.
+ * <li>A queue without consumers disables its cache at the threshold, so that further messages go only to the store.
+ * <li>A queue without consumers stops reading for its expiry task at the threshold, unless a message is known to have
+ *     expired.
  * <li>While producers are blocked, and briefly afterwards, a queue with consumers borrows from the reserve pool instead
  *     of reading into the headroom. Otherwise its reads would take the memory that each acknowledgement releases before
  *     a producer could send.
@@ -32,8 +33,8 @@ import org.queuecore.activemq.internal.PagingEvent;
  * <h2>Invariants</h2>
  * <ol>
  * <li>The cache is never disabled early if that would reorder or skip messages ({@link #mustStopCache}).
- * <li>The extra duplicate check never leaves a new ID in the audit, where it would make the later store read reject the
- *     message as a duplicate.
+ * <li>The extra duplicate check never leaves a new ID in the audit, because that ID would make the later store read
+ *     reject the message as a duplicate.
  * <li>{@link #peek} retains no message, and leaves the store's read position at the start of the queue.
  * <li>The cursor's monitor guards all fields. Producer threads hold it to add a message, and the dispatch, expiry and
  *     JMX threads hold it throughout a store read.
@@ -44,7 +45,8 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
     private static final int HEADROOM_THRESHOLD = 98;
     /**
      * The percentage of the broker's memory limit up to which the expiry task may read when a message has expired and
-     * the queue cannot borrow. The task keeps unexpired messages in memory, so at 100 it would block producers.
+     * the queue cannot borrow. The task keeps unexpired messages in memory, so a threshold of 100 would block
+     * producers.
      */
     private static final int EXPIRY_THRESHOLD = 99;
 
@@ -56,7 +58,8 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
     private Boolean mayCacheMessage;
     /**
      * The total size of the messages that stock ActiveMQ would have cached since this template disabled the cache. The
-     * first send that is cached, or that ActiveMQ would not have cached either, resets the total to 0.
+     * total is reset to 0 as soon as a sent message is cached. It is also reset by a message that stock ActiveMQ would
+     * not have cached.
      */
     private long uncachedBytes;
     /**
@@ -89,18 +92,19 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
 
     @Override
     public boolean hasSpace() {
-        // Other threads call this without the cursor's monitor, from toString() when they log. The fixed result applies
-        // only to the thread that is adding a message, which may reset the field to null at any moment.
+        // Logging threads call this method from toString(), without the cursor's monitor. They must ignore
+        // mayCacheMessage, which applies only to the thread that is adding a message and may become null at any moment.
         return Thread.holdsLock(this) && mayCacheMessage != null ? mayCacheMessage : super.hasSpace();
     }
 
     /**
-     * Returns whether the cache must be disabled because this queue is idle and {@code message} would take the broker's
-     * usage into the headroom. A message with a positive reference count is already included in the usage.
+     * Returns whether the cache must be disabled because this queue has no consumers and {@code message} would take the
+     * broker's usage into the headroom. A message with a positive reference count is already included in the usage.
      */
     private boolean mustStopCache(Message message) {
-        // A prioritized queue keeps its cache, because KahaDB does not sort by all ten priorities. So does a queue
-        // whose cache lacks a recovered XA message: reads would resume after the last cached message and skip that one.
+        // A prioritized queue keeps its cache, because KahaDB does not sort by all ten priorities. A cache that lacks a
+        // recovered XA message also stays enabled, because reads would resume after the last cached message and skip
+        // the XA message.
         if (!pagedQueue().isIdle() || prioritizedMessages || hasGapInCache()) {
             return false;
         }
@@ -146,9 +150,9 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
      */
     private boolean dropIfDuplicate(Message message) throws Exception {
         if (!cacheEnabled && isStoredAsynchronously(message)) {
-            // The store hides a synchronous write from reads until the cursor has been told of it, but not an
-            // asynchronous one. Another thread's read may therefore have recorded this message's ID already, and the
-            // audit would mistake the only copy for a duplicate.
+            // The store hides a synchronously written message from reads until the cursor has been told of it, but does
+            // not hide an asynchronously written one. Another thread's read may therefore have recorded this message's
+            // ID already, and the audit would mistake the only copy for a duplicate.
             return false;
         }
         if (isNewToAudit(message.getMessageId())) {
@@ -166,8 +170,9 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
     }
 
     /**
-     * Returns true if the audit cannot contain {@code id}, without recording the ID. The audit is bounded, so recording
-     * a new producer or a higher sequence number could evict older entries, which a rollback would not restore.
+     * Returns true if {@code id} is certainly new to the duplicate audit. This check does not record the ID. The audit
+     * is bounded, so recording a new producer or a higher sequence number could evict older entries, which a rollback
+     * would not restore.
      */
     private boolean isNewToAudit(MessageId id) {
         if (audit == null || id.getProducerId() == null) {
@@ -190,8 +195,8 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
     }
 
     /**
-     * Also lets an idle queue borrow for browsing. With the cache disabled early, a browser would otherwise miss
-     * messages that stock ActiveMQ would have had in memory.
+     * Extends the borrowing rules, so that a queue without consumers may borrow for browsing. With the cache disabled
+     * early, a browser would otherwise miss messages that stock ActiveMQ would have had in memory.
      */
     @Override
     Credit credit() {
@@ -207,14 +212,14 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
     // ---- Expiry
 
     /**
-     * Reads a page for an idle queue's expiry task, and returns false if there is no memory for the read. The task
-     * keeps every unexpired message that it loads, so it may borrow, or failing that use part of the headroom, only if
-     * a message is known to have expired.
+     * Reads a page for the expiry task of a queue without consumers, and returns false if there is no memory for the
+     * read. The task keeps every unexpired message that it loads, so it gets extra memory only if a message is known to
+     * have expired. In that case, the task first tries to borrow, and falls back to using part of the headroom.
      */
     private boolean tryReadForExpiry() throws Exception {
         long averageBytes = averageBytes();
-        // After a restart, the expiration times are unknown. If a whole page does not fit below the threshold, look
-        // them up without keeping the messages.
+        // After a restart, the expiration times are unknown. If a whole page does not fit below the threshold, look up
+        // the times without keeping the messages.
         if (isStoreUnread && !cacheEnabled
                 && !newPage(HEADROOM_THRESHOLD, averageBytes * Math.min(size, maxBatchSize), Credit.NONE).tryBegin()) {
             peek();

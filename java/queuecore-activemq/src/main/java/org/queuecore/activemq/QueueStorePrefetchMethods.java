@@ -31,8 +31,8 @@ import org.queuecore.activemq.internal.Retry;
  *
  * <p>The patched cursor asks a {@link Page} whether a read may start and continue. Reads fill whole pages above 90 %,
  * and borrow from the reserve pool when no memory is free ({@link Loan}). If the queue cannot borrow either,
- * {@link Retry} wakes it once it can read. Reading this early can mean that messages which went through the
- * cache are still in the store, so reads skip those ({@link CachedMessages}).
+ * {@link Retry} wakes the queue once a read is possible. Reads now happen earlier than in stock ActiveMQ, when messages
+ * that went through the cache may still be in the store. The cursor skips those messages ({@link CachedMessages}).
  *
  * <h2>Invariants</h2>
  * <ol>
@@ -64,8 +64,8 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
 
     private CachedMessages cachedMessages;
     /**
-     * The size that the cursor will have once the queue has taken all the messages that it is currently asking for. A
-     * read that exceeds ActiveMQ's own limits stops when only this many messages remain unloaded.
+     * The size that the cursor will have once the queue's current page-in has taken all the messages that it requested.
+     * A read that exceeds ActiveMQ's own limits stops when only this many messages remain unloaded.
      */
     private int sizeAfterPageIn;
     /** The queue's account in the reserve pool. The first read creates both the loan and {@link #retry}. */
@@ -75,7 +75,7 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
     private Page page;
     /** Whether the read in progress has received a message from the store, not counting skipped ones. */
     private boolean hasLoadedMessage;
-    /** Whether the latest call to the store returned a message that was skipped because it had been cached. */
+    /** Whether the cursor skipped a previously cached message during the latest call to the store. */
     private boolean hasSkippedCached;
     /** Whether the read in progress has borrowed, or continued where stock ActiveMQ would have stopped. */
     private boolean hasHelped;
@@ -182,8 +182,8 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
 
     /**
      * Returns whether KahaDB has flagged the message as written asynchronously, for which it reuses the obsolete
-     * {@code recievedByDFBridge} field. The flag is stored with the message, and a copied or forwarded message keeps it
-     * even if the copy is written synchronously.
+     * {@code recievedByDFBridge} field. The flag is stored with the message, so a copied or forwarded message stays
+     * flagged even if the copy is written synchronously.
      */
     static boolean isStoredAsynchronously(Message message) {
         return message.isRecievedByDFBridge();
@@ -265,8 +265,9 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
             return false;
         }
         // Reads with a strict memory bound run one at a time per broker, under the reserve pool's monitor, and repeat
-        // the check there. Otherwise the threads of many queues could all see the same free bytes and load a message
-        // each. Other reads only re-enter the cursor's monitor, so that a slow store does not delay other queues.
+        // tryBegin() while holding it. Otherwise the threads of many queues could all see the same free bytes and load
+        // a message each. Other reads only re-enter the cursor's monitor, so that a slow store does not delay other
+        // queues.
         synchronized (next.hasStrictBound() ? loan.reserve : this) {
             if (next.hasStrictBound() && !next.tryBegin()) {
                 return false;
@@ -302,9 +303,9 @@ abstract class QueueStorePrefetchMethods extends AbstractStoreCursor {
             return activeMqAllows;
         }
         if (!hasLoadedMessage) {
-            // JDBC calls this before each message and KahaDB after it, so KahaDB gets here only after a skipped
-            // message. During a JDBC query, other queues' threads may have used up the memory that was free at its
-            // start. The read then returns nothing, and must be retried.
+            // JDBC calls this method before loading each message. KahaDB calls it afterwards, and so reaches this
+            // branch only after a skipped message. During a JDBC query, other queues' threads may have used up the
+            // memory that was free when the query started. The read then returns nothing, and must be retried.
             boolean begins = activeMqAllows || page.isBorrowing() || hasSkippedCached;
             if (!begins) {
                 scheduleRetry();

@@ -27,8 +27,8 @@ abstract class TopicStorePrefetchMethods extends AbstractStoreCursor {
     /** True during a store read for a subscription to a single topic, the only kind that reads ahead. */
     private boolean isReadingSingleTopic;
     /**
-     * Whether {@link #hasSpace} has returned false during this read. It must then keep returning false even if memory
-     * is released, because JDBC moves on to the next row, and accepting that row would skip the refused message.
+     * Whether {@link #hasSpace} has returned false during this read. That method must then keep returning false even if
+     * memory is released, because JDBC moves on to the next row, and accepting that row would skip the refused message.
      */
     private boolean hasRefusedMessage;
     /** Whether the read in progress has continued where stock ActiveMQ would have stopped. */
@@ -82,8 +82,8 @@ abstract class TopicStorePrefetchMethods extends AbstractStoreCursor {
                 return false;
             }
         }
-        // Never read more messages than the cursor has counted. The store may already hold newer ones whose producers
-        // have yet to add them to the cursor, which would then receive them twice.
+        // Never read more messages than the cursor has counted. The store may already hold newer messages that their
+        // producers have yet to add to the cursor. Reading those now would add them to the cursor twice.
         return !batchList.isEmpty() && batchList.size() < Math.min(size, getSubscription().getPrefetchSize() / 4);
     }
 

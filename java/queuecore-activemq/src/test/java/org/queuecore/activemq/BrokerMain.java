@@ -45,8 +45,8 @@ import org.apache.activemq.util.IntrospectionSupport;
 import org.apache.derby.jdbc.EmbeddedDataSource;
 
 /**
- * The main class of a {@link BrokerProcess}, which answers one command per input line. It uses no JMS class, so that it
- * runs with both the javax and the jakarta versions of ActiveMQ.
+ * The program that runs inside a {@link BrokerProcess}. It reads one command per line from standard input, and prints
+ * one reply for each. It uses no JMS class, so that it runs with both the javax and the jakarta versions of ActiveMQ.
  */
 final class BrokerMain {
     private final AtomicLong reads = new AtomicLong();
@@ -204,7 +204,7 @@ final class BrokerMain {
     private static final class Derby {
         static PersistenceAdapter open(File folder) {
             System.setProperty("derby.stream.error.field", "java.lang.System.err");
-            System.setProperty("derby.system.durability", "test"); // Writes, but does not wait for the disk.
+            System.setProperty("derby.system.durability", "test"); // Derby then writes without syncing to disk.
             EmbeddedDataSource database = new EmbeddedDataSource();
             database.setDatabaseName(new File(folder, "derby").toString());
             database.setCreateDatabase("create");

@@ -109,7 +109,8 @@ class BrokerMemoryIT {
 
     /**
      * An open transaction can keep a deleted queue's memory full. ActiveMQ then moves a blocked producer's callback
-     * from the broker's {@code MemoryUsage} to the queue's and never runs it, but the wait timer must still stop.
+     * from the broker's {@code MemoryUsage} to the queue's, and never runs the callback. The wait timer must still stop
+     * when the queue's memory is released.
      */
     @Test
     void aWaitAtADeletedQueueEndsWhenItsMemoryHasRoom() throws Exception {
@@ -143,7 +144,10 @@ class BrokerMemoryIT {
         assertFalse(bean.isProducerWaiting());
     }
 
-    /** A synchronous send waits through a callback. An asynchronous one blocks the thread of its connection. */
+    /**
+     * The MBean must report both ways in which a send waits for memory: a synchronous send registers a callback,
+     * whereas an asynchronous send blocks its connection's thread.
+     */
     @ParameterizedTest
     @CsvSource({"queue://A, false, false", "queue://A, false, true", "queue://A, true, false", "queue://A, true, true",
         "topic://A, false, false", "topic://A, false, true", "topic://A, true, false", "topic://A, true, true"})

@@ -18,7 +18,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /**
  * Runs each {@link Scenario} with paging. With {@code -Dfills=50,98.5}, the test compares both paging modes with stock
- * ActiveMQ while idle queues hold those percentages of the memory limit, and prints the scores.
+ * ActiveMQ while queues without consumers hold those percentages of the memory limit, and prints the scores.
  */
 @Timeout(300)
 class ComparisonIT {
@@ -44,8 +44,9 @@ class ComparisonIT {
     }
 
     /**
-     * Uses {@code paging=true}, which includes all the code of {@code paging=consumers}. {@code DURABLE_AHEAD} is
-     * excluded, because read-ahead for durable subscribers costs memory however little the idle queues hold.
+     * This test runs only with {@code paging=true}, which includes all the code of {@code paging=consumers}.
+     * {@code DURABLE_AHEAD} is excluded, because read-ahead for durable subscribers costs memory even when queues
+     * without consumers hold very little.
      */
     @ParameterizedTest
     @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "DURABLE_AHEAD")

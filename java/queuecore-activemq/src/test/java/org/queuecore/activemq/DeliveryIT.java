@@ -33,7 +33,8 @@ class DeliveryIT {
     private static final String SAFE_TOPIC = "topic://UNCACHED";
     /**
      * A topic whose delivery faults are printed but do not fail the test. Stock ActiveMQ has such faults too, if a
-     * durable subscriber reads during concurrent transactions or reconnects before its cache is disabled.
+     * durable subscriber reads during concurrent transactions or reconnects before the subscription's cache is
+     * disabled.
      */
     private static final String RACY_TOPIC = "topic://RACY";
 
@@ -68,7 +69,8 @@ class DeliveryIT {
                 }
                 faults.keySet().removeIf(fault -> fault.startsWith(RACY_TOPIC));
                 if (mode == Mode.CONSUMERS && store.equals("jdbc")) {
-                    // This mode does not patch topic cursors, and stock ActiveMQ loses these messages with JDBC too.
+                    // This mode does not patch topic cursors, and stock ActiveMQ also loses this topic's messages with
+                    // JDBC.
                     faults.remove(SAFE_TOPIC + " lost");
                 }
                 assertEquals(Map.of(), faults, name);
@@ -76,7 +78,9 @@ class DeliveryIT {
         }
     }
 
-    /** Returns how often each kind of fault has happened. */
+    /**
+     * Runs random traffic before and after killing the broker, and returns the number of delivery faults of each kind.
+     */
     private Map<String, Integer> run(String store, int seed, Mode mode) throws Exception {
         Random random = new Random(seed);
         Path data = Files.createTempDirectory(folder, store);
@@ -87,7 +91,7 @@ class DeliveryIT {
         }
         for (boolean isKilled : new boolean[] {true, false}) {
             try (BrokerProcess broker = mode == Mode.OFF ? new BrokerProcess() : mode.launch()) {
-                // Without strictOrderDispatch, ActiveMQ reorders the messages that a consumer leaves behind.
+                // Without strictOrderDispatch, ActiveMQ reorders the messages that a consumer leaves unacknowledged.
                 broker.start(data, "store=" + store, "mebibytes=4", "expireMessagesPeriod=300", "strictOrderDispatch=true");
                 Endpoint.drain(broker, SAFE_TOPIC, 0);
                 Endpoint.drain(broker, RACY_TOPIC, 0);
@@ -131,7 +135,10 @@ class DeliveryIT {
         join(consumers);
     }
 
-    /** Gives up after a minute without progress, which only turns a hang into a failure. */
+    /**
+     * Waits until all required messages have arrived, or until a minute passes without progress. The timeout serves
+     * only to turn a hang into a test failure.
+     */
     private static void awaitDelivery(List<Traffic> all) throws InterruptedException {
         int missing = Integer.MAX_VALUE;
         for (int idleRounds = 0; missing > 0 && idleRounds < 600; ) {
@@ -155,7 +162,7 @@ class DeliveryIT {
                     }
                 }
             } catch (JMSException e) {
-                if (isOn.get()) { // Otherwise the broker was killed.
+                if (isOn.get()) { // Once isOn is false, errors are expected, because the broker may have been killed.
                     throw e;
                 }
             }

@@ -50,7 +50,7 @@ final class Endpoint implements AutoCloseable {
 
     /**
      * Connects a consumer that can hold any number of unacknowledged messages. Its prefetch window is smaller than a
-     * page, so it asks the broker for more messages partway through each page.
+     * page, so the consumer asks the broker for more messages partway through each page.
      */
     static Endpoint holder(BrokerProcess broker, String name) throws JMSException {
         return receiver(broker, name + "?consumer.prefetchSize=100", Session.CLIENT_ACKNOWLEDGE);

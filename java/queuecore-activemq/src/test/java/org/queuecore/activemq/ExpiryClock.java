@@ -16,8 +16,9 @@ import java.util.jar.JarOutputStream;
 import java.util.jar.Manifest;
 
 /**
- * The clock by which messages expire in a {@link BrokerProcess}. A test advances it, so it need not race a short time to live.
- * As a Java agent, this class takes the place of {@code System} in the classes that compare an expiration with the time.
+ * The clock by which messages expire in a {@link BrokerProcess}. Tests advance this clock instead of racing against a
+ * short time to live. The class is also a Java agent, which redirects calls from {@code System} to this clock in the
+ * classes that check whether a message has expired.
  */
 public final class ExpiryClock implements ClassFileTransformer {
     /** A time to live, in milliseconds, that outlasts every test, so that only {@link #advance} expires a message. */
@@ -47,10 +48,10 @@ public final class ExpiryClock implements ClassFileTransformer {
     }
 
     /**
-     * Installs the clock.
+     * Registers the transformer that makes ActiveMQ use this clock. The JVM calls this method at startup.
      *
      * @param arguments not used
-     * @param instrumentation the virtual machine's
+     * @param instrumentation the JVM's service for transforming classes
      */
     public static void premain(String arguments, Instrumentation instrumentation) {
         instrumentation.addTransformer(new ExpiryClock());
@@ -78,7 +79,10 @@ public final class ExpiryClock implements ClassFileTransformer {
         return System.currentTimeMillis() + offsetMillis;
     }
 
-    /** Until {@link #reset}, each message with {@link #TIME_TO_LIVE} counts as expired. */
+    /**
+     * Moves the clock forward, so that every message sent with {@link #TIME_TO_LIVE} counts as expired until
+     * {@link #reset} is called.
+     */
     static void advance() {
         offsetMillis = 2 * TIME_TO_LIVE;
     }

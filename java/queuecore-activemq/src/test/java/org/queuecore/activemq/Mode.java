@@ -8,7 +8,10 @@ import java.util.Locale;
 enum Mode {
     OFF, CONSUMERS, TRUE;
 
-    /** Returns the modes to test: all of {@code slow} with {@code -Dslow=true}, and otherwise only {@code quick}. */
+    /**
+     * Returns the {@code slow} modes if the tests run with {@code -Dslow=true}, and otherwise only the {@code quick}
+     * mode.
+     */
     static List<Mode> select(Mode quick, Mode... slow) {
         return Boolean.getBoolean("slow") ? List.of(slow) : List.of(quick);
     }

@@ -43,7 +43,7 @@ class PagingBrowserIT {
         broker.stop();
     }
 
-    /** Opens a browser that reads nothing, and returns once the broker has given it all that it will get. */
+    /** Opens a browser that reads nothing, and returns once the broker has finished dispatching to it. */
     private static void leaveBrowserOpen(Endpoint client, String name) throws Exception {
         client.session.createBrowser(new ActiveMQQueue(name)).getEnumeration();
         client.awaitBroker();

@@ -83,7 +83,7 @@ class PagingHeadroomIT {
             sender.sendRange(0, 200);
         }
         while (broker.number("size", "IDLE") < 200) {
-            Thread.sleep(10); // KahaDB writes in the background.
+            Thread.sleep(10); // Wait until KahaDB's background thread has written all 200 messages.
         }
         broker.ask("advanceClock");
         broker.ask("expire", "IDLE");

@@ -32,8 +32,8 @@ import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * Checks that each stall described in docs/activemq.md occurs unless the paging mode fixes it. {@code -Dfigures=true}
- * prints the measured counts.
+ * Reproduces each stall described in docs/activemq.md. A stall must disappear in the paging modes that fix it, and
+ * still occur in the other modes. {@code -Dfigures=true} prints the measured counts.
  */
 @Timeout(300)
 @ParameterizedClass(name = "paging={0}")
@@ -73,7 +73,10 @@ class PagingIT {
         broker.stop();
     }
 
-    /** Returns whether the mode under test has the fixes of {@code cure}. Each mode includes the previous one's. */
+    /**
+     * Returns whether the mode under test includes the fixes that mode {@code cure} makes. Each {@link Mode} includes
+     * the fixes of the modes declared before it.
+     */
     private boolean has(Mode cure) {
         return mode.compareTo(cure) >= 0;
     }
@@ -87,11 +90,11 @@ class PagingIT {
         assertTrue(has(cure) ? value <= mostWith : value >= leastWithout, text);
     }
 
-    /** Starts a broker whose messages are all in the store. */
+    /** Starts a broker with the given number of messages per destination, all in the store and none in memory. */
     private void startWithBacklogs(Map<String, Integer> backlogs) throws Exception {
         broker.start(folder, "mebibytes=512");
         for (Map.Entry<String, Integer> backlog : backlogs.entrySet()) {
-            drain(broker, backlog.getKey(), 0); // Subscribes to a topic.
+            drain(broker, backlog.getKey(), 0); // For a topic, this creates the durable subscription.
             try (Endpoint sender = Endpoint.sender(broker, backlog.getKey(), SESSION_TRANSACTED)) {
                 sender.sendRange(0, backlog.getValue());
                 sender.session.commit();
@@ -102,8 +105,8 @@ class PagingIT {
 
     /**
      * Fills a queue without blocking the producer. With non-transacted sends, a race with the store decides whether
-     * caching stops just below the memory limit, or reaches it and blocks the producer. The 100 messages around that
-     * point are therefore sent in one transaction each.
+     * caching stops just below the memory limit, or reaches the limit and blocks the producer. The 100 messages around
+     * that point are therefore sent in one transaction each.
      */
     private static void fillUpToTheLimit(String name, int count, int firstNearLimit) throws JMSException {
         try (Endpoint plain = Endpoint.sender(broker, name, AUTO_ACKNOWLEDGE);
@@ -122,7 +125,7 @@ class PagingIT {
         fillUpToTheLimit("IDLE2", 2500, 1750);
         fillUpToTheLimit("IDLE3", 100, 0);
         fillUpToTheLimit("WORK", 2000, 0);
-        // The queue whose expiry task runs first takes the last free memory, so run the idle queues' tasks first.
+        // The queue whose expiry task runs first takes the last free memory, so run WORK's task last.
         broker.ask("expire", "IDLE.*");
         broker.ask("expire", "WORK");
         broker.ask("reads");
@@ -184,7 +187,8 @@ class PagingIT {
     @Test
     @Tag("slow")
     void unacknowledgedMessagesFillTheLimit() throws Exception {
-        // The last message of SLOW2 reaches the limit.
+        // SLOW2 has 2949 messages so that, with all of SLOW1 unacknowledged, loading the last one takes the broker's
+        // memory usage to 100 %.
         startWithBacklogs(Map.of("WORK", 5000, "SLOW1", 3000, "SLOW2", 2949, "BATCH", 1000));
         try (Endpoint first = Endpoint.holder(broker, "SLOW1");
                 Endpoint second = Endpoint.holder(broker, "SLOW2")) {
@@ -195,8 +199,9 @@ class PagingIT {
                 drain(broker, "WORK", 5000);
             }
             assertFigure("peak", 100, Mode.CONSUMERS, 102);
-            // The BATCH consumer needs more than its queue can borrow before it acknowledges. Memory is then released
-            // only by another queue, for which stock ActiveMQ would not wake BATCH.
+            // The BATCH consumer waits for 1000 messages without acknowledging any, which is more than its queue can
+            // borrow. Only SLOW1 then releases memory, and stock ActiveMQ does not wake one queue when another releases
+            // memory.
             try (Endpoint batch = Endpoint.holder(broker, "BATCH")) {
                 int received = 0;
                 while (batch.consumer.receive(STALL_MILLIS) != null) {

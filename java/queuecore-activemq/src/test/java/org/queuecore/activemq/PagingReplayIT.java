@@ -22,14 +22,14 @@ import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * Tests reads that return previously cached messages. The store returns them when a transaction overtakes their
- * asynchronous writes and then causes the cache to be disabled.
+ * Tests reads that return previously cached messages. Such reads occur when a transaction overtakes the asynchronous
+ * writes of cached messages, and then causes the cache to be disabled.
  */
 @Timeout(300)
 @ParameterizedClass(name = "paging={0}")
 @MethodSource("modes")
 class PagingReplayIT {
-    /** A number of producers that exceeds the 64 that ActiveMQ's duplicate audit remembers. */
+    /** Enough producers to overflow ActiveMQ's duplicate audit, which remembers only 64. */
     private static final int MANY = 80;
     private static BrokerProcess broker;
 

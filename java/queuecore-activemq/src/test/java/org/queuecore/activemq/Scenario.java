@@ -15,7 +15,10 @@ import java.util.concurrent.TimeUnit;
 import org.apache.activemq.ActiveMQSession;
 import org.apache.activemq.command.ActiveMQBytesMessage;
 
-/** Workloads that paging could harm while idle queues hold memory. Each returns a score, and higher is better. */
+/**
+ * Workloads that paging could harm while queues without consumers hold memory. Each workload returns a score, and
+ * higher is better.
+ */
 enum Scenario {
     /** Counts the messages that the expiry task removes from behind a message that never expires. */
     EXPIRY(97, 50) {
@@ -37,7 +40,8 @@ enum Scenario {
         }
     },
     /**
-     * Counts the duplicates dropped when a consumed message is resent to an empty queue, and then behind a new message.
+     * Counts how many of two resent messages the broker drops as duplicates. Both originals have been consumed. The
+     * first is resent while the queue is empty, and the second while the queue holds a new message.
      */
     RESEND(98, 2) {
         @Override
@@ -70,7 +74,7 @@ enum Scenario {
             trial.send("WORK", 500, 100, 0);
             int reported = trial.broker.number("copy", "WORK", "COPY");
             trial.closeClients();
-            trial.broker.restart(); // Completes the writes.
+            trial.broker.restart(); // Restarting completes pending writes, so the store's count includes every copy.
             return trial.broker.number("size", "COPY") + (reported == 500 ? 1 : 0);
         }
     },
@@ -147,7 +151,9 @@ enum Scenario {
             return score;
         }
     },
-    /** Counts the messages received in transactions of 20, when the broker's memory filled up after they were sent. */
+    /**
+     * Sends messages, fills the broker's memory, and then counts how many a consumer receives in transactions of 20.
+     */
     BATCH_AT_FULL(98, 100) {
         @Override
         int run(Trial trial) throws Exception {
@@ -158,7 +164,10 @@ enum Scenario {
             return trial.receiveInBatches("WORK", fullScore, 20);
         }
     },
-    /** Counts the messages received in transactions of 10, after idle queues were browsed at the memory limit. */
+    /**
+     * Counts the messages received in transactions of 10, after queues without consumers were browsed at the memory
+     * limit.
+     */
     BROWSED_AT_FULL(100, 50) {
         @Override
         int run(Trial trial) throws Exception {
@@ -176,7 +185,7 @@ enum Scenario {
     },
     /**
      * Counts the messages received in a single transaction at the memory limit. The first 30 use 3 % of the limit, and
-     * the other 20 were sent at 98 % usage.
+     * the other 20 were sent at up to 98 % memory usage.
      */
     TAIL_AT_FULL(92, 50) {
         @Override
@@ -219,8 +228,8 @@ enum Scenario {
         }
     },
     /**
-     * Scores the percentage of memory that remains free after a durable subscriber stalls. Initially 30 % is free, and
-     * the subscriber's prefetch window holds 15 %.
+     * Scores the percentage of the broker's memory that remains free after a durable subscriber stalls. Before the
+     * subscriber connects, 30 % is free. Its prefetched messages take 15 %, so the full score is the remaining 15.
      */
     DURABLE_AHEAD(50, 15) {
         @Override
@@ -235,8 +244,8 @@ enum Scenario {
     };
 
     /**
-     * The highest percentage of memory held by idle queues at which {@code paging=true} must reach the full score. The
-     * quick test runs at this percentage.
+     * {@code paging=true} must reach the full score as long as queues without consumers hold at most this percentage of
+     * the memory limit. The quick test runs at this percentage.
      */
     final int healthyFill;
     final int fullScore;
@@ -247,8 +256,8 @@ enum Scenario {
     }
 
     /**
-     * Returns the score required of {@code paging=true}. It must match stock ActiveMQ both with and without a cache,
-     * except for the drawbacks listed in docs/activemq.md.
+     * Returns the score that {@code paging=true} must reach. Apart from the drawbacks listed in docs/activemq.md, that
+     * mode must score at least as well as stock ActiveMQ does with its cache enabled or disabled.
      */
     int goalOfModeTrue(double fill, int unchanged, int withoutCache) {
         if (this == DURABLE_AHEAD) {

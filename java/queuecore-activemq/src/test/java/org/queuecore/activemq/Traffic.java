@@ -15,7 +15,10 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
 
-/** Random producers and one random consumer of a destination, with a record of what the broker has promised them. */
+/**
+ * Generates random traffic on one destination, from one or more producers to one consumer. Records which sends and
+ * acknowledgements the broker has confirmed, so that {@link #faults} can check the deliveries.
+ */
 final class Traffic {
     private final String name;
     private final Lock turn = new ReentrantLock(true);
@@ -31,7 +34,8 @@ final class Traffic {
     /** The messages that the broker has confirmed and that never expire. */
     private final Set<Integer> mustArrive = ConcurrentHashMap.newKeySet();
     /**
-     * The messages that the consumer has acknowledged, although the broker may have been killed before recording that.
+     * The messages that the consumer has acknowledged. The broker may have been killed before it recorded some of these
+     * acknowledgements.
      */
     private final Set<Integer> arrived = ConcurrentHashMap.newKeySet();
     /** The messages whose acknowledgement the broker has confirmed. */
@@ -90,13 +94,13 @@ final class Traffic {
         }
     }
 
-    /** Connects, receives a few batches, and may leave without acknowledging the last one. */
+    /** Connects, receives a few batches, and may disconnect without acknowledging the last one. */
     void consume(BrokerProcess broker, Random random) throws JMSException {
-        // Durable subscribers always use transactions, because KahaDB confirms their non-transacted acknowledgements
-        // before those are on disk.
+        // Durable subscribers always use transactions, because KahaDB confirms a subscriber's non-transacted
+        // acknowledgement before it is on disk.
         boolean isTransacted = name.startsWith("topic:") || random.nextBoolean();
-        // With several producers, the prefetch window must cover the backlog. ActiveMQ reorders their messages if a
-        // consumer takes only some of those that the previous consumer left unacknowledged.
+        // With several producers, the prefetch window must cover the backlog. Otherwise a consumer could take only some
+        // of the messages that the previous consumer left unacknowledged, and ActiveMQ would then deliver out of order.
         String options = "?consumer.prefetchSize=" + (producers > 1 ? 10_000 : List.of(1, 10, 100, 1000).get(random.nextInt(4)));
         try (Endpoint receiver = Endpoint.receiver(broker, name + options, isTransacted ? SESSION_TRANSACTED : CLIENT_ACKNOWLEDGE)) {
             receiver.connection.setSendAcksAsync(false);

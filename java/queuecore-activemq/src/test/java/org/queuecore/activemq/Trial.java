@@ -17,7 +17,10 @@ final class Trial implements AutoCloseable {
     static final int PERCENT = (MEBIBYTES << 20) / 100;
 
     final BrokerProcess broker;
-    /** The whole percentage that idle queues hold after {@link #fillIdleQueues}. */
+    /**
+     * The percentage of the broker's memory limit, rounded down, that queues without consumers hold after
+     * {@link #fillIdleQueues}.
+     */
     final int fill;
     private final int fillPerMille;
     private final boolean usesCache;
@@ -25,7 +28,10 @@ final class Trial implements AutoCloseable {
     private final Path folder;
     private final List<Endpoint> clients = new ArrayList<>();
 
-    /** The broker has ample memory until {@link #fillIdleQueues}. {@code goal} is the score that the test requires. */
+    /**
+     * Starts a broker, which has ample memory until {@link #fillIdleQueues} lowers its limit. {@code goal} is the score
+     * that the test requires.
+     */
     Trial(BrokerProcess broker, boolean usesCache, Path parent, double fill, int goal) throws IOException {
         this.broker = broker;
         this.usesCache = usesCache;
@@ -37,13 +43,17 @@ final class Trial implements AutoCloseable {
     }
 
     /**
-     * Returns the receive timeout, which is long until the goal is reached so that a busy machine cannot fail the test.
+     * Returns the receive timeout. While {@code score} is below the required score, the timeout is long, so that a busy
+     * machine cannot fail the test.
      */
     int timeoutMillis(int score) {
         return score < goal ? 60_000 : 1000;
     }
 
-    /** Restarts the broker, so that earlier messages are in the store only. Then two queues without consumers take memory. */
+    /**
+     * Restarts the broker, so that earlier messages are in the store only. Then fills two queues without consumers
+     * until they hold {@link #fill} percent of the memory limit.
+     */
     void fillIdleQueues() throws Exception {
         closeClients();
         broker.start(folder, "useCache=" + usesCache, "mebibytes=" + MEBIBYTES);
@@ -51,14 +61,14 @@ final class Trial implements AutoCloseable {
         for (int i = 0, missing = fillPerMille; missing > 0 && i < 100; i++, missing = fillPerMille - broker.number("perMille")) {
             senders.get(i % 2).send(i, missing > 50 ? 4 * PERCENT : PERCENT / 4);
             senders.get(i % 2).session.commit();
-            broker.ask("browse", "IDLE" + i % 2); // Loads the message if the cache has stopped.
+            broker.ask("browse", "IDLE" + i % 2); // Browsing loads the message even if the cache is disabled.
         }
         assertEquals(fill, broker.number("percent"), "the fill");
     }
 
     /**
-     * Sends up to {@code count} messages, and returns how many were sent before memory was full. Each has its own
-     * transaction, so that the usage is exact after every send.
+     * Sends up to {@code count} messages, and returns how many were sent before memory was full. Each message has its
+     * own transaction, so that the usage is exact after every send.
      */
     int send(String name, int count, int bytes, long timeToLive) throws Exception {
         try (Endpoint sender = Endpoint.sender(broker, name, SESSION_TRANSACTED)) {
@@ -87,7 +97,7 @@ final class Trial implements AutoCloseable {
         return received;
     }
 
-    /** Whether a send would block. */
+    /** Returns whether the broker's memory is full, in which case a send would block. */
     boolean isFull() throws IOException {
         return broker.number("percent") >= 100;
     }

@@ -14,7 +14,10 @@ import org.apache.activemq.usage.StoreUsage;
 import org.apache.activemq.usage.SystemUsage;
 import org.apache.activemq.usage.UsageListener;
 
-/** Runs the random operations of a seed on a tree of usages, and returns all answers, events and callbacks. */
+/**
+ * Applies random operations, generated from a seed, to a tree of {@code MemoryUsage} objects. Returns a log of all
+ * query results, listener events and callbacks, which {@link SameAnswersIT} compares with and without the agent.
+ */
 final class UsageScript implements LongFunction<List<String>> {
     private final List<String> lines = new ArrayList<>();
     private final Random random = new Random();
@@ -86,8 +89,9 @@ final class UsageScript implements LongFunction<List<String>> {
     }
 
     /**
-     * Returns the most that can be released without making {@code usage} or an ancestor negative. The implementations
-     * deliberately differ there: ActiveMQ reports a negative percentage, and the tracker reports 0.
+     * Returns the most bytes that can be released without making {@code usage} or an ancestor negative. The
+     * implementations deliberately differ for a negative usage: ActiveMQ reports a negative percentage, and the tracker
+     * reports 0.
      */
     private static long leastUsage(MemoryUsage usage) {
         return usage == null ? Long.MAX_VALUE : Math.min(usage.getUsage(), leastUsage(usage.getParent()));
@@ -139,8 +143,9 @@ final class UsageScript implements LongFunction<List<String>> {
     }
 
     /**
-     * Records the results of the usage queries. The exact queries run only at random, because they could refresh stale
-     * state and so hide a wrong answer from the others.
+     * Records the results of the usage queries. The exact usage and percentage are queried only on randomly chosen
+     * calls, because reading them could refresh stale state and so hide a wrong result from {@code isFull} or
+     * {@code hasSpace}.
      */
     private void describe(MemoryUsage usage) {
         int mark = random.nextBoolean() ? 70 : random.nextInt(130) - 5;

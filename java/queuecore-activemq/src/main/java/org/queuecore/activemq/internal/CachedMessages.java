@@ -14,8 +14,8 @@ import java.util.function.Supplier;
  * sequence number only when it writes a message, and a transaction can overtake queued asynchronous writes. There may
  * then be no position that separates the cached messages from the others, so ActiveMQ reads some cached messages again.
  * If its duplicate audit recognizes such a message and the write was synchronous, ActiveMQ deletes the message from the
- * store. If the audit has forgotten the message, the cursor counts it in place of a later one, which stays undelivered
- * until a restart.
+ * store. If the audit has forgotten the message, the cursor counts it a second time, in place of a later message. That
+ * later message stays undelivered until a restart.
  *
  * <p>This class relies on one invariant: synchronous writes reach the store in the order in which the cursor receives
  * them, and so do asynchronous writes. The cached messages of each kind therefore form a range of sequence numbers, and
@@ -32,7 +32,9 @@ public final class CachedMessages {
      * the write's {@code Future} until KahaDB's writer thread replaces it with the sequence number.
      */
     private final Deque<Supplier<Object>> pendingWrites = new ArrayDeque<>();
-    /** The sequence numbers of uncached messages that lie within a cached range, or may do so once it grows. */
+    /**
+     * The sequence numbers of uncached messages that lie within a cached range, or that a range may grow to include.
+     */
     private final Set<Long> uncached = new HashSet<>();
     /** The lowest sequence number of any cached message. The synchronous and asynchronous ranges both start here. */
     private long firstCached = Long.MAX_VALUE;
@@ -87,7 +89,7 @@ public final class CachedMessages {
     private void collectCompletedWrites() {
         while (!pendingWrites.isEmpty() && isComplete(pendingWrites.peek().get())) {
             // Call the supplier again instead of reusing its result. KahaDB's writer thread may have replaced the
-            // future with the sequence number between this thread's fetching the future and finding it done.
+            // future with the sequence number after this thread fetched the future, but before isComplete checked it.
             lastAsynchronous = extend(lastAsynchronous, pendingWrites.remove().get());
         }
     }

@@ -1,8 +1,8 @@
 package org.queuecore.activemq.internal;
 
 /**
- * How much a store read may borrow from the reserve pool (unrelated to a consumer's prefetch credit). An idle queue,
- * which has no consumers, may never repay its {@link Loan}, so it is allowed less.
+ * How much a store read may borrow from the reserve pool (unrelated to a consumer's prefetch credit). A queue without
+ * consumers may never repay its {@link Loan}, so it may borrow less.
  */
 public enum Credit {
     /**
@@ -11,12 +11,15 @@ public enum Credit {
      */
     CONSUMER,
     /**
-     * A read to purge, move, copy, remove, look up or expire an idle queue's messages may borrow while less than a
-     * quarter of the reserve pool is in use. A queue that has borrowed nothing gets at least one message, unless the
-     * pool is exhausted.
+     * A queue without consumers is reading to purge, move, copy, remove, look up or expire messages. The read may
+     * borrow while less than a quarter of the reserve pool is in use. A queue that has borrowed nothing gets at least
+     * one message, unless the pool is exhausted.
      */
     REMOVAL,
-    /** A read to browse an idle queue may borrow only while less than a quarter of the reserve pool is in use. */
+    /**
+     * A read to browse a queue without consumers may borrow only while less than a quarter of the reserve pool is in
+     * use.
+     */
     BROWSE,
     /** The read may not borrow, and so can only use the broker's free memory. */
     NONE

@@ -1,8 +1,9 @@
 package org.queuecore.activemq.internal;
 
 /**
- * The interface that the agent adds to ActiveMQ's {@code MemoryUsage}. Templates use it to call the added methods,
- * which the compiler cannot see, and the agent's other classes use it because their loader may not see ActiveMQ.
+ * The interface that the agent adds to ActiveMQ's {@code MemoryUsage}. Templates need the interface because the
+ * compiler cannot see the added methods on {@code MemoryUsage}. The agent's other classes need it because their class
+ * loader may not see ActiveMQ.
  *
  * <p>Any thread may call these methods. Queries about usage ignore the parent's limit and reserve nothing, so another
  * thread may invalidate a result at once.
@@ -17,7 +18,10 @@ public interface Gauge {
      */
     boolean hasRoom(int percent, long bytes);
 
-    /** Returns the exact usage in bytes. Thread-safe, but takes a lock, so avoid it on the per-message fast path. */
+    /**
+     * Returns the exact usage in bytes. Thread-safe, but may take a lock, so avoid calling it on the per-message fast
+     * path.
+     */
     long getUsage();
 
     /** Returns the memory limit in bytes, or 0 if there is none. Thread-safe. */
@@ -34,7 +38,8 @@ public interface Gauge {
 
     /**
      * Ensures that usage listeners are notified of all changes at or above {@code percent}, until the last listener is
-     * removed. They may receive lower changes too. Any thread may call this method, which takes the usage's write lock.
+     * removed. Listeners may also be notified of changes below {@code percent}. Any thread may call this method, which
+     * takes the usage's write lock.
      */
     void notifyListenersFrom(int percent);
 }

@@ -8,8 +8,8 @@ package org.queuecore.activemq.internal;
 public interface HighUsageListener {
     /**
      * Returns the lowest usage percentage that matters to this listener, or 0 to receive all changes. A change may go
-     * unreported if both the old and the new percentage are lower. The thread that adds the listener calls this method
-     * with the usage's write lock held. To lower the value later, call {@link Gauge#notifyListenersFrom}.
+     * unreported if both the old and the new percentage are below this value. The thread that adds the listener calls
+     * this method with the usage's write lock held. To lower the value later, call {@link Gauge#notifyListenersFrom}.
      */
     int lowestPercent();
 }

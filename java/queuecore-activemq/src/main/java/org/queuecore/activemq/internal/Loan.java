@@ -14,14 +14,15 @@ import java.util.function.UnaryOperator;
  *
  * <p>Messages cannot be evicted, so a stalled consumer may never repay. The pool is divided to limit the harm:
  * <ul>
- * <li>The first half is lent for whole pages. A queue's <em>share</em> is half of what the other queues have left of
- *     that half. Unlike a group's fair share, it does not depend on the number of queues.
+ * <li>The first half is lent for whole pages. A queue's <em>share</em> is 50 % of what remains of this half after
+ *     subtracting the other queues' loans. Unlike a group's fair share, this share does not depend on the number of
+ *     queues.
  * <li>Queues without consumers get pages only from the first quarter, which leaves pages for queues with consumers.
  * <li>The second half is lent one message per queue, so that delivery continues when stalled consumers hold all pages.
  * </ul>
  *
  * <p>Any thread may use a loan. The bounds are checked before a message's size is known, and nothing is reserved, so
- * each read in progress can exceed them by one message.
+ * each read in progress can exceed the bounds by one message.
  */
 public final class Loan {
     /** Maps each broker's memory usage to its reserve pool. The keys are weak, so stopped brokers do not leak. */
@@ -37,7 +38,7 @@ public final class Loan {
     private final Gauge broker;
 
     /**
-     * Creates an empty loan, along with the broker's reserve pool if this is its first loan. Thread-safe.
+     * Creates an empty loan. A broker's first loan also creates its reserve pool. Thread-safe.
      *
      * @param broker the broker's memory usage
      * @param newUsage creates a {@code MemoryUsage} with the given parent, or without a parent if given null

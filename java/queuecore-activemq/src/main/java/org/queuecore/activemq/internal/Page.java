@@ -22,7 +22,7 @@ public final class Page {
     private boolean isBorrowing;
     /**
      * The queue's ordinary memory usage at the start of the read, which counts against its share of the reserve pool.
-     * The value is 0 if the read started in free memory, and so borrows only to complete its page.
+     * The value is 0 if the read started in free memory, because such a read borrows only to complete its page.
      */
     private long unborrowedBytes;
 
@@ -53,10 +53,10 @@ public final class Page {
      * Returns whether the read may start now, and decides whether it starts by borrowing. Nothing is reserved, so the
      * thread that owns the page may call this repeatedly.
      *
-     * <p>A queue with consumers that has already borrowed waits until the broker's free memory covers its loan, or
-     * until it uses less than half of its share of the reserve pool. Otherwise every acknowledgement would trigger a
-     * read, and leave producers no time to send. Consumers are no worse off, because stock ActiveMQ would have spent
-     * that free memory on the messages that the queue has borrowed.
+     * <p>If a queue with consumers has already borrowed, its next read waits until either the broker's free memory
+     * covers the loan, or the queue uses less than half of its share of the reserve pool. Otherwise every
+     * acknowledgement would trigger a read, and leave producers no time to send. Consumers are no worse off, because
+     * stock ActiveMQ would have spent that free memory on the messages that the queue has borrowed.
      */
     public boolean tryBegin() {
         isBorrowing = !broker.hasRoom(brokerThreshold, messageBytes + (credit == Credit.CONSUMER ? loan.bytes() : 0));
@@ -80,18 +80,18 @@ public final class Page {
     }
 
     /**
-     * Returns whether the loan plus {@link #unborrowedBytes} is less than {@code bytes}, and the queue would stay below
-     * its high-water mark if the loan counted towards its usage.
+     * Returns whether the loan is within two bounds. The loan plus {@link #unborrowedBytes} must be less than
+     * {@code bytes}, and the loan plus the queue's usage must be below the queue's high-water mark.
      */
     private boolean isLoanBelow(long bytes) {
         return unborrowedBytes + loan.bytes() < bytes && queue.hasRoom(queueHighWaterMark, loan.bytes());
     }
 
     /**
-     * Returns whether the read borrows or must fit below the threshold, in which case the caller must lock
-     * {@link Loan#reserve}, repeat {@link #tryBegin} and read under that lock. Any other read would also start in stock
-     * ActiveMQ, and may overshoot the limit as it would there. Only the reading thread may call this, after
-     * {@code tryBegin}.
+     * Returns whether the read has a strict memory bound, either because it borrows or because {@code messageBytes}
+     * must fit below the threshold. If so, the caller must lock {@link Loan#reserve}, repeat {@link #tryBegin} and read
+     * under that lock. A read without a strict bound may overshoot the limit, because stock ActiveMQ would start the
+     * same read and overshoot too. Only the reading thread may call this, after {@code tryBegin}.
      */
     public boolean hasStrictBound() {
         return isBorrowing || messageBytes > 0;

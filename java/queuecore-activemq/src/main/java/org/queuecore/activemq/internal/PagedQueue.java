@@ -6,8 +6,9 @@ package org.queuecore.activemq.internal;
  */
 public interface PagedQueue {
     /**
-     * Returns whether the queue has no consumers or has been disposed of. Browsers are not consumers, except that
-     * {@code paging=true} counts a browser left open after its last message. Any thread may call this method.
+     * Returns whether the queue has no consumers or has been disposed of. A browser normally does not count as a
+     * consumer. With {@code paging=true}, however, a browser left open after its last message does count as one. Any
+     * thread may call this method.
      */
     boolean isIdle();
 
@@ -17,6 +18,9 @@ public interface PagedQueue {
      */
     boolean isPagingIn();
 
-    /** Wakes the queue's dispatch thread to read and deliver messages, without waiting for it. Thread-safe. */
+    /**
+     * Wakes the queue's dispatch thread to read and deliver messages, and returns without waiting for that thread.
+     * Thread-safe.
+     */
     void scheduleDispatch();
 }

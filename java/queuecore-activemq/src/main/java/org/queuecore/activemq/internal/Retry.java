@@ -6,8 +6,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * Wakes a queue that was refused a store read, once memory is available. Stock ActiveMQ wakes a queue when its own
- * usage falls, but not when other queues release memory, so the queue could stall until its next expiry task.
+ * Wakes a queue that was refused a store read, once memory is available. Stock ActiveMQ wakes a queue when that queue's
+ * own usage falls, but not when other queues release memory, so the queue could stall until its next expiry task.
  *
  * <p>A retry polls every 100 ms. Unlike a usage listener, polling adds no work to memory accounting and has no
  * notification to lose. Each queue has at most one poll scheduled. Polling stops when the queue is woken or has lost
@@ -27,9 +27,9 @@ public final class Retry {
     }
 
     /**
-     * Starts polling {@code refused}, and wakes the queue once that read could start. Does nothing if the queue has no
-     * consumers or a poll is already scheduled. Any thread may call this method, which returns at once. The timer
-     * thread takes over the page, so the caller must not use it again.
+     * Starts polling whether the {@code refused} read could start, and wakes the queue once it could. Does nothing if
+     * the queue has no consumers or a poll is already scheduled. Any thread may call this method, which returns at
+     * once. The timer thread takes over the page, so the caller must not use it again.
      */
     public void schedule(Page refused) {
         if (!queue.isIdle() && !isScheduled.getAndSet(true)) {

@@ -4,8 +4,8 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * Measures the time during which at least one producer is waiting for memory. The number of waits would be meaningless:
- * ActiveMQ repeats a wait every second and for both the destination's and the broker's limit, and lets many producers
- * share one callback.
+ * ActiveMQ repeats a wait every second, waits separately for the destination's and the broker's limit, and lets many
+ * producers share one callback.
  *
  * <p>The timer's monitor guards all fields, because producer, callback and JMX threads use it concurrently.
  */
