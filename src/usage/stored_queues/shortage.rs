@@ -374,7 +374,8 @@ impl Usage {
     }
 }
 
-/// Returns how many bytes must be free to grant the goal, or `None` if the goal is not a producer's request for bytes.
+/// Returns how many bytes must be free to grant a `Reserve` or an `Admit`, or `None` for the other goals, which are
+/// never reported as a [`Shortage`].
 fn least_free_bytes(goal: Goal) -> Option<i64> {
     match goal {
         Goal::Reserve(bytes) => Some(bytes),

@@ -408,8 +408,8 @@ impl Access<'_> {
         (EndResult::NotEnded, wakeups | self.payer().add(-self.bytes()))
     }
 
-    /// Sets the request's outcome, and then wakes the request's thread or task, or runs its callback. Does nothing if
-    /// the request already has an outcome.
+    /// Sets the request's outcome, unless the request already has one. For any outcome but `Cancelled`, this method
+    /// then wakes the request's thread or task, or runs its callback.
     pub(super) fn end(self, outcome: Outcome) -> (EndResult, Wakeups) {
         match self.decide(outcome) {
             None => return (EndResult::NotEnded, Wakeups::NotNeeded),

@@ -73,8 +73,8 @@ impl Pending {
 
 #[cfg(any(feature = "async", all(test, loom)))]
 impl Pending {
-    /// Submits the request of a future. The thread that ends the request wakes `waker`, unless the request ends during
-    /// this call.
+    /// Submits a future's request. The thread that ends the request wakes `waker`, unless the request is cancelled or
+    /// ends during this call.
     pub(in crate::usage) fn with_waker(
         usage: &Shared<Usage>,
         goal: Goal,
