@@ -81,27 +81,25 @@ fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
     }
 }
 
-/// While holding the lock of the queue's counter, the test tries to fill the broker after the requesting thread has
-/// seen free space at both levels. The queue must end up with none of the request's bytes.
+/// Holding the broker's lock pauses the reserving thread after it has seen that the tenant is below 90 %. The tenant
+/// then reaches 90 %, so the thread has to roll back what it charges to the queue.
 #[test]
-fn a_request_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below() {
+fn a_page_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below() {
     for _ in 0..5 {
         let broker = played_tracker(100, None);
-        let queue = played_tracker(0, Some(&broker));
-        let ask = || {
-            drop(
-                Pending::new(&queue, Goal::Page { bytes: 10, start: 90, end: 100 }, Asker::Broker, || {})
-                    .unwrap(),
-            )
-        };
+        let tenant = played_tracker(100, Some(&broker));
+        let queue = played_tracker(0, Some(&tenant));
+        broker.increase(100).unwrap();
         thread::scope(|scope| {
-            queue.counter.while_exact(|| {
-                scope.spawn(ask);
-                thread::sleep(Duration::from_millis(2));
-                broker.increase(100).is_ok()
-            })
+            let _locked = broker.lock();
+            let page = Goal::Page { bytes: 10, start: 90, end: 100 };
+            let queue = &queue;
+            scope.spawn(move || assert!(queue.reserve_exactly(page).is_err()));
+            thread::sleep(Duration::from_millis(2));
+            _ = tenant.counter.add(90, sync::processor());
+            _ = broker.counter.add(-100, sync::processor());
         });
-        assert_eq!((queue.bytes(), broker.bytes()), (0, 100));
+        assert_eq!((queue.bytes(), tenant.bytes(), broker.bytes()), (0, 90, 0));
     }
 }
 
