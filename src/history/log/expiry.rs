@@ -134,12 +134,13 @@ impl Log {
         self.head.oldest
     }
 
-    /// Marks one live record inserted at or before `deadline` as visited, and returns whether there was one. Each
-    /// record is visited at most once, and stays live. `gc` counts these visits against its work limit, because brokers
-    /// rely on that behaviour of BlazingMQ's map.
+    /// Lets `gc` count old live records as work. Marks one live record inserted at or before `deadline` as visited, and
+    /// returns whether there was one. Each record is visited at most once, and stays live. `gc` counts these visits
+    /// against its work limit, because brokers rely on that behaviour of BlazingMQ's deduplication map, which the
+    /// history replaces.
     ///
-    /// Only the records before the first remembered one in the head chunk are considered, or in the tail if there is no
-    /// head. Sparse chunks are not visited.
+    /// This searches only the head chunk (the tail if there is no head), up to its first remembered record. Sparse
+    /// chunks are not visited.
     pub(in super::super) fn visit_live(&mut self, deadline: i64) -> bool {
         let number = if self.head.number == NONE { self.tail } else { self.head.number };
         self.dense_mut(number).is_some_and(|dense| dense.visit_live(deadline))

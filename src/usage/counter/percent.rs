@@ -46,7 +46,8 @@ pub(in crate::usage) fn step_around(percent: u32, step: u8) -> Range<u32> {
 #[repr(transparent)]
 pub(in crate::usage) struct Thresholds([AtomicU64; 2]);
 
-/// A special member of [`Thresholds`], which records a call of `percent()`. Every percentage step is then a threshold.
+/// The bit in [`Thresholds`] that is set when the broker calls `percent()`. While it is set, every multiple of the
+/// rounding step (`set_percent_step`) counts as a threshold.
 pub(in crate::usage) const EVERY_STEP: u32 = 0;
 
 impl Thresholds {

@@ -337,7 +337,7 @@ impl Usage {
     }
 }
 
-/// Queries for the groups.
+/// The methods that groups call to find out how much memory a tracker lacks.
 impl Usage {
     /// Returns how much memory the oldest reservation queued here lacks, or `None` if that reservation fits or none is
     /// queued. This takes the tracker's lock.

@@ -33,7 +33,8 @@ pub(in crate::usage) const NO_PLACE: u64 = u64::MAX;
 
 /// The request waits for space, at this level or another, and so appears in this tracker's statistics.
 pub(in crate::usage) const FOR_SPACE: u8 = 1;
-/// The request is queued at this tracker. Without this flag, all keys except `FOR_SPACE` are as in `Keys::NONE`.
+/// The request is queued at this tracker. A request that is only registered here has `Keys::NONE`, except that its
+/// `FOR_SPACE` flag may be set.
 pub(in crate::usage) const QUEUED: u8 = 1 << 1;
 /// The request belongs to a blocking call, whose thread sleeps until the request ends.
 pub(in crate::usage) const SLEEPER: u8 = 1 << 2;

@@ -265,9 +265,9 @@ impl Shared<Usage> {
 
 /// The bookkeeping for a request at one level.
 impl Usage {
-    /// Registers a request at this level, or fails if the request must not wait here. If the level has no `Waiters`
-    /// yet, they are allocated from its own heap, `own_heap`, because they can outlive the heap that a child's request
-    /// uses.
+    /// Registers a request at this level, or fails if the request must not wait here. The level's `Waiters` struct is
+    /// allocated on first use, from this tracker's heap (`own_heap`). The request's heap will not do, because it may
+    /// belong to a child that is destroyed before this tracker.
     fn register(&self, request: Shared<Request>, own_heap: &Heap) -> Result<()> {
         let keys = Keys { kinds: if request.is_for_space_at(self) { FOR_SPACE } else { 0 }, ..Keys::NONE };
         let heap = request.heap().clone();

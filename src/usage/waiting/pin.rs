@@ -179,8 +179,8 @@ impl Shared<Usage> {
     }
 
     /// Waits until no thread is retrying a request of this closed tracker. Such a thread may have charged the bytes of
-    /// a request that has ended meanwhile, and be about to roll them back. If the caller subtracted them too, the
-    /// parents would count too little.
+    /// a request that has ended meanwhile, and be about to roll them back. `clear_closed` must wait for that rollback
+    /// before it subtracts the tracker's remaining usage, or the parents would lose those bytes twice.
     pub(in crate::usage) fn join_attempts(&self) {
         self.root().wait_while(|_| self.pins.load(Relaxed) > 0);
         let mut locked = self.lock();

@@ -162,8 +162,8 @@ impl Shared<Usage> {
         wakeups
     }
 
-    /// Checks this level for a stall, and records that the broker calls `tick`. From now on, the level relies on
-    /// further ticks.
+    /// Checks this level for a stall, and records that the broker calls `tick`. From now on, setting bytes aside also
+    /// blocks requests with a callback, because the level expects later ticks to detect a stall.
     pub(in crate::usage) fn tick_level(&self) -> Wakeups {
         let mut locked = self.lock();
         locked.has_ticks = true;

@@ -106,8 +106,8 @@ final class Lifetime {
 
     /**
      * Undoes {@link #addChild}. If this tracker is closed and has no attached child left, it is detached, and the same
-     * rule is applied to each ancestor in turn. The native child must still exist, because it keeps these trackers from
-     * being freed.
+     * rule is applied to each ancestor in turn. Call this before freeing the removed child's native tracker, whose
+     * reference keeps this tracker and its ancestors alive.
      */
     void removeChild() {
         Lifetime level = this;

@@ -55,8 +55,9 @@ public final class Page {
      *
      * <p>If a queue with consumers has already borrowed, its next read waits until either the broker's free memory
      * covers the loan, or the queue uses less than half of its share of the reserve pool. Otherwise every
-     * acknowledgement would trigger a read, and leave producers no time to send. Consumers are no worse off, because
-     * stock ActiveMQ would have spent that free memory on the messages that the queue has borrowed.
+     * acknowledgement would trigger a read, and leave producers no time to send. Consumers wait no longer than with
+     * stock ActiveMQ, which would need the same amount of free memory just to load the messages that this queue has
+     * already loaded by borrowing.
      */
     public boolean tryBegin() {
         isBorrowing = !broker.hasRoom(brokerThreshold, messageBytes + (credit == Credit.CONSUMER ? loan.bytes() : 0));
