@@ -30,10 +30,9 @@ package org.queuecore;
  *     that runs later holds the {@code UsageTracker} itself: a {@code Notice} calls the tracker's methods, and the
  *     callback that cancels a {@code whenBelow} request ends with a fence of its own.
  * <li><b>Ancestors and shards live at least as long as the tracker.</b> A native child owns a reference to its native
- *     parent. Walking up the tree is thus safe in a cleaning action, even if the parent's action has run first. The
- *     walk is also safe in a constructor that fails after its fence. A thread that grants a child's request from a
- *     parent holds a native reference of its own ({@code src/usage/waiting/pin.rs}). The shards are allocated at most
- *     once, and are freed only with their tracker.
+ *     parent. Walking up the tree is thus safe in a cleaning action, even if the parent's action has run first. A
+ *     thread that grants a child's request from a parent holds a native reference of its own
+ *     ({@code src/usage/waiting/pin.rs}). The shards are allocated at most once, and are freed only with their tracker.
  * </ol>
  *
  * <p>A new method that uses the address, the {@code Counter} or this class must end with a fence too. This class must
@@ -62,6 +61,8 @@ package org.queuecore;
 final class Lifetime {
     private final long address;
     private final Lifetime parent;
+    /** Set by the parent's {@link #addChild}. It stays false for a root, and for a child whose constructor failed. */
+    private volatile boolean wasAttached;
     private volatile boolean isClosed;
     private volatile boolean isDetached;
     /**
@@ -86,9 +87,10 @@ final class Lifetime {
      * Registers a new child, or returns false if this tracker is closed. The monitor keeps another thread from closing
      * and detaching the tracker between the check and the increment.
      */
-    synchronized boolean addChild() {
+    synchronized boolean addChild(Lifetime child) {
         if (!isClosed) {
             users++;
+            child.wasAttached = true;
         }
         return !isClosed;
     }
@@ -99,18 +101,7 @@ final class Lifetime {
      * keep the native tracker from being freed, which protects the ancestors as well.
      */
     void close() {
-        if (closeThisLevel() && parent != null) {
-            parent.removeChild();
-        }
-    }
-
-    /**
-     * Undoes {@link #addChild}. If this tracker is closed and has no attached child left, it is detached, and the same
-     * rule is applied to each ancestor in turn. Call this before freeing the removed child's native tracker, whose
-     * reference keeps this tracker and its ancestors alive.
-     */
-    void removeChild() {
-        Lifetime level = this;
+        Lifetime level = closeThisLevel() && wasAttached ? parent : null;
         while (level != null && level.removeUser()) {
             level = level.parent;
         }

@@ -79,30 +79,29 @@ public final class UsageTracker implements AutoCloseable {
         if (tracker == 0) {
             throw new OutOfMemoryError("no native memory for a UsageTracker");
         }
-        if (parent != null && !parent.lifetime.addChild()) {
-            Native.free(tracker);
-            throw new IllegalStateException("the parent is closed");
-        }
         address = tracker;
+        COUNT.incrementAndGet();
         try {
             counter = new Counter(tracker, parent == null ? null : parent.counter);
             Lifetime own = new Lifetime(tracker, parent == null ? null : parent.lifetime);
             lifetime = own;
-            setLimit(limit);
             CLEANER.register(this, () -> {
                 COUNT.decrementAndGet();
                 own.close();
                 Native.free(tracker);
             });
         } catch (VirtualMachineError e) {
-            // No cleaning action is registered, so nothing else would ever detach this child from its parent.
-            if (parent != null) {
-                parent.lifetime.removeChild();
-            }
+            // No cleaning action is registered, so nothing else would free the native tracker.
+            COUNT.decrementAndGet();
             Native.free(tracker);
             throw e;
         }
-        COUNT.incrementAndGet();
+        setLimit(limit);
+        // Attach last, because an attached child keeps a closed parent from releasing its bytes. Any earlier step can
+        // run out of heap or stack, and so could an attempt to detach the child again.
+        if (parent != null && !parent.lifetime.addChild(lifetime)) {
+            throw new IllegalStateException("the parent is closed");
+        }
         Reference.reachabilityFence(this);
     }
 

@@ -220,6 +220,11 @@ class OutOfMemoryTest {
      * program runs in a separate JVM, and retries the constructor one frame higher each time until the call succeeds.
      */
     static final class CreateOnFullStack {
+        /** Adds frames of another size first, which varies how much stack is left for the constructor. */
+        private static UsageTracker createAfterFrames(int frames, UsageTracker parent) {
+            return frames == 0 ? createAtTheEndOfTheStack(parent) : createAfterFrames(frames - 1, parent);
+        }
+
         private static UsageTracker createAtTheEndOfTheStack(UsageTracker parent) {
             try {
                 return createAtTheEndOfTheStack(parent);
@@ -230,11 +235,14 @@ class OutOfMemoryTest {
 
         public static void main(String[] arguments) {
             UsageTracker broker = new UsageTracker(1000);
-            UsageTracker tenant = new UsageTracker(0, broker);
-            tenant.increase(1000);
-            createAtTheEndOfTheStack(tenant).close();
-            tenant.close();
-            expect(0L, broker.usage());
+            // As the JIT compiler optimizes the constructor, the overflow moves to different calls in it.
+            for (int round = 0; round < 1000; round++) {
+                UsageTracker tenant = new UsageTracker(0, broker);
+                tenant.increase(1000);
+                createAfterFrames(round % 17, tenant).close();
+                tenant.close();
+                expect(0L, broker.usage());
+            }
         }
     }
 
