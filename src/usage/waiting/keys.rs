@@ -1,7 +1,8 @@
 //! The search keys by which a tracker finds the next request to grant, without scanning all that wait.
 //!
 //! Each node of the tree in `treap.rs` stores its request's keys, and the merged keys of its whole subtree. Merging
-//! keeps the value of each field that is most likely to match a search, such as the smallest `need`.
+//! keeps the value of each field that is most likely to match a search. For example, if two requests wait for 10 and 50
+//! free bytes, their merged `need` is 10, so a search with only 5 free bytes skips both.
 //!
 //! # Invariant
 //! If any request in a subtree matches a search, the subtree's merged keys match too. A search can therefore skip every
@@ -15,10 +16,11 @@ pub(in crate::usage) struct Keys {
     /// Equal to `need` if the request is from a small queue, which may take bytes that are set aside. For any other
     /// request, this is `NO_NEED`.
     pub small_queue_need: i64,
-    /// The size of a producer's reservation in line, or 0 for any other request. Merging keeps the largest.
+    /// The size of a producer's reservation in line, or 0 for any other request. Merging keeps the largest, from which
+    /// `note_ack_and_check_stuck` decides whether prefetch windows should shrink (`stuck.rs`).
     pub producer_bytes: i64,
-    /// The reservation's place in line, where the lowest is first. It equals the ticket until a stall moves the
-    /// reservation to the back.
+    /// The reservation's place in line, where the lowest is first. It starts as the request's ticket, a sequence number
+    /// assigned at creation. A reservation that stalls gets a new, higher number, which puts it at the back.
     pub place: u64,
     /// The percentage that the usage has to fall below, or 0 if the request does not wait for a percentage.
     pub below: i32,
@@ -26,17 +28,19 @@ pub(in crate::usage) struct Keys {
     pub kinds: u8,
 }
 
-/// The `need` of a request that reserves nothing here.
+/// The value of `Keys::need` for a request that does not wait to reserve bytes at this tracker. It exceeds any number
+/// of free bytes, so a search by `need` never selects the request.
 pub(in crate::usage) const NO_NEED: i64 = i64::MAX;
 /// The `place` of a request that is not in line.
 pub(in crate::usage) const NO_PLACE: u64 = u64::MAX;
 
-/// The request waits for space, at this level or another, and so appears in this tracker's statistics.
+/// This tracker's statistics count the request as waiting for space, whether it is queued at this level or another.
+/// Low-watermark notifications, for example, do not count (`Request::is_for_space_at`).
 pub(in crate::usage) const FOR_SPACE: u8 = 1;
 /// The request is queued at this tracker. A request that is only registered here has `Keys::NONE`, except that its
 /// `FOR_SPACE` flag may be set.
 pub(in crate::usage) const QUEUED: u8 = 1 << 1;
-/// The request belongs to a blocking call, whose thread sleeps until the request ends.
+/// The request belongs to a blocking call such as `reserve`, whose thread sleeps until the request is granted or fails.
 pub(in crate::usage) const SLEEPER: u8 = 1 << 2;
 /// The request belongs to a Rust future.
 pub(in crate::usage) const FUTURE: u8 = 1 << 3;

@@ -1,7 +1,8 @@
 //! The life of a request, from the refused call to its [`Outcome`].
 //!
-//! A grant, a timeout, a cancellation and a shutdown can all race to end one request, from different levels and with no
-//! tracker's lock held. They all go through `end`, where the request's own lock picks one winner.
+//! A request *ends* when it gets its outcome. A grant, a timeout, a cancellation and a shutdown can all race to end one
+//! request, from different levels and with no tracker's lock held. They all go through `end`, where the request's own
+//! lock picks one winner.
 //!
 //! ```text
 //! submit --> register --> attempt -------------------> end --> callback, or the thread wakes --> unregister
@@ -38,7 +39,7 @@ use std::cell::Cell;
 use std::task::Waker;
 use std::time::Duration;
 
-/// Whether a call of `attempt` or `end` has ended the request.
+/// Whether a call of `attempt` or `end` has ended the request, that is, has set its outcome.
 #[derive(Clone, Copy, PartialEq)]
 pub(in crate::usage) enum EndResult {
     /// The request still waits, or another call has ended it or is about to.
@@ -50,7 +51,7 @@ pub(in crate::usage) enum EndResult {
 
 /// Tells the caller of an asynchronous method whether the outcome is known now or will be delivered later.
 pub(super) enum Answer {
-    /// The request has ended during the call, so its callback will not run.
+    /// The request was granted or has failed during the call, so its callback will not run.
     Now(Outcome),
     Later,
 }
@@ -66,9 +67,10 @@ impl Shared<Usage> {
                 self.run_wakeups(request.access().unregister());
                 return outcome.result();
             }
-            // The thread has woken without an outcome, because its 10 ms alarm or its deadline has expired. Queue the
-            // request again without `COALESCING`, and force the wake-ups, which grant the request if it fits and check
-            // for a stall.
+            // `sleep` has returned without an outcome. It does so at the deadline, 10 ms after the request was made,
+            // and within 10 ms of `Waiters::set_alarm`. Queue the request again without `COALESCING`, so that it no
+            // longer waits for 1/64 of the limit to be free. Then force the wake-ups, which grant the request if it
+            // fits, and check whether the first reservation in line has stalled.
             let mut wakeups = Wakeups::NotNeeded;
             for level in self.path() {
                 let child_usage = self.child_usage(level, goal);
@@ -179,18 +181,19 @@ fn is_ending_all() -> bool {
     IS_ENDING_ALL.with(Cell::get)
 }
 
-/// Calls that end many requests.
+/// The methods behind `stop`, `set_limit` and `close`, each of which can end many waiting requests at once.
 impl Shared<Usage> {
     pub(in crate::usage) fn stop_requests(&self) {
         let was_stopped = std::mem::replace(&mut self.lock().is_stopped, true);
-        // A stopped tracker accepts no new requests, so a callback that stops it again can skip the scan.
+        // `end_all` runs callbacks, which may call `stop` again. Such a nested call can skip the scan, because the
+        // first `stop` fails all existing requests, and a stopped tracker accepts no new ones.
         if !(was_stopped && is_ending_all()) {
             self.end_all(Doom::Stop, |_| Some(Outcome::Stopped));
         }
     }
 
-    /// Changes the limit. Fails the reservations that are now too large, and tells waiting cursors to ask again,
-    /// because they computed their goals from the old limit.
+    /// Changes the limit, and fails the broker's reservations that are now too large. The requests of cursors get
+    /// `Outcome::AskAgain`, because a cursor computes its `Goal` from the limit, and so has to make a new request.
     pub(in crate::usage) fn change_limit(&self, limit: i64) {
         let mut locked = self.lock();
         if self.counter.limit() == limit {
@@ -210,18 +213,22 @@ impl Shared<Usage> {
         });
     }
 
-    /// Ends the requests that were made at this tracker.
+    /// Fails the requests that were made at this tracker with `Outcome::Stopped`; those of its children keep waiting.
+    /// This runs in `close`, and when the last pointer to the tracker is dropped.
     pub(in crate::usage) fn end_own_requests(&self) {
         self.end_all(Doom::Close, |request| request.origin.is_same(self).then_some(Outcome::Stopped));
     }
 
     /// Ends every registered request for which `outcome_of` returns an outcome.
     ///
-    /// All of these requests are first flagged with `doom` under the tracker's lock. Ending one request can free
-    /// memory, and the flag keeps any thread from granting that memory to the next request. If a callback calls
-    /// `end_all` again and flags nothing new, the inner call leaves the requests to the outer call, which bounds the
-    /// recursion. A call on another thread does help to end the requests, because the callback may be waiting for that
-    /// thread.
+    /// This takes two passes. The first, under the tracker's lock, calls `Request::doom` on each of these requests,
+    /// after which `attempt` will not grant them. The second ends them one by one. Without the first pass, ending one
+    /// request could free memory, and some thread could grant that memory to a request that was meant to fail.
+    ///
+    /// The second pass runs callbacks, which may call `end_all` again, for example through `stop`. If the first pass of
+    /// such a nested call changes nothing, that call leaves the requests to the outer one, which bounds the recursion.
+    /// A call on another thread always makes the second pass itself, because the outer call may be blocked in a
+    /// callback that waits for that thread.
     fn end_all(&self, doom: Doom, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
         let mut has_doomed = false;
         for request in self.lock().waiters.registered_from(0).filter(|request| outcome_of(request).is_some())
@@ -247,7 +254,8 @@ impl Shared<Usage> {
         self.run_wakeups(wakeups);
     }
 
-    /// Waits until no other thread is running the callback of a request that `end_own_requests` has flagged.
+    /// Waits until no other thread is running the callback of a request that was made at this tracker. `close` calls
+    /// this after `end_own_requests`, and waits only for the requests on which that method has set `Doom::Close`.
     pub(in crate::usage) fn join_own_callbacks(&self) {
         let is_own = |request: &Request| request.origin.is_same(self) && request.is_doomed(Doom::Close);
         let mut from = 0;
@@ -271,7 +279,8 @@ impl Usage {
     fn register(&self, request: Shared<Request>, own_heap: &Heap) -> Result<()> {
         let keys = Keys { kinds: if request.is_for_space_at(self) { FOR_SPACE } else { 0 }, ..Keys::NONE };
         let heap = request.heap().clone();
-        // `spare` and `node` are declared before the lock guard, so the broker's allocator frees them after the unlock.
+        // Freeing `spare` or `node` calls the broker's allocator, which must not run under the tracker's lock. Both are
+        // therefore declared before the lock guard, so that they are dropped after it.
         let mut spare = OnDemand::<Waiters>::default();
         let node = Node::new(request.ticket, keys, request, &heap)?;
         let (mut locked, request) = (self.lock(), &node.value);
@@ -292,8 +301,8 @@ impl Usage {
         if is_for_broker && request.goal.exceeds(self.counter.limit()) {
             return Err(full(self.counter.limit()));
         }
-        // Only the notifier retries the requests that are queued here, so it would deadlock if it blocked in one of its
-        // callbacks.
+        // Reject a blocking call from a callback that this tracker's notifier is running. Only the notifier retries the
+        // requests that are queued here, so the thread would wait for itself and deadlock.
         if request.is_sleeper() && locked.notifier == Some(sync::thread_number()) {
             return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
         }
@@ -309,8 +318,9 @@ impl Usage {
     fn enqueue(&self, request: &Request) -> Wakeups {
         let child_usage = request.payer().child_usage(self, request.goal);
         let mut locked = self.lock();
-        // Read the clock under the tracker's lock. Otherwise, the sleeping thread's alarm could go off between a
-        // notifier's check and its call of `queue`, and nothing would ever clear `COALESCING`.
+        // A blocked thread wakes by itself 10 ms after making its request, and clears `COALESCING` in `wait`. Read the
+        // clock under the tracker's lock, so that a notifier cannot set the flag again based on an earlier reading.
+        // Nothing would clear it a second time, and a request that fits would keep waiting for 1/64 of the limit.
         let is_coalescing = request.is_sleeper() && sync::now() < request.since + SHORTEST_STALL;
         locked.has_unannounced_request |=
             self.concerns_watchers(request) && !locked.waiters.is_queued(request.ticket);
@@ -324,8 +334,8 @@ impl Usage {
     /// Unregisters a request here and at all parents. `waited` is the request's waiting time for the statistics, or
     /// `None` if registration failed.
     fn unregister(&self, request: &Request, waited: Option<Duration>) -> Wakeups {
-        // Free the nodes only after all levels are updated, because the broker's allocator may call any of these
-        // trackers.
+        // Collect the request's tree nodes in `removed`, and free them only after all levels are updated. Freeing a
+        // node calls the broker's allocator, which may in turn call any of these trackers.
         let (mut wakeups, mut removed) = (Wakeups::NotNeeded, Removed::default());
         for level in self.levels() {
             // A request is registered from its origin upwards. So if it is not registered at this level, it is not
@@ -349,7 +359,8 @@ impl Usage {
         let node = waiters.requests.remove(ticket);
         let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
         let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
-        // Other requests may have been waiting behind the removed request, or waiting for its thread to wake up.
+        // Removing the request can unblock others. If it was queued, they may have been behind it in line. If it was in
+        // `Waiters::waking`, no other blocked thread could be woken here until now.
         let wakeups =
             if was_queued || was_waking { self.counter.require_wakeups() } else { Wakeups::NotNeeded };
         let needs_no_timer =
@@ -387,16 +398,19 @@ impl Access<'_> {
             level.forget_refused_goal(self.goal);
         }
         if let Charge::RefusedBy(level) = charge {
-            // Queue the request even if it is already queued there. That updates its search keys, without which the
-            // notifier could select and retry it indefinitely.
+            // Queue the request even if it is already queued at that level, to recompute its search keys. With stale
+            // keys, for example after its queue has stopped being a small queue, `Waiters::update` could keep selecting
+            // a request that `charge` keeps refusing, and the notifier would loop indefinitely.
             return (EndResult::NotEnded, wakeups | level.enqueue(&self));
         }
-        // The bytes are charged, but another thread may have cancelled the request, or flagged it in `end_all`. Nobody
-        // would ever release the bytes then, so the last line of this function subtracts them. `NewLimit` is the
-        // weakest flag, so this check covers every flag.
+        // The bytes are charged, but another thread may have cancelled the request, or be about to fail it in
+        // `end_all`. Nobody would ever release the bytes then, so the last line of this function subtracts them.
+        // `is_doomed` tests for the given `Doom` or a higher one, so `NewLimit` also covers `Stop` and `Close`.
         if !self.is_doomed(Doom::NewLimit) {
             if queued_at.is_none() {
-                // The request was never queued, so we do not know which level refused the original call.
+                // The call was refused just before it made this request, and groups may still evict for that refusal
+                // (`stored_queues/shortage.rs`). The request was never queued, so we do not know which level refused.
+                // Discard the refusal at all of them.
                 self.payer().levels().for_each(|level| level.forget_refused_goal(self.goal));
             }
             let (ending, more) = self.end(Outcome::Granted);

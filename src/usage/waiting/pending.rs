@@ -15,18 +15,20 @@ use crate::usage::tracker::Usage;
 /// handle releases the bytes.
 ///
 /// Dropping the handle never waits for a callback on another thread, which may be blocked on a lock that the caller
-/// holds. The owner must keep a pointer to the tracker for longer than this handle.
+/// holds. The cursor or future must keep its own pointer to the tracker for longer than this handle, because the handle
+/// uses the tracker without pinning it (`OwnRequest` in `pin.rs`).
 pub(crate) struct Pending {
     request: OwnRequest,
     /// Whether `take` has transferred the granted bytes to its caller.
     is_taken: bool,
-    /// The wake-ups that `take` has made necessary. They run on drop.
+    /// Whether the wake-ups must run because `take` has cancelled the request, which can unblock the requests behind
+    /// it. They run when the handle is dropped.
     wakeups: Wakeups,
 }
 
 impl Pending {
-    /// Submits a request. The thread that ends the request calls `notify`, unless the request ends during this call or
-    /// is cancelled.
+    /// Submits a request. The thread that later grants or fails the request calls `notify`. There is no such call if
+    /// the request is cancelled, or gets its outcome while it is being submitted.
     pub fn new(
         usage: &Shared<Usage>,
         goal: Goal,
@@ -45,7 +47,7 @@ impl Pending {
         self.request.goal
     }
 
-    /// Whether the request has ended. This takes no lock.
+    /// Whether the request has been granted, has failed or was cancelled. This takes no lock.
     #[inline]
     pub fn has_outcome(&self) -> bool {
         self.request.has_outcome()
@@ -73,8 +75,8 @@ impl Pending {
 
 #[cfg(any(feature = "async", all(test, loom)))]
 impl Pending {
-    /// Submits a future's request. The thread that ends the request wakes `waker`, unless the request is cancelled or
-    /// ends during this call.
+    /// Submits a future's request. The thread that later grants or fails the request wakes `waker`, unless the request
+    /// is cancelled, or gets its outcome while it is being submitted.
     pub(in crate::usage) fn with_waker(
         usage: &Shared<Usage>,
         goal: Goal,
@@ -83,8 +85,9 @@ impl Pending {
         Pending::submit(usage, Request::new(usage, goal, Asker::Future, None).with_waker(waker))
     }
 
-    /// Returns the outcome, or stores `waker` to be woken when the request ends. If the request still waits, this also
-    /// checks its trackers for a stall, because the timer may have woken the task for that purpose.
+    /// Returns the outcome, or stores `waker` to be woken when there is one. If the request still waits, this also
+    /// checks at each of its levels whether the first reservation in line has stalled. The timer thread (`timer.rs`)
+    /// does not make that check itself, but wakes a waiting task so that its poll does.
     pub(in crate::usage) fn poll(&self, waker: &std::task::Waker) -> Option<Outcome> {
         if let Some(outcome) = self.request.listen(waker) {
             return Some(outcome);

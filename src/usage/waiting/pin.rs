@@ -1,26 +1,28 @@
-//! Pins a child tracker while a thread that came from a parent works on one of its requests.
+//! Pins a child tracker while a thread works on one of the child's requests that it has found at a parent.
 //!
 //! The broker may free a tracker's allocator as soon as the tracker is closed and its children and cursors are gone.
-//! Ending a request uses that allocator. That is safe for the thread that made the request, because that thread is
-//! inside a call to the tracker or owns a pointer to the tracker. But a thread that releases memory at a sibling can
-//! find the request at the common parent, and the broker cannot know that this thread is using the child.
+//! Granting, failing or cancelling a request uses that allocator. That is safe for the thread that made the request,
+//! because that thread is inside a call to the tracker or owns a pointer to the tracker. But suppose that a request of
+//! child A is queued at the root. A thread that releases memory at child B can find and grant the request there. The
+//! broker only sees a call to B, so it may destroy A at the same time.
 //!
 //! A reference count would keep the tracker alive, but not the broker's allocator. Such a thread therefore pins the
 //! child, as a database pins a buffer page; this is unrelated to `std::pin`. The call that closes the tracker, or that
 //! removes its last child or cursor afterwards, waits until the pins of other threads are released.
 //!
-//! `attempt` and `end` require an [`Access`], which only this file creates, so the compiler checks that their caller
-//! either owns the request or holds a pin. Only `end` may call `Request::decide`, and only `end` and the request's
-//! creator may call `unregister`.
+//! `attempt` and `end` (`lifecycle.rs`) require an [`Access`], which only this file creates, so the compiler checks
+//! that their caller either owns the request or holds a pin. Two further rules are not checked: only `end` may set the
+//! outcome with `Request::decide`, and only `end` and the request's creator may call `unregister`.
 //!
 //! # Invariants
-//! 1. A thread takes a pin only while the tracker cannot finish closing: under the lock of a parent at which one of the
-//!    tracker's requests is registered, under the lock of the list in `abandoned.rs`, or while the thread has pinned a
-//!    child of the tracker.
+//! 1. A thread pins a tracker only while that tracker cannot finish closing. That is the case while the thread holds:
+//!    - the lock of a parent at which one of the tracker's requests is registered,
+//!    - the lock of the root's list in `stored_queues/abandoned.rs`, on which it has found the tracker, or
+//!    - a pin on one of the tracker's children.
 //! 2. While a thread holds a pin, it runs only callbacks of the pinned tracker, its descendants and their cursors.
 //!    Closing a tracker thus never waits for the callback of an unrelated one.
-//! 3. A thread drops its pointer and decrements `pins` in one critical section of the root's lock, under which the
-//!    closing thread also reads `pins`.
+//! 3. `unpin` drops its pointer to the tracker and decrements `pins` in one critical section of the root's lock. The
+//!    closing thread reads `pins` under the same lock, so it cannot continue between those two steps.
 
 use super::request::Request;
 use crate::error::Result;
@@ -44,8 +46,9 @@ impl Deref for Access<'_> {
     }
 }
 
-/// The pointer through which a request's creator uses the request without a pin. This pointer must not outlive the
-/// creator's call to the tracker, or the creator's pointer to the tracker.
+/// The pointer through which a request's creator uses the request. It needs no pin, because the creator keeps the
+/// tracker alive: either it is inside a call such as `reserve`, or it owns a pointer to the tracker, as a cursor or a
+/// future does. An `OwnRequest` must not outlive that call or that pointer.
 pub(in crate::usage) struct OwnRequest(Shared<Request>);
 
 impl OwnRequest {
@@ -91,9 +94,10 @@ impl Drop for PinFrame {
 }
 
 impl Shared<Usage> {
-    /// Pins the tracker where `request` was made, releases this tracker's lock, and runs `work` on the request.
-    /// Afterwards, runs the wake-ups from the pinned tracker up to, but not including, this tracker. The returned
-    /// `Wakeups` are for this tracker and its parents.
+    /// Pins the tracker where `request` was made, releases the lock of `self`, and runs `work` on the request.
+    /// Afterwards, runs the wake-ups from the pinned tracker up to, but not including, `self`. For example, if `self`
+    /// is the root and the request is from a tenant's queue, it runs those of the queue and the tenant. The returned
+    /// `Wakeups` tell the caller whether to run those of `self` and its parents.
     pub(super) fn with_origin_pinned<T>(
         &self,
         locked: MutexGuard<'_, Locked>,
@@ -106,9 +110,10 @@ impl Shared<Usage> {
         self.run_pinned(pinned, move || work(Access(&request)), Shared::run_wakeups_here)
     }
 
-    /// Runs `work` while `pinned`, the result of `pin`, is held. Afterwards, runs the wake-ups from the pinned level up
-    /// to, but not including, this tracker, pinning each parent before it unpins the child. `work` must drop its own
-    /// pointers to those levels before it returns.
+    /// Runs `work` while the descendant `pinned`, the result of `pin`, stays pinned. Then walks from that descendant up
+    /// to, but not including, `self`. At each level, it runs the wake-ups, and pins the next level before it unpins the
+    /// current one. `work` must drop its own pointers to those levels before it returns, because the broker may free a
+    /// level's allocator once the pin is gone.
     pub(in crate::usage) fn run_pinned<T>(
         &self,
         pinned: Option<Shared<Usage>>,
@@ -138,9 +143,9 @@ impl Shared<Usage> {
     }
 
     fn unpin(&self, level: Shared<Usage>) {
-        // The root's lock keeps a thread in `wait_until_unpinned` from continuing before our pointer is gone.
-        // Otherwise, the broker could free the allocator, and this thread would then use that allocator to free the
-        // tracker.
+        // Hold the root's lock, so that a thread that is closing `level` cannot return from `wait_until_unpinned`
+        // before our pointer is gone. Otherwise, ours could become the last pointer, and dropping it would free `level`
+        // through an allocator that the broker has already destroyed.
         let locked = self.root().lock();
         let pins = level.pins.fetch_sub(1, Relaxed);
         debug_assert!(pins > 0, "each pin is released once");
@@ -179,8 +184,8 @@ impl Shared<Usage> {
     }
 
     /// Waits until no thread is retrying a request of this closed tracker. Such a thread may have charged the bytes of
-    /// a request that has ended meanwhile, and be about to roll them back. `clear_closed` must wait for that rollback
-    /// before it subtracts the tracker's remaining usage, or the parents would lose those bytes twice.
+    /// a request that `close` has failed meanwhile, and be about to roll them back. `clear_closed` must wait for that
+    /// rollback before it subtracts the tracker's remaining usage, or the parents would lose those bytes twice.
     pub(in crate::usage) fn join_attempts(&self) {
         self.root().wait_while(|_| self.pins.load(Relaxed) > 0);
         let mut locked = self.lock();

@@ -35,9 +35,10 @@ impl ChildUsage<'_> {
     }
 }
 
-/// A child's peak usage, as counted by each parent. Several parents can set bytes aside at once, so there are three
-/// slots, indexed by the parent's depth modulo 3. Parents that share a slot overwrite each other's peak, which can only
-/// make them count too much.
+/// A child's peak usage, as counted by each parent. Several parents, such as a tenant and the root, can set bytes aside
+/// at once, so there are three slots, indexed by the parent's depth modulo 3. In a deeper tree, parents that share a
+/// slot overwrite each other's peak. A parent then counts the child's usage again, so it can only reach its cap for
+/// small queues too early, and never exceed it.
 #[derive(Default)]
 pub(in crate::usage) struct Peaks([Peak; 3]);
 
@@ -54,8 +55,8 @@ pub(super) fn is_small(child_usage: ChildUsage, limit: i64) -> bool {
 /// The memory that small queues have taken since the current first reservation reached the front of the line.
 #[derive(Default)]
 pub(super) struct SmallQueues {
-    /// A unique number that tags the children's peaks, so that peaks recorded for an earlier reservation are ignored.
-    /// The number is 0 until the first peak is recorded.
+    /// A unique number that is copied into each child's `Peak`. A peak with another number counts as 0, so the children
+    /// need no reset when another reservation becomes first in line. The number is 0 until the first peak is recorded.
     generation: u64,
     bytes: i64,
 }

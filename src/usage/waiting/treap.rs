@@ -1,4 +1,4 @@
-//! The search tree that holds a tracker's requests, ordered by ticket and thus by age.
+//! The search tree that holds a tracker's requests, ordered by ticket (a request's sequence number) and thus by age.
 //!
 //! Small requests may overtake large ones, so a release has to find the oldest request that fits. With a linked list,
 //! that would scan thousands of blocked producers under the tracker's lock. This is an augmented tree instead, like an
@@ -17,7 +17,7 @@ use std::hash::BuildHasher;
 
 pub(in crate::usage) struct Treap<T>(Option<Box<Node<T>, Heap>>);
 
-#[repr(C)] // What a search reads comes first.
+#[repr(C)] // Keeps the fields that a search reads together, at the start of the node.
 pub(in crate::usage) struct Node<T> {
     pub ticket: u64,
     older: Treap<T>,

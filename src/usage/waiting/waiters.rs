@@ -6,10 +6,13 @@
 //! that can change, and this usage becomes the counter's lower bound. The tracker's lock guards all of this state.
 //!
 //! # Invariants
-//! 1. After `update`, one of three things is true: it has selected a request; a woken thread is about to run the
-//!    wake-ups again; or no request can proceed until the usage falls below the lower bound or a timeout expires.
-//! 2. If a queued request would fit but the bytes are set aside, `wants_alarm` is set, and the newest sleeping thread
-//!    has an alarm that wakes it within 10 ms to check for a stall.
+//! 1. After `update`, one of three things is true:
+//!    - It has selected a request.
+//!    - A blocked thread has been woken (`Waiters::waking`), and will call `update` again through the wake-ups.
+//!    - No request can proceed until the usage falls below the lower bound or a timeout expires.
+//! 2. If a queued request would fit but the bytes are set aside, `wants_alarm` is set. If threads are blocked here, the
+//!    one with the newest request then wakes by itself within 10 ms (`set_alarm`), and checks whether the first
+//!    reservation in line has stalled.
 
 use super::fairness::{Decision, Facts, Fairness, Now, Timing};
 use super::goal::Goal;
@@ -53,10 +56,12 @@ pub(in crate::usage) struct Waiters {
     /// The ticket of a request whose thread has been woken, but has not run yet. To avoid a thundering herd, no other
     /// thread is woken meanwhile. Once the woken thread runs, it wakes the next one if enough memory is left.
     pub waking: Option<u64>,
-    /// Whether a request would fit but the bytes are set aside, so that the tracker needs periodic checks for a stall.
+    /// Whether a queued request would fit, but the bytes are set aside for the first reservation in line. The tracker
+    /// then has to check periodically whether that reservation has stalled: see `set_alarm` and `timer.rs`.
     pub wants_alarm: bool,
     pub timer: Subscription,
-    /// How many requests for space are registered.
+    /// How many registered requests wait for space, at this level or another (`FOR_SPACE`). That excludes low-watermark
+    /// notifications.
     pub waiting: u64,
 }
 
@@ -76,8 +81,9 @@ impl Empty for Waiters {
         NO_WAITERS
     }
 
-    /// Whether `trim` may free this state. Having no request is not enough: a cooldown may be running, and the thread
-    /// that ended the last request may have yet to update `fairness` and to unsubscribe from the timer.
+    /// Whether `Usage::trim` may free this struct to save memory. Having no request is not enough. A cooldown
+    /// (`fairness.rs`) may be running, and would be lost. And the thread that unregistered the last request may still
+    /// need this struct to update `fairness` and to call `timer::unsubscribe`.
     fn is_empty(&self) -> bool {
         self.requests.is_empty() && self.fairness.is_idle(&Now::new(sync::now)) && !self.timer.was_listed()
     }
@@ -120,7 +126,8 @@ impl Waiters {
             }
             Goal::Page { .. } => new.need = request.goal.need(limit),
             Goal::Admit(_) => new.kinds |= ADMIT,
-            // This reservation can only wait for a higher limit, so it gets no place in line and blocks nobody.
+            // A reservation above the limit cannot fit until the limit is raised, so it gets no place in line and
+            // blocks nobody. `register` rejects such a reservation from the broker, but accepts one from a cursor.
             Goal::Reserve(bytes) if bytes > limit => {}
             Goal::Reserve(bytes) => {
                 new.need = if is_coalescing { bytes.max(limit / COALESCING_DIVISOR) } else { bytes };
@@ -132,7 +139,8 @@ impl Waiters {
             }
         }
         self.requests.change_keys(request.ticket, |keys| {
-            // Keep an existing place, so that a reservation that was moved to the back of the line stays there.
+            // Keep an existing place, so that a reservation that has stalled and was sent to the back of the line does
+            // not regain its original place.
             let place = if keys.place == NO_PLACE { new.place } else { keys.place };
             *keys = Keys { place, ..new.merge(keys.dequeued()) };
         });
@@ -172,8 +180,10 @@ impl Waiters {
             || !request.is_sleeper() && !self.blocks_callback_requests(limit, timing)
     }
 
-    /// Whether setting aside also blocks requests with a callback. Such requests cannot check for a stall themselves,
-    /// so they are normally blocked only if ticks, a sleeping thread or a future will make that check.
+    /// Whether requests with a callback, such as those of `reserve_async`, are also denied the bytes that are set
+    /// aside. Such requests have no thread or task that could notice that the first reservation in line has stalled, so
+    /// they could wait behind it indefinitely. They are therefore normally blocked only if the broker's `tick`, a
+    /// blocked thread or a future will make that check.
     fn blocks_callback_requests(&self, limit: i64, timing: Timing) -> bool {
         timing.has_ticks
             || self.has(SLEEPER | FUTURE)
@@ -223,14 +233,16 @@ impl Waiters {
             merged.need > free || counter.is_setting_aside(),
             "invariant 1: a request that fits waits only while bytes are set aside"
         );
-        // If a request fits but is held back, `min(usage)` makes every further fall of the usage run the wake-ups.
+        // If a request fits but the bytes are set aside, the computed bound is above the usage. `min(usage)` lowers it
+        // to the usage, so that every further fall of the usage runs the wake-ups.
         Plan {
             lower_bound: lowest_usage_at(merged.below as u32, limit).max(limit - enough + 1).min(usage),
             next: None,
         }
     }
 
-    /// Makes the newest sleeping thread, if there is one, wake within 10 ms and run the wake-ups.
+    /// Makes one thread that is blocked here wake within 10 ms and run the wake-ups (`wait` in `lifecycle.rs`), even if
+    /// no memory is released. It picks the thread with the newest request, and does nothing if no thread is blocked.
     pub fn set_alarm(&self) {
         if let Some(node) = self.requests.newest(|keys| keys.has(SLEEPER)) {
             node.value.set_alarm();
@@ -284,8 +296,9 @@ impl Waiters {
         } else if self.fairness.first.as_ref().is_none_or(|first| first.place != place)
             && let Some(node) = self.requests.oldest(|keys| keys.place <= place)
         {
-            // An older request that moves here from another level can displace the first reservation in line. That is
-            // neither a stall nor a cancellation, so it must not start a cooldown.
+            // A request that was queued at another level can join this line ahead of the first reservation, because it
+            // is older. The displaced reservation has neither stalled nor been cancelled, so clear its
+            // `blocked_others_for`, from which `set_first` would otherwise start a cooldown.
             let is_displaced = self.fairness.first.as_ref().is_some_and(|first| self.is_queued(first.ticket));
             match &mut self.fairness.first {
                 Some(first) if is_displaced => first.blocked_others_for = Duration::ZERO,

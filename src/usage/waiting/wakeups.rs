@@ -6,11 +6,13 @@
 //! in flat combining, one thread at a time does this work on behalf of all. That thread is the tracker's notifier.
 //!
 //! # Invariants
-//! 1. A call finishes its accounting at all levels before it runs any callback. Until then, a level with pending work
-//!    stays out of bounds, and the call carries a [`Wakeups`] value that it must pass to `run_wakeups`.
-//! 2. A tracker has at most one notifier. Other threads, and calls from the notifier's own callbacks, only tell the
-//!    groups, update the bounds and return. The notifier gives up its role and checks for more work in one critical
-//!    section of the tracker's lock, so it cannot miss work that those calls have left.
+//! 1. A call such as `decrease` updates the counters of all levels before it runs any callback. Until then, a level
+//!    whose wake-ups are due stays out of bounds, and the call carries a [`Wakeups`] value that it must pass to
+//!    `run_wakeups`.
+//! 2. A tracker has at most one notifier. While it has one, any other call that runs the wake-ups only tells the groups
+//!    of new requests, updates the bounds and returns. That includes calls from the notifier's own callbacks. The
+//!    notifier gives up its role and checks for more work in one critical section of the tracker's lock, so it cannot
+//!    miss work that those calls have left.
 
 use super::callback::call_host;
 use super::keys::ADMIT;
@@ -43,7 +45,7 @@ impl Shared<Usage> {
     #[cold]
     #[inline(never)]
     fn run_wakeups_up_to_root(&self) {
-        // A level's result only concerns its parents, which this loop reaches next anyway.
+        // `run_wakeups_here` returns whether the parents' wake-ups have to run. This loop runs them next anyway.
         self.path().for_each(|level| _ = level.run_wakeups_here());
     }
 
@@ -51,7 +53,8 @@ impl Shared<Usage> {
     /// after a grant.
     pub(in crate::usage) fn run_wakeups_here(&self) -> Wakeups {
         let (counter, mut for_parents) = (&self.counter, Wakeups::NotNeeded);
-        // Allocate no shards under ThreadSanitizer, which could not see the order of calls that use different shards.
+        // A rebalance sets `is_contended` to ask for shards. Allocate none under ThreadSanitizer, which could not see
+        // the order of calls that use different shards.
         if counter.is_contended.load(Relaxed)
             && counter.is_contended.swap(false, Relaxed)
             && !tsan::is_active()
@@ -64,8 +67,9 @@ impl Shared<Usage> {
         }
         let mut locked = self.lock();
         loop {
-            // Tell the groups before updating the bounds. Once the bounds are valid, the thread that queued the request
-            // sees no need for wake-ups, so nobody else would announce the request.
+            // Tell the groups of a newly queued request, so that they can evict for it. This thread must do so before
+            // it updates the bounds, even if another thread queued the request. Once the bounds are valid, that other
+            // thread returns at the `needs_wakeups` check above, without telling the groups.
             while std::mem::take(&mut locked.has_unannounced_request) {
                 drop(locked);
                 self.announce_request();
@@ -83,8 +87,9 @@ impl Shared<Usage> {
             locked.notifier = Some(sync::thread_number());
             if let Some(report) = report {
                 locked.listener_sequence += 1;
-                // Start the timer here as well as after the loop, because this thread stays in the loop for as long as
-                // other threads keep changing the percentage.
+                // Waiting futures may need the timer thread to detect a stall (`timer.rs`). Start it here as well as
+                // after the loop, because this loop continues for as long as other threads keep changing the
+                // percentage.
                 self.unlock_and_start_timer(locked);
                 for_parents |= self.before_callback();
                 call_host(report);
@@ -130,9 +135,9 @@ impl Shared<Usage> {
         let (ending, wakeups) =
             self.with_origin_pinned(locked, request, |request| request.attempt(Some(self)));
         let mut locked = self.lock();
-        // While `waking` is set, no other sleeping thread is woken here. Leave the field set only if the request's
-        // thread was really asleep, because that thread then clears the field as soon as it runs. A thread that was
-        // awake may be inside a slow callback, and would hold up all the others.
+        // While `waking` is set, this tracker wakes no other blocked thread. Leave it set only if the grant has woken
+        // the request's thread from its sleep, because that thread then clears it at once, in `unregister_here`. If the
+        // request's thread was already awake, it may be running a slow callback, and would hold up all blocked threads.
         if ending != EndResult::WokeThread
             && let Some(waiters) = locked.waiters.get_mut()
         {
@@ -162,8 +167,9 @@ impl Shared<Usage> {
         wakeups
     }
 
-    /// Checks this level for a stall, and records that the broker calls `tick`. From now on, setting bytes aside also
-    /// blocks requests with a callback, because the level expects later ticks to detect a stall.
+    /// Checks whether the first reservation in this level's line has stalled, and records that the broker calls `tick`.
+    /// From now on, requests with a callback are also denied the bytes that are set aside, because the level expects
+    /// later ticks to detect a stall and unblock them (`Waiters::blocks_callback_requests`).
     pub(in crate::usage) fn tick_level(&self) -> Wakeups {
         let mut locked = self.lock();
         locked.has_ticks = true;
@@ -178,10 +184,13 @@ impl Shared<Usage> {
 }
 
 impl Usage {
-    /// Prepares for a callback by updating the levels whose wake-ups the current thread has yet to run, because the
-    /// callback may read their percentages. The callback may also wait for a sleeping thread that the current thread
-    /// has yet to wake, and then both threads would hang. To prevent that, this method sets a sleeping thread's alarm,
-    /// which makes that thread run the wake-ups itself within 10 ms.
+    /// Prepares this tracker and its parents for a callback on the current thread. Wake-ups run from the child upwards,
+    /// so some levels may still be out of bounds. This updates their cached percentages, which the callback may read.
+    ///
+    /// It also prevents a deadlock. Suppose that a release lets a producer that is blocked at the root proceed, but
+    /// first triggers a child's callback, which waits for that producer. The current thread would never reach the root
+    /// to wake the producer. `set_alarm` therefore makes a thread that is blocked at such a level wake within 10 ms,
+    /// and run the wake-ups itself.
     pub(super) fn before_callback(&self) -> Wakeups {
         let mut wakeups = Wakeups::NotNeeded;
         for level in self.levels().filter(|level| level.counter.needs_wakeups()) {
@@ -195,9 +204,9 @@ impl Usage {
         wakeups
     }
 
-    /// Brings the fairness state and the cached percentage up to date, for a caller that cannot run callbacks yet. The
-    /// bounds are left invalid, so that the next `run_wakeups` does any work that was found. `refused` is the size of a
-    /// reservation that has just failed.
+    /// Brings the fairness state and the cached percentage up to date, for a caller that cannot run callbacks yet, such
+    /// as `charge` in the middle of a reservation. The bounds are left invalid, so that the next `run_wakeups` calls
+    /// the listener and retries requests if necessary. `refused` is the size of a reservation that has just failed.
     pub(in crate::usage) fn update_and_invalidate(
         &self,
         locked: &mut Locked,
@@ -206,9 +215,9 @@ impl Usage {
         (self.update_bounds(locked, refused), self.counter.require_wakeups())
     }
 
-    /// Selects the next request to retry, and sets the bounds that the requests and the listener need. Valid bounds
-    /// tell other threads that there is nothing to do, so the caller must do the work itself, or know that the notifier
-    /// will. Any other caller uses `update_and_invalidate`.
+    /// Selects the next request to retry, and sets the bounds that the requests and the listener need. Other threads
+    /// skip the wake-ups while the counter is within valid bounds. So the caller must retry that request and call the
+    /// listener itself, or know that the notifier will. Any other caller uses `update_and_invalidate`.
     fn update_bounds(&self, locked: &mut Locked, refused: Option<i64>) -> Snapshot {
         let mut next = None;
         let usage = self.counter.set_bounds(|usage| {
