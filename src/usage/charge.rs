@@ -6,11 +6,12 @@
 //! the fairness rules.
 //!
 //! # Invariants
-//! 1. When a reservation returns, either all levels count its bytes or none does. Until a rollback, a child can count
-//!    too much and refuse another thread, so the wake-ups always run after a rollback.
-//! 2. The methods of `Usage` in this file run no callbacks, and only report whether [`Wakeups`] are needed. A callback
-//!    may destroy the tracker, so the C API holds a reference while it runs the wake-ups. This split lets the C API
-//!    skip that contended reference count in the common case.
+//! 1. When a reservation returns, either all levels count its bytes or none does. Until a rollback, a child counts
+//!    bytes that its parent refuses, and may therefore refuse another thread's request that would fit. The wake-ups
+//!    always run after a rollback, so that such a request is retried if it waits.
+//! 2. In this file, only the methods of `Shared<Usage>` run callbacks. Those of `Usage` just report whether [`Wakeups`]
+//!    are needed. A callback may destroy the tracker, so the C API has to increment the tracker's contended reference
+//!    count before it runs the wake-ups. The split lets it skip that in the common case, where none are needed.
 
 use super::counter::{Attempt, Counter, SlowPath, Wakeups};
 use super::tracker::{Usage, full};
@@ -168,8 +169,8 @@ impl Usage {
         for (level, counter) in self.counters().enumerate().skip(first) {
             let attempt = match slow_path.take().or_else(|| counter.reserve_quickly(bytes, processor)) {
                 None => Attempt::Counted(Wakeups::NotNeeded),
-                // A rollback does not restore the allowance, so check the parents before this level uses up any of its
-                // allowance.
+                // If a parent is sure to refuse, give up before charging this level. Overtaking the first reservation
+                // in this level's line would use up some of its allowance, which a rollback does not restore.
                 Some(SlowPath::NotCounted)
                     if self.counters().skip(level + 1).any(|parent| parent.refuses(bytes)) =>
                 {
@@ -194,7 +195,8 @@ impl Usage {
     /// Wake-ups are always needed afterwards, because even a refusal may have drained shards, invalidated the bounds or
     /// changed what is set aside.
     pub(super) fn charge(&self, goal: Goal, request: Option<&Request>) -> (Charge<'_>, Wakeups) {
-        // Read this tracker's usage for the small-queue rule now, before it includes the new bytes.
+        // A parent with a reservation in line needs this tracker's usage to decide whether it is a small queue. Read
+        // the usage now, because `child_usage` adds the new bytes, and would count them twice after the charge.
         let parent = self.levels().skip(1).find(|parent| parent.counter.has_reservation_in_line());
         let child_usage = parent.and_then(|parent| self.child_usage(parent, goal));
         let child_usage_at = |level: &Usage| {
@@ -223,8 +225,8 @@ impl Usage {
         let need = goal.need(self.counter.limit());
         match goal {
             Goal::Below(_) => true,
-            // A child's wake-ups run before its parent's, so without the second check, the child's requests would
-            // overtake older ones that are queued at the parent.
+            // `has_admit_before` keeps waiting `admit` requests in FIFO order. After a release, a child's wake-ups run
+            // before its parent's, so a request queued at the child would otherwise overtake older ones at the parent.
             Goal::Admit(_) => {
                 self.is_below(100)
                     && request.is_none_or(|it| !self.lock().waiters.has_admit_before(it.ticket))
@@ -295,7 +297,8 @@ impl Usage {
             && counter.is_setting_aside()
             && locked.waiters.fairness.may_bypass(child_usage, limit)
         {
-            // Small queues may be the only callers of this tracker, so they have to check for a stall too.
+            // Check whether the first reservation in line has stalled. Small queues may be the only callers of this
+            // tracker, in which case no other call would notice.
             let (snapshot, _) = self.update_and_invalidate(&mut locked, None);
             if counter.fits(snapshot.usage, need, true)
                 && locked
@@ -306,7 +309,8 @@ impl Usage {
                 return counter.while_exact(|| attempt(counter, true));
             }
         }
-        // Tell the fairness rules of this refusal, which can start setting bytes aside or reveal a stall.
+        // Report this refusal to `Fairness::update`. It may then start setting bytes aside for the first reservation in
+        // line, or find that this reservation has stalled and stop doing so.
         if request.is_none() && locked.waiters.first_bytes() > 0 {
             _ = self.update_and_invalidate(&mut locked, Some(need));
         }

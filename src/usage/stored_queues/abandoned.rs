@@ -1,17 +1,17 @@
 //! Reserved bytes that a pull no longer needs, and that other requests are waiting for.
 //!
 //! Releasing them would run those requests' callbacks, which could deadlock on a lock that the broker holds during
-//! pulls. Without a hard limit, a pull therefore abandons the bytes at the queue's parent, which defers their release.
-//! The bytes are released when any cursor with that parent next gets a call other than a pull, or when `tick` is called
-//! at any tracker with the same root. A tick only travels upwards, so the root lists the trackers below it that may
-//! have abandoned bytes.
+//! pulls. Unless its queue has a hard limit, a pull therefore *abandons* the bytes: it records them at the queue's
+//! parent, and they stay counted for now. The bytes are released when any cursor with that parent next gets a call
+//! other than a pull, or when `tick` is called at any tracker with the same root. Trackers have no pointers to their
+//! children, so the root keeps a list on which `tick` finds the trackers that may have abandoned bytes.
 //!
 //! # Invariants
 //! 1. A tracker with abandoned bytes is the root or is on the root's list, unless a thread is about to list the tracker
 //!    or to take the bytes.
 //! 2. A tracker is on the list only while one of its children has a cursor. The list therefore keeps nothing alive that
 //!    the broker has destroyed, and a thread may pin the tracker (`waiting/pin.rs`) under the list's lock.
-//! 3. The list's lock is taken before that of a link. No other lock is held with them.
+//! 3. The root's `Abandoned::list` is locked before any tracker's `Abandoned::link`. No other lock is held with them.
 
 use super::cursors::{PerSource, PoolOwner, ReservedBytes, Source};
 use crate::memory::Shared;
@@ -35,8 +35,8 @@ pub(in crate::usage) struct Abandoned {
 struct List {
     first: Option<PoolOwner>,
     last: Option<PoolOwner>,
-    /// The running totals of pushed and popped trackers. A thread that processes the list uses them to distinguish the
-    /// trackers that were listed before it started from those listed later.
+    /// The running totals of pushed and popped trackers. `release_abandoned_below` uses them to stop after the trackers
+    /// that were on the list when it started.
     pushed: u64,
     popped: u64,
 }
@@ -73,9 +73,9 @@ struct Link {
 }
 
 impl PoolOwner {
-    /// Releases bytes without running a callback. If a request waits for them, the release is deferred until
-    /// `release_abandoned` or a tick. A callback can run here only if another thread queues its request during this
-    /// call.
+    /// Gives up reserved bytes during a pull, without running a callback. If a request is queued at any level that
+    /// counts the bytes, their release is deferred until `release_abandoned` or a tick. Otherwise, they are released
+    /// now, which runs a request's callback only if another thread queues that request during this call.
     pub fn abandon(&self, reserved: ReservedBytes) {
         for source in Source::ALL.into_iter().filter(|source| reserved[*source] > 0) {
             let tracker = self.tracker(source);
@@ -105,8 +105,9 @@ impl PoolOwner {
         self.abandoned().bytes.map(|bytes| bytes.swap(0, Acquire))
     }
 
-    /// Releases the abandoned bytes when a cursor is dropped. That cursor may be the parent's last, so this also takes
-    /// the parent off the root's list.
+    /// Releases this tracker's abandoned bytes when the cursor of one of its children is dropped. That may be the last
+    /// such cursor, so this also takes the tracker off the root's list, which would otherwise keep it alive after the
+    /// broker has destroyed it (invariant 2).
     pub fn release_abandoned_before_drop(&self) {
         self.release_abandoned();
         let Some(root) = self.root_above() else { return };
@@ -135,7 +136,8 @@ impl PoolOwner {
             // thread.
             let pinned = root.pin(Some(first.tracker(Source::Free)));
             drop(list);
-            // The results can be discarded, because the wake-ups run at every level up to the root anyway.
+            // Both `Wakeups` results can be discarded: `run_pinned` runs the wake-ups of each level from `first` to
+            // just below the root, and the next line runs the root's.
             _ = root.run_pinned(pinned, move || ((), first.subtract_abandoned()), run_wakeups_with_pool);
             _ = run_wakeups_with_pool(root);
         }

@@ -3,12 +3,13 @@
 //!
 //! # Invariants
 //! 1. The counts are the sum of what the groups below have added. A group subtracts only what it has added before, so
-//!    no count is ever negative. Adding a queue creates the counts of all its parents, before the queue can have a
-//!    claim.
+//!    no count is ever negative. No addition is lost either: the counts are stored with the reserve pools, which
+//!    `PoolOwner::new` creates at all parents when a queue is added, before the queue can have a claim.
 //! 2. The number of weighted queues and the sum of their weights share one atomic word. A thread that reads them while
 //!    other groups make changes therefore always gets a mean weight that was true at some moment.
 //!
-//! The counts only size pages and evictions, and publish no other data, so relaxed ordering is enough.
+//! Groups use the counts only to decide how much to read and to evict. No thread relies on them to see another thread's
+//! writes to other data, so relaxed ordering is enough.
 
 use crate::sync::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use crate::usage::tracker::Usage;

@@ -1,5 +1,5 @@
-//! Remembers the sizes of refused reservations, so that groups can evict for producers that do not wait. `shortage.rs`
-//! explains why two sizes are kept.
+//! Remembers the sizes of refused reservations, so that groups can evict for producers that do not wait, such as
+//! callers of `try_reserve`. `shortage.rs` explains why both the smallest and the largest size are kept.
 
 use crate::sync::{AtomicI64, Ordering::*};
 
@@ -41,10 +41,13 @@ impl RefusedSizes {
         _ = self.largest.compare_exchange(bytes, RefusedSizes::NO_LARGEST, Relaxed, Relaxed);
     }
 
-    /// Forgets both sizes. A group's thread clears its watcher's sizes first, and then the tracker's `known_refusals`.
-    /// Release ordering ensures that if a producer's `add` finds `known_refusals` cleared, the producer also finds the
-    /// watcher's sizes cleared. Otherwise, the watcher could lose that producer's size, while the tracker would
-    /// consider the size known and never report it again.
+    /// Forgets both sizes.
+    ///
+    /// The release ordering is for `shortage.rs`, which keeps one `RefusedSizes` per group, and one per tracker
+    /// (`known_refusals`) to filter out sizes that the groups already know. `Watch::forget_refusals` clears the group's
+    /// first, and then the filter. If a producer's `add` finds the filter cleared, it must also find the group's sizes
+    /// cleared. Otherwise, the group could lose the producer's size, and the filter would keep that size from ever
+    /// being reported again.
     pub fn clear(&self) {
         self.smallest.store(RefusedSizes::NO_SMALLEST, Release);
         self.largest.store(RefusedSizes::NO_LARGEST, Release);

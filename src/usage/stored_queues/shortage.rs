@@ -5,10 +5,10 @@
 //! begins to wait or is refused. Unlike a shrinker, a watcher only wakes its group. During the broker's next call to
 //! the group, the group asks what is missing and evicts.
 //!
-//! A waiting reservation is among the tracker's requests, but a refused one leaves no trace. So each watcher remembers
-//! the refused size, until that size fits or the watcher has done what it can. If several sizes were refused, the
-//! watcher keeps the smallest and the largest. With only one size, either a hopeless reservation or one that fits a
-//! moment later would hide all others.
+//! A waiting reservation is among the tracker's requests, but a refused `try_reserve` leaves no trace. So each watcher
+//! remembers the refused size, until that size fits or the group has evicted all that it can. If several sizes were
+//! refused, the watcher keeps the smallest and the largest. The largest alone might be too large for any eviction to
+//! help, and the smallest alone might fit a moment later. Either way, the group would not evict for the other sizes.
 //!
 //! `LowWatermark`, `EvictionOffer` and `GroupOffer` are needed only for low-watermark notifications.
 //!
@@ -36,7 +36,8 @@ pub(crate) enum Cause {
     Request,
     /// This level has refused a reservation.
     Refusal,
-    /// A group has found this level above the usage at which evictions begin.
+    /// A group has found this level at or above 85 % of its limit, where evictions begin (`EVICTION_PERCENT`), and asks
+    /// the other groups to evict too.
     Threshold,
 }
 
@@ -47,6 +48,7 @@ struct Watcher {
     callback: Callback,
     refusals: RefusedSizes,
     /// The size of the largest reservation that fitted thanks to another group's evictions, or 0 if there is none.
+    /// `Watch::share_success` explains why this group needs to know.
     success_of_others: AtomicU64,
 }
 
@@ -99,7 +101,8 @@ pub(crate) struct EvictionOffer {
     pub idle_bytes: u64,
     /// The sum of the prefetch windows of the queues with consumers.
     pub window_bytes: u64,
-    /// The number of groups that have stopped waiting for consumers to drain their caches.
+    /// The number of groups that have stopped waiting for consumers to bring the usage down to the low watermark
+    /// (`CatchUpPeriod` in `group/rules.rs`). While this is 0, only `bytes_without_consumers` count as evictable.
     pub groups_done_waiting: u32,
 }
 
@@ -117,8 +120,8 @@ impl Watch {
         usage: &Shared<Usage>,
         callback: impl Fn(&Usage, Cause) + Send + Sync + 'static,
     ) -> Result<Watch> {
-        // Use Rust's global allocator, because the broker's allocator may be gone by the time another thread drops the
-        // last pointer.
+        // Use Rust's global allocator. A thread in `for_each_watcher` may drop the last pointer to the watcher after
+        // the broker has destroyed both the group and its own allocator.
         let heap = Heap::default();
         let callback = Box::try_new_in(callback, heap.clone()).map_err(|_| Error::NoMemory)?;
         let callback: Callback = allocator_api2::unsize_box!(callback);
@@ -155,7 +158,8 @@ impl Watch {
     }
 
     /// Like `shortage`, but skips reservations that lack more than `bytes`. The search cannot skip a blocking request
-    /// during its first 10 ms (`COALESCING`), so such a request can hide later ones for that long.
+    /// during its first 10 ms (see `shortage_of_oldest_up_to`). If such a request lacks too much, the reservations
+    /// queued after it are not found during that time.
     pub fn shortage_within(&self, bytes: u64) -> Option<Shortage> {
         let counter = &self.usage.counter;
         let max_need = (counter.limit() - counter.usage().max(0)).saturating_add_unsigned(bytes);
@@ -191,8 +195,9 @@ impl Watch {
         self.has_refusal() || self.usage.lock().waiters.waiting > 0
     }
 
-    /// Tells the other watchers that an eviction has made a reservation of `bytes` fit. Each of them may have done a
-    /// part of the work.
+    /// Tells the other groups that an eviction has made a reservation of `bytes` fit. Each of them may have evicted a
+    /// part of the bytes, found that this was not enough, and backed off (`Backoff` in `group/rules.rs`). Learning of
+    /// the success lets them reset that backoff.
     pub fn share_success(&self, bytes: u64) {
         self.usage.for_each_watcher(|watcher| {
             if !std::ptr::eq(watcher, &*self.watcher) {
@@ -291,8 +296,9 @@ impl Usage {
         self.for_each_watcher(|watcher| (watcher.callback)(self, Cause::Request));
     }
 
-    /// Discards the refusal that preceded a request, once that request no longer waits at this level. Otherwise, groups
-    /// would evict for the same reservation a second time.
+    /// Makes the watchers forget the refused size of `goal`. A call such as `reserve` is first refused and then makes a
+    /// request, so groups learn of it twice. `attempt` calls this once the request no longer waits at this level.
+    /// Otherwise, groups would find the old refusal, and evict for the same reservation a second time.
     pub(in crate::usage) fn forget_refused_goal(&self, goal: Goal) {
         if let Some(bytes) = least_free_bytes(goal) {
             self.forget_refused_size(bytes);
@@ -324,8 +330,9 @@ impl Usage {
         }
     }
 
-    /// Calls the watchers once whenever a group finds that this level has risen above the eviction threshold. Calling
-    /// the watchers for every read would cost time in proportion to the number of groups.
+    /// Records whether a group has found this level above the eviction threshold, and calls the watchers only when that
+    /// changes from false to true, so that the other groups evict too (`ask_other_groups`). Calling the watchers for
+    /// every store read would cost time in proportion to the number of groups.
     pub(crate) fn announce_threshold(&self, is_above: bool) {
         let is_announced = &self.groups.is_announced;
         if is_announced.load(Relaxed) != is_above
@@ -345,8 +352,9 @@ impl Usage {
         self.shortage_of_oldest_up_to(i64::MAX)
     }
 
-    /// Like `shortage_of_oldest`, but skips reservations that need more than `max_need` free bytes. A request with the
-    /// flag `COALESCING` is never skipped, because its search keys can overstate its need.
+    /// Like `shortage_of_oldest`, but skips reservations that need more than `max_need` free bytes. A blocking request
+    /// in its first 10 ms (`COALESCING`) is never skipped. Its `Keys::need` is raised to at least 1/64 of the limit to
+    /// save context switches, so the reservation may be smaller than that key says.
     fn shortage_of_oldest_up_to(&self, max_need: i64) -> Option<Shortage> {
         let locked = self.lock();
         let oldest = locked.waiters.requests.oldest(|keys: &Keys| {
