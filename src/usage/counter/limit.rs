@@ -90,8 +90,9 @@ impl Counter {
         let add = |end| {
             self.total.fetch_update(AcqRel, Relaxed, |total| (total < end).then(|| total + bytes)).is_ok()
         };
-        // If the bytes would take `total` to the limit, drain the shards first, for two reasons. Precharge can make the
-        // tracker look full. And once this call has crossed the limit, no other thread may reserve from a shard.
+        // If the bytes would take `total` to the limit or beyond, drain the shards first, for two reasons. Precharge
+        // can make the tracker look full. And once this call has crossed the limit, no other thread may reserve from a
+        // shard.
         let is_added = add(limit - bytes) || self.while_exact(|| add(limit));
         tsan::acquire(self);
         if is_added { Attempt::Counted(Wakeups::Needed) } else { Attempt::Refused }

@@ -81,8 +81,9 @@ fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
     }
 }
 
-/// Holding the broker's lock pauses the reserving thread after it has seen that the tenant is below 90 %. The tenant
-/// then reaches 90 %, so the thread has to roll back what it charges to the queue.
+/// The reserving thread sees that the tenant is below 90 %, finds the broker full, and waits for the broker's lock to
+/// retry. Meanwhile, the test raises the tenant to 90 % and empties the broker. The thread then charges the queue, is
+/// refused by the tenant, and must roll back. A thread that starts late is refused earlier, and the test passes too.
 #[test]
 fn a_page_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below() {
     for _ in 0..5 {

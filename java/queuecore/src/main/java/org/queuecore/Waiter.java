@@ -77,8 +77,8 @@ final class Waiter extends Request {
 
     /**
      * Cancels the request if it is still waiting, and returns whether it was granted. If another thread is granting it
-     * concurrently, {@link Native#cancel} waits until that thread has called {@link #end}, and returns false. As a
-     * result, {@code isReserved} has its final value when it is read here.
+     * concurrently, {@link Native#cancel} waits for that thread's call to {@link #end} to finish, and then returns
+     * false. As a result, {@code isReserved} has its final value when it is read here.
      */
     private boolean finish(long tracker, long ticket) {
         return (hasEnded || !Native.cancel(tracker, ticket)) && isReserved;

@@ -92,8 +92,9 @@ abstract class QueueStorePrefetchHeadroomMethods extends QueueStorePrefetchMetho
 
     @Override
     public boolean hasSpace() {
-        // Logging threads call this method from toString(), without the cursor's monitor. They must ignore
-        // mayCacheMessage, which applies only to the thread that is adding a message and may become null at any moment.
+        // Other threads call this method from toString() when they log, without holding the cursor's monitor. They must
+        // ignore mayCacheMessage, which applies only to the thread that is adding a message and may become null at any
+        // moment.
         return Thread.holdsLock(this) && mayCacheMessage != null ? mayCacheMessage : super.hasSpace();
     }
 

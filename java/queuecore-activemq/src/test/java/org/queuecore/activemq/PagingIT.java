@@ -187,8 +187,8 @@ class PagingIT {
     @Test
     @Tag("slow")
     void unacknowledgedMessagesFillTheLimit() throws Exception {
-        // SLOW2 has 2949 messages so that, with all of SLOW1 unacknowledged, loading the last one takes the broker's
-        // memory usage to 100 %.
+        // SLOW2 has 2949 messages so that, with all of SLOW1 unacknowledged, loading SLOW2's last message takes the
+        // broker's memory usage to 100 %.
         startWithBacklogs(Map.of("WORK", 5000, "SLOW1", 3000, "SLOW2", 2949, "BATCH", 1000));
         try (Endpoint first = Endpoint.holder(broker, "SLOW1");
                 Endpoint second = Endpoint.holder(broker, "SLOW2")) {

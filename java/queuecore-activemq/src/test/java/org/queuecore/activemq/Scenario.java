@@ -257,7 +257,7 @@ enum Scenario {
 
     /**
      * Returns the score that {@code paging=true} must reach. Apart from the drawbacks listed in docs/activemq.md, that
-     * mode must score at least as well as stock ActiveMQ does with its cache enabled or disabled.
+     * mode must reach the better of stock ActiveMQ's two scores, with and without its cache.
      */
     int goalOfModeTrue(double fill, int unchanged, int withoutCache) {
         if (this == DURABLE_AHEAD) {
