@@ -20,9 +20,9 @@
 //! A counter starts in exact mode, where the shards are unused and `total` is the usage. Once it has seen contention, a
 //! rebalance can switch it to sharded mode. Most changes then touch only a shard, and queries such as `is_below` are
 //! answered from cached percentages. The wake-ups, a refused reservation and a percentage query that misses the cached
-//! values all drain the shards, which returns the counter to exact mode until the next rebalance. The interval between
-//! rebalances grows with the number of shards, so with any pattern of calls, draining costs only a fraction of what a
-//! plain atomic counter would.
+//! values all drain the shards, which returns the counter to exact mode until the next rebalance. A drain touches every
+//! shard, so the interval between rebalances grows with their number. Amortized over that interval, draining costs a
+//! fraction of one atomic update per change, with any pattern of calls.
 //!
 //! A counter knows nothing of requests or parents, and runs no callbacks. This file has its fields and queries,
 //! `change.rs` counts, `limit.rs` reserves, `precharge.rs` rebalances and drains, and `bounds.rs` sets the bounds.
@@ -44,8 +44,9 @@
 //!    and is included in what the thread reads, or comes later and sees these bounds or newer ones.
 //! 6. A refill adds precharge only in sharded mode, and only if `total` stays below `high`. In that mode, `high` is at
 //!    most `reservable`: the limit, minus the size of the first reservation in line.
-//! 7. If a binding such as Java's watches the percentage, the bounds are empty while a new percentage is unreported
-//!    (`has_changed`). Every change then calls the library, and one of these calls reports the percentage.
+//! 7. A binding such as Java's updates the counter directly, and calls native code when `total` is out of bounds. If it
+//!    watches the percentage, the bounds stay empty until it has been told of a new percentage (`has_changed`). Every
+//!    change thus makes a native call, and one of these calls reports the percentage.
 //!
 //! # Why a reservation cannot exceed the limit
 //! The usage is never above `total` (invariant 1), so it is enough that neither reservations nor precharge take `total`
@@ -57,11 +58,11 @@
 //! - **A refill** also uses a compare-and-swap, and stays below the limit (invariant 6). The only other source of
 //!   precharge is a decrease into a shard, which leaves `total` unchanged.
 //!
-//! Three other calls may leave the usage above the limit, after which no precharge must remain available. `admit` and
-//! `set_limit` drain the shards first. An `increase` past the limit also passes `high`, so its wake-ups drain the
-//! shards before the call returns. A reservation that starts afterwards finds that `unit` is 0, and skips the shards. A
-//! reservation that overlaps such a call may still succeed, as if it had come first. Java has two documented
-//! exceptions: a change that races with `close`, and a stack overflow in `Counter.add`.
+//! `admit`, `set_limit` and `increase` may leave the usage above the limit, so they have to keep later reservations
+//! from succeeding at a shard. `admit` and `set_limit` drain the shards first. An `increase` past the limit also passes
+//! `high`, so its wake-ups drain the shards before the call returns. A reservation that starts afterwards finds that
+//! `unit` is 0, and skips the shards. A reservation that overlaps such a call may still succeed, as if it had come
+//! first. Java has two documented exceptions: a change that races with `close`, and a stack overflow in `Counter.add`.
 //!
 //! Precharge cannot cause a refusal either, because a reservation that does not fit is retried in exact mode
 //! (`attempt_here` in `charge.rs`).

@@ -12,7 +12,7 @@ use super::percent::{EVERY_STEP, lowest_usage_at, percent_of};
 use super::{ALL_PERCENTS, CAPACITY, Counter, LARGEST_CHANGE, MAX_BYTES, NO_PERCENT, SHARDED, State};
 use crate::sync::{self, Ordering::*};
 
-/// In sharded mode, the period between two rebalances is this many times longer, because each one empties all shards.
+/// Multiplies `rebalance_period` in sharded mode, where a rebalance costs more because it has to drain every shard.
 const SHARDED_PERIOD_FACTOR: i32 = 16;
 
 impl Counter {
@@ -60,8 +60,9 @@ impl Counter {
             return;
         }
         let all_units = CAPACITY * (self.shards.len() as i64 + 1);
-        // `self.low` will be `low` plus the shards' full capacity (invariant 3), but the shards are only half full on
-        // average. Cap their capacity at `(usage - low) / 2`, so that `total` stays well above `self.low`.
+        // Sharded mode raises the lower bound by the shards' full capacity (invariant 3), but precharge raises `total`
+        // by only half of that on average. Large shards would therefore leave `total` below the bound. Cap their
+        // combined capacity at `(usage - low) / 2` to keep a margin.
         let unit_within =
             |low: i64, high: i64| (high - usage.max(0)).min((usage - low) / 2).min(MAX_BYTES) / all_units;
         let unit_without_thresholds = unit_within(low, high);

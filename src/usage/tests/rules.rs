@@ -185,7 +185,8 @@ fn setting_aside_ends_with_its_request() {
     assert!(smaller());
 }
 
-/// The counter skips reading the clock during bursts. That must not make steady decreases look like one long pause.
+/// During a burst of changes, the counter reads the clock for only some of them. Decreases that are 5 ms apart must
+/// each be timed, or their gaps would add up to one long pause.
 #[test]
 fn each_of_many_short_pauses_is_timed() {
     let usage = with_free(0);

@@ -182,8 +182,8 @@ impl Waiters {
 
     /// Whether requests with a callback, such as those of `reserve_async`, are also denied the bytes that are set
     /// aside. Such requests have no thread or task that could notice that the first reservation in line has stalled, so
-    /// they could wait behind it indefinitely. They are therefore normally blocked only if the broker's `tick`, a
-    /// blocked thread or a future will make that check.
+    /// they could wait behind it indefinitely. They are therefore denied the bytes only if the broker's `tick`, a
+    /// sleeping thread or a future will detect the stall. `blocks_callback_requests_without_timer` has the exception.
     fn blocks_callback_requests(&self, limit: i64, timing: Timing) -> bool {
         timing.has_ticks
             || self.has(SLEEPER | FUTURE)

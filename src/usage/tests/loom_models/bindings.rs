@@ -28,9 +28,10 @@ fn count_in_binding(usage: &Shared<Usage>, change: i64) -> bool {
     (suits_shard || !is_within) && usage.follow(total, change, false)
 }
 
-/// Two threads count as a binding does, and publish each change of the percentage. One of them then runs `call`. That
-/// function does not report a change of the percentage, but may update the bounds before the other thread has checked
-/// them.
+/// Checks that a language binding never misses a change of the percentage. Two threads apply `changes` with
+/// `count_in_binding`, and store the percentage in `published` whenever that returns true. One of them then runs
+/// `call`. That function does not report a change of the percentage, but may update the bounds before the other thread
+/// has checked them.
 fn bindings_publish(
     preemptions: usize,
     limit: i64,
