@@ -46,8 +46,8 @@ pub(in crate::usage) fn step_around(percent: u32, step: u8) -> Range<u32> {
 #[repr(transparent)]
 pub(in crate::usage) struct Thresholds([AtomicU64; 2]);
 
-/// The bit in [`Thresholds`] that is set when the broker calls `percent()`. While it is set, every multiple of the
-/// rounding step (`set_percent_step`) counts as a threshold.
+/// The bit in [`Thresholds`] that is set when `percent()` finds no cached percentage in exact mode. While it is set,
+/// every multiple of the rounding step (`set_percent_step`) counts as a threshold.
 pub(in crate::usage) const EVERY_STEP: u32 = 0;
 
 impl Thresholds {

@@ -408,9 +408,9 @@ impl Access<'_> {
         // `is_doomed` tests for the given `Doom` or a higher one, so `NewLimit` also covers `Stop` and `Close`.
         if !self.is_doomed(Doom::NewLimit) {
             if queued_at.is_none() {
-                // The call was refused just before it made this request, and groups may still evict for that refusal
-                // (`stored_queues/shortage.rs`). The request was never queued, so we do not know which level refused.
-                // Discard the refusal at all of them.
+                // The call may have been refused just before it made this request, and groups could still evict for
+                // that refusal (`stored_queues/shortage.rs`). The request was never queued, so we do not know which
+                // level refused. Discard the refusal at all of them.
                 self.payer().levels().for_each(|level| level.forget_refused_goal(self.goal));
             }
             let (ending, more) = self.end(Outcome::Granted);
