@@ -17,7 +17,8 @@ package org.queuecore;
  *     {@link Native#free} as its last step. The action runs once, and only when the {@code UsageTracker} is phantom
  *     reachable, so that not even a finalizer can still use it. The other callers of {@code Native.free} free trackers
  *     that no other Java code has seen: the scratch trackers of {@link Counter} and {@link Preload}, and a tracker
- *     whose constructor fails before it has registered the action.
+ *     whose constructor fails. A constructor that finds the parent closed frees its tracker by running the action
+ *     early.
  * <li><b>Every access outside the cleaning action keeps the {@code UsageTracker} reachable.</b> Running one of the
  *     tracker's methods is not enough, because the JVM may collect {@code this} as soon as the method has loaded the
  *     address. Each access is therefore followed by {@code Reference.reachabilityFence(this)}, or by a fence on the

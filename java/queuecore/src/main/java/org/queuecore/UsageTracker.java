@@ -81,11 +81,12 @@ public final class UsageTracker implements AutoCloseable {
         }
         address = tracker;
         COUNT.incrementAndGet();
+        Cleaner.Cleanable cleanable;
         try {
             counter = new Counter(tracker, parent == null ? null : parent.counter);
             Lifetime own = new Lifetime(tracker, parent == null ? null : parent.lifetime);
             lifetime = own;
-            CLEANER.register(this, () -> {
+            cleanable = CLEANER.register(this, () -> {
                 COUNT.decrementAndGet();
                 own.close();
                 Native.free(tracker);
@@ -100,6 +101,7 @@ public final class UsageTracker implements AutoCloseable {
         // Attach last, because an attached child keeps a closed parent from releasing its bytes. Any earlier step can
         // run out of heap or stack, and so could an attempt to detach the child again.
         if (parent != null && !parent.lifetime.addChild(lifetime)) {
+            cleanable.clean();
             throw new IllegalStateException("the parent is closed");
         }
         Reference.reachabilityFence(this);

@@ -37,6 +37,18 @@ class CloseTest {
     }
 
     @Test
+    void childrenThatAClosedParentRejectsDoNotPileUpUntilTheNextCollection() {
+        UsageTracker closed = new UsageTracker(0);
+        closed.close();
+        long before = UsageTracker.count();
+        for (int attempt = 0; attempt < 1000; attempt++) {
+            assertThrows(IllegalStateException.class, () -> new UsageTracker(0, closed));
+        }
+        long after = UsageTracker.count();
+        assertTrue(after <= before, before + " trackers have become " + after);
+    }
+
+    @Test
     void theParentHasRoomAtOnce() throws Exception {
         Future<Boolean> producer;
         try (UsageTracker queue = new UsageTracker(0, broker)) {
