@@ -2,10 +2,10 @@
 //!
 //! Every publish and every acknowledgement changes the usage, so a single atomic counter would bounce its cache line
 //! between all CPUs. Linux's `percpu_counter` and Java's `LongAdder` avoid that by accumulating changes per CPU or per
-//! thread, and add them to the result later, so checking a limit exactly means summing all of them. This counter works
-//! the other way round, like the per-CPU stock of a Linux memory cgroup. A CPU adds a batch of bytes to the shared
-//! `total` in advance (a refill), and keeps this precharge in its shard. Unlike a cgroup's fixed batch, ours shrinks
-//! with the headroom, down to nothing. `src/GLOSSARY.md` defines the terms.
+//! thread, but an exact check of a limit then has to sum all of those partial counts. This counter works the other way
+//! round, like the per-CPU stock of a Linux memory cgroup. A CPU adds a batch of bytes to the shared `total` in advance
+//! (a refill), and keeps this precharge in its shard. Unlike a cgroup's fixed batch, ours shrinks with the headroom,
+//! down to nothing. `src/GLOSSARY.md` defines the terms.
 //!
 //! ```text
 //!   total = usage + precharge       one atomic counter, shared by all CPUs

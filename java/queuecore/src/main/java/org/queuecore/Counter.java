@@ -19,8 +19,8 @@ package org.queuecore;
  *
  * <h2>The native counter</h2>
  *
- * <p>Like a {@code LongAdder}, the counter starts as one atomic number, {@code total}, and adds <i>shards</i> under
- * contention, one per CPU. Unlike a {@code LongAdder}, it must check a limit without summing its cells. A shard
+ * <p>Like a {@code LongAdder}, a tracker starts with a single atomic counter, {@code total}, and adds <i>shards</i>
+ * under contention, one per CPU. Unlike a {@code LongAdder}, it must check a limit without summing its cells. A shard
  * therefore holds <i>precharge</i>: bytes that {@code total} already counts, but that nobody uses yet. An increase
  * consumes precharge and a decrease returns it, so the usage is {@code total} minus all shards.
  *

@@ -49,7 +49,7 @@ package org.queuecore;
  * <ol>
  * <li>A tracker is <i>detached</i> once it is closed and all of its children are detached. The detaching thread clears
  *     the tracker before going on to the parent. Otherwise, a thread that closes the parent could subtract the child's
- *     bytes a second time.
+ *     bytes twice.
  * <li>A change that has started is applied to all ancestors, whether or not they are detached. So whenever no call is
  *     in progress, a parent counts exactly the usage of each child. The exception is a stack overflow between two
  *     levels, which {@link UsageTracker#increase} makes rare.

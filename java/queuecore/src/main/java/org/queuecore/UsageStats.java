@@ -35,7 +35,7 @@ public final class UsageStats {
     public final long heldBytes;
     /**
      * The cumulative number of refused attempts to reserve or admit bytes in the tracker or its descendants. Only
-     * refusals by the tracker or an ancestor count. A call that goes on to wait usually counts twice, because it
+     * refusals by the tracker or an ancestor count. A call that has to wait usually counts twice, because it
      * retries before it queues. An {@code admit} that queues behind another {@code admit} counts once.
      */
     public final long refusals;
@@ -158,7 +158,7 @@ public final class UsageStats {
 
     /**
      * Returns how many attempts to reserve or admit bytes in the tracker or its descendants were refused by the tracker
-     * or an ancestor. A call that goes on to wait usually counts twice, because it retries before it queues.
+     * or an ancestor. A call that has to wait usually counts twice, because it retries before it queues.
      *
      * @return the number of refusals since the tracker was created
      */
