@@ -148,3 +148,17 @@ compile_example() {
     *) echo "$1 is not a C, C++ or Rust program." >&2 && return 1 ;;
     esac
 }
+
+# doctest_main: compiles the shared main function of the doctest programs, and prints its path. It is an archive, so the linker
+# ignores it for a program that has its own main function and no TEST_CASE.
+doctest_main() (
+    # Suites that run in parallel share it, and another release or compiler gets its own copy.
+    compile=(g++ -std=c++17 -Wall -Wextra -Werror tests/harness/doctest_main.cpp)
+    checksum=$("${compile[@]}" -E | md5sum) || return
+    file=$target/doctest/${checksum%% *}
+    mkdir -p "$target/doctest"
+    exec 9>"$file.lock"
+    flock 9
+    [[ -e $file.a ]] || { "${compile[@]}" -c -o "$file.o" && ar rcs "$file.a" "$file.o"; } || return
+    echo "$file.a"
+)

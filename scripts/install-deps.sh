@@ -44,6 +44,7 @@ for part in "$@"; do
         command -v clang >/dev/null || missing+=(clang)
         command -v clang-tidy >/dev/null || missing+=(clang-tidy)
         ;;
+    doctest) has_header doctest/doctest.h || missing+=(doctest-dev) ;;
     python) command -v python3 >/dev/null || missing+=(python3) ;;
     venv) python3 -c "import ensurepip" 2>/dev/null || missing+=(python3-venv) ;;
     stomp-tests)

@@ -16,6 +16,9 @@ library=${library:-$target/release/libqueuecore.so}
 (($#)) || set -- both_policies weighted_quotas restarts paging
 folder=$target/loads
 mkdir -p "$folder"
+mapfile -t doctest_programs < <(grep --files-with-matches '^TEST_CASE' tests/loads/*.cpp | xargs basename --suffix=.cpp)
+# These run with each policy. `cases` does too, as a part of `producers`.
+mapfile -t single_loads < <(printf '%s\n' "${doctest_programs[@]}" | grep -vxE 'cases|restarts|weighted_quotas')
 
 # build PROGRAM [FLAG...]: builds it once in a run. With lazy binding, it also starts with a library that lacks the newer calls.
 declare -A is_built
@@ -49,8 +52,14 @@ judge_producers() {
 }
 
 run_suite() {
-    case $1 in
-        cases | paging | read_ahead | read_causes | read_limit | release_body | restarts | seeded_read_causes | shared_sockets | steps | weighted_quotas)
+    local kind=$1
+    [[ " ${doctest_programs[*]} " != *" $1 "* ]] || kind=doctest
+    case $kind in
+        doctest)
+            build "$1" "$(doctest_main)"
+            run "$1" --timeout=0 # LOADS sets the length of some tests, so only TEST_TIMEOUT applies
+            ;;
+        paging | steps)
             build "$1"
             run "$1"
             ;;
@@ -79,7 +88,7 @@ run_suites() {
             all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers,seeded_read_causes}+ahead ;;
             both_policies) run_suites {without_ahead,all_ahead}{,+weighted} ;;
             sample) run_suites without_ahead {two_groups,cases,release_body,shared_sockets}+weighted weighted_quotas restarts ;;
-            without_ahead) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers read_ahead {,seeded_}read_causes read_limit release_body shared_sockets steps fan_out ;;
+            without_ahead) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers "${single_loads[@]}" steps fan_out ;;
             producers) run_suites cases beside_caches standing_notices reservations admissions stalls slow_disk idle_queues ;;
             *) run_suite "$name" ;;
         esac

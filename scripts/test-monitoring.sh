@@ -46,7 +46,7 @@ pass "the scrape configuration and the rules are valid, and use only the exporte
 quietly promtool test rules tests/monitoring/alerts_test.yml
 pass "alerts have their texts, end with their causes, and ignore a restart"
 
-run tests/monitoring/brokers.cpp -O2 >"$work/scrapes.txt"
+run tests/monitoring/brokers.cpp -O2 "$(doctest_main)" >"$work/scrapes.txt"
 tests/monitoring/judge.py "$rules" "$work/scrapes.txt"
 pass "each simulated broker raises exactly its alerts"
 echo "$passed passed, 0 failed"

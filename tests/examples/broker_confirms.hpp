@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_CONFIRMS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_CONFIRMS_HPP
 
-#include "broker_rig.hpp"
+#include "unsent_bodies.hpp"
 
 // One connection, which records the outcomes of its publishes and checks their order.
 class Pipeline {
@@ -41,7 +41,7 @@ class Pipeline {
     std::vector<Outcome> outcomes_;
 };
 
-inline void duplicates_and_rejections_do_not_overtake_a_pending_write() {
+TEST_CASE("duplicates_and_rejections_do_not_overtake_a_pending_write") {
     Rig rig;
     restart_with_backlog(rig, 1);
     hang_the_disk(rig);
@@ -56,7 +56,7 @@ inline void duplicates_and_rejections_do_not_overtake_a_pending_write() {
     pipeline.expect({Outcome::stored, Outcome::stored, Outcome::rejected, Outcome::rejected, Outcome::stored});
 }
 
-inline void the_messages_that_a_disconnect_drops_do_not_overtake_a_pending_write() {
+TEST_CASE("the_messages_that_a_disconnect_drops_do_not_overtake_a_pending_write") {
     Rig rig;
     hang_the_disk(rig);
     Pipeline pipeline(rig);
@@ -67,7 +67,7 @@ inline void the_messages_that_a_disconnect_drops_do_not_overtake_a_pending_write
     pipeline.expect({Outcome::stored, Outcome::unknown});
 }
 
-inline void a_duplicate_of_a_pending_write_does_not_split_the_commit() {
+TEST_CASE("a_duplicate_of_a_pending_write_does_not_split_the_commit") {
     Rig rig;
     hang_the_disk(rig);
     const std::int64_t before = disk::commits;
@@ -80,7 +80,7 @@ inline void a_duplicate_of_a_pending_write_does_not_split_the_commit() {
     CHECK_EQUAL(rig.broker->write_budget().bytes(), 0);
 }
 
-inline void a_duplicate_is_not_confirmed_if_its_original_is_not_stored() {
+TEST_CASE("a_duplicate_is_not_confirmed_if_its_original_is_not_stored") {
     Rig rig;
     disk::max_row_bytes = 1500;
     hang_the_disk(rig);
@@ -94,7 +94,7 @@ inline void a_duplicate_is_not_confirmed_if_its_original_is_not_stored() {
     for (const Pipeline* pipeline : {&first, &second}) pipeline->expect({Outcome::rejected, Outcome::rejected});
 }
 
-inline void confirms_that_wait_during_an_outage_apply_backpressure() {
+TEST_CASE("confirms_that_wait_during_an_outage_apply_backpressure") {
     for (const Body& repeated : {order(1), order(2), order(3, 1 << 20)}) { // stored, pending and too large
         Rig rig;
         restart_with_backlog(rig, 1);
@@ -111,7 +111,7 @@ inline void confirms_that_wait_during_an_outage_apply_backpressure() {
 }
 
 // Each queue's range of sequence numbers is wide, because another queue has had many messages.
-inline void deletions_of_small_queues_share_commits() {
+TEST_CASE("deletions_of_small_queues_share_commits") {
     constexpr int queues = 500;
     for (const int each : {2, 40}) {
         Rig rig;
@@ -166,7 +166,7 @@ inline void expect_short_transactions(const std::function<void(Broker&, qc_queue
     rig.check_saved_total();
 }
 
-inline void no_transaction_frees_many_large_messages() {
+TEST_CASE("no_transaction_frees_many_large_messages") {
     const auto acknowledge_all = [](Broker& broker, qc_queue_id /*queue*/, ConsumerId consumer) {
         for (int sequence = 1; sequence <= 60; ++sequence) broker.consumers().acknowledge(consumer, sequence);
     };
@@ -178,18 +178,6 @@ inline void no_transaction_frees_many_large_messages() {
     expect_short_transactions([](Broker& broker, qc_queue_id queue, ConsumerId /*consumer*/) {
         for (int sequence = 1; sequence <= 60; ++sequence) broker.queues().expire(queue, sequence, sequence, nullptr);
     });
-}
-
-inline std::vector<Test> confirm_tests() {
-    return {
-        TEST(duplicates_and_rejections_do_not_overtake_a_pending_write),
-        TEST(the_messages_that_a_disconnect_drops_do_not_overtake_a_pending_write),
-        TEST(a_duplicate_of_a_pending_write_does_not_split_the_commit),
-        TEST(a_duplicate_is_not_confirmed_if_its_original_is_not_stored),
-        TEST(confirms_that_wait_during_an_outage_apply_backpressure),
-        TEST(deletions_of_small_queues_share_commits),
-        TEST(no_transaction_frees_many_large_messages),
-    };
 }
 
 #endif

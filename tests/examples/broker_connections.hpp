@@ -21,7 +21,7 @@ struct ClosingRig : Rig {
     std::atomic<ConnectionId> last_closed{0};
 };
 
-inline void a_completed_write_does_not_visit_all_subscriptions() {
+TEST_CASE("a_completed_write_does_not_visit_all_subscriptions") {
     Connections connections(0);
     Connections::Pointer connection;
     for (ConsumerId id = 1; id <= 1000; ++id) connection = connections.join(1, id, id, 10);
@@ -34,7 +34,7 @@ inline void a_completed_write_does_not_visit_all_subscriptions() {
     CHECK_EQUAL(connections.resume_next(), 0);
 }
 
-inline void the_writes_of_a_closed_connection_do_not_block_the_next_one_with_its_id() {
+TEST_CASE("the_writes_of_a_closed_connection_do_not_block_the_next_one_with_its_id") {
     Rig rig;
     restart_with_cached_queues(rig, 2, 10);
     SharedSocket first(rig, 7), second(rig, 7);
@@ -47,7 +47,7 @@ inline void the_writes_of_a_closed_connection_do_not_block_the_next_one_with_its
     for (int i = 0; i < 10; ++i) second.complete();
 }
 
-inline void deleting_queues_neither_blocks_nor_overfills_their_connection() {
+TEST_CASE("deleting_queues_neither_blocks_nor_overfills_their_connection") {
     Rig rig;
     restart_with_cached_queues(rig, 3, 10);
     SharedSocket socket(rig, 1);
@@ -57,7 +57,7 @@ inline void deleting_queues_neither_blocks_nor_overfills_their_connection() {
     for (int i = 0; i < 14; ++i) CHECK_EQUAL(socket.complete().subscription, i < 4 ? 0 : 2);
 }
 
-inline void a_send_timeout_closes_only_a_frozen_connection_and_only_when_memory_is_short() {
+TEST_CASE("a_send_timeout_closes_only_a_frozen_connection_and_only_when_memory_is_short") {
     ClosingRig rig(1500ms);
     restart_with_cached_queues(rig, 4, 3);
     publish_orders(rig, "slow", 1, 100);
@@ -80,7 +80,7 @@ inline void a_send_timeout_closes_only_a_frozen_connection_and_only_when_memory_
     Client(rig, "0", 10).forward(1, 3);
 }
 
-inline void a_connection_that_is_slow_to_close_times_out_only_once() {
+TEST_CASE("a_connection_that_is_slow_to_close_times_out_only_once") {
     ClosingRig rig(1ms);
     rig.options.on_send_timeout = [&](ConnectionId) { rig.closed += 1; };
     restart_with_cached_queues(rig, 1, 1);
@@ -90,7 +90,7 @@ inline void a_connection_that_is_slow_to_close_times_out_only_once() {
     CHECK_EQUAL(rig.closed, 1);
 }
 
-inline void a_delivery_that_throws_does_not_block_its_connection() {
+TEST_CASE("a_delivery_that_throws_does_not_block_its_connection") {
     Rig rig;
     restart_with_unsent_limit(rig, 1, 0);
     rig.connect("q", 1, [](std::uint64_t, const Body&) { throw std::runtime_error("injected"); }, 1);
@@ -100,7 +100,7 @@ inline void a_delivery_that_throws_does_not_block_its_connection() {
     socket.expect_unsent(1);
 }
 
-inline void a_pause_of_the_loop_causes_no_send_timeout() {
+TEST_CASE("a_pause_of_the_loop_causes_no_send_timeout") {
     ClosingRig rig(2s);
     restart_with_cached_queues(rig, 1, 1);
     const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 2);
@@ -113,7 +113,7 @@ inline void a_pause_of_the_loop_causes_no_send_timeout() {
 }
 
 // It counts ticks of 10 ms, because those slow down with the machine. SEND_TIMEOUT_MS=30000 runs it with the default.
-inline void a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out() {
+TEST_CASE("a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out") {
     constexpr int sockets = 1000, batch = 200;
     const int timeout_ms = setting("SEND_TIMEOUT_MS", 1000);
     ClosingRig rig{std::chrono::milliseconds(timeout_ms)};
@@ -150,19 +150,6 @@ inline void a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out() {
     rig.stop();
     CHECK(closed_before_resuming > 0); // so it was blocked until then
     CHECK_AT_MOST(last_tick - first_tick, timeout_ms / 10 + 200);
-}
-
-inline std::vector<Test> connection_tests() {
-    return {
-        TEST(a_completed_write_does_not_visit_all_subscriptions),
-        TEST(the_writes_of_a_closed_connection_do_not_block_the_next_one_with_its_id),
-        TEST(deleting_queues_neither_blocks_nor_overfills_their_connection),
-        TEST(a_send_timeout_closes_only_a_frozen_connection_and_only_when_memory_is_short),
-        TEST(a_connection_that_is_slow_to_close_times_out_only_once),
-        TEST(a_delivery_that_throws_does_not_block_its_connection),
-        TEST(a_pause_of_the_loop_causes_no_send_timeout),
-        TEST(a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out),
-    };
 }
 
 #endif

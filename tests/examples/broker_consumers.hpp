@@ -2,9 +2,9 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_CONSUMERS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_CONSUMERS_HPP
 
-#include "broker_rig.hpp"
+#include "unsent_bodies.hpp"
 
-inline void competing_consumers_take_turns_within_their_prefetch() {
+TEST_CASE("competing_consumers_take_turns_within_their_prefetch") {
     Rig rig;
     Client first(rig, "q", 2), second(rig, "q", 3);
     publish_orders(rig, "q", 1, 7);
@@ -21,7 +21,7 @@ inline void competing_consumers_take_turns_within_their_prefetch() {
     CHECK_EQUAL(rig.count_rows(), 4);
 }
 
-inline void a_consumer_that_throws_or_detaches_loses_no_message() {
+TEST_CASE("a_consumer_that_throws_or_detaches_loses_no_message") {
     Rig rig;
     restart_with_backlog(rig, 20);
     rig.connect("q", 10, [](std::uint64_t sequence, const Body& /*body*/) {
@@ -39,7 +39,7 @@ inline void a_consumer_that_throws_or_detaches_loses_no_message() {
     rig.expect_deliveries("q", 1, 20);
 }
 
-inline void a_consumer_that_rejects_everything_at_once_does_not_block_the_loop() {
+TEST_CASE("a_consumer_that_rejects_everything_at_once_does_not_block_the_loop") {
     Rig rig;
     restart_with_backlog(rig, 1);
     rig.run([&] {
@@ -52,7 +52,7 @@ inline void a_consumer_that_rejects_everything_at_once_does_not_block_the_loop()
     rig.wait_for_stored(2);
 }
 
-inline void a_consumer_that_keeps_up_causes_no_reads() {
+TEST_CASE("a_consumer_that_keeps_up_causes_no_reads") {
     Rig rig;
     rig.subscribe("q");
     for (int number = 1; number <= 20; ++number) {
@@ -64,7 +64,7 @@ inline void a_consumer_that_keeps_up_causes_no_reads() {
 }
 
 // One commit has far more messages and bytes than a default page, and the memory is already 70 % full.
-inline void large_commits_cause_no_reads_under_memory_pressure() {
+TEST_CASE("large_commits_cause_no_reads_under_memory_pressure") {
     Rig rig;
     rig.write_budget = 4 << 20;
     rig.memory.set_limit(640 << 20);
@@ -81,7 +81,7 @@ inline void large_commits_cause_no_reads_under_memory_pressure() {
     CHECK_EQUAL(rig.broker->group_stats().fetches, 0);
 }
 
-inline void a_released_message_is_redelivered_after_a_nack() {
+TEST_CASE("a_released_message_is_redelivered_after_a_nack") {
     Rig rig;
     restart_releasing_all(rig, 2);
     Client client(rig, "q", 1);
@@ -98,7 +98,7 @@ inline void a_released_message_is_redelivered_after_a_nack() {
     wait_until([&] { return rig.count_rows() == 1; });
 }
 
-inline void a_write_that_completes_during_shutdown_loses_no_message() {
+TEST_CASE("a_write_that_completes_during_shutdown_loses_no_message") {
     Rig rig;
     restart_releasing_all(rig, 1);
     const auto body = Client(rig, "q", 1).receive(1);
@@ -115,7 +115,7 @@ inline void a_write_that_completes_during_shutdown_loses_no_message() {
     Client(rig, "q", 1).receive(1);
 }
 
-inline void frozen_workers_do_not_starve_another_on_their_queue() {
+TEST_CASE("frozen_workers_do_not_starve_another_on_their_queue") {
     Rig rig;
     rig.max_unsent_bytes = 10 * size_of(order(1)) - 1; // their prefetch alone would fill the limit
     store_backlog(rig, "q", 300);
@@ -126,7 +126,7 @@ inline void frozen_workers_do_not_starve_another_on_their_queue() {
     rig.take_deliveries("q", 280);
 }
 
-inline void a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction() {
+TEST_CASE("a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction") {
     constexpr int queues = 100;
     Rig rig;
     restart_with_pages_of_100(rig, queues, 1);
@@ -140,7 +140,7 @@ inline void a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction(
 }
 
 // No release can then tell the group that the last pull's credit is used up.
-inline void hung_consumers_whose_messages_have_expired_do_not_keep_their_caches_from_eviction() {
+TEST_CASE("hung_consumers_whose_messages_have_expired_do_not_keep_their_caches_from_eviction") {
     constexpr int queues = 100;
     Rig rig;
     restart_with_pages_of_100(rig, queues, 100);
@@ -158,7 +158,7 @@ inline void hung_consumers_whose_messages_have_expired_do_not_keep_their_caches_
     wait_until([&] { return rig.memory.percent() <= 85; });
 }
 
-inline void timeouts_add_no_copies_to_a_frozen_socket() {
+TEST_CASE("timeouts_add_no_copies_to_a_frozen_socket") {
     Rig rig;
     restart_with_unsent_limit(rig, 9, 1);
     Client client(rig, "q", 100);
@@ -169,7 +169,7 @@ inline void timeouts_add_no_copies_to_a_frozen_socket() {
     client.forward(1, 9);
 }
 
-inline void a_rejected_message_that_was_never_written_does_not_block_its_consumer() {
+TEST_CASE("a_rejected_message_that_was_never_written_does_not_block_its_consumer") {
     Rig rig;
     restart_with_unsent_limit(rig, 3, 0);
     Client client(rig, "q", 100);
@@ -179,7 +179,7 @@ inline void a_rejected_message_that_was_never_written_does_not_block_its_consume
 }
 
 // Otherwise, each completed write would take a whole cache from the group, and return all but one message.
-inline void a_slow_socket_with_a_large_prefetch_causes_few_put_backs() {
+TEST_CASE("a_slow_socket_with_a_large_prefetch_causes_few_put_backs") {
     Rig rig;
     restart_with_unsent_limit(rig, 500, 3);
     Client(rig, "q", 1000).forward(1, 500);
@@ -187,7 +187,7 @@ inline void a_slow_socket_with_a_large_prefetch_causes_few_put_backs() {
 }
 
 // The upgrade notes recommend this for a small broker with few queues.
-inline void a_larger_page_also_holds_more_small_messages() {
+TEST_CASE("a_larger_page_also_holds_more_small_messages") {
     Rig rig;
     store_backlog(rig, "q", 3000, 10);
     rig.memory.set_limit(4 << 20);
@@ -198,7 +198,7 @@ inline void a_larger_page_also_holds_more_small_messages() {
     CHECK_EQUAL(rig.broker->group_stats().loaded, 3000);
 }
 
-inline void consumers_that_leave_do_not_disturb_the_turns_of_the_others() {
+TEST_CASE("consumers_that_leave_do_not_disturb_the_turns_of_the_others") {
     Rig rig;
     Client first(rig, "q", 9), second(rig, "q", 9), third(rig, "q", 9), fourth(rig, "q", 9);
     second.connection.close();
@@ -209,7 +209,7 @@ inline void consumers_that_leave_do_not_disturb_the_turns_of_the_others() {
     first.receive(4);
 }
 
-inline void messages_that_could_block_a_queue_cause_a_warning_at_startup() {
+TEST_CASE("messages_that_could_block_a_queue_cause_a_warning_at_startup") {
     Rig rig;
     for (const std::uint64_t excess : {0, 1}) {
         rig.limits.max_message_bytes = rig.memory.limit() / 2 + excess;
@@ -218,7 +218,7 @@ inline void messages_that_could_block_a_queue_cause_a_warning_at_startup() {
     }
 }
 
-inline void changing_the_prefetch_repeats_no_job() {
+TEST_CASE("changing_the_prefetch_repeats_no_job") {
     Rig rig;
     restart_with_backlog(rig, 9);
     Client worker(rig, "q", 2);
@@ -240,7 +240,7 @@ inline void changing_the_prefetch_repeats_no_job() {
     Client(rig, "q", 10).forward(7, 9);
 }
 
-inline void a_small_broker_reads_larger_pages_unless_its_read_limit_is_raised() {
+TEST_CASE("a_small_broker_reads_larger_pages_unless_its_read_limit_is_raised") {
     for (const auto& [max_reads, page_messages] : {std::pair{0, 200}, {16, 100}, {4, 400}}) {
         Rig rig;
         store_backlog(rig, "q", 500);
@@ -251,29 +251,6 @@ inline void a_small_broker_reads_larger_pages_unless_its_read_limit_is_raised() 
         rig.run([] {});
         CHECK_EQUAL(rig.broker->group_stats().loaded, page_messages);
     }
-}
-
-inline std::vector<Test> consumer_tests() {
-    return {
-        TEST(changing_the_prefetch_repeats_no_job),
-        TEST(a_small_broker_reads_larger_pages_unless_its_read_limit_is_raised),
-        TEST(messages_that_could_block_a_queue_cause_a_warning_at_startup),
-        TEST(competing_consumers_take_turns_within_their_prefetch),
-        TEST(a_consumer_that_throws_or_detaches_loses_no_message),
-        TEST(a_consumer_that_rejects_everything_at_once_does_not_block_the_loop),
-        TEST(a_consumer_that_keeps_up_causes_no_reads),
-        TEST(large_commits_cause_no_reads_under_memory_pressure),
-        TEST(a_released_message_is_redelivered_after_a_nack),
-        TEST(a_write_that_completes_during_shutdown_loses_no_message),
-        TEST(frozen_workers_do_not_starve_another_on_their_queue),
-        TEST(a_worker_that_has_left_does_not_keep_its_queues_cache_from_eviction),
-        TEST(hung_consumers_whose_messages_have_expired_do_not_keep_their_caches_from_eviction),
-        TEST(timeouts_add_no_copies_to_a_frozen_socket),
-        TEST(a_rejected_message_that_was_never_written_does_not_block_its_consumer),
-        TEST(a_slow_socket_with_a_large_prefetch_causes_few_put_backs),
-        TEST(a_larger_page_also_holds_more_small_messages),
-        TEST(consumers_that_leave_do_not_disturb_the_turns_of_the_others),
-    };
 }
 
 #endif

@@ -2,9 +2,9 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_DEDUPLICATION_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_DEDUPLICATION_HPP
 
-#include "broker_rig.hpp"
+#include "unsent_bodies.hpp"
 
-inline void a_duplicate_is_not_confirmed_before_its_original() {
+TEST_CASE("a_duplicate_is_not_confirmed_before_its_original") {
     Rig rig;
     rig.fail_inserts();
     rig.start_publish("q", order(1));
@@ -15,7 +15,7 @@ inline void a_duplicate_is_not_confirmed_before_its_original() {
     CHECK_EQUAL(rig.count_rows(), 1);
 }
 
-inline void copies_that_both_waited_for_the_budget_are_stored_once() {
+TEST_CASE("copies_that_both_waited_for_the_budget_are_stored_once") {
     Rig rig;
     rig.fill_write_budget();
     CHECK(rig.start_publish("q", order(1)).valid());
@@ -26,7 +26,7 @@ inline void copies_that_both_waited_for_the_budget_are_stored_once() {
     CHECK_EQUAL(rig.broker->write_budget().bytes(), 0);
 }
 
-inline void a_retry_does_not_outwait_its_deduplication_window() {
+TEST_CASE("a_retry_does_not_outwait_its_deduplication_window") {
     Rig rig;
     rig.limits.id_window = 3s;
     restart_with_backlog(rig, 1);
@@ -44,7 +44,7 @@ inline void a_retry_does_not_outwait_its_deduplication_window() {
 }
 
 // One copy waits behind another message while its original is pending, and one waits at the quota beside its original.
-inline void waiting_copies_are_duplicates_even_after_the_window() {
+TEST_CASE("waiting_copies_are_duplicates_even_after_the_window") {
     Rig rig;
     rig.limits.id_window = 1s;
     rig.options.disk_quota = 1;
@@ -66,7 +66,7 @@ inline void waiting_copies_are_duplicates_even_after_the_window() {
     CHECK_EQUAL(rig.number("SELECT last_sequence FROM totals"), 3);
 }
 
-inline void consumed_messages_are_still_duplicates_after_a_restart() {
+TEST_CASE("consumed_messages_are_still_duplicates_after_a_restart") {
     Rig rig;
     rig.subscribe("q");
     publish_orders(rig, "q", 1, 5);
@@ -77,7 +77,7 @@ inline void consumed_messages_are_still_duplicates_after_a_restart() {
     rig.expect_deliveries("q", 6, 6);
 }
 
-inline void a_retry_is_still_a_duplicate_after_the_size_limit_was_lowered() {
+TEST_CASE("a_retry_is_still_a_duplicate_after_the_size_limit_was_lowered") {
     Rig rig;
     rig.publish("q", order(1));
     rig.wait_for_stored(1);
@@ -87,7 +87,7 @@ inline void a_retry_is_still_a_duplicate_after_the_size_limit_was_lowered() {
     rig.wait_for_stored(2);
 }
 
-inline void a_backlog_keeps_no_id_live() {
+TEST_CASE("a_backlog_keeps_no_id_live") {
     Rig rig;
     publish_orders(rig, "q", 1, 20);
     rig.wait_for_stored(20);
@@ -95,7 +95,7 @@ inline void a_backlog_keeps_no_id_live() {
     CHECK_EQUAL(rig.broker->history_stats().remembered, 20);
 }
 
-inline void expired_ids_leave_memory_at_once_and_the_store_with_the_next_key() {
+TEST_CASE("expired_ids_leave_memory_at_once_and_the_store_with_the_next_key") {
     Rig rig;
     rig.limits.id_window = 1s;
     rig.restart();
@@ -109,7 +109,7 @@ inline void expired_ids_leave_memory_at_once_and_the_store_with_the_next_key() {
     CHECK_EQUAL(rig.count_rows("keys"), 1);
 }
 
-inline void remembered_ids_are_capped_in_memory_and_in_the_store() {
+TEST_CASE("remembered_ids_are_capped_in_memory_and_in_the_store") {
     Rig rig;
     rig.limits.max_ids = 100;
     rig.restart();
@@ -123,7 +123,7 @@ inline void remembered_ids_are_capped_in_memory_and_in_the_store() {
     CHECK_EQUAL(rig.count_rows(), 1000);
 }
 
-inline void messages_without_an_id_are_never_duplicates() {
+TEST_CASE("messages_without_an_id_are_never_duplicates") {
     Rig rig;
     for (int i = 0; i < 100; ++i) rig.publish("q", make_body("", "same"));
     rig.wait_for_stored(100);
@@ -131,7 +131,7 @@ inline void messages_without_an_id_are_never_duplicates() {
     CHECK_EQUAL(rig.count_rows("keys"), 0);
 }
 
-inline void ids_are_unique_only_within_one_queue() {
+TEST_CASE("ids_are_unique_only_within_one_queue") {
     Rig rig;
     rig.publish("a", order(1));
     rig.publish("b", order(1));
@@ -145,7 +145,7 @@ inline void ids_are_unique_only_within_one_queue() {
 }
 
 // A commit reports an error although it has succeeded, and the broker crashes once it has retried half of the batch.
-inline void a_crash_after_a_split_batch_loses_no_key() {
+TEST_CASE("a_crash_after_a_split_batch_loses_no_key") {
     Rig recovered, rig;
     std::promise<Outcome> done;
     hang_the_disk(rig);
@@ -164,23 +164,6 @@ inline void a_crash_after_a_split_batch_loses_no_key() {
     publish_orders(recovered, "q", 1, 9);
     recovered.subscribe("q");
     recovered.expect_deliveries("q", 1, 9);
-}
-
-inline std::vector<Test> deduplication_tests() {
-    return {
-        TEST(a_duplicate_is_not_confirmed_before_its_original),
-        TEST(copies_that_both_waited_for_the_budget_are_stored_once),
-        TEST(a_retry_does_not_outwait_its_deduplication_window),
-        TEST(waiting_copies_are_duplicates_even_after_the_window),
-        TEST(consumed_messages_are_still_duplicates_after_a_restart),
-        TEST(a_retry_is_still_a_duplicate_after_the_size_limit_was_lowered),
-        TEST(a_backlog_keeps_no_id_live),
-        TEST(expired_ids_leave_memory_at_once_and_the_store_with_the_next_key),
-        TEST(remembered_ids_are_capped_in_memory_and_in_the_store),
-        TEST(messages_without_an_id_are_never_duplicates),
-        TEST(ids_are_unique_only_within_one_queue),
-        TEST(a_crash_after_a_split_batch_loses_no_key),
-    };
 }
 
 #endif

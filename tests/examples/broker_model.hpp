@@ -3,7 +3,7 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_MODEL_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_MODEL_HPP
 
-#include "broker_rig.hpp"
+#include "unsent_bodies.hpp"
 
 #include <random>
 
@@ -265,11 +265,11 @@ class ModelRun {
     Rig rig_;
 };
 
-inline void random_calls_and_faults_agree_with_a_model() {
+TEST_CASE("random_calls_and_faults_agree_with_a_model") {
     const int seeds = setting("SEEDS", 8), first = setting("FIRST_SEED", 0);
     std::uint64_t spilled = 0;
     for (int seed = first; seed < first + seeds; ++seed) {
-        alarm(120);
+        restart_timeout();
         spilled += ModelRun(seed).play();
     }
     CHECK(spilled > 0 || seeds < 8);

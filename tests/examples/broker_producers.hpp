@@ -2,9 +2,9 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_PRODUCERS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_PRODUCERS_HPP
 
-#include "broker_rig.hpp"
+#include "unsent_bodies.hpp"
 
-inline void shutdown_answers_producers_that_wait_for_the_budget() {
+TEST_CASE("shutdown_answers_producers_that_wait_for_the_budget") {
     Rig rig;
     rig.fill_write_budget();
     for (int i = 1; i <= 200; ++i) CHECK(rig.start_publish("q", order(i, rig.write_budget)).valid());
@@ -13,7 +13,7 @@ inline void shutdown_answers_producers_that_wait_for_the_budget() {
 }
 
 // Each confirm makes its connection publish another message that it has already received, even during the shutdown.
-inline void shutdown_under_load_answers_every_publish() {
+TEST_CASE("shutdown_under_load_answers_every_publish") {
     for (int round = 0; round < 3; ++round) {
         Rig rig;
         disk::flush_micros = 1000;
@@ -35,7 +35,7 @@ inline void shutdown_under_load_answers_every_publish() {
     }
 }
 
-inline void a_quiet_producer_waits_for_few_flushes_beside_a_flood() {
+TEST_CASE("a_quiet_producer_waits_for_few_flushes_beside_a_flood") {
     Rig rig;
     rig.write_budget = 1 << 20;
     rig.restart();
@@ -55,7 +55,7 @@ inline void a_quiet_producer_waits_for_few_flushes_beside_a_flood() {
 }
 
 // Each client times out, closes its connection, reconnects and sends its message again, with or without an ID.
-inline void reconnects_during_an_outage_leave_no_messages_behind() {
+TEST_CASE("reconnects_during_an_outage_leave_no_messages_behind") {
     constexpr int clients = 20, attempts = 30;
     Rig rig;
     hang_the_disk(rig);
@@ -81,7 +81,7 @@ inline void reconnects_during_an_outage_leave_no_messages_behind() {
     CHECK_EQUAL(rig.broker->disk_quota().bytes(), rig.number("SELECT bytes FROM totals"));
 }
 
-inline void a_producer_that_leaves_just_after_its_grant_leaks_no_quota() {
+TEST_CASE("a_producer_that_leaves_just_after_its_grant_leaks_no_quota") {
     Rig rig;
     rig.options.disk_quota = 1;
     restart_with_backlog(rig, 1);
@@ -95,7 +95,7 @@ inline void a_producer_that_leaves_just_after_its_grant_leaks_no_quota() {
     rig.expect_empty_store();
 }
 
-inline void the_disk_quota_pauses_producers_and_survives_a_restart() {
+TEST_CASE("the_disk_quota_pauses_producers_and_survives_a_restart") {
     Rig rig;
     rig.options.disk_quota = 10 * disk_size_of(order(1)) + 1;
     restart_with_backlog(rig, 10);
@@ -109,7 +109,7 @@ inline void the_disk_quota_pauses_producers_and_survives_a_restart() {
     rig.expect_empty_store();
 }
 
-inline void released_messages_return_their_disk_quota() {
+TEST_CASE("released_messages_return_their_disk_quota") {
     Rig rig;
     restart_releasing_all(rig, 3);
     CHECK_EQUAL(rig.broker->disk_quota().bytes(), 3 * disk_size_of(order(1)));
@@ -120,7 +120,7 @@ inline void released_messages_return_their_disk_quota() {
 }
 
 // The jobs fill the quota, and the worker acknowledges each one only when its result has been confirmed.
-inline void a_worker_makes_progress_on_a_full_quota() {
+TEST_CASE("a_worker_makes_progress_on_a_full_quota") {
     constexpr int jobs = 500;
     Rig rig;
     rig.options.disk_quota = 100'000;
@@ -143,7 +143,7 @@ inline void a_worker_makes_progress_on_a_full_quota() {
 }
 
 // A producer has exceeded the quota by a large message, and the broker has restarted with a lower one.
-inline void consumers_that_publish_can_use_the_stores_capacity_and_no_more() {
+TEST_CASE("consumers_that_publish_can_use_the_stores_capacity_and_no_more") {
     constexpr std::size_t bytes = 1'000'000;
     Rig rig;
     rig.limits = {16 << 20, 1h, 100}; // a capacity of 4.5 million bytes
@@ -161,7 +161,7 @@ inline void consumers_that_publish_can_use_the_stores_capacity_and_no_more() {
     CHECK(rig.start_publish("q", order(7), Role::consumer).valid());
 }
 
-inline void messages_that_wait_for_the_budget_count_against_the_stores_capacity() {
+TEST_CASE("messages_that_wait_for_the_budget_count_against_the_stores_capacity") {
     Rig rig;
     rig.limits = {16 << 20, 1h, 100}; // a capacity of 4.5 million bytes
     rig.options.disk_quota = 2'000'000;
@@ -175,7 +175,7 @@ inline void messages_that_wait_for_the_budget_count_against_the_stores_capacity(
     CHECK_EQUAL(rig.stored, 6);
 }
 
-inline void a_confirm_that_always_publishes_again_blocks_neither_the_loop_nor_the_shutdown() {
+TEST_CASE("a_confirm_that_always_publishes_again_blocks_neither_the_loop_nor_the_shutdown") {
     Rig rig;
     const Body body = make_body("", "again");
     ProducerId producer = 0;
@@ -188,7 +188,7 @@ inline void a_confirm_that_always_publishes_again_blocks_neither_the_loop_nor_th
 }
 
 // No consumer is waiting for the write, and the write budget is almost empty.
-inline void a_write_outage_is_reported_as_a_stall() {
+TEST_CASE("a_write_outage_is_reported_as_a_stall") {
     Rig rig;
     restart_with_backlog(rig, 5);
     rig.fail_inserts();
@@ -209,13 +209,13 @@ void expect_error(const std::string& text, const std::function<void()>& work) {
     CHECK(what.find(text) != std::string::npos);
 }
 
-inline void a_quota_that_the_store_cannot_hold_is_refused() {
+TEST_CASE("a_quota_that_the_store_cannot_hold_is_refused") {
     Rig rig;
     rig.limits.max_bytes = rig.options.disk_quota;
     expect_error<std::invalid_argument>("raise the store's max_bytes", [&] { rig.restart(); });
 }
 
-inline void unusable_limits_of_messages_and_names_are_refused() {
+TEST_CASE("unusable_limits_of_messages_and_names_are_refused") {
     Rig rig;
     for (const std::uint64_t bytes : {std::uint64_t{0}, UINT64_MAX}) {
         rig.limits = {};
@@ -227,7 +227,7 @@ inline void unusable_limits_of_messages_and_names_are_refused() {
     }
 }
 
-inline void a_store_refuses_a_second_broker_and_a_foreign_database() {
+TEST_CASE("a_store_refuses_a_second_broker_and_a_foreign_database") {
     const Rig rig;
     expect_error<DatabaseError>("another broker is using it", [&] { MessageStore{rig.file.path()}; });
     const TemporaryFile foreign;
@@ -235,7 +235,7 @@ inline void a_store_refuses_a_second_broker_and_a_foreign_database() {
     expect_error<DatabaseError>("has a format", [&] { MessageStore{foreign.path()}; });
 }
 
-inline void a_producer_needs_no_resume_callback() {
+TEST_CASE("a_producer_needs_no_resume_callback") {
     Rig rig;
     rig.fill_write_budget();
     rig.run([&] { rig.broker->producers().publish(rig.broker->producers().add(nullptr), rig.id("q"), order(1), rig.count_outcome()); });
@@ -243,33 +243,11 @@ inline void a_producer_needs_no_resume_callback() {
     rig.wait_for_stored(2);
 }
 
-inline void a_bad_queue_name_is_rejected() {
+TEST_CASE("a_bad_queue_name_is_rejected") {
     Rig rig;
     for (const std::string& name : {std::string(), std::string(256, 'n')}) rig.publish(name, order(1));
     CHECK_EQUAL(rig.rejected, 2);
     rig.wait_for_log("its name must have 1 to 255 bytes");
-}
-
-inline std::vector<Test> producer_tests() {
-    return {
-        TEST(shutdown_answers_producers_that_wait_for_the_budget),
-        TEST(shutdown_under_load_answers_every_publish),
-        TEST(a_quiet_producer_waits_for_few_flushes_beside_a_flood),
-        TEST(reconnects_during_an_outage_leave_no_messages_behind),
-        TEST(a_producer_that_leaves_just_after_its_grant_leaks_no_quota),
-        TEST(the_disk_quota_pauses_producers_and_survives_a_restart),
-        TEST(released_messages_return_their_disk_quota),
-        TEST(a_worker_makes_progress_on_a_full_quota),
-        TEST(consumers_that_publish_can_use_the_stores_capacity_and_no_more),
-        TEST(messages_that_wait_for_the_budget_count_against_the_stores_capacity),
-        TEST(a_confirm_that_always_publishes_again_blocks_neither_the_loop_nor_the_shutdown),
-        TEST(a_write_outage_is_reported_as_a_stall),
-        TEST(a_quota_that_the_store_cannot_hold_is_refused),
-        TEST(unusable_limits_of_messages_and_names_are_refused),
-        TEST(a_store_refuses_a_second_broker_and_a_foreign_database),
-        TEST(a_producer_needs_no_resume_callback),
-        TEST(a_bad_queue_name_is_rejected),
-    };
 }
 
 #endif

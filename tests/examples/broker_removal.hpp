@@ -2,9 +2,9 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_REMOVAL_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_REMOVAL_HPP
 
-#include "broker_rig.hpp"
+#include "unsent_bodies.hpp"
 
-inline void a_purge_keeps_messages_that_are_confirmed_before_it_completes() {
+TEST_CASE("a_purge_keeps_messages_that_are_confirmed_before_it_completes") {
     Rig rig;
     restart_with_backlog(rig, 1100); // more than one slice
     rig.fail_deletes();
@@ -25,7 +25,7 @@ inline void a_purge_keeps_messages_that_are_confirmed_before_it_completes() {
 }
 
 // Their bodies were released, and the purged rows between them are still in the store when they are read again.
-inline void unacknowledged_messages_survive_a_purge() {
+TEST_CASE("unacknowledged_messages_survive_a_purge") {
     Rig rig;
     restart_releasing_all(rig, 10);
     Client first(rig, "q", 1), second(rig, "q", 1), third(rig, "q", 1);
@@ -63,15 +63,15 @@ inline void check_that_the_confirm_is_durable(const std::function<void(Rig&)>& r
     rig.expect_empty_store();
 }
 
-inline void no_message_returns_after_a_confirmed_purge() {
+TEST_CASE("no_message_returns_after_a_confirmed_purge") {
     check_that_the_confirm_is_durable([](Rig& rig) { rig.purge("q", rig.count_outcome()); });
 }
 
-inline void no_message_returns_after_a_confirmed_deletion() {
+TEST_CASE("no_message_returns_after_a_confirmed_deletion") {
     check_that_the_confirm_is_durable([](Rig& rig) { rig.remove_queue("q", rig.count_outcome()); });
 }
 
-inline void a_restart_completes_an_interrupted_deletion() {
+TEST_CASE("a_restart_completes_an_interrupted_deletion") {
     Rig rig;
     restart_with_backlog(rig, 5);
     rig.fail_deletes();
@@ -87,7 +87,7 @@ inline void a_restart_completes_an_interrupted_deletion() {
     rig.expect_empty_store();
 }
 
-inline void deleting_a_large_queue_does_not_block_producers() {
+TEST_CASE("deleting_a_large_queue_does_not_block_producers") {
     constexpr int rows = 30'000;
     Rig rig;
     store_backlog(rig, "large", rows);
@@ -106,7 +106,7 @@ inline void deleting_a_large_queue_does_not_block_producers() {
     wait_until([&] { return rig.count_rows() == 1; });
 }
 
-inline void expiring_many_messages_does_not_block_consumers() {
+TEST_CASE("expiring_many_messages_does_not_block_consumers") {
     constexpr int rows = 30'000;
     Rig rig;
     rig.memory.set_limit(1 << 20); // so that a page fills the window
@@ -133,7 +133,7 @@ inline void expiring_many_messages_does_not_block_consumers() {
     rig.expect_empty_store();
 }
 
-inline void a_message_that_is_acknowledged_as_it_expires_returns_its_quota_once() {
+TEST_CASE("a_message_that_is_acknowledged_as_it_expires_returns_its_quota_once") {
     Rig rig;
     restart_releasing_all(rig, 3);
     Client client(rig, "q", 3);
@@ -150,7 +150,7 @@ inline void a_message_that_is_acknowledged_as_it_expires_returns_its_quota_once(
 }
 
 // The row is gone before the group learns of the expiry, so the redelivery's read finds nothing.
-inline void a_released_message_that_is_requeued_as_it_expires_does_not_block_its_queue() {
+TEST_CASE("a_released_message_that_is_requeued_as_it_expires_does_not_block_its_queue") {
     Rig rig;
     restart_releasing_all(rig, 2);
     Client client(rig, "q", 1);
@@ -163,7 +163,7 @@ inline void a_released_message_that_is_requeued_as_it_expires_does_not_block_its
     client.receive(2);
 }
 
-inline void a_removed_queue_leaves_nothing_to_its_successor() {
+TEST_CASE("a_removed_queue_leaves_nothing_to_its_successor") {
     Rig rig;
     restart_with_backlog(rig, 5);
     rig.fail_inserts();
@@ -180,7 +180,7 @@ inline void a_removed_queue_leaves_nothing_to_its_successor() {
     rig.expect_empty_store();
 }
 
-inline void a_recreated_queue_does_not_read_undeleted_rows() {
+TEST_CASE("a_recreated_queue_does_not_read_undeleted_rows") {
     Rig rig;
     restart_with_backlog(rig, 5);
     rig.fail_deletes();
@@ -195,7 +195,7 @@ inline void a_recreated_queue_does_not_read_undeleted_rows() {
     wait_until([&] { return rig.count_rows() == 5; });
 }
 
-inline void temporary_queues_do_not_use_up_the_queue_numbers() {
+TEST_CASE("temporary_queues_do_not_use_up_the_queue_numbers") {
     Rig rig;
     for (int i = 1; i <= 20; ++i) {
         rig.publish("reply-" + std::to_string(i), order(1));
@@ -206,14 +206,14 @@ inline void temporary_queues_do_not_use_up_the_queue_numbers() {
     CHECK_EQUAL(rig.count_rows("queues"), 1);
 }
 
-inline void unused_queues_are_deleted_even_during_an_outage() {
+TEST_CASE("unused_queues_are_deleted_even_during_an_outage") {
     Rig rig;
     hang_the_disk(rig);
     for (int i = 1; i <= 20; ++i) rig.remove_queue("reply-" + std::to_string(i), rig.count_outcome());
     CHECK_EQUAL(rig.stored, 20);
 }
 
-inline void the_retry_of_a_deletion_is_not_confirmed_before_the_first_attempt() {
+TEST_CASE("the_retry_of_a_deletion_is_not_confirmed_before_the_first_attempt") {
     Rig rig;
     restart_with_backlog(rig, 1);
     disk::flushes_hang = true;
@@ -223,7 +223,7 @@ inline void the_retry_of_a_deletion_is_not_confirmed_before_the_first_attempt() 
     rig.wait_for_stored(3);
 }
 
-inline void a_removed_queue_answers_producers_that_wait_for_the_quota() {
+TEST_CASE("a_removed_queue_answers_producers_that_wait_for_the_quota") {
     Rig rig;
     rig.options.disk_quota = 1;
     restart_with_backlog(rig, 1);
@@ -232,7 +232,7 @@ inline void a_removed_queue_answers_producers_that_wait_for_the_quota() {
     CHECK_EQUAL(rig.rejected, 1);
 }
 
-inline void a_hung_read_does_not_block_removal() {
+TEST_CASE("a_hung_read_does_not_block_removal") {
     Rig rig;
     restart_with_backlog(rig, 5);
     disk::reads_hang = true;
@@ -244,7 +244,7 @@ inline void a_hung_read_does_not_block_removal() {
     disk::reads_hang = false;
 }
 
-inline void a_removed_queue_answers_its_waiting_producers() {
+TEST_CASE("a_removed_queue_answers_its_waiting_producers") {
     Rig rig;
     rig.fill_write_budget();
     CHECK(rig.start_publish("q", order(1, rig.write_budget)).valid());
@@ -255,7 +255,7 @@ inline void a_removed_queue_answers_its_waiting_producers() {
     CHECK_EQUAL(rig.broker->disk_quota().bytes(), disk_size_of(order(1, rig.write_budget))); // of the other queue
 }
 
-inline void a_write_may_complete_after_its_queue_is_removed() {
+TEST_CASE("a_write_may_complete_after_its_queue_is_removed") {
     Rig rig;
     restart_releasing_all(rig, 1);
     Client client(rig, "q", 1);
@@ -267,7 +267,7 @@ inline void a_write_may_complete_after_its_queue_is_removed() {
     rig.expect_empty_store();
 }
 
-inline void a_consumer_learns_that_its_queue_was_deleted_unless_it_has_left() {
+TEST_CASE("a_consumer_learns_that_its_queue_was_deleted_unless_it_has_left") {
     Rig rig;
     restart_with_backlog(rig, 1);
     std::vector<int> told;
@@ -291,7 +291,7 @@ inline void a_consumer_learns_that_its_queue_was_deleted_unless_it_has_left() {
 }
 
 // This is the procedure in examples/store/README.md.
-inline void vacuum_returns_the_space_of_a_backlog_and_keeps_the_rest() {
+TEST_CASE("vacuum_returns_the_space_of_a_backlog_and_keeps_the_rest") {
     Rig rig;
     restart_with_backlog(rig, 3);
     store_backlog(rig, "large", 100, 100'000);
@@ -308,31 +308,6 @@ inline void vacuum_returns_the_space_of_a_backlog_and_keeps_the_rest() {
     rig.subscribe("q");
     rig.expect_deliveries("q", 1, 4);
     rig.expect_empty_store();
-}
-
-inline std::vector<Test> removal_tests() {
-    return {
-        TEST(a_purge_keeps_messages_that_are_confirmed_before_it_completes),
-        TEST(unacknowledged_messages_survive_a_purge),
-        TEST(no_message_returns_after_a_confirmed_purge),
-        TEST(no_message_returns_after_a_confirmed_deletion),
-        TEST(a_restart_completes_an_interrupted_deletion),
-        TEST(deleting_a_large_queue_does_not_block_producers),
-        TEST(expiring_many_messages_does_not_block_consumers),
-        TEST(a_message_that_is_acknowledged_as_it_expires_returns_its_quota_once),
-        TEST(a_released_message_that_is_requeued_as_it_expires_does_not_block_its_queue),
-        TEST(a_removed_queue_leaves_nothing_to_its_successor),
-        TEST(a_recreated_queue_does_not_read_undeleted_rows),
-        TEST(temporary_queues_do_not_use_up_the_queue_numbers),
-        TEST(unused_queues_are_deleted_even_during_an_outage),
-        TEST(the_retry_of_a_deletion_is_not_confirmed_before_the_first_attempt),
-        TEST(a_removed_queue_answers_producers_that_wait_for_the_quota),
-        TEST(a_hung_read_does_not_block_removal),
-        TEST(a_removed_queue_answers_its_waiting_producers),
-        TEST(a_write_may_complete_after_its_queue_is_removed),
-        TEST(a_consumer_learns_that_its_queue_was_deleted_unless_it_has_left),
-        TEST(vacuum_returns_the_space_of_a_backlog_and_keeps_the_rest),
-    };
 }
 
 #endif

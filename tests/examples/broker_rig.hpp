@@ -3,7 +3,7 @@
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_RIG_HPP
 
 #include "../../examples/broker/broker.hpp"
-#include "unsent_bodies.hpp"
+#include "fixture.hpp"
 
 struct Rig : Fixture {
     Rig() { restart(); }

@@ -25,7 +25,7 @@ struct CachedTransients : TransientRig {
     queuecore::Reservation other_memory;
 };
 
-inline void transient_evictions_are_no_larger_than_the_excess() {
+TEST_CASE("transient_evictions_are_no_larger_than_the_excess") {
     for (const std::uint64_t excess : {1, 10, 22}) {
         const std::uint64_t evicted = CachedTransients().exceed_by(excess);
         CHECK_AT_MOST(excess, evicted);
@@ -33,7 +33,7 @@ inline void transient_evictions_are_no_larger_than_the_excess() {
     }
 }
 
-inline void transient_bodies_beyond_their_allowance_count_against_the_limit() {
+TEST_CASE("transient_bodies_beyond_their_allowance_count_against_the_limit") {
     CachedTransients rig;
     const std::int64_t cached = rig.memory.bytes();
     rig.exceed_by(40);
@@ -43,7 +43,7 @@ inline void transient_bodies_beyond_their_allowance_count_against_the_limit() {
     wait_until([&] { return rig.memory.bytes() == 0; });
 }
 
-inline void transient_producer_does_not_wait_for_the_whole_of_an_eviction() {
+TEST_CASE("transient_producer_does_not_wait_for_the_whole_of_an_eviction") {
     CachedTransients rig;
     rig.exceed_by(22); // about 320 messages
     std::promise<std::uint64_t> spilled;
@@ -58,7 +58,7 @@ inline void transient_producer_does_not_wait_for_the_whole_of_an_eviction() {
     CHECK_AT_MOST(before_resuming, 100);
 }
 
-inline void transient_floods_leave_room_for_a_burst() {
+TEST_CASE("transient_floods_leave_room_for_a_burst") {
     TransientRig rig;
     rig.write_budget = 1 << 20;
     rig.restart();
@@ -69,7 +69,7 @@ inline void transient_floods_leave_room_for_a_burst() {
 }
 
 // A page has room for one order, but not for two.
-inline void transient_and_durable_rows_that_end_a_page_are_not_loaded_twice() {
+TEST_CASE("transient_and_durable_rows_that_end_a_page_are_not_loaded_twice") {
     TransientRig rig;
     rig.options.page_bytes = 2000;
     rig.restart();
@@ -79,16 +79,6 @@ inline void transient_and_durable_rows_that_end_a_page_are_not_loaded_twice() {
     rig.expect_deliveries("a", 1, 400);
     CHECK_AT_MOST(250'000, disk::read_bytes);
     CHECK_AT_MOST(disk::read_bytes, 400'000);
-}
-
-inline std::vector<Test> spill_tests() {
-    return {
-        TEST(transient_evictions_are_no_larger_than_the_excess),
-        TEST(transient_bodies_beyond_their_allowance_count_against_the_limit),
-        TEST(transient_producer_does_not_wait_for_the_whole_of_an_eviction),
-        TEST(transient_floods_leave_room_for_a_burst),
-        TEST(transient_and_durable_rows_that_end_a_page_are_not_loaded_twice),
-    };
 }
 
 #endif

@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_TRANSIENTS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_TRANSIENTS_HPP
 
-#include "broker_rig.hpp"
+#include "unsent_bodies.hpp"
 
 #include <list>
 #include <numeric>
@@ -61,7 +61,7 @@ struct TransientRig : Rig {
     std::vector<std::weak_ptr<const Message>> bodies_;
 };
 
-inline void transient_messages_cost_no_writes_while_consumers_keep_up() {
+TEST_CASE("transient_messages_cost_no_writes_while_consumers_keep_up") {
     TransientRig rig;
     rig.flood("idle", 1, 200);
     rig.wait_for_stored(200);
@@ -74,7 +74,7 @@ inline void transient_messages_cost_no_writes_while_consumers_keep_up() {
     CHECK(!std::filesystem::exists(rig.file.path() + ".spill"));
 }
 
-inline void transient_messages_are_confirmed_behind_a_hung_write_but_do_not_overtake_it() {
+TEST_CASE("transient_messages_are_confirmed_behind_a_hung_write_but_do_not_overtake_it") {
     TransientRig rig;
     rig.subscribe("a");
     rig.send_and_wait("a", 1, 1);
@@ -88,7 +88,7 @@ inline void transient_messages_are_confirmed_behind_a_hung_write_but_do_not_over
     rig.expect_deliveries("a", 2, 5);
 }
 
-inline void transient_backlog_of_ten_limits_keeps_its_order_among_durable_messages() {
+TEST_CASE("transient_backlog_of_ten_limits_keeps_its_order_among_durable_messages") {
     for (const int nth_durable : {0, 2, 10}) {
         TransientRig rig;
         rig.send_and_wait("a", 1, 1000, nth_durable);
@@ -100,7 +100,7 @@ inline void transient_backlog_of_ten_limits_keeps_its_order_among_durable_messag
     }
 }
 
-inline void transient_consumers_continue_while_all_inserts_fail_and_neighbours_are_stuck() {
+TEST_CASE("transient_consumers_continue_while_all_inserts_fail_and_neighbours_are_stuck") {
     TransientRig rig;
     rig.fill_write_budget();
     disk::fail_every_nth_spill = 1;
@@ -112,7 +112,7 @@ inline void transient_consumers_continue_while_all_inserts_fail_and_neighbours_a
     rig.memory.decrease(rig.memory.limit());
 }
 
-inline void transient_backlog_is_bounded_and_readable_while_inserts_fail() {
+TEST_CASE("transient_backlog_is_bounded_and_readable_while_inserts_fail") {
     TransientRig rig;
     disk::fail_every_nth_spill = 1;
     rig.send_until_paused("a", 1000);
@@ -134,7 +134,7 @@ inline void transient_backlog_is_bounded_and_readable_while_inserts_fail() {
     rig.expect_empty_store();
 }
 
-inline void transient_bodies_are_spilled_although_a_socket_has_a_copy() {
+TEST_CASE("transient_bodies_are_spilled_although_a_socket_has_a_copy") {
     TransientRig rig;
     rig.release_percent = 0;
     rig.restart();
@@ -152,7 +152,7 @@ inline void transient_bodies_are_spilled_although_a_socket_has_a_copy() {
     rig.expect_empty_store();
 }
 
-inline void transient_bodies_that_are_released_but_not_acknowledged_stay_within_the_bound() {
+TEST_CASE("transient_bodies_that_are_released_but_not_acknowledged_stay_within_the_bound") {
     TransientRig rig;
     rig.memory.set_limit(1 << 20); // so that the group admits thousands of released messages
     disk::fail_every_nth_spill = 1;
@@ -164,7 +164,7 @@ inline void transient_bodies_that_are_released_but_not_acknowledged_stay_within_
     CHECK_AT_MOST(rig.memory.bytes(), rig.memory.limit() * 11 / 10);
 }
 
-inline void transient_bodies_that_are_acknowledged_soon_after_their_release_are_not_written() {
+TEST_CASE("transient_bodies_that_are_acknowledged_soon_after_their_release_are_not_written") {
     TransientRig rig;
     rig.release_percent = 0;
     rig.restart();
@@ -184,7 +184,7 @@ inline void transient_bodies_that_are_acknowledged_soon_after_their_release_are_
     CHECK_AT_MOST(rig.broker->spilled_messages(), 2 * late);
 }
 
-inline void transient_message_that_the_store_rejects_is_still_delivered() {
+TEST_CASE("transient_message_that_the_store_rejects_is_still_delivered") {
     TransientRig rig;
     rig.send_and_wait("a", 1, 200);
     disk::max_row_bytes = 500;
@@ -194,7 +194,7 @@ inline void transient_message_that_the_store_rejects_is_still_delivered() {
     rig.expect_deliveries("a", 1, 400);
 }
 
-inline void transient_backlog_returns_its_disk_space_once_it_is_consumed() {
+TEST_CASE("transient_backlog_returns_its_disk_space_once_it_is_consumed") {
     TransientRig rig;
     rig.memory.set_limit(1 << 20);
     rig.write_budget = 1 << 20;
@@ -210,7 +210,7 @@ inline void transient_backlog_returns_its_disk_space_once_it_is_consumed() {
 }
 
 // Some of these sizes leave room in the log for the last delete, but not for shrinking the file afterwards.
-inline void transient_rows_are_deleted_and_their_space_returned_on_a_full_disk() {
+TEST_CASE("transient_rows_are_deleted_and_their_space_returned_on_a_full_disk") {
     Fixture fixture;
     for (const int free_bytes : {150'000, 180'000, 210'000}) {
         disk::free_bytes = INT64_MAX;
@@ -232,7 +232,7 @@ inline void transient_rows_are_deleted_and_their_space_returned_on_a_full_disk()
     }
 }
 
-inline void transient_purge_that_a_shutdown_interrupts_is_answered_as_unknown() {
+TEST_CASE("transient_purge_that_a_shutdown_interrupts_is_answered_as_unknown") {
     TransientRig rig;
     rig.send_and_wait("a", 1, 1000);
     rig.stored = 0;
@@ -242,7 +242,7 @@ inline void transient_purge_that_a_shutdown_interrupts_is_answered_as_unknown() 
     CHECK_EQUAL(rig.unknown, 1);
 }
 
-inline void transient_deletes_that_are_stuck_are_reported_as_a_stalled_write() {
+TEST_CASE("transient_deletes_that_are_stuck_are_reported_as_a_stalled_write") {
     TransientRig rig;
     rig.release_percent = 0;
     rig.restart();
@@ -257,7 +257,7 @@ inline void transient_deletes_that_are_stuck_are_reported_as_a_stalled_write() {
     wait_until([&] { return rig.broker->stalls().longest()[1].duration >= 1s; });
 }
 
-inline void transient_ids_do_not_push_out_durable_ones() {
+TEST_CASE("transient_ids_do_not_push_out_durable_ones") {
     TransientRig rig;
     rig.limits.max_ids = 50;
     rig.restart();
@@ -268,7 +268,7 @@ inline void transient_ids_do_not_push_out_durable_ones() {
     CHECK_EQUAL(rig.broker->transient_history_stats().forgotten_early, 150);
 }
 
-inline void transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it() {
+TEST_CASE("transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it") {
     TransientRig rig;
     disk::fail_every_nth_spill = 1;
     const int confirmed = rig.send_until_paused("c", 1000);
@@ -283,7 +283,7 @@ inline void transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_b
     rig.expect_empty_store();
 }
 
-inline void transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_write() {
+TEST_CASE("transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_write") {
     TransientRig rig;
     disk::fail_every_nth_spill = 1;
     rig.send_until_paused("a", 1000);
@@ -296,7 +296,7 @@ inline void transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_writ
     rig.expect_empty_store();
 }
 
-inline void transient_producers_that_are_paused_resume_in_their_order() {
+TEST_CASE("transient_producers_that_are_paused_resume_in_their_order") {
     TransientRig rig;
     disk::fail_every_nth_spill = 1;
     rig.send_until_paused("stuck", 1000);
@@ -316,7 +316,7 @@ inline void transient_producers_that_are_paused_resume_in_their_order() {
     rig.memory.decrease(rig.memory.limit());
 }
 
-inline void transient_producers_that_resume_together_do_not_outrun_their_consumer() {
+TEST_CASE("transient_producers_that_resume_together_do_not_outrun_their_consumer") {
     TransientRig rig;
     rig.subscribe("a");
     rig.run([&] { // all of them wait for the first sequence numbers
@@ -329,7 +329,7 @@ inline void transient_producers_that_resume_together_do_not_outrun_their_consume
     CHECK_EQUAL(rig.broker->group_stats().loaded, 0);
 }
 
-inline void transient_spill_that_is_stuck_is_reported_as_a_stalled_write() {
+TEST_CASE("transient_spill_that_is_stuck_is_reported_as_a_stalled_write") {
     TransientRig rig;
     disk::free_bytes = 100'000; // enough for the durable store's log, but not to create the other
     rig.send_until_paused("a", 1000);
@@ -343,7 +343,7 @@ inline void transient_spill_that_is_stuck_is_reported_as_a_stalled_write() {
     CHECK_EQUAL(rig.failures, 0);
 }
 
-inline void transient_messages_wait_until_their_sequence_numbers_are_reserved() {
+TEST_CASE("transient_messages_wait_until_their_sequence_numbers_are_reserved") {
     TransientRig rig;
     disk::flushes_hang = true;
     rig.subscribe("a");
@@ -354,7 +354,7 @@ inline void transient_messages_wait_until_their_sequence_numbers_are_reserved() 
     rig.expect_deliveries("a", 1, 10);
 }
 
-inline void transient_id_filters_a_resend_but_not_a_durable_message_or_after_a_restart() {
+TEST_CASE("transient_id_filters_a_resend_but_not_a_durable_message_or_after_a_restart") {
     TransientRig rig;
     rig.subscribe("a");
     rig.send_and_wait("a", 1, 3);
@@ -373,7 +373,7 @@ inline void transient_id_filters_a_resend_but_not_a_durable_message_or_after_a_r
     rig.expect_empty_store();
 }
 
-inline void transient_rows_of_a_crashed_broker_are_discarded() {
+TEST_CASE("transient_rows_of_a_crashed_broker_are_discarded") {
     TransientRig crashed;
     crashed.send_and_wait("a", 1, 500, 100);
     Rig rig;
@@ -389,33 +389,6 @@ inline void transient_rows_of_a_crashed_broker_are_discarded() {
     rig.subscribe("a");
     CHECK(rig.take_deliveries("a", 5) == (std::vector<int>{100, 200, 300, 400, 500}));
     rig.expect_empty_store();
-}
-
-inline std::vector<Test> transient_tests() {
-    return {
-        TEST(transient_messages_cost_no_writes_while_consumers_keep_up),
-        TEST(transient_messages_are_confirmed_behind_a_hung_write_but_do_not_overtake_it),
-        TEST(transient_backlog_of_ten_limits_keeps_its_order_among_durable_messages),
-        TEST(transient_consumers_continue_while_all_inserts_fail_and_neighbours_are_stuck),
-        TEST(transient_backlog_is_bounded_and_readable_while_inserts_fail),
-        TEST(transient_bodies_are_spilled_although_a_socket_has_a_copy),
-        TEST(transient_bodies_that_are_released_but_not_acknowledged_stay_within_the_bound),
-        TEST(transient_bodies_that_are_acknowledged_soon_after_their_release_are_not_written),
-        TEST(transient_message_that_the_store_rejects_is_still_delivered),
-        TEST(transient_backlog_returns_its_disk_space_once_it_is_consumed),
-        TEST(transient_rows_are_deleted_and_their_space_returned_on_a_full_disk),
-        TEST(transient_purge_that_a_shutdown_interrupts_is_answered_as_unknown),
-        TEST(transient_deletes_that_are_stuck_are_reported_as_a_stalled_write),
-        TEST(transient_ids_do_not_push_out_durable_ones),
-        TEST(transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it),
-        TEST(transient_producer_of_a_deleted_queue_does_not_wait_for_a_stuck_write),
-        TEST(transient_producers_that_are_paused_resume_in_their_order),
-        TEST(transient_producers_that_resume_together_do_not_outrun_their_consumer),
-        TEST(transient_spill_that_is_stuck_is_reported_as_a_stalled_write),
-        TEST(transient_messages_wait_until_their_sequence_numbers_are_reserved),
-        TEST(transient_id_filters_a_resend_but_not_a_durable_message_or_after_a_restart),
-        TEST(transient_rows_of_a_crashed_broker_are_discarded),
-    };
 }
 
 #endif

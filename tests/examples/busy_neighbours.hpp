@@ -4,7 +4,7 @@
 
 #include "memory_pressure.hpp"
 
-inline void deletes_gain_on_inserts_that_fill_every_commit() {
+TEST_CASE("deletes_gain_on_inserts_that_fill_every_commit") {
     std::promise<void> are_submitted;
     const std::shared_future<void> start = are_submitted.get_future().share();
     std::size_t inserts = 0, deletes = 0, inserts_before_last_delete = 0;
@@ -25,8 +25,7 @@ inline void deletes_gain_on_inserts_that_fill_every_commit() {
     CHECK_AT_MOST(inserts_before_last_delete, deletes / 2);
 }
 
-template <typename Rig>
-void draining_queues_leave_pending_deletes_for_a_quiet_one() {
+TEST_CASE("draining_queues_leave_pending_deletes_for_a_quiet_one") {
     Rig rig;
     rig.memory.set_limit(64 << 20);
     rig.max_pending_deletes = 400;
@@ -51,8 +50,7 @@ void draining_queues_leave_pending_deletes_for_a_quiet_one() {
     rig.expect_deliveries("a", static_cast<int>(taken) + 1, 500);
 }
 
-template <typename Rig>
-void a_consumer_that_moves_between_queues_cannot_exceed_the_pending_deletes() {
+TEST_CASE("a_consumer_that_moves_between_queues_cannot_exceed_the_pending_deletes") {
     Rig rig;
     rig.max_pending_deletes = 10;
     for (const char* queue : {"a", "b"}) store_backlog(rig, queue, 10);
@@ -69,8 +67,7 @@ void a_consumer_that_moves_between_queues_cannot_exceed_the_pending_deletes() {
 }
 
 // Each message takes just over half a page.
-template <typename Rig>
-void the_row_that_ends_a_page_is_not_loaded_twice() {
+TEST_CASE("the_row_that_ends_a_page_is_not_loaded_twice") {
     Rig rig;
     rig.memory.set_limit(64 << 20);
     constexpr int messages = 10, bytes = 600'000;
@@ -85,15 +82,6 @@ void the_row_that_ends_a_page_is_not_loaded_twice() {
     });
     wait_until([&] { return received == messages; });
     CHECK_EQUAL(disk::read_bytes / bytes, messages);
-}
-
-template <typename Rig>
-std::vector<Test> busy_neighbour_tests() {
-    return {
-        TEST(draining_queues_leave_pending_deletes_for_a_quiet_one<Rig>),
-        TEST(a_consumer_that_moves_between_queues_cannot_exceed_the_pending_deletes<Rig>),
-        TEST(the_row_that_ends_a_page_is_not_loaded_twice<Rig>),
-    };
 }
 
 #endif

@@ -4,7 +4,7 @@
 #include "../../examples/broker/broker.hpp"
 #include "../../examples/store/temporary_file.hpp"
 #include "disk.hpp"
-#include "runner.hpp"
+#include "../harness/test_case.hpp"
 
 #include <csignal>
 #include <list>
@@ -120,7 +120,7 @@ std::uint64_t total(const Memory* memory, std::atomic<std::uint64_t> Memory::*fi
 
 } // namespace
 
-int main() {
+TEST_CASE("kills_lose_no_confirmed_message") {
     const int kills = setting("KILLS", 5);
     const TemporaryFile file;
     void* shared = mmap(nullptr, queues * sizeof(Memory), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
@@ -128,7 +128,7 @@ int main() {
     auto* memory = static_cast<Memory*>(shared);
     std::mt19937 random;
     for (int life = 0; life <= kills; ++life) {
-        alarm(120); // only turns a hang into a failure
+        restart_timeout();
         const std::uint64_t goal = total(memory, &Memory::confirmed) + 2 * queues * window; // beyond the duplicates
         const pid_t child = fork();
         CHECK(child >= 0);

@@ -7,7 +7,7 @@
 #undef _GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT
 
 #include "../../examples/event_loop.hpp"
-#include "runner.hpp"
+#include "../harness/test_case.hpp"
 
 #include <ctime>
 #include <sys/syscall.h>
@@ -23,7 +23,7 @@ extern "C" int clock_gettime(clockid_t clock, timespec* time) noexcept {
     return 0;
 }
 
-void setting_the_clock_back_does_not_stop_an_idle_loop() {
+TEST_CASE("setting_the_clock_back_does_not_stop_an_idle_loop") {
     timespec of_kernel{};
     CHECK_EQUAL(syscall(SYS_clock_gettime, CLOCK_REALTIME, &of_kernel), 0);
     const std::time_t of_library = std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
@@ -38,7 +38,7 @@ void setting_the_clock_back_does_not_stop_an_idle_loop() {
     done.get_future().wait();
 }
 
-void a_loop_that_is_never_idle_still_ticks_and_stops() {
+TEST_CASE("a_loop_that_is_never_idle_still_ticks_and_stops") {
     int ticks = 0;
     std::promise<void> done;
     EventLoop::Task keep_busy;
@@ -52,7 +52,7 @@ void a_loop_that_is_never_idle_still_ticks_and_stops() {
 }
 
 // The tasks are slow until the third tick, which therefore comes before the last of them unless ticks wait in line.
-void ticks_go_ahead_of_waiting_tasks() {
+TEST_CASE("ticks_go_ahead_of_waiting_tasks") {
     int ticks = 0, tasks = 0, tasks_before_third_tick = 0;
     EventLoop loop;
     loop.call([&] {
@@ -69,12 +69,4 @@ void ticks_go_ahead_of_waiting_tasks() {
     loop.call([] {});
     loop.stop();
     CHECK(ticks >= 3 && tasks_before_third_tick < tasks);
-}
-
-int main(int /*count*/, char** arguments) {
-    run_tests(arguments, {
-        TEST(setting_the_clock_back_does_not_stop_an_idle_loop),
-        TEST(a_loop_that_is_never_idle_still_ticks_and_stops),
-        TEST(ticks_go_ahead_of_waiting_tasks),
-    });
 }

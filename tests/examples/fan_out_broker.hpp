@@ -4,7 +4,7 @@
 
 #include "../../examples/fan_out/broker.hpp"
 #include "../../examples/store/temporary_file.hpp"
-#include "runner.hpp"
+#include "../harness/test_case.hpp"
 
 #include <sys/wait.h>
 
@@ -62,7 +62,7 @@ bool is_refused(const std::function<void()>& call) {
     return false;
 }
 
-inline void messages_reach_only_the_matching_filters() {
+TEST_CASE("messages_reach_only_the_matching_filters") {
     const example::TemporaryFile file;
     Server server(file.path());
     server.run([&] {
@@ -75,7 +75,7 @@ inline void messages_reach_only_the_matching_filters() {
     server.expect("1:a/b 2:a/b 2:a/b/c 3:a 3:a/b 3:a/b/c 3:ab/c ");
 }
 
-inline void bad_input_is_refused_and_changes_nothing() {
+TEST_CASE("bad_input_is_refused_and_changes_nothing") {
     const example::TemporaryFile file, foreign;
     example::Sqlite(foreign.path()).run("CREATE TABLE bodies (id)");
     CHECK(is_refused<example::DatabaseError>([&] { const Server other(foreign.path()); }));
@@ -95,7 +95,7 @@ inline void bad_input_is_refused_and_changes_nothing() {
     server.expect("1:1 1:2 ");
 }
 
-inline void missed_messages_are_reported_until_acknowledged_even_after_restarts() {
+TEST_CASE("missed_messages_are_reported_until_acknowledged_even_after_restarts") {
     const example::TemporaryFile file;
     std::optional<Server> server(file.path());
     server->fill(6);
@@ -117,7 +117,7 @@ inline void missed_messages_are_reported_until_acknowledged_even_after_restarts(
     server->ack(7); // an empty log keeps its numbering
 }
 
-inline void a_deleted_backlog_neither_delays_confirms_nor_stays_on_disk() {
+TEST_CASE("a_deleted_backlog_neither_delays_confirms_nor_stays_on_disk") {
     const example::TemporaryFile file;
     std::optional<Server> server(file.path());
     example::Sqlite observer(file.path());
@@ -132,7 +132,7 @@ inline void a_deleted_backlog_neither_delays_confirms_nor_stays_on_disk() {
     CHECK_EQUAL(observer.number("SELECT count(*) FROM subscriptions"), 0);
 }
 
-inline void acknowledgements_are_saved_even_if_nobody_waits_for_them() {
+TEST_CASE("acknowledgements_are_saved_even_if_nobody_waits_for_them") {
     const example::TemporaryFile file;
     Server server(file.path());
     server.fill(2);
@@ -169,8 +169,10 @@ void a_store_outage_loses_no_message() {
     server.expect("1:1 1:2 1:3 ");
     example::log_error = logger;
 }
+TEST_CASE("a_store_outage_loses_no_message<false>") { a_store_outage_loses_no_message<false>(); }
+TEST_CASE("a_store_outage_loses_no_message<true>") { a_store_outage_loses_no_message<true>(); }
 
-inline void a_log_is_not_trimmed_if_the_position_cannot_be_saved() {
+TEST_CASE("a_log_is_not_trimmed_if_the_position_cannot_be_saved") {
     const example::TemporaryFile file;
     Server(file.path()).fill(2);
     example::Sqlite(file.path()).run("CREATE TRIGGER fault BEFORE INSERT ON subscriptions BEGIN SELECT raise(FAIL, 'injected'); END");
@@ -189,16 +191,5 @@ inline void a_log_is_not_trimmed_if_the_position_cannot_be_saved() {
     server.attach();
     server.expect("1:1 1:2 ");
 }
-
-inline const std::vector<Test> broker_tests{
-    TEST(messages_reach_only_the_matching_filters),
-    TEST(bad_input_is_refused_and_changes_nothing),
-    TEST(missed_messages_are_reported_until_acknowledged_even_after_restarts),
-    TEST(a_deleted_backlog_neither_delays_confirms_nor_stays_on_disk),
-    TEST(acknowledgements_are_saved_even_if_nobody_waits_for_them),
-    TEST(a_store_outage_loses_no_message<false>),
-    TEST(a_store_outage_loses_no_message<true>),
-    TEST(a_log_is_not_trimmed_if_the_position_cannot_be_saved),
-};
 
 #endif

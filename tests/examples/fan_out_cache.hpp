@@ -3,9 +3,9 @@
 #define QUEUECORE_TESTS_EXAMPLES_FAN_OUT_CACHE_HPP
 
 #include "fan_out_rig.hpp"
-#include "runner.hpp"
+#include "../harness/test_case.hpp"
 
-inline void subscribers_do_not_read_or_count_the_same_body_twice() {
+TEST_CASE("subscribers_do_not_read_or_count_the_same_body_twice") {
     Rig rig(8 * MiB);
     Topic& topic = rig.add_topic(30, 16 * KiB);
     for (int i = 0; i < 100; ++i) rig.subscribe(topic);
@@ -15,7 +15,7 @@ inline void subscribers_do_not_read_or_count_the_same_body_twice() {
     CHECK_AT_MOST(rig.memory.bytes(), 60 * 17 * KiB);
 }
 
-inline void an_unreadable_message_stalls_only_those_who_need_it() {
+TEST_CASE("an_unreadable_message_stalls_only_those_who_need_it") {
     Rig rig(MiB, {1});
     Topic& topic = rig.add_topic(100);
     topic.unreadable = 10;
@@ -30,7 +30,7 @@ inline void an_unreadable_message_stalls_only_those_who_need_it() {
     rig.drain();
 }
 
-inline void a_read_that_never_returns_is_retried_in_another_slot() {
+TEST_CASE("a_read_that_never_returns_is_retried_in_another_slot") {
     Rig rig(MiB, {2, 50});
     const Client& client = rig.subscribe(rig.add_topic(100));
     const auto hung = std::exchange(rig.reads, {});
@@ -42,7 +42,7 @@ inline void a_read_that_never_returns_is_retried_in_another_slot() {
     CHECK_EQUAL(client.received, 100);
 }
 
-inline void a_store_that_is_slower_than_the_timeout_still_delivers() {
+TEST_CASE("a_store_that_is_slower_than_the_timeout_still_delivers") {
     Rig rig(MiB, {1, 5});
     const Client& client = rig.subscribe(rig.add_topic(6));
     for (int i = 0; i < 3; ++i) {
@@ -52,7 +52,7 @@ inline void a_store_that_is_slower_than_the_timeout_still_delivers() {
     CHECK_EQUAL(client.received, 6);
 }
 
-inline void the_cache_follows_a_changed_limit() {
+TEST_CASE("the_cache_follows_a_changed_limit") {
     Rig rig(4 * MiB);
     Topic& topic = rig.add_topic();
     for (const Bytes limit : {4 * MiB, MiB, 8 * MiB}) {
@@ -78,8 +78,10 @@ void a_full_cache_does_not_starve_a_large_reservation() {
     rig.tick(has_older_request ? 1'000 : 1);
     CHECK(is_granted);
 }
+TEST_CASE("a_full_cache_does_not_starve_a_large_reservation<false>") { a_full_cache_does_not_starve_a_large_reservation<false>(); }
+TEST_CASE("a_full_cache_does_not_starve_a_large_reservation<true>") { a_full_cache_does_not_starve_a_large_reservation<true>(); }
 
-inline void idle_neighbours_do_not_keep_the_pages_small() {
+TEST_CASE("idle_neighbours_do_not_keep_the_pages_small") {
     Rig rig(8 * MiB);
     rig.memory.increase(5 * MiB);
     rig.subscribe(rig.add_topic(1'000, 4 * KiB));
@@ -87,7 +89,7 @@ inline void idle_neighbours_do_not_keep_the_pages_small() {
     CHECK_AT_MOST(rig.started_reads, 20);
 }
 
-inline void hung_subscribers_do_not_keep_the_pages_small() {
+TEST_CASE("hung_subscribers_do_not_keep_the_pages_small") {
     Rig rig(4 * MiB);
     Socket& socket = rig.add_socket();
     for (int i = 0; i < 100; ++i) rig.subscribe(rig.add_topic(20, 4 * KiB), socket, 1, 1).is_hung = true;
@@ -98,7 +100,7 @@ inline void hung_subscribers_do_not_keep_the_pages_small() {
     CHECK_AT_MOST(rig.started_reads, 12);
 }
 
-inline void frozen_sockets_do_not_fill_the_memory() {
+TEST_CASE("frozen_sockets_do_not_fill_the_memory") {
     Rig rig(8 * MiB);
     for (int i = 0; i < 20; ++i) {
         Socket& socket = rig.add_socket();
@@ -110,7 +112,7 @@ inline void frozen_sockets_do_not_fill_the_memory() {
     CHECK_AT_MOST(unsent, 8 * MiB / 16 + 20 * 2 * 17 * KiB);
 }
 
-inline void subscriptions_on_one_socket_do_not_evict_each_others_pages() {
+TEST_CASE("subscriptions_on_one_socket_do_not_evict_each_others_pages") {
     Rig rig(4 * MiB);
     Socket& socket = rig.add_socket();
     for (int i = 0; i < 100; ++i) rig.subscribe(rig.add_topic(100, 4 * KiB), socket, 1, 2);
@@ -151,8 +153,11 @@ void a_live_topic_does_not_starve_a_backlog_on_the_same_socket() {
     }
     CHECK_EQUAL(backlog.received, 5);
 }
+TEST_CASE("a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::none>") { a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::none>(); }
+TEST_CASE("a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::unreadable_sibling>") { a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::unreadable_sibling>(); }
+TEST_CASE("a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::first_attempts_fail>") { a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::first_attempts_fail>(); }
 
-inline void an_evicted_body_is_not_copied_while_a_socket_holds_it() {
+TEST_CASE("an_evicted_body_is_not_copied_while_a_socket_holds_it") {
     Rig rig(MiB);
     Topic& topic = rig.add_topic(2);
     topic.stored[2] = MiB;
@@ -177,8 +182,10 @@ void retention_does_not_starve_a_subscriber_that_it_overtakes() {
     }
     CHECK_AT_MOST(50, client.received);
 }
+TEST_CASE("retention_does_not_starve_a_subscriber_that_it_overtakes<1'000>") { retention_does_not_starve_a_subscriber_that_it_overtakes<1'000>(); }
+TEST_CASE("retention_does_not_starve_a_subscriber_that_it_overtakes<15>") { retention_does_not_starve_a_subscriber_that_it_overtakes<15>(); }
 
-inline void a_later_read_does_not_void_one_that_retention_has_overtaken() {
+TEST_CASE("a_later_read_does_not_void_one_that_retention_has_overtaken") {
     Rig rig(MiB);
     const Client& client = rig.subscribe(rig.add_topic(1'000, 64 * KiB));
     client.topic.trim(500);
@@ -190,7 +197,7 @@ inline void a_later_read_does_not_void_one_that_retention_has_overtaken() {
     rig.drain();
 }
 
-inline void an_outage_does_not_cost_a_read_per_subscriber() {
+TEST_CASE("an_outage_does_not_cost_a_read_per_subscriber") {
     Rig rig(8 * MiB);
     Topic& topic = rig.add_topic(300);
     for (Sequence i = 0; i < 200; ++i) rig.subscribe(topic, rig.add_socket(), 1 + i * 77 % 200);
@@ -202,7 +209,7 @@ inline void an_outage_does_not_cost_a_read_per_subscriber() {
     CHECK_AT_MOST(rig.started_reads, 10);
 }
 
-inline void retries_of_hung_reads_do_not_take_all_slots() {
+TEST_CASE("retries_of_hung_reads_do_not_take_all_slots") {
     Rig rig(MiB, {4, 100});
     for (int i = 0; i < 10; ++i) {
         Topic& topic = rig.add_topic(10);
@@ -218,7 +225,7 @@ inline void retries_of_hung_reads_do_not_take_all_slots() {
     CHECK(std::any_of(rig.reads.begin(), rig.reads.end(), [&](const auto& read) { return read->log == healthy.topic.id; }));
 }
 
-inline void a_busy_store_does_not_starve_a_retry() {
+TEST_CASE("a_busy_store_does_not_starve_a_retry") {
     Rig rig(MiB, {1, 5});
     const Client& client = rig.subscribe(rig.add_topic(1));
     rig.tick(10);
@@ -228,36 +235,11 @@ inline void a_busy_store_does_not_starve_a_retry() {
     CHECK_EQUAL(client.received, 1);
 }
 
-inline void references_to_tiny_messages_do_not_fill_the_heap() {
+TEST_CASE("references_to_tiny_messages_do_not_fill_the_heap") {
     Rig rig(8 * MiB);
     const Client& client = rig.subscribe(rig.add_topic(), rig.add_socket(), 1, 1'000);
     rig.publish(client.topic, 500, 1);
     CHECK_EQUAL(client.received, 128);
 }
-
-inline const std::vector<Test> cache_tests{
-    TEST(subscribers_do_not_read_or_count_the_same_body_twice),
-    TEST(an_unreadable_message_stalls_only_those_who_need_it),
-    TEST(a_read_that_never_returns_is_retried_in_another_slot),
-    TEST(a_store_that_is_slower_than_the_timeout_still_delivers),
-    TEST(the_cache_follows_a_changed_limit),
-    TEST(a_full_cache_does_not_starve_a_large_reservation<false>),
-    TEST(a_full_cache_does_not_starve_a_large_reservation<true>),
-    TEST(idle_neighbours_do_not_keep_the_pages_small),
-    TEST(hung_subscribers_do_not_keep_the_pages_small),
-    TEST(frozen_sockets_do_not_fill_the_memory),
-    TEST(subscriptions_on_one_socket_do_not_evict_each_others_pages),
-    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::none>),
-    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::unreadable_sibling>),
-    TEST(a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::first_attempts_fail>),
-    TEST(an_evicted_body_is_not_copied_while_a_socket_holds_it),
-    TEST(retention_does_not_starve_a_subscriber_that_it_overtakes<1'000>),
-    TEST(retention_does_not_starve_a_subscriber_that_it_overtakes<15>),
-    TEST(a_later_read_does_not_void_one_that_retention_has_overtaken),
-    TEST(an_outage_does_not_cost_a_read_per_subscriber),
-    TEST(retries_of_hung_reads_do_not_take_all_slots),
-    TEST(a_busy_store_does_not_starve_a_retry),
-    TEST(references_to_tiny_messages_do_not_fill_the_heap),
-};
 
 #endif

@@ -72,7 +72,7 @@ void a_kill_loses_no_confirmed_message() {
     auto& shared = *static_cast<kills::Shared*>(address);
     std::mt19937 random;
     for (int life = 0; life <= count; ++life) {
-        alarm(120); // only turns a hang into a failure
+        restart_timeout();
         const std::uint64_t goal = shared.confirmed + 200;
         const pid_t child = fork();
         CHECK(child >= 0);
@@ -88,5 +88,7 @@ void a_kill_loses_no_confirmed_message() {
     }
     CHECK_EQUAL(shared.missed > 0, retained > 0);
 }
+TEST_CASE("a_kill_loses_no_confirmed_message<0>") { a_kill_loses_no_confirmed_message<0>(); }
+TEST_CASE("a_kill_loses_no_confirmed_message<100>") { a_kill_loses_no_confirmed_message<100>(); }
 
 #endif

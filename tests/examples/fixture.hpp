@@ -7,7 +7,7 @@
 #include "../../examples/store/temporary_file.hpp"
 #include "../../examples/store/writer.hpp"
 #include "disk.hpp"
-#include "runner.hpp"
+#include "../harness/test_case.hpp"
 
 using namespace example;
 using namespace std::chrono_literals;
@@ -145,6 +145,14 @@ class Fixture {
     static inline std::mutex mutex_; // guards the two below
     static inline std::string log_;
     std::map<std::string, std::vector<int>> deliveries_;
+};
+
+using OnDelivery = std::function<void(std::uint64_t sequence, const Body& body)>;
+
+// What a rig's connect() returns. Each call waits until the broker has handled it.
+struct Connection {
+    std::function<void(std::uint64_t sequence)> on_sent, ack;
+    std::function<void()> close;
 };
 
 #endif

@@ -6,18 +6,9 @@
 
 #include <list>
 
-using OnDelivery = std::function<void(std::uint64_t sequence, const Body& body)>;
-
-// What a rig's connect() returns. Each call waits until the broker has handled it.
-struct Connection {
-    std::function<void(std::uint64_t sequence)> on_sent, ack;
-    std::function<void()> close;
-};
-
 // A consumer whose socket is the test's own thread. Destroying it leaves it subscribed, like a client that hangs.
 class Client {
   public:
-    template <typename Rig>
     Client(Rig& rig, const std::string& queue, std::size_t prefetch) {
         connection = rig.connect(queue, prefetch, [inbox = inbox_](std::uint64_t sequence, const Body& body) {
             const std::lock_guard lock(inbox->mutex);
@@ -68,8 +59,7 @@ class Client {
 };
 
 // Restarts the broker with a backlog in "q", and a threshold at which it releases every body.
-template <typename Rig>
-void restart_releasing_all(Rig& rig, int messages) {
+inline void restart_releasing_all(Rig& rig, int messages) {
     store_backlog(rig, "q", messages);
     rig.release_percent = 0;
     rig.restart();
@@ -77,8 +67,7 @@ void restart_releasing_all(Rig& rig, int messages) {
 
 // Restarts the broker with room for 1,000 messages and a backlog in "q". The consumers of 20 other queues then receive
 // 100 messages each, and never acknowledge them.
-template <typename Rig>
-void restart_with_hung_consumers(Rig& rig, int messages) {
+inline void restart_with_hung_consumers(Rig& rig, int messages) {
     rig.memory.set_limit(1000 * size_of(order(1)));
     store_backlog(rig, "q", messages);
     for (int i = 0; i < 20; ++i) store_backlog(rig, std::to_string(i), 100);
@@ -86,8 +75,7 @@ void restart_with_hung_consumers(Rig& rig, int messages) {
     for (int i = 0; i < 20; ++i) Client(rig, std::to_string(i), 100).forward(1, 100);
 }
 
-template <typename Rig>
-void hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() {
+TEST_CASE("hung_consumers_do_not_shrink_the_pages_of_a_healthy_one") {
     constexpr int pages = 40, page_messages = 15; // a 64th of the limit
     Rig rig;
     restart_with_hung_consumers(rig, pages * page_messages);
@@ -100,8 +88,7 @@ void hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() {
     CHECK_AT_MOST(disk::page_reads - reads_before, pages);
 }
 
-template <typename Rig>
-void a_batch_above_the_memory_limit_completes_beside_hung_consumers() {
+TEST_CASE("a_batch_above_the_memory_limit_completes_beside_hung_consumers") {
     Rig rig;
     restart_with_hung_consumers(rig, 1200);
     const std::uint64_t rows_before = rig.count_rows();
@@ -111,8 +98,7 @@ void a_batch_above_the_memory_limit_completes_beside_hung_consumers() {
     wait_until([&] { return rig.count_rows() == rows_before - 1200; });
 }
 
-template <typename Rig>
-void a_sent_body_stays_in_memory_without_pressure() {
+TEST_CASE("a_sent_body_stays_in_memory_without_pressure") {
     Rig rig;
     store_backlog(rig, "q", 1);
     rig.restart();
@@ -122,8 +108,7 @@ void a_sent_body_stays_in_memory_without_pressure() {
     CHECK(!body.expired());
 }
 
-template <typename Rig>
-void a_released_message_survives_a_disconnect_and_is_deleted_after_its_ack() {
+TEST_CASE("a_released_message_survives_a_disconnect_and_is_deleted_after_its_ack") {
     Rig rig;
     restart_releasing_all(rig, 3);
     Client first(rig, "q", 10);
@@ -140,8 +125,7 @@ void a_released_message_survives_a_disconnect_and_is_deleted_after_its_ack() {
     wait_until([&] { return rig.count_rows() == 0; });
 }
 
-template <typename Rig>
-void late_write_completions_lose_and_repeat_nothing() {
+TEST_CASE("late_write_completions_lose_and_repeat_nothing") {
     Rig rig;
     restart_releasing_all(rig, 3);
     Client first(rig, "q", 2);
@@ -168,8 +152,7 @@ void late_write_completions_lose_and_repeat_nothing() {
 }
 
 // Without a read limit, the waiting reads reserve all memory, and the later ones get short pages.
-template <typename Rig>
-void many_backlogs_are_read_in_whole_pages_after_a_restart() {
+TEST_CASE("many_backlogs_are_read_in_whole_pages_after_a_restart") {
     constexpr int queues = 200, messages = 20;
     Rig rig;
     rig.memory.set_limit(32 << 20);
@@ -186,8 +169,7 @@ void many_backlogs_are_read_in_whole_pages_after_a_restart() {
 }
 
 // Each read may reserve a whole page.
-template <typename Rig>
-void the_reads_of_a_small_broker_reserve_at_most_a_quarter_of_its_limit() {
+TEST_CASE("the_reads_of_a_small_broker_reserve_at_most_a_quarter_of_its_limit") {
     Rig rig;
     rig.memory.set_limit(4 << 20);
     for (int i = 0; i < 30; ++i) store_backlog(rig, std::to_string(i), 2);
@@ -199,8 +181,7 @@ void the_reads_of_a_small_broker_reserve_at_most_a_quarter_of_its_limit() {
     disk::reads_hang = false;
 }
 
-template <typename Rig>
-void changing_the_limits_of_messages_and_names_loses_nothing() {
+TEST_CASE("changing_the_limits_of_messages_and_names_loses_nothing") {
     Rig rig;
     rig.limits.max_message_bytes = disk_size_of(order(1, 3 << 20));
     rig.limits.max_name_bytes = 1000;
@@ -219,20 +200,6 @@ void changing_the_limits_of_messages_and_names_loses_nothing() {
     CHECK_EQUAL(received, 3 << 20);
     connection.ack(1);
     wait_until([&] { return rig.count_rows() == 0; });
-}
-
-template <typename Rig>
-std::vector<Test> memory_pressure_tests() {
-    return {
-        TEST(hung_consumers_do_not_shrink_the_pages_of_a_healthy_one<Rig>),
-        TEST(a_batch_above_the_memory_limit_completes_beside_hung_consumers<Rig>),
-        TEST(a_sent_body_stays_in_memory_without_pressure<Rig>),
-        TEST(a_released_message_survives_a_disconnect_and_is_deleted_after_its_ack<Rig>),
-        TEST(late_write_completions_lose_and_repeat_nothing<Rig>),
-        TEST(many_backlogs_are_read_in_whole_pages_after_a_restart<Rig>),
-        TEST(the_reads_of_a_small_broker_reserve_at_most_a_quarter_of_its_limit<Rig>),
-        TEST(changing_the_limits_of_messages_and_names_loses_nothing<Rig>),
-    };
 }
 
 #endif

@@ -6,7 +6,7 @@
 #include "fixture.hpp"
 #include <queuecore/shared_group.hpp>
 
-inline void fan_out_publishers_do_not_overtake_each_other() {
+TEST_CASE("fan_out_publishers_do_not_overtake_each_other") {
     struct Store {
         static void read(queuecore::owning::Page<Body>& /*page*/) { abort(); } // every message is cached
     };

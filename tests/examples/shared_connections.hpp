@@ -7,7 +7,6 @@
 #include <random>
 
 // A connection whose writes complete in order, when the test says so.
-template <typename Rig>
 class SharedSocket {
   public:
     struct Write {
@@ -65,8 +64,7 @@ class SharedSocket {
 };
 
 // Restarts the broker with cached messages in the queues "0", "1" and so on. A socket is full with `unsent` of them.
-template <typename Rig>
-void restart_with_cached_queues(Rig& rig, int queues, int messages, int unsent = 4) {
+inline void restart_with_cached_queues(Rig& rig, int queues, int messages, int unsent = 4) {
     rig.write_budget = 1 << 20;
     rig.memory.set_limit(64 << 20);
     rig.max_unsent_bytes = (unsent - 1) * size_of(order(1000));
@@ -75,8 +73,7 @@ void restart_with_cached_queues(Rig& rig, int queues, int messages, int unsent =
     rig.wait_for_stored(queues * messages);
 }
 
-template <typename Rig>
-void more_subscriptions_do_not_add_to_a_frozen_socket() {
+TEST_CASE("more_subscriptions_do_not_add_to_a_frozen_socket") {
     Rig rig;
     restart_with_cached_queues(rig, 20, 10);
     SharedSocket frozen(rig, 1), other(rig, 2);
@@ -86,8 +83,7 @@ void more_subscriptions_do_not_add_to_a_frozen_socket() {
     other.expect_unsent(4);
 }
 
-template <typename Rig>
-void subscribing_again_does_not_add_to_a_frozen_socket() {
+TEST_CASE("subscribing_again_does_not_add_to_a_frozen_socket") {
     Rig rig;
     restart_with_cached_queues(rig, 1, 10);
     SharedSocket socket(rig, 1);
@@ -98,8 +94,7 @@ void subscribing_again_does_not_add_to_a_frozen_socket() {
     for (int i = 0; i < 14; ++i) CHECK_EQUAL(socket.complete().subscription, i < 4 ? 0 : 1);
 }
 
-template <typename Rig>
-void a_deep_backlog_does_not_starve_the_other_queues_of_its_connection() {
+TEST_CASE("a_deep_backlog_does_not_starve_the_other_queues_of_its_connection") {
     Rig rig;
     restart_with_cached_queues(rig, 3, 40);
     SharedSocket socket(rig, 1);
@@ -112,8 +107,7 @@ void a_deep_backlog_does_not_starve_the_other_queues_of_its_connection() {
     }
 }
 
-template <typename Rig>
-void a_queue_whose_read_hangs_does_not_block_its_connection() {
+TEST_CASE("a_queue_whose_read_hangs_does_not_block_its_connection") {
     Rig rig;
     store_backlog(rig, "stored", 5);
     restart_with_cached_queues(rig, 2, 20, 1); // so that no second completion follows
@@ -127,8 +121,7 @@ void a_queue_whose_read_hangs_does_not_block_its_connection() {
 }
 
 // The model is a counter per queue: each delivers in order, and a forgotten subscription makes the test hang.
-template <typename Rig>
-void seeded_connections_deliver_everything_within_their_limit() {
+TEST_CASE("seeded_connections_deliver_everything_within_their_limit") {
     constexpr int queues = 8, messages = 25;
     for (int seed = 0; seed < setting("SEEDS", 8); ++seed) {
         std::mt19937 random(seed);
@@ -164,17 +157,6 @@ void seeded_connections_deliver_everything_within_their_limit() {
             left -= 1;
         }
     }
-}
-
-template <typename Rig>
-std::vector<Test> shared_connection_tests() {
-    return {
-        TEST(more_subscriptions_do_not_add_to_a_frozen_socket<Rig>),
-        TEST(subscribing_again_does_not_add_to_a_frozen_socket<Rig>),
-        TEST(a_deep_backlog_does_not_starve_the_other_queues_of_its_connection<Rig>),
-        TEST(a_queue_whose_read_hangs_does_not_block_its_connection<Rig>),
-        TEST(seeded_connections_deliver_everything_within_their_limit<Rig>),
-    };
 }
 
 #endif

@@ -2,23 +2,25 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_STORE_FAULTS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_STORE_FAULTS_HPP
 
-#include "fixture.hpp"
+// broker_test.cpp and threads_test.cpp both include these tests, and each runs them against its own broker.
+#ifdef WITH_THREADS_RIG
+#include "threads_rig.hpp"
+#else
+#include "broker_rig.hpp"
+#endif
 
-template <typename Rig>
-void publish_orders(Rig& rig, const std::string& queue, int first, int last) {
+inline void publish_orders(Rig& rig, const std::string& queue, int first, int last) {
     for (int number = first; number <= last; ++number) rig.publish(queue, order(number));
 }
 
-template <typename Rig>
-void restart_with_backlog(Rig& rig, int messages) {
+inline void restart_with_backlog(Rig& rig, int messages) {
     publish_orders(rig, "q", 1, messages);
     rig.wait_for_stored(messages);
     rig.restart();
 }
 
 // Stops the broker, and stores orders that have their numbers as their sequence numbers.
-template <typename Rig>
-void store_backlog(Rig& rig, const std::string& name, int messages, std::size_t bytes = 1000) {
+inline void store_backlog(Rig& rig, const std::string& name, int messages, std::size_t bytes = 1000) {
     rig.stop();
     const QueueNumber queue = rig.count_rows("queues") + 1;
     Batch batch{{NameQueue{queue, name, 1}, nullptr}};
@@ -29,8 +31,7 @@ void store_backlog(Rig& rig, const std::string& name, int messages, std::size_t 
 }
 
 // Keeps the writer in the commit of one message, so that later changes wait.
-template <typename Rig>
-void hang_the_disk(Rig& rig) {
+inline void hang_the_disk(Rig& rig) {
     const int before = rig.stored;
     rig.publish("first", order(1));
     rig.wait_for_stored(before + 1); // its queue now exists, so the next commit has only the message
@@ -40,8 +41,7 @@ void hang_the_disk(Rig& rig) {
     wait_until([] { return disk::hung_flushes > 0; });
 }
 
-template <typename Rig>
-void concurrent_publishers_keep_their_order() {
+TEST_CASE("concurrent_publishers_keep_their_order") {
     Rig rig;
     rig.subscribe("q");
     std::vector<std::thread> publishers(4);
@@ -51,8 +51,7 @@ void concurrent_publishers_keep_their_order() {
     for (const int number : rig.take_deliveries("q", 400)) CHECK_EQUAL(number % 100, next[number / 100]++);
 }
 
-template <typename Rig>
-void failed_pipelined_writes_lose_and_reorder_nothing() {
+TEST_CASE("failed_pipelined_writes_lose_and_reorder_nothing") {
     Rig rig;
     rig.fail_inserts("true", "io_error(23)");
     disk::lose_every_nth_reply = 5;
@@ -66,8 +65,7 @@ void failed_pipelined_writes_lose_and_reorder_nothing() {
     rig.check_saved_total();
 }
 
-template <typename Rig>
-void an_unstorable_message_blocks_neither_the_queue_nor_its_id() {
+TEST_CASE("an_unstorable_message_blocks_neither_the_queue_nor_its_id") {
     Rig rig;
     rig.subscribe("q");
     rig.publish("q", order(1, rig.limits.max_message_bytes));
@@ -77,8 +75,7 @@ void an_unstorable_message_blocks_neither_the_queue_nor_its_id() {
 }
 
 // The store refuses the fifth message only when it tries to write it, in the middle of a batch.
-template <typename Rig>
-void an_unstorable_message_does_not_take_its_batch_with_it() {
+TEST_CASE("an_unstorable_message_does_not_take_its_batch_with_it") {
     Rig rig;
     disk::max_row_bytes = 1500;
     hang_the_disk(rig);
@@ -91,8 +88,7 @@ void an_unstorable_message_does_not_take_its_batch_with_it() {
     CHECK(rig.take_deliveries("q", 9) == std::vector<int>({1, 2, 3, 4, 6, 7, 8, 9, 5}));
 }
 
-template <typename Rig>
-void waiting_changes_share_one_transaction() {
+TEST_CASE("waiting_changes_share_one_transaction") {
     Rig rig;
     hang_the_disk(rig);
     const std::int64_t before = disk::commits;
@@ -103,8 +99,7 @@ void waiting_changes_share_one_transaction() {
 }
 
 // A producer fills the store. Then a consumer arrives, and everything must get through in order.
-template <typename Rig>
-void fill_and_drain(Rig& rig, int messages, const std::string& error) {
+inline void fill_and_drain(Rig& rig, int messages, const std::string& error) {
     std::thread producer([&] { publish_orders(rig, "q", 1, messages); });
     rig.wait_for_log(error);
     rig.subscribe("q");
@@ -112,23 +107,20 @@ void fill_and_drain(Rig& rig, int messages, const std::string& error) {
     producer.join();
 }
 
-template <typename Rig>
-void a_full_store_does_not_deadlock() {
+TEST_CASE("a_full_store_does_not_deadlock") {
     Rig rig;
     rig.limit_store_to(1 << 20);
     fill_and_drain(rig, 1500, "database or disk is full");
 }
 
 // The file system is full, long before the store's maximum size. SQLite's log is the first to need more room.
-template <typename Rig>
-void a_disk_too_full_for_the_log_does_not_deadlock() {
+TEST_CASE("a_disk_too_full_for_the_log_does_not_deadlock") {
     Rig rig;
     disk::free_bytes = 500'000;
     fill_and_drain(rig, 2500, "cannot extend");
 }
 
-template <typename Rig>
-void a_disk_too_full_for_the_database_does_not_deadlock() {
+TEST_CASE("a_disk_too_full_for_the_database_does_not_deadlock") {
     Rig rig;
     rig.subscribe("warm-up"); // grows the log to its usual size
     for (int number = 1; number <= 400; ++number) {
@@ -139,8 +131,7 @@ void a_disk_too_full_for_the_database_does_not_deadlock() {
     fill_and_drain(rig, 4000, "cannot extend");
 }
 
-template <typename Rig>
-void a_disk_that_fills_during_a_restart_can_be_drained() {
+TEST_CASE("a_disk_that_fills_during_a_restart_can_be_drained") {
     Rig rig;
     store_backlog(rig, "q", 500);
     rig.store.reset();
@@ -155,8 +146,7 @@ void a_disk_that_fills_during_a_restart_can_be_drained() {
 }
 
 // Two connections stand in for slow reads, of which one is always in progress.
-template <typename Rig>
-void overlapping_reads_do_not_make_the_log_grow_without_bound() {
+TEST_CASE("overlapping_reads_do_not_make_the_log_grow_without_bound") {
     Rig rig;
     std::atomic<bool> is_done{false};
     std::thread reads([&] {
@@ -180,8 +170,7 @@ void overlapping_reads_do_not_make_the_log_grow_without_bound() {
     CHECK_AT_MOST(peak, DatabaseFile::max_log_bytes + (16 << 20));
 }
 
-template <typename Rig>
-void a_permanent_error_stops_the_broker_instead_of_hanging() {
+TEST_CASE("a_permanent_error_stops_the_broker_instead_of_hanging") {
     Rig rig;
     restart_with_backlog(rig, 5);
     rig.fail_inserts("true", "a_function_of_a_later_sqlite()");
@@ -197,8 +186,7 @@ void a_permanent_error_stops_the_broker_instead_of_hanging() {
     rig.expect_deliveries("q", 1, 5);
 }
 
-template <typename Rig>
-void a_busy_database_is_retried() {
+TEST_CASE("a_busy_database_is_retried") {
     Rig rig;
     Sqlite other(rig.file.path());
     other.run("BEGIN IMMEDIATE");
@@ -209,8 +197,7 @@ void a_busy_database_is_retried() {
 }
 
 // An idempotent consumer would take new messages for redeliveries.
-template <typename Rig>
-void sequence_numbers_are_not_reused_after_a_restart() {
+TEST_CASE("sequence_numbers_are_not_reused_after_a_restart") {
     Rig rig;
     rig.subscribe("q");
     publish_orders(rig, "q", 1, 20);
@@ -224,8 +211,7 @@ void sequence_numbers_are_not_reused_after_a_restart() {
     CHECK_EQUAL(next, 21);
 }
 
-template <typename Rig>
-void startup_does_not_scan_the_backlog() {
+TEST_CASE("startup_does_not_scan_the_backlog") {
     constexpr int queues = 4;
     Rig rig;
     for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), 2500);
@@ -234,8 +220,7 @@ void startup_does_not_scan_the_backlog() {
     CHECK_AT_MOST(disk::steps - before, queues * 250);
 }
 
-template <typename Rig>
-void hung_subscribers_do_not_block_a_healthy_queue() {
+TEST_CASE("hung_subscribers_do_not_block_a_healthy_queue") {
     Rig rig;
     rig.memory.set_limit(20 * size_of(order(1)));
     for (int i = 0; i < 20; ++i) {
@@ -251,8 +236,7 @@ void hung_subscribers_do_not_block_a_healthy_queue() {
     rig.expect_deliveries("q", 1, 100);
 }
 
-template <typename Rig>
-void many_backlogs_survive_a_restart_and_an_outage() {
+TEST_CASE("many_backlogs_survive_a_restart_and_an_outage") {
     Rig rig;
     rig.memory.set_limit(1 << 20);
     for (int i = 0; i < 500; ++i) publish_orders(rig, std::to_string(i), 1, 2);
@@ -267,8 +251,7 @@ void many_backlogs_survive_a_restart_and_an_outage() {
     for (int i = 0; i < 500; ++i) rig.expect_deliveries(std::to_string(i), 1, i == 0 ? 3 : 2);
 }
 
-template <typename Rig>
-void a_hung_read_does_not_stall_its_queue() {
+TEST_CASE("a_hung_read_does_not_stall_its_queue") {
     Rig rig;
     rig.read_timeout = 200ms;
     restart_with_backlog(rig, 5);
@@ -279,8 +262,7 @@ void a_hung_read_does_not_stall_its_queue() {
     rig.expect_deliveries("q", 1, 5);
 }
 
-template <typename Rig>
-void an_invalid_page_does_not_end_the_broker() {
+TEST_CASE("an_invalid_page_does_not_end_the_broker") {
     Rig rig;
     restart_with_backlog(rig, 30);
     rig.replace_table("SELECT * FROM hidden UNION ALL SELECT * FROM hidden");
@@ -291,8 +273,7 @@ void an_invalid_page_does_not_end_the_broker() {
     wait_until([&] { return rig.count_rows() == 0; });
 }
 
-template <typename Rig>
-void a_backup_does_not_block_publishes() {
+TEST_CASE("a_backup_does_not_block_publishes") {
     Rig rig;
     Sqlite backup(rig.file.path());
     backup.run("BEGIN");
@@ -304,8 +285,7 @@ void a_backup_does_not_block_publishes() {
 }
 
 // A log that was left behind would be applied to the restored file.
-template <typename Rig>
-void a_backup_can_be_restored_after_a_shutdown() {
+TEST_CASE("a_backup_can_be_restored_after_a_shutdown") {
     Rig rig;
     const std::string path = rig.file.path(), backup = path + ".backup";
     store_backlog(rig, "q", 5);
@@ -319,8 +299,7 @@ void a_backup_can_be_restored_after_a_shutdown() {
     CHECK_EQUAL(rig.count_rows(), 5);
 }
 
-template <typename Rig>
-void a_new_consumer_gets_the_unacknowledged_messages() {
+TEST_CASE("a_new_consumer_gets_the_unacknowledged_messages") {
     Rig rig;
     restart_with_backlog(rig, 30);
     rig.subscribe("q", Acks::none);
@@ -329,8 +308,7 @@ void a_new_consumer_gets_the_unacknowledged_messages() {
     rig.expect_deliveries("q", 1, 30);
 }
 
-template <typename Rig>
-void fill_window_with_pending_deletes(Rig& rig) {
+inline void fill_window_with_pending_deletes(Rig& rig) {
     rig.memory.set_limit(1 << 20); // so that a page fills the window
     rig.max_pending_deletes = 1;
     restart_with_backlog(rig, 30);
@@ -340,8 +318,7 @@ void fill_window_with_pending_deletes(Rig& rig) {
     rig.expect_deliveries("q", 1, 10);
 }
 
-template <typename Rig>
-void deletes_do_not_pile_up_behind_a_fast_consumer() {
+TEST_CASE("deletes_do_not_pile_up_behind_a_fast_consumer") {
     Rig rig;
     fill_window_with_pending_deletes(rig);
     rig.subscribe("q"); // reconnecting must not reopen the window
@@ -351,8 +328,7 @@ void deletes_do_not_pile_up_behind_a_fast_consumer() {
     rig.expect_deliveries("q", 11, 30);
 }
 
-template <typename Rig>
-void credit_returns_before_the_delete_commits() {
+TEST_CASE("credit_returns_before_the_delete_commits") {
     Rig rig;
     restart_with_backlog(rig, 50);
     rig.fail_deletes();
@@ -360,24 +336,21 @@ void credit_returns_before_the_delete_commits() {
     rig.expect_deliveries("q", 1, 50);
 }
 
-template <typename Rig>
-void failing_deletes_do_not_block_inserts() {
+TEST_CASE("failing_deletes_do_not_block_inserts") {
     Rig rig;
     fill_window_with_pending_deletes(rig);
     publish_orders(rig, "q", 31, 100);
     rig.wait_for_stored(100);
 }
 
-template <typename Rig>
-void failing_deletes_do_not_block_shutdown() {
+TEST_CASE("failing_deletes_do_not_block_shutdown") {
     Rig rig;
     fill_window_with_pending_deletes(rig);
     rig.stop();
     CHECK_EQUAL(rig.count_rows(), 30);
 }
 
-template <typename Rig>
-void shutdown_stores_nothing_behind_a_failed_write() {
+TEST_CASE("shutdown_stores_nothing_behind_a_failed_write") {
     Rig rig;
     rig.fail_inserts("CAST(new.id AS TEXT) = '3'");
     publish_orders(rig, "q", 1, 10);
@@ -388,8 +361,7 @@ void shutdown_stores_nothing_behind_a_failed_write() {
     CHECK_EQUAL(rig.count_rows(), 2);
 }
 
-template <typename Rig>
-void start_hung_read(Rig& rig) {
+inline void start_hung_read(Rig& rig) {
     restart_with_backlog(rig, 5);
     rig.hang_reads();
     rig.subscribe("q");
@@ -397,44 +369,10 @@ void start_hung_read(Rig& rig) {
     std::this_thread::sleep_for(50ms);                  // lets a worker start it; its timeout is an hour away
 }
 
-template <typename Rig>
-void a_hung_read_does_not_block_shutdown() {
+TEST_CASE("a_hung_read_does_not_block_shutdown") {
     Rig rig;
     start_hung_read(rig);
     rig.stop();
-}
-
-template <typename Rig>
-std::vector<Test> store_fault_tests() {
-    return {
-        TEST(concurrent_publishers_keep_their_order<Rig>),
-        TEST(failed_pipelined_writes_lose_and_reorder_nothing<Rig>),
-        TEST(an_unstorable_message_blocks_neither_the_queue_nor_its_id<Rig>),
-        TEST(an_unstorable_message_does_not_take_its_batch_with_it<Rig>),
-        TEST(waiting_changes_share_one_transaction<Rig>),
-        TEST(a_full_store_does_not_deadlock<Rig>),
-        TEST(a_disk_too_full_for_the_log_does_not_deadlock<Rig>),
-        TEST(a_disk_too_full_for_the_database_does_not_deadlock<Rig>),
-        TEST(a_disk_that_fills_during_a_restart_can_be_drained<Rig>),
-        TEST(overlapping_reads_do_not_make_the_log_grow_without_bound<Rig>),
-        TEST(a_permanent_error_stops_the_broker_instead_of_hanging<Rig>),
-        TEST(a_busy_database_is_retried<Rig>),
-        TEST(sequence_numbers_are_not_reused_after_a_restart<Rig>),
-        TEST(startup_does_not_scan_the_backlog<Rig>),
-        TEST(credit_returns_before_the_delete_commits<Rig>),
-        TEST(failing_deletes_do_not_block_inserts<Rig>),
-        TEST(hung_subscribers_do_not_block_a_healthy_queue<Rig>),
-        TEST(many_backlogs_survive_a_restart_and_an_outage<Rig>),
-        TEST(a_hung_read_does_not_stall_its_queue<Rig>),
-        TEST(an_invalid_page_does_not_end_the_broker<Rig>),
-        TEST(a_backup_does_not_block_publishes<Rig>),
-        TEST(a_backup_can_be_restored_after_a_shutdown<Rig>),
-        TEST(a_new_consumer_gets_the_unacknowledged_messages<Rig>),
-        TEST(deletes_do_not_pile_up_behind_a_fast_consumer<Rig>),
-        TEST(failing_deletes_do_not_block_shutdown<Rig>),
-        TEST(shutdown_stores_nothing_behind_a_failed_write<Rig>),
-        TEST(a_hung_read_does_not_block_shutdown<Rig>),
-    };
 }
 
 #endif

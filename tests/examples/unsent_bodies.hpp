@@ -5,16 +5,14 @@
 #include "memory_pressure.hpp"
 
 // Restarts the broker with a backlog in "q", plenty of memory, and room for so many orders in a consumer's socket.
-template <typename Rig>
-void restart_with_unsent_limit(Rig& rig, int messages, int unsent) {
+inline void restart_with_unsent_limit(Rig& rig, int messages, int unsent) {
     store_backlog(rig, "q", messages);
     rig.memory.set_limit(64 << 20);
     rig.max_unsent_bytes = unsent * size_of(order(1));
     rig.restart();
 }
 
-template <typename Rig>
-void a_frozen_socket_gets_one_message_beyond_its_limit() {
+TEST_CASE("a_frozen_socket_gets_one_message_beyond_its_limit") {
     Rig rig;
     restart_with_unsent_limit(rig, 9, 3);
     Client client(rig, "q", 100);
@@ -28,16 +26,14 @@ void a_frozen_socket_gets_one_message_beyond_its_limit() {
     client.receive(6);
 }
 
-template <typename Rig>
-void a_message_above_the_limit_of_unsent_bytes_is_delivered() {
+TEST_CASE("a_message_above_the_limit_of_unsent_bytes_is_delivered") {
     Rig rig;
     restart_with_unsent_limit(rig, 5, 0);
     const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit());
     Client(rig, "q", 100).forward(1, 5);
 }
 
-template <typename Rig>
-void under_pressure_a_pull_waits_for_the_last_write_and_then_uses_all_credit() {
+TEST_CASE("under_pressure_a_pull_waits_for_the_last_write_and_then_uses_all_credit") {
     Rig rig;
     restart_with_unsent_limit(rig, 9, 100);
     const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 100 * 71);
@@ -50,8 +46,7 @@ void under_pressure_a_pull_waits_for_the_last_write_and_then_uses_all_credit() {
     for (int number = 5; number <= 6; ++number) client.receive(number);
 }
 
-template <typename Rig>
-void without_pressure_unsent_messages_do_not_delay_a_pull() {
+TEST_CASE("without_pressure_unsent_messages_do_not_delay_a_pull") {
     Rig rig;
     restart_with_unsent_limit(rig, 9, 100);
     const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 100 * 65);
@@ -61,8 +56,7 @@ void without_pressure_unsent_messages_do_not_delay_a_pull() {
     client.receive(5);
 }
 
-template <typename Rig>
-void a_kept_body_is_released_when_the_pressure_comes_later() {
+TEST_CASE("a_kept_body_is_released_when_the_pressure_comes_later") {
     Rig rig;
     restart_with_unsent_limit(rig, 2, 100);
     Client client(rig, "q", 10);
@@ -76,8 +70,7 @@ void a_kept_body_is_released_when_the_pressure_comes_later() {
 }
 
 // Restarts the broker with backlogs in the queues "0", "1" and so on, and room for 64 pages of 100 orders.
-template <typename Rig>
-void restart_with_pages_of_100(Rig& rig, int queues, int backlog) {
+inline void restart_with_pages_of_100(Rig& rig, int queues, int backlog) {
     for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), backlog);
     rig.memory.set_limit(6400 * size_of(order(100)));
     rig.write_budget = 1 << 20;
@@ -85,8 +78,7 @@ void restart_with_pages_of_100(Rig& rig, int queues, int backlog) {
 }
 
 // Each socket's first pull asks for more than a page. The guarantee covers this broker.
-template <typename Rig>
-void frozen_sockets_do_not_keep_the_caches_of_their_queues_from_eviction() {
+TEST_CASE("frozen_sockets_do_not_keep_the_caches_of_their_queues_from_eviction") {
     constexpr int queues = 100, batch = 3000;
     Rig rig;
     store_backlog(rig, "q", batch);
@@ -95,18 +87,6 @@ void frozen_sockets_do_not_keep_the_caches_of_their_queues_from_eviction() {
     for (int i = 0; i < queues; ++i) Client(rig, std::to_string(i), 500).receive(1);
     wait_until([&] { return rig.memory.percent() <= 85; });
     Client(rig, "q", batch).forward(1, batch);
-}
-
-template <typename Rig>
-std::vector<Test> unsent_body_tests() {
-    return {
-        TEST(a_frozen_socket_gets_one_message_beyond_its_limit<Rig>),
-        TEST(a_message_above_the_limit_of_unsent_bytes_is_delivered<Rig>),
-        TEST(under_pressure_a_pull_waits_for_the_last_write_and_then_uses_all_credit<Rig>),
-        TEST(without_pressure_unsent_messages_do_not_delay_a_pull<Rig>),
-        TEST(a_kept_body_is_released_when_the_pressure_comes_later<Rig>),
-        TEST(frozen_sockets_do_not_keep_the_caches_of_their_queues_from_eviction<Rig>),
-    };
 }
 
 #endif

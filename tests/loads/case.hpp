@@ -1,4 +1,4 @@
-// The main function of a program with single loads, each of which has one figure and its bound.
+// Helpers for single workloads, each of which measures one figure that has an upper bound.
 #ifndef QUEUECORE_TESTS_LOADS_CASE_HPP
 #define QUEUECORE_TESTS_LOADS_CASE_HPP
 
@@ -27,17 +27,6 @@ inline Result wait_of(Broker& broker, queuecore::Usage& usage, Call call, std::u
 inline Count seed_count(Count by_default) {
     const char* const seeds = std::getenv("LOADS");
     return seeds != nullptr ? std::stoul(seeds) : by_default;
-}
-
-// Returns the program's exit status.
-inline int run_cases(std::initializer_list<std::pair<const char*, Result (*)()>> cases) {
-    bool has_failure = false;
-    for (const auto& [name, run] : cases) {
-        const auto [got, max, unit] = run();
-        std::cout << (got > max ? "FAILED: " : "") << name << ": " << got << ' ' << unit << ", at most " << max << std::endl;
-        has_failure |= got > max;
-    }
-    return has_failure ? 1 : 0;
 }
 
 #endif

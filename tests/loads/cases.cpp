@@ -1,5 +1,5 @@
 // Single loads, each of which gets worse without one rule for producers, or with a simpler version of it.
-#include "case.hpp"
+#include "expect.hpp"
 #include "counting_allocator.hpp"
 
 namespace {
@@ -11,21 +11,21 @@ Result one_read_for_8_messages(const Counts& counts) {
 
 // ---- Acknowledgements free bytes for a large request
 
-Result slow_consumers() {
+TEST_CASE("slow_consumers") {
     Broker broker(Setup{64 * MiB, 1, Tenants::none, 100 * millisecond});
     broker.set_stall_timeout(30 * second);
     for (Queue* queue : broker.add_many(100, {1'000}, 2'000)) queue->consume_batches(500, 1, 5 * second);
     broker.run(60 * second);
-    return wait_of(broker, broker.memory, Call::reserve, 20'000'000, 720 * second);
+    expect(wait_of(broker, broker.memory, Call::reserve, 20'000'000, 720 * second));
 }
 
-Result fast_consumer() {
+TEST_CASE("fast_consumer") {
     Broker broker(Setup{16 * MiB, 1, Tenants::one_for_all});
     broker.set_stall_timeout(hour);
     Queue& queue = broker.add({15'000}, 20'000);
     queue.consume(1'000, millisecond);
     broker.run(second);
-    return wait_of(broker, queue.usage(), Call::reserve, 2'000'000, 5 * second);
+    expect(wait_of(broker, queue.usage(), Call::reserve, 2'000'000, 5 * second));
 }
 
 Result three_batches_beside_hopeless_request(Broker& broker, Queue& queue, Count batch) {
@@ -38,17 +38,17 @@ Result three_batches_beside_hopeless_request(Broker& broker, Queue& queue, Count
 }
 
 // It hangs if queues may not borrow while bytes are set aside.
-Result half_batch() {
+TEST_CASE("half_batch") {
     Broker broker;
     Queue& queue = *broker.add_many(20, {10'000}, 2'000).front();
     queue.stall(100);
     broker.memory.increase(62 * MiB);
-    return three_batches_beside_hopeless_request(broker, queue, 200);
+    expect(three_batches_beside_hopeless_request(broker, queue, 200));
 }
 
 // Small queues have borrowed the FIFO half, and get a reserved message for each acknowledgement. It hangs if they repay nothing.
 // They acknowledge slowly, so that most of their debt outlasts the reservation's grace period.
-Result lasting_debt() {
+TEST_CASE("lasting_debt") {
     Broker broker;
     broker.memory.increase(61 * MiB);
     Queue& batches = broker.add({10'000}, 2'000);
@@ -61,24 +61,24 @@ Result lasting_debt() {
         });
     }
     broker.run(second);
-    return three_batches_beside_hopeless_request(broker, batches, 100);
+    expect(three_batches_beside_hopeless_request(broker, batches, 100));
 }
 
 // This consumer takes 200 s to acknowledge half of the limit, so the grace period has to end by the clock.
-Result slightly_too_large_beside_slow_consumer() {
+TEST_CASE("slightly_too_large_beside_slow_consumer") {
     Broker broker;
     broker.add({16 * KiB}, 10'000).consume_batches(4'096, 1, 100 * millisecond);
     broker.run(3 * second);
-    return wait_of(broker, broker.memory, Call::reserve, 4 * MiB, 10 * second);
+    expect(wait_of(broker, broker.memory, Call::reserve, 4 * MiB, 10 * second));
 }
 
 // Without help, the request stalls within its grace period, and loses its place in line to the small producer.
-Result large_request_that_blocks_a_small_one() {
+TEST_CASE("large_request_that_blocks_a_small_one") {
     Broker broker;
     broker.add({16 * KiB}, 20'000).consume_batches(3'000, 1, millisecond);
     broker.run(second);
     const Producer small(broker.world, broker.memory, {Call::reserve, 16 * KiB, 10 * millisecond});
-    return wait_of(broker, broker.memory, Call::reserve, 30 * MiB, 4 * second);
+    expect(wait_of(broker, broker.memory, Call::reserve, 30 * MiB, 4 * second));
 }
 
 // Returns consumers whose prefetch windows fill the broker.
@@ -91,7 +91,7 @@ std::vector<Queue*> add_full_windows(Broker& broker, Nanoseconds work) {
 
 // The small message ends the grace period after the stall timeout has passed. If that time counted as a stall, the large
 // request would go to the back of the line before any window had shrunk for it.
-Result small_message_late_in_grace_period() {
+TEST_CASE("small_message_late_in_grace_period") {
     Broker broker;
     broker.set_stall_timeout(200 * millisecond);
     add_full_windows(broker, 10 * millisecond);
@@ -99,12 +99,12 @@ Result small_message_late_in_grace_period() {
     broker.world.schedule.after(450 * millisecond, [&] {
         small.emplace(broker.world, broker.memory, Habit{Call::reserve, 64 * KiB, 500 * millisecond});
     });
-    return wait_of(broker, broker.memory, Call::reserve, 6 * MiB, second);
+    expect(wait_of(broker, broker.memory, Call::reserve, 6 * MiB, second));
 }
 
 // The consumers hang just after the grace period has begun. That period is long over when the small request arrives, so the
 // stall timeout is too.
-Result small_message_long_after_grace_period() {
+TEST_CASE("small_message_long_after_grace_period") {
     Broker broker;
     broker.set_stall_timeout(10 * second);
     const auto queues = broker.add_many(4, {64 * KiB}, 5'000);
@@ -122,11 +122,11 @@ Result small_message_long_after_grace_period() {
     const Producer small(broker.world, broker.memory, {Call::reserve, 64 * KiB, hour, hour});
     broker.run(20 * second);
     CHECK_EQUAL(large.grants(), 0);
-    return {small.longest_wait() / millisecond, 100, "ms of waiting"};
+    expect({small.longest_wait() / millisecond, 100, "ms of waiting"});
 }
 
 // A completed write that has made room for 4 MiB is no reason to delay a request for twice as much.
-Result larger_request_after_completed_write() {
+TEST_CASE("larger_request_after_completed_write") {
     Broker broker;
     broker.memory.increase(4 * MiB);
     broker.add({16 * KiB}, 10'000).consume_batches(4'096, 1, millisecond);
@@ -135,12 +135,12 @@ Result larger_request_after_completed_write() {
     CHECK_EQUAL(smaller.grants(), 0);
     broker.memory.decrease(4 * MiB);
     CHECK_EQUAL(smaller.grants(), 1);
-    return wait_of(broker, broker.memory, Call::reserve, 8 * MiB, 800 * millisecond);
+    expect(wait_of(broker, broker.memory, Call::reserve, 8 * MiB, 800 * millisecond));
 }
 
 // One producer's timeout is shorter than a reservation takes to count as stuck. It starves if each grant to the other
 // producer makes it start over.
-Result timeouts_beside_another_large_producer() {
+TEST_CASE("timeouts_beside_another_large_producer") {
     Broker broker;
     for (Queue* queue : broker.add_many(4, {64 * KiB}, 5'000)) queue->consume_batches(256, 1, 32 * millisecond);
     broker.run(4 * second);
@@ -153,12 +153,12 @@ Result timeouts_beside_another_large_producer() {
         else broker.memory.decrease(7 * MiB);
         broker.run(4 * second);
     }
-    return {timeouts, 2, "timeouts in 20 attempts"};
+    expect({timeouts, 2, "timeouts in 20 attempts"});
 }
 
 // Slow consumers become quiet between their batches. If their debt stayed outside the FIFO half, they would borrow that
 // half again, and leave nothing of the pool to a quick consumer. It still loses what they borrow while one is quiet.
-Result slow_batches_after_large_request() {
+TEST_CASE("slow_batches_after_large_request") {
     Broker broker;
     broker.set_stall_timeout(5 * second);
     for (Queue* queue : broker.add_many(4, {64 * KiB}, 2'000)) queue->consume_batches(204, 5, 1'500 * millisecond);
@@ -177,7 +177,7 @@ Result slow_batches_after_large_request() {
     broker.memory.increase(broker.memory.limit() - (broker.memory.bytes() - broker.memory.stats().borrowed_bytes));
     broker.run(20 * second);
     const Count delivered = broker.measure({&quick}, 60 * second).acknowledged;
-    return {100 - std::min<Count>(delivered * 100 / 3'000, 100), 70, "% of the throughput lost"};
+    expect({100 - std::min<Count>(delivered * 100 / 3'000, 100), 70, "% of the throughput lost"});
 }
 
 // ---- The broker chooses when windows shrink
@@ -192,18 +192,20 @@ Result immediate_shrinking() {
     add_full_windows(broker, 10 * millisecond);
     return wait_of(broker, broker.memory, Call::reserve, 6 * MiB, 300 * millisecond);
 }
+TEST_CASE("immediate_shrinking") { expect(immediate_shrinking<Tenants::none>()); }
+TEST_CASE("immediate_shrinking_at_tenant") { expect(immediate_shrinking<Tenants::one_for_all>()); }
 
-Result no_shrinking() {
+TEST_CASE("no_shrinking") {
     Broker broker;
     broker.memory.set_window_shrinking(WindowShrinking::never);
     add_full_windows(broker, 10 * millisecond);
     const Producer large(broker.world, broker.memory, {Call::reserve, 20 * MiB, hour});
     broker.run(30 * second);
-    return {large.grants(), 0, "grants that need the consumers' windows"};
+    expect({large.grants(), 0, "grants that need the consumers' windows"});
 }
 
 // The large request never fits, so its stall timeout has to expire. The tracker's own estimate can raise that to 10 s.
-Result small_requests_without_shrinking() {
+TEST_CASE("small_requests_without_shrinking") {
     Broker broker;
     broker.memory.set_window_shrinking(WindowShrinking::never);
     broker.set_stall_timeout(200 * millisecond);
@@ -214,24 +216,24 @@ Result small_requests_without_shrinking() {
     broker.run(30 * second);
     CHECK_EQUAL(large.grants(), 0);
     CHECK(small.longest_wait() > 0);
-    return {small.longest_wait() / millisecond, 10'000, "ms of waiting"};
+    expect({small.longest_wait() / millisecond, 10'000, "ms of waiting"});
 }
 
 // The mode changes while a request waits.
-Result shrinking_resumes() {
+TEST_CASE("shrinking_resumes") {
     Broker broker;
     broker.memory.set_window_shrinking(WindowShrinking::never);
     add_full_windows(broker, 10 * millisecond);
     broker.world.schedule.after(5 * second, [&] { broker.memory.set_window_shrinking(WindowShrinking::after_grace_period); });
     const Result result = wait_of(broker, broker.memory, Call::reserve, 20 * MiB, 8 * second);
     CHECK(result.got > 5'000);
-    return result;
+    expect(result);
 }
 
 // ---- Evictions
 
 // The manual's watermarks, 80 and 60. Topics have 40 %, and the rest is cached for stalled consumers.
-Result watermark_beside_stalled_consumers() {
+TEST_CASE("watermark_beside_stalled_consumers") {
     Broker broker;
     broker.memory.increase(64 * MiB * 40 / 100);
     const auto queues = broker.add_many(100, {4'000});
@@ -240,7 +242,7 @@ Result watermark_beside_stalled_consumers() {
         queues[i % queues.size()]->push_committed(1);
         broker.run(millisecond);
     }
-    return wait_of(broker, broker.memory, Call::notify_below, 60, 2 * second);
+    expect(wait_of(broker, broker.memory, Call::notify_below, 60, 2 * second));
 }
 
 // A producer retries a request that needs the caches of fast consumers too. Without a backoff, the slow ones lose each page.
@@ -262,6 +264,8 @@ Result retries() {
     });
     return one_read_for_8_messages(broker.measure(slow, 30 * second));
 }
+TEST_CASE("retries") { expect(retries<1>()); }
+TEST_CASE("retries_in_two_groups") { expect(retries<2>()); }
 
 // ---- Large caches divide the quotas
 
@@ -272,21 +276,21 @@ void fill_two_thirds_with_ten_caches(Broker& broker) {
     }
 }
 
-Result limit_falls_below_caches() {
+TEST_CASE("limit_falls_below_caches") {
     Broker broker(Setup{1'024 * MiB});
     fill_two_thirds_with_ten_caches(broker);
     broker.memory.set_limit(512 * MiB);
-    return wait_of(broker, broker.memory, Call::admit, 2 * KiB, 100 * millisecond);
+    expect(wait_of(broker, broker.memory, Call::admit, 2 * KiB, 100 * millisecond));
 }
 
-Result large_request_beside_caches() {
+TEST_CASE("large_request_beside_caches") {
     Broker broker(Setup{1'024 * MiB, 2});
     fill_two_thirds_with_ten_caches(broker);
-    return wait_of(broker, broker.memory, Call::reserve, 410 * MiB, 100 * millisecond);
+    expect(wait_of(broker, broker.memory, Call::reserve, 410 * MiB, 100 * millisecond));
 }
 
 // If small caches divided the quotas too, the worker would read one message at a time.
-Result small_caches() {
+TEST_CASE("small_caches") {
     Broker broker;
     for (Queue* queue : broker.add_many(2'000, {200})) {
         queue->push_committed(10);
@@ -295,11 +299,11 @@ Result small_caches() {
     broker.memory.increase(64 * MiB * 72 / 100);
     Queue& worker = broker.add({8'000}, 10'000);
     worker.consume(1, millisecond);
-    return one_read_for_8_messages(broker.measure({&worker}, 10 * second));
+    expect(one_read_for_8_messages(broker.measure({&worker}, 10 * second)));
 }
 
 // If the large caches of stalled consumers divided the quotas too, the worker's pages would have 6 messages instead of 16.
-Result stalled_caches() {
+TEST_CASE("stalled_caches") {
     Broker broker;
     for (Queue* queue : broker.add_many(40, {8 * KiB})) {
         queue->push_committed(136);
@@ -309,22 +313,22 @@ Result stalled_caches() {
     broker.run(2 * second);
     Queue& worker = broker.add({64 * KiB}, 10'000);
     worker.consume(1, millisecond);
-    return one_read_for_8_messages(broker.measure({&worker}, 10 * second));
+    expect(one_read_for_8_messages(broker.measure({&worker}, 10 * second)));
 }
 
 // ---- Retries of reads, and quiet queues
 
-Result watermark_beside_reads_that_time_out() {
+TEST_CASE("watermark_beside_reads_that_time_out") {
     Broker broker;
     for (Queue* queue : broker.add_many(100, {KiB}, 1'000)) {
         queue->reads_fail_after = 5 * second;
         queue->consume(10, 0);
         broker.run(10 * millisecond);
     }
-    return wait_of(broker, broker.memory, Call::notify_below, 60, 10 * second);
+    expect(wait_of(broker, broker.memory, Call::notify_below, 60, 10 * second));
 }
 
-Result writes_to_quiet_queues() {
+TEST_CASE("writes_to_quiet_queues") {
     CountingAllocator allocator;
     Setup setup;
     setup.group_options.allocator = allocator.callbacks();
@@ -337,37 +341,7 @@ Result writes_to_quiet_queues() {
     broker.run(200 * setup.tick);
     allocator.allocations = 0;
     broker.run(200 * setup.tick);
-    return {allocator.allocations / 200, 100, "allocations for 1,000 writes"};
+    expect({allocator.allocations / 200, 100, "allocations for 1,000 writes"});
 }
 
 } // namespace
-
-int main() {
-    return run_cases({
-        {"slow_consumers", slow_consumers},
-        {"fast_consumer", fast_consumer},
-        {"half_batch", half_batch},
-        {"lasting_debt", lasting_debt},
-        {"large_request_that_blocks_a_small_one", large_request_that_blocks_a_small_one},
-        {"small_message_late_in_grace_period", small_message_late_in_grace_period},
-        {"small_message_long_after_grace_period", small_message_long_after_grace_period},
-        {"immediate_shrinking", immediate_shrinking<Tenants::none>},
-        {"immediate_shrinking_at_tenant", immediate_shrinking<Tenants::one_for_all>},
-        {"no_shrinking", no_shrinking},
-        {"small_requests_without_shrinking", small_requests_without_shrinking},
-        {"shrinking_resumes", shrinking_resumes},
-        {"larger_request_after_completed_write", larger_request_after_completed_write},
-        {"slightly_too_large_beside_slow_consumer", slightly_too_large_beside_slow_consumer},
-        {"timeouts_beside_another_large_producer", timeouts_beside_another_large_producer},
-        {"slow_batches_after_large_request", slow_batches_after_large_request},
-        {"watermark_beside_stalled_consumers", watermark_beside_stalled_consumers},
-        {"retries", retries<1>},
-        {"retries_in_two_groups", retries<2>},
-        {"limit_falls_below_caches", limit_falls_below_caches},
-        {"large_request_beside_caches", large_request_beside_caches},
-        {"small_caches", small_caches},
-        {"stalled_caches", stalled_caches},
-        {"watermark_beside_reads_that_time_out", watermark_beside_reads_that_time_out},
-        {"writes_to_quiet_queues", writes_to_quiet_queues},
-    });
-}

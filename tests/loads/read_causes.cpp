@@ -1,5 +1,6 @@
 // Follows the table of causes in docs/troubleshooting.md. Each workload provokes one cause, and then runs again with the
 // table's fix.
+#include "../harness/test_case.hpp"
 #include "case.hpp"
 
 namespace {
@@ -62,7 +63,7 @@ std::vector<Queue*> drain(Broker& broker, Count queues, Bytes bytes, Count backl
 
 void fill_with_idle_cache(Broker& broker) { broker.add({64 * KiB}).push_committed(720); }
 
-void check_full_pages() {
+TEST_CASE("full_pages") {
     check(ReadCause::full_page, "raise page_bytes", [](Broker& broker, bool is_fixed) {
         if (is_fixed) broker.world.queue_options.page_bytes = 32 * MiB;
         drain(broker, 1, 300 * KiB, 2'000);
@@ -73,7 +74,7 @@ void check_full_pages() {
     });
 }
 
-void check_short_backlogs() {
+TEST_CASE("short_backlogs") {
     check(ReadCause::end_of_backlog, "raise the queue's limit", [](Broker& broker, bool is_fixed) {
         broker.world.queue_options.limit_bytes = is_fixed ? MiB : KiB;
         Queue* queue = drain(broker, 1, 2 * KiB, 0).front();
@@ -103,7 +104,7 @@ void check_short_backlogs() {
     judge(ReadCause::end_of_backlog, "tick every 100 ms", with_tick(10 * millisecond), with_tick(100 * millisecond));
 }
 
-void check_quotas() {
+TEST_CASE("quotas") {
     check(ReadCause::quota, "choose weighted quotas", [](Broker& broker, bool is_fixed) {
         broker.first_group().set_policy(is_fixed ? PagingPolicy::weighted_quotas : PagingPolicy::equal_quotas);
         broker.set_max_reads(16);
@@ -127,7 +128,7 @@ void check_quotas() {
     });
 }
 
-void check_memory() {
+TEST_CASE("memory") {
     check(ReadCause::memory, "report sent messages", [](Broker& broker, bool is_fixed) {
         if (is_fixed) broker.set_reclaim_percent(50);
         for (Queue* queue : broker.add_many(50, {2 * KiB}, 1'000)) queue->stall(1'000);
@@ -145,7 +146,7 @@ void check_memory() {
     });
 }
 
-void check_rereads() {
+TEST_CASE("rereads") {
     check(ReadCause::reread, "raise the memory limit", [](Broker& broker, bool is_fixed) {
         broker.set_reclaim_percent(50);
         broker.memory.increase(36 * MiB);
@@ -168,7 +169,7 @@ void check_rereads() {
     });
 }
 
-void check_stores() {
+TEST_CASE("stores") {
     check(ReadCause::read_failure, "repair the store", [](Broker& broker, bool is_fixed) {
         for (Queue* queue : drain(broker, 10, KiB, 10'000)) {
             if (is_fixed) continue;
@@ -184,12 +185,3 @@ void check_stores() {
 }
 
 } // namespace
-
-int main() {
-    check_full_pages();
-    check_short_backlogs();
-    check_quotas();
-    check_memory();
-    check_rereads();
-    check_stores();
-}

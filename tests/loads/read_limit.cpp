@@ -1,5 +1,5 @@
 // Workloads for the read limit: whole pages after a restart or outage, and progress whatever the other queues do.
-#include "case.hpp"
+#include "expect.hpp"
 
 namespace {
 
@@ -51,9 +51,11 @@ Result restart() {
     CHECK(broker.drains(queues, 2 * page_messages, hour));
     return {reads_of(queues), 2 * queue_count * 105 / 100, "reads"};
 }
+TEST_CASE("restart_with_small_messages") { expect(restart<5'000, 256>()); }
+TEST_CASE("restart_with_large_messages") { expect(restart<5'000, 4 * KiB>()); }
 
 // Each queue may need one short read to find out that the store is back.
-Result outage() {
+TEST_CASE("outage") {
     Restarted broker;
     const auto queues = broker.add_consumed(500, 4 * KiB, 3 * page_messages);
     for (Queue* queue : queues) {
@@ -63,7 +65,7 @@ Result outage() {
     broker.run(5 * second);
     for (Queue* queue : queues) queue->reads_fail_after = 0;
     CHECK(broker.drains(queues, 3 * page_messages, hour));
-    return {reads_of(queues), 4 * queues.size(), "reads"};
+    expect({reads_of(queues), 4 * queues.size(), "reads"});
 }
 
 // The queries of one store time out after 10 s, and another store is healthy. Returns the seconds until that one's backlogs are
@@ -84,8 +86,8 @@ Count seconds_beside_hung_store(std::size_t groups) {
 }
 
 // The hung reads take all slots until they time out. This is why the manual asks for a group per store.
-Result hung_store_in_same_group() { return {seconds_beside_hung_store(1), 3'600, "s"}; }
-Result hung_store_in_other_group() { return {seconds_beside_hung_store(2), 1, "s"}; }
+TEST_CASE("hung_store_in_same_group") { expect({seconds_beside_hung_store(1), 3'600, "s"}); }
+TEST_CASE("hung_store_in_other_group") { expect({seconds_beside_hung_store(2), 1, "s"}); }
 
 // Some consumers work, while the others do all that could strand the line.
 class MixedClients {
@@ -168,25 +170,14 @@ class MixedClients {
     std::vector<Queue*> workers_;
 };
 
-Result mixed_clients() {
+TEST_CASE("mixed_clients") {
     Count hangs = 0;
     for (std::uint64_t seed = 0; seed < seed_count(500); ++seed) {
         if (MixedClients(seed).completes()) continue;
         std::cout << "seed " << seed << " hangs\n";
         hangs += 1;
     }
-    return {hangs, 0, "brokers that hang"};
+    expect({hangs, 0, "brokers that hang"});
 }
 
 } // namespace
-
-int main() {
-    return run_cases({
-        {"restart_with_small_messages", restart<5'000, 256>},
-        {"restart_with_large_messages", restart<5'000, 4 * KiB>},
-        {"outage", outage},
-        {"hung_store_in_same_group", hung_store_in_same_group},
-        {"hung_store_in_other_group", hung_store_in_other_group},
-        {"mixed_clients", mixed_clients},
-    });
-}

@@ -1,5 +1,5 @@
 // Workloads for a broker that lets its group reclaim memory from hung consumers, as docs/cursor.md teaches.
-#include "case.hpp"
+#include "expect.hpp"
 #include "sockets.hpp"
 
 namespace {
@@ -58,15 +58,17 @@ Result beside_hung_consumers() {
     healthy.compete(0, prefetch, work);
     return broker.reads_per_150_messages(healthy, messages);
 }
+TEST_CASE("beside_hung_consumers") { expect(beside_hung_consumers<50>()); }
+TEST_CASE("beside_hung_consumers_if_always_released") { expect(beside_hung_consumers<0>()); }
 
 // The control for the cases above and below: their hung consumers do starve the others in a broker that keeps its bodies.
-Result beside_hung_consumers_if_bodies_are_kept() {
+TEST_CASE("beside_hung_consumers_if_bodies_are_kept") {
     Releasing broker(Rules{std::nullopt, {UINT64_MAX, false}});
     broker.add_hung_consumers(500);
     Queue& healthy = broker.add_connected(messages);
     healthy.compete(0, prefetch, work);
     CHECK(broker.reaches(healthy, 1'000));
-    return {healthy.counts.loaded / healthy.counts.reads, 1, "messages per read"};
+    expect({healthy.counts.loaded / healthy.counts.reads, 1, "messages per read"});
 }
 
 // The hung window is as large as the broker's limit, and so four times a limit of the queue or the tenant.
@@ -79,6 +81,9 @@ Result hung_consumer_on_same_queue() {
     shared.compete(messages_in(100), prefetch, work);
     return broker.reads_per_150_messages(shared, messages);
 }
+TEST_CASE("hung_consumer_on_same_queue") { expect(hung_consumer_on_same_queue<0, 0>()); }
+TEST_CASE("hung_consumer_at_queue_limit") { expect(hung_consumer_on_same_queue<25, 0>()); }
+TEST_CASE("hung_consumer_at_tenant_limit") { expect(hung_consumer_on_same_queue<0, 25>()); }
 
 template <Count percent>
 Result batches_beside_hung_consumers() {
@@ -89,6 +94,9 @@ Result batches_beside_hung_consumers() {
     queue.consume_batches(batch, batch, work);
     return broker.reads_per_150_messages(queue, 3 * batch);
 }
+TEST_CASE("batches_of_10_percent") { expect(batches_beside_hung_consumers<10>()); }
+TEST_CASE("batches_of_50_percent") { expect(batches_beside_hung_consumers<50>()); }
+TEST_CASE("batches_of_300_percent") { expect(batches_beside_hung_consumers<300>()); }
 
 template <Count used_percent, Count most_reads>
 Result rejections() {
@@ -100,10 +108,12 @@ Result rejections() {
     CHECK_EQUAL(queue.counts.loaded > messages, used_percent >= 50);
     return {queue.counts.reads, most_reads, "reads"};
 }
+TEST_CASE("rejections_without_pressure") { expect(rejections<0, messages / 200>()); }
+TEST_CASE("rejections_under_pressure") { expect(rejections<60, 10 * messages / 200>()); }
 
 // No write completes, so no body is released. Unless its credit expired, the last pull of each frozen queue would protect
 // a page, and together those would fill the limit and the reserve pool.
-Result batches_beside_frozen_sockets() {
+TEST_CASE("batches_beside_frozen_sockets") {
     Releasing broker({50, {4 * KiB}});
     for (int i = 0; i < 300; ++i) {
         Queue& frozen = broker.add({KiB}, 10);
@@ -115,7 +125,7 @@ Result batches_beside_frozen_sockets() {
     broker.run(2 * second);
     Queue& queue = broker.add_connected(messages);
     queue.consume_batches(2'000, 2'000, work);
-    return broker.reads_per_150_messages(queue, messages);
+    expect(broker.reads_per_150_messages(queue, messages));
 }
 
 // Each consumer pulls once every two seconds, and ignores next_ready(), so its page waits for the next pull.
@@ -133,14 +143,14 @@ Counts drain_on_timers(const Rules& rules) {
 }
 
 // The cost of expiring credit, compared with a broker that calls release_body() itself.
-Result consumers_that_pull_only_on_a_timer() {
+TEST_CASE("consumers_that_pull_only_on_a_timer") {
     const Counts manual = drain_on_timers({std::nullopt}), expiring = drain_on_timers({});
     const auto percent_per_message = [&](Count Counts::*count) {
         return 100 * (expiring.*count) * manual.delivered / (manual.*count) / expiring.delivered;
     };
     std::cout << "they receive " << 100 * expiring.delivered / manual.delivered << " % of the messages, and load "
               << percent_per_message(&Counts::loaded) << " % of the rows per message\n";
-    return {percent_per_message(&Counts::reads), 150, "% of the reads per message"};
+    expect({percent_per_message(&Counts::reads), 150, "% of the reads per message"});
 }
 
 // The workers have received 100 messages each in turn, and their bodies were released. Then one of them is replaced.
@@ -158,6 +168,8 @@ Result one_of_many_workers_leaves() {
     std::cout << "the redeliveries take " << queue.counts.reads << " reads\n";
     return {queue.counts.loaded / prefetch, std::min<Count>(workers, 200), "rows per redelivery"};
 }
+TEST_CASE("one_of_50_workers_leaves") { expect(one_of_many_workers_leaves<50>()); }
+TEST_CASE("one_of_300_workers_leaves") { expect(one_of_many_workers_leaves<300>()); }
 
 // A seeded broker for the guarantee of progress. Its hung consumers have backlogs or live queues, and some of them have stuck sockets.
 // A harsh one also has queue limits, larger batches, and consumers that hang long before the others. Many of its sockets are slow,
@@ -289,9 +301,11 @@ Result guarantee_of_progress() {
     CHECK(covered > 0 || seeds < 10);
     return {is_harsh ? hangs : hangs + other_hangs, 0, "brokers that hang"};
 }
+TEST_CASE("guarantee_of_progress") { expect(guarantee_of_progress<false>()); }
+TEST_CASE("guarantee_of_progress_in_harsh_brokers") { expect(guarantee_of_progress<true>()); }
 
 // The control: the same brokers without the two calls.
-Result guarantee_of_progress_requires_reclaiming() {
+TEST_CASE("guarantee_of_progress_requires_reclaiming") {
     Count covered = 0, completed = 0;
     for (std::uint64_t seed = 0; covered < 20; ++seed) {
         HungConsumers broker(seed, seed % 2 == 0, false);
@@ -300,30 +314,7 @@ Result guarantee_of_progress_requires_reclaiming() {
         covered += 1;
         completed += completes ? 1 : 0;
     }
-    return {completed, covered / 2, "of 20 brokers that do not hang"};
+    expect({completed, covered / 2, "of 20 brokers that do not hang"});
 }
 
 } // namespace
-
-int main() {
-    return run_cases({
-        {"beside_hung_consumers", beside_hung_consumers<50>},
-        {"beside_hung_consumers_if_always_released", beside_hung_consumers<0>},
-        {"beside_hung_consumers_if_bodies_are_kept", beside_hung_consumers_if_bodies_are_kept},
-        {"hung_consumer_on_same_queue", hung_consumer_on_same_queue<0, 0>},
-        {"hung_consumer_at_queue_limit", hung_consumer_on_same_queue<25, 0>},
-        {"hung_consumer_at_tenant_limit", hung_consumer_on_same_queue<0, 25>},
-        {"batches_of_10_percent", batches_beside_hung_consumers<10>},
-        {"batches_of_50_percent", batches_beside_hung_consumers<50>},
-        {"batches_of_300_percent", batches_beside_hung_consumers<300>},
-        {"batches_beside_frozen_sockets", batches_beside_frozen_sockets},
-        {"rejections_without_pressure", rejections<0, messages / 200>},
-        {"rejections_under_pressure", rejections<60, 10 * messages / 200>},
-        {"consumers_that_pull_only_on_a_timer", consumers_that_pull_only_on_a_timer},
-        {"one_of_50_workers_leaves", one_of_many_workers_leaves<50>},
-        {"one_of_300_workers_leaves", one_of_many_workers_leaves<300>},
-        {"guarantee_of_progress", guarantee_of_progress<false>},
-        {"guarantee_of_progress_in_harsh_brokers", guarantee_of_progress<true>},
-        {"guarantee_of_progress_requires_reclaiming", guarantee_of_progress_requires_reclaiming},
-    });
-}

@@ -1,6 +1,7 @@
 // Compares the recommended settings with others, in seeded restarts.
 #include "restarts.hpp"
 
+#include "../harness/test_case.hpp"
 #include "case.hpp"
 
 namespace {
@@ -8,7 +9,7 @@ namespace {
 double ratio(Count count, Count base) { return static_cast<double>(count) / static_cast<double>(base); }
 
 // In 0.2.8, unsent bodies filled the memory and shortened the pages.
-bool beats_the_setup_of_0_2_8() {
+TEST_CASE("beats_the_setup_of_0_2_8") {
     const DeliveryRules of_0_2_8{UINT64_MAX, false};
     const Count seeds = seed_count(200);
     Cost before, after;
@@ -25,7 +26,8 @@ bool beats_the_setup_of_0_2_8() {
     }
     const double reads = ratio(after.reads, before.reads), time = ratio(after.time, before.time);
     std::printf("%lu restarts: %.3f of the reads in %.3f of the time; the worst have %.2f and %.2f\n", seeds, reads, time, most_reads, most_time);
-    return reads <= 0.85 && time <= 1.01;
+    CHECK(reads <= 0.85);
+    CHECK(time <= 1.01);
 }
 
 // All reads together can reserve a quarter of the limit, as in the reference broker.
@@ -38,7 +40,7 @@ Cost drain_with_reads(Restart restart, Count per_connection) {
 
 // Compares two reads per store connection with four, below 64 MiB. They should save reads if the store is the bottleneck, and
 // cost nothing otherwise.
-bool gains_under_small_limits(bool is_store_bottleneck) {
+void gains_under_small_limits(bool is_store_bottleneck) {
     Cost four, fewer;
     Count restarts = 0;
     double most_reads = 0, most_time = 0;
@@ -58,9 +60,10 @@ bool gains_under_small_limits(bool is_store_bottleneck) {
                 " the worst have %.2f and %.2f; the last consumer starts after %.2f of the time\n",
                 restarts, is_store_bottleneck ? "that the store limits" : "with another bottleneck", reads, time, most_reads, most_time,
                 ratio(fewer.last_start, four.last_start));
-    return reads <= (is_store_bottleneck ? 0.95 : 1.02) && time <= 1.01;
+    CHECK(reads <= (is_store_bottleneck ? 0.95 : 1.02));
+    CHECK(time <= 1.01);
 }
+TEST_CASE("gains_under_small_limits_if_the_store_is_the_bottleneck") { gains_under_small_limits(true); }
+TEST_CASE("loses_nothing_under_small_limits_with_another_bottleneck") { gains_under_small_limits(false); }
 
 } // namespace
-
-int main() { return beats_the_setup_of_0_2_8() && gains_under_small_limits(true) && gains_under_small_limits(false) ? 0 : 1; }

@@ -1,5 +1,6 @@
 // Compares the causes that seeded brokers report with what their stores have seen, without knowing the paging policy.
 // LOADS sets the number of seeds.
+#include "../harness/test_case.hpp"
 #include "case.hpp"
 #include "ordinary.hpp"
 #include "paging_workloads.hpp"
@@ -92,11 +93,11 @@ void play_recommended(std::uint64_t seed, Totals& totals) {
     witness.check_counts();
 }
 
-void check(const char* name, void (*play)(std::uint64_t, Totals&), Count max_misjudged_percent = 1) {
+void check(void (*play)(std::uint64_t, Totals&), Count max_misjudged_percent = 1) {
     const Count seeds = seed_count(100);
     Totals totals;
     for (std::uint64_t seed = 0; seed < seeds; ++seed) play(seed, totals);
-    std::cout << name << ": " << totals.completed << " reads, " << totals.without_pressure << " without memory pressure, "
+    std::cout << "    " << totals.completed << " reads, " << totals.without_pressure << " without memory pressure, "
               << totals.blamed_on_pressure << " blamed on it; " << totals.misjudged << " of " << totals.compared
               << " are misjudged, " << totals.misjudged_again << " of them after a queue's first error" << std::endl;
     // A few seeds need not be representative.
@@ -107,11 +108,9 @@ void check(const char* name, void (*play)(std::uint64_t, Totals&), Count max_mis
     CHECK_AT_MOST(totals.misjudged_again, totals.compared / 100);
 }
 
-} // namespace
+TEST_CASE("ordinary_brokers") { check(play_ordinary<ordinary::Variant::plain>); }
+TEST_CASE("with_mixed_message_sizes") { check(play_ordinary<ordinary::Variant::mixed_sizes>); }
+TEST_CASE("with_stores_that_stop_early") { check(play_ordinary<ordinary::Variant::short_pages>, 10); }
+TEST_CASE("brokers_that_follow_the_guide") { check(play_recommended); }
 
-int main() {
-    check("ordinary brokers", play_ordinary<ordinary::Variant::plain>);
-    check("with mixed message sizes", play_ordinary<ordinary::Variant::mixed_sizes>);
-    check("with stores that stop early", play_ordinary<ordinary::Variant::short_pages>, 10);
-    check("brokers that follow the guide", play_recommended);
-}
+} // namespace

@@ -1,5 +1,5 @@
 // Connections with many subscriptions, which share one limit of unsent bytes.
-#include "case.hpp"
+#include "expect.hpp"
 #include "restarts.hpp"
 
 namespace {
@@ -28,7 +28,7 @@ Count reads_of_connection(std::uint64_t seed, bool shares_limit) {
     return run.totals().reads;
 }
 
-Result sharing_costs_a_healthy_connection_few_reads() {
+TEST_CASE("sharing_costs_a_healthy_connection_few_reads") {
     Count shared = 0, separate = 0, worst = 0;
     for (std::uint64_t seed = 0; seed < seed_count(40); ++seed) {
         const Count with = reads_of_connection(seed, true), without = reads_of_connection(seed, false);
@@ -39,7 +39,7 @@ Result sharing_costs_a_healthy_connection_few_reads() {
     }
     CHECK(separate > 0);
     std::cout << "all connections together make " << 100 * shared / separate << " % of the reads\n";
-    return {worst, 150, "% of the reads with a limit per subscription, in the worst seed"};
+    expect({worst, 150, "% of the reads with a limit per subscription, in the worst seed"});
 }
 
 // Returns whether a consumer completes a batch of twice the limit beside one frozen socket.
@@ -71,13 +71,7 @@ Result beside_one_frozen_connection() {
     }
     return {unexpected, shares_limit ? 0U : 5U, shares_limit ? "of 10 consumers hang" : "of 10 consumers do not hang"};
 }
+TEST_CASE("beside_one_frozen_connection") { expect(beside_one_frozen_connection<true>()); }
+TEST_CASE("beside_one_frozen_connection_with_a_limit_per_subscription") { expect(beside_one_frozen_connection<false>()); }
 
 } // namespace
-
-int main() {
-    return run_cases({
-        {"sharing_costs_a_healthy_connection_few_reads", sharing_costs_a_healthy_connection_few_reads},
-        {"beside_one_frozen_connection", beside_one_frozen_connection<true>},
-        {"beside_one_frozen_connection_with_a_limit_per_subscription", beside_one_frozen_connection<false>},
-    });
-}

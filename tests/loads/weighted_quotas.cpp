@@ -1,6 +1,6 @@
 // Workloads for weighted quotas: one that gets worse without each part of the rule, neighbours with equal quotas, and
 // seeded brokers for the guarantees. They choose their policies themselves.
-#include "case.hpp"
+#include "expect.hpp"
 #include "paging_workloads.hpp"
 
 #include <list>
@@ -28,33 +28,33 @@ std::vector<Queue*> last(const Run& run, std::ptrdiff_t count) { return {run.que
 // ---- The parts of the rule
 
 // The minimum is 3,000 reads, and equal quotas need 22,000.
-Result drain_beside_hung() { return {play(paging::drain_beside_hung()).reads, 3'300, "reads"}; }
+TEST_CASE("drain_beside_hung") { expect({play(paging::drain_beside_hung()).reads, 3'300, "reads"}); }
 
 // All weights are the same, so only the larger pages help. Pages of one quota need 35,000 reads.
-Result slow_consumers() { return {play(paging::slow_consumers()).reads, 20'000, "reads"}; }
+TEST_CASE("slow_consumers") { expect({play(paging::slow_consumers()).reads, 20'000, "reads"}); }
 
 // If quotas were proportional to the rates, the ten fast queues would take far more than they can use.
-Result slow_among_fast() {
+TEST_CASE("slow_among_fast") {
     Workload load("", 40);
     load.add(3'000, draining(KiB, 1'000, 1, second)).add(10, draining(KiB, 50'000, 10, millisecond));
-    return {play(load).reads, 10'000, "reads"};
+    expect({play(load).reads, 10'000, "reads"});
 }
 
 // If released messages counted in the window, each page would have the size of the prefetch, and be evicted on arrival.
-Result large_prefetch() {
+TEST_CASE("large_prefetch") {
     const Counts counts = play(paging::large_prefetch());
-    return {100 * counts.loaded / counts.delivered, 150, "rows per 100 deliveries"};
+    expect({100 * counts.loaded / counts.delivered, 150, "rows per 100 deliveries"});
 }
 
 // The broker stays above 85 %, so every tick evicts. That must leave the busy queues their larger quotas.
-Result evictions_beside_hung() {
+TEST_CASE("evictions_beside_hung") {
     Workload load("", 20);
     load.other_percent = 70;
     Run run(load.add(2'000, paging::hung()).add(10, draining(4 * KiB, 20'000, 10, millisecond, 3 * second)), {weighted});
     run.run(5 * second);
     const Counts counts = run.measure(last(run, 10), 10 * second);
     CHECK(run.first_group().stats().evicted > 0);
-    return {counts.reads, counts.delivered / 40, "reads"};
+    expect({counts.reads, counts.delivered / 40, "reads"});
 }
 
 // Many consumers are fast at first, and then hang or become slow. A queue that starts afterwards needs their memory.
@@ -73,16 +73,18 @@ Result beside_formerly_fast() {
     const Counts counts = run.measure(last(run, 1), 20 * second);
     return {counts.reads, counts.delivered / 25, "reads"};
 }
+TEST_CASE("beside_consumers_that_hang_at_full_speed") { expect(beside_formerly_fast<never>()); }
+TEST_CASE("beside_consumers_that_slow_down") { expect(beside_formerly_fast<500 * millisecond>()); }
 
 // An equal quota has no room for a second page.
-Result read_ahead_beside_hung() {
+TEST_CASE("read_ahead_beside_hung") {
     Workload load("", 0);
     load.read_time = 20 * millisecond;
     Run run(load.add(200, paging::hung()).add(1, draining(KiB, 100'000, 32, 100 * microsecond)), {weighted});
     run.queues.back()->set_read_ahead(true);
     run.run(3 * second);
     const Count percent = run.measure(last(run, 1), 5 * second).acknowledged / 500;
-    return {100 - std::min<Count>(percent, 100), 15, "% of the throughput lost"};
+    expect({100 - std::min<Count>(percent, 100), 15, "% of the throughput lost"});
 }
 
 // Compares the time that a restarted broker takes to drain with that under equal quotas.
@@ -98,34 +100,34 @@ Result drain_time(const Workload& load, Count max_percent) {
 }
 
 // If pages had four quotas above 85 % too, the reservations of the waiting reads would fill the broker.
-Result drain_without_read_limit() {
+TEST_CASE("drain_without_read_limit") {
     Workload load("", 0);
     load.max_reads = 0;
-    return drain_time(load.add(3'000, draining(KiB, 200, 1, 0)), 100);
+    expect(drain_time(load.add(3'000, draining(KiB, 200, 1, 0)), 100));
 }
 
 // Here they would keep the usage above 90 %, where a first page has only what the pull asks for.
-Result drain_of_short_backlogs_beside_other_memory() {
+TEST_CASE("drain_of_short_backlogs_beside_other_memory") {
     Workload load("", 0);
     load.limit = 128 * MiB;
     load.other_percent = 80;
     load.read_time = 5 * millisecond;
     while (load.queues.size() < 2'800) load.add(19, draining(KiB, 50, 1, 0)).add(1, draining(KiB, 50, 1, never));
-    return drain_time(load, 105);
+    expect(drain_time(load, 105));
 }
 
 // ---- Where equal quotas do better. docs/tuning.md has these figures, and the bounds keep them from getting worse.
 
 // Pages of four quotas are evicted before their delivery, and the store has to read their rows twice.
-Result drain_with_evicted_pages() {
+TEST_CASE("drain_with_evicted_pages") {
     Workload load("", 0);
     load.other_percent = 65;
     load.read_time = millisecond;
-    return drain_time(load.add(200, draining(5 * KiB, 250, 10, 0)), 125);
+    expect(drain_time(load.add(200, draining(5 * KiB, 250, 10, 0)), 125));
 }
 
 // Their weight is low until they acknowledge, and their pulls do not tell how many messages they need.
-Result batches_that_are_pulled_one_by_one() {
+TEST_CASE("batches_that_are_pulled_one_by_one") {
     const auto reads_with = [](PagingPolicy policy) {
         Workload load("", 0);
         Run run(load.add(2'000, paging::hung()).add(200, draining(16 * KiB, 2'000, 0, 0)), {policy});
@@ -137,11 +139,11 @@ Result batches_that_are_pulled_one_by_one() {
         const Counts counts = run.measure(last(run, 200), 30 * second);
         return 10'000 * counts.reads / std::max<Count>(counts.delivered, 1);
     };
-    return {100 * reads_with(weighted) / std::max<Count>(reads_with(equal), 1), 300, "% of the reads with equal quotas"};
+    expect({100 * reads_with(weighted) / std::max<Count>(reads_with(equal), 1), 300, "% of the reads with equal quotas"});
 }
 
 // Such a poll gets only what is cached, and the busy queues have most of the little memory.
-Result polls_that_do_not_wait_for_a_read() {
+TEST_CASE("polls_that_do_not_wait_for_a_read") {
     const auto messages_with = [](PagingPolicy policy) {
         Workload load("", 0);
         load.other_percent = 70;
@@ -150,12 +152,12 @@ Result polls_that_do_not_wait_for_a_read() {
         return run.measure(last(run, 200), 30 * second).acknowledged;
     };
     const Count percent = 100 * messages_with(weighted) / std::max<Count>(messages_with(equal), 1);
-    return {100 - std::min<Count>(percent, 100), 75, "% fewer messages than with equal quotas"};
+    expect({100 - std::min<Count>(percent, 100), 75, "% fewer messages than with equal quotas"});
 }
 
 // The busy queues lag by less than 1 MiB, and have no backlog. So they have no claim that would lower the quotas, and
 // their weights let them keep their caches until those are consumed. With equal quotas, the producer does not wait.
-Result producer_beside_lagging_queues() {
+TEST_CASE("producer_beside_lagging_queues") {
     Setup setup;
     setup.policies = {weighted};
     Broker broker(setup);
@@ -167,7 +169,7 @@ Result producer_beside_lagging_queues() {
         broker.world.schedule.every(10 * millisecond, [queue] { queue->push_committed(1); });
     }
     broker.run(5 * second);
-    return wait_of(broker, broker.memory, Call::reserve, setup.limit * 4 / 10, 8 * second);
+    expect(wait_of(broker, broker.memory, Call::reserve, setup.limit * 4 / 10, 8 * second));
 }
 
 // ---- A queue that wakes up
@@ -191,6 +193,9 @@ Result time_until_whole_pages() {
     }
     return {20'000, 3'000, "ms"};
 }
+TEST_CASE("time_until_whole_pages") { expect(time_until_whole_pages<10 * millisecond>()); }
+TEST_CASE("time_until_whole_pages_without_reclaiming") { expect(time_until_whole_pages<10 * millisecond, false>()); }
+TEST_CASE("time_until_whole_pages_with_slow_ticks") { expect(time_until_whole_pages<100 * millisecond>()); }
 
 // ---- Neighbours with equal quotas
 
@@ -215,39 +220,39 @@ Workload split(Workload load, Count one_in) {
 }
 
 // The weighted group has the busy queues, whose weights must not lower the neighbour's quotas.
-Result slow_neighbour_of_fast_queues() {
+TEST_CASE("slow_neighbour_of_fast_queues") {
     Clients fast = draining(KiB, 10'000, 10, 2 * millisecond);
     fast.group = 1;
     const Workload load = Workload("", 20).add(1'000, draining(KiB, 1'000, 1, 100 * millisecond)).add(100, fast);
-    return {percent_of_former_reads(load), 120, "% of the former reads"};
+    expect({percent_of_former_reads(load), 120, "% of the former reads"});
 }
 
 // Pages of four quotas would raise the usage to 85 %, where the neighbour loses the whole pages that it has read first.
-Result small_neighbour_of_slow_queues() {
-    return {percent_of_former_reads(split(paging::very_slow_consumers(), 10)), 120, "% of the former reads"};
+TEST_CASE("small_neighbour_of_slow_queues") {
+    expect({percent_of_former_reads(split(paging::very_slow_consumers(), 10)), 120, "% of the former reads"});
 }
 
 // Large pages of hung consumers would keep the usage above 70 %, long before the neighbour has a claim.
-Result late_neighbour_of_hung_consumers() {
+TEST_CASE("late_neighbour_of_hung_consumers") {
     Clients hanging = paging::hung();
     hanging.group = 1;
     const Workload load = Workload("", 40).add(250, hanging).add(5, draining(KiB, 5'000, 10, 10 * millisecond, 8 * second));
-    return {percent_of_former_reads(load), 120, "% of the former reads"};
+    expect({percent_of_former_reads(load), 120, "% of the former reads"});
 }
 
 // A weighted group that has lost its large pages to an old plugin must still do as well as with equal quotas.
-Result weighted_group_beside_one_equal_queue() {
+TEST_CASE("weighted_group_beside_one_equal_queue") {
     Clients of_plugin = paging::hung();
     of_plugin.group = 1;
-    return {percent_of_former_reads(paging::large_prefetch().add(1, of_plugin), {weighted, equal}), 105, "% of the former reads"};
+    expect({percent_of_former_reads(paging::large_prefetch().add(1, of_plugin), {weighted, equal}), 105, "% of the former reads"});
 }
 
-Result seeded_neighbours() {
+TEST_CASE("seeded_neighbours") {
     Count worst = 0;
     for (std::uint64_t seed = 0; seed < seed_count(500) / 5; ++seed) {
         worst = std::max(worst, percent_of_former_reads(split(paging::seeded_workload(seed), seed % 2 == 0 ? 2 : 10)));
     }
-    return {worst, 120, "% of the former reads"};
+    expect({worst, 120, "% of the former reads"});
 }
 
 // ---- The guarantees
@@ -353,42 +358,14 @@ class MixedBroker {
     bool has_had_pressure_ = false;
 };
 
-Result guarantees() {
+TEST_CASE("guarantees") {
     Nanoseconds longest_wait = 0;
     for (std::uint64_t seed = 0; seed < seed_count(500); ++seed) {
         const Nanoseconds wait = MixedBroker(seed).longest_wait();
         if (wait > 3 * second) std::cout << "seed " << seed << " waits " << wait / millisecond << " ms\n";
         longest_wait = std::max(longest_wait, wait);
     }
-    return {longest_wait / millisecond, 3'000, "ms without a delivery"};
+    expect({longest_wait / millisecond, 3'000, "ms without a delivery"});
 }
 
 } // namespace
-
-int main() {
-    return run_cases({
-        {"drain_beside_hung", drain_beside_hung},
-        {"slow_consumers", slow_consumers},
-        {"slow_among_fast", slow_among_fast},
-        {"large_prefetch", large_prefetch},
-        {"evictions_beside_hung", evictions_beside_hung},
-        {"beside_consumers_that_hang_at_full_speed", beside_formerly_fast<never>},
-        {"beside_consumers_that_slow_down", beside_formerly_fast<500 * millisecond>},
-        {"read_ahead_beside_hung", read_ahead_beside_hung},
-        {"drain_without_read_limit", drain_without_read_limit},
-        {"drain_of_short_backlogs_beside_other_memory", drain_of_short_backlogs_beside_other_memory},
-        {"drain_with_evicted_pages", drain_with_evicted_pages},
-        {"batches_that_are_pulled_one_by_one", batches_that_are_pulled_one_by_one},
-        {"polls_that_do_not_wait_for_a_read", polls_that_do_not_wait_for_a_read},
-        {"producer_beside_lagging_queues", producer_beside_lagging_queues},
-        {"time_until_whole_pages", time_until_whole_pages<10 * millisecond>},
-        {"time_until_whole_pages_without_reclaiming", time_until_whole_pages<10 * millisecond, false>},
-        {"time_until_whole_pages_with_slow_ticks", time_until_whole_pages<100 * millisecond>},
-        {"slow_neighbour_of_fast_queues", slow_neighbour_of_fast_queues},
-        {"small_neighbour_of_slow_queues", small_neighbour_of_slow_queues},
-        {"late_neighbour_of_hung_consumers", late_neighbour_of_hung_consumers},
-        {"weighted_group_beside_one_equal_queue", weighted_group_beside_one_equal_queue},
-        {"seeded_neighbours", seeded_neighbours},
-        {"guarantees", guarantees},
-    });
-}

@@ -7,7 +7,7 @@ namespace {
 
 constexpr Habit small_producer{Call::reserve, 100'000, tick, tick};
 
-void simulate_healthy_loads() {
+TEST_CASE("healthy_loads") {
     simulate("idle", [](Watched& broker) {
         for (Queue* queue : broker.add_named("idle", 10, 1'000, 0)) queue->stall(50);
     });
@@ -67,7 +67,7 @@ void simulate_healthy_loads() {
     });
 }
 
-void simulate_wasteful_reads() {
+TEST_CASE("wasteful_reads") {
     simulate("short_pages", [](Watched& broker) {
         for (Queue* queue : broker.add_named("crowded", 300, 70'000, 2'000)) broker.acknowledge_every(*queue, second, 1, 20);
     });
@@ -85,7 +85,7 @@ void simulate_wasteful_reads() {
     });
 }
 
-void simulate_queues_that_stand_still() {
+TEST_CASE("queues_that_stand_still") {
     simulate("store_down", [](Watched& broker) { broker.fail_reads(broker.add_backlogs("victim"), millisecond); });
     simulate("all_reads_hang", [](Watched& broker) { broker.fail_reads(broker.add_backlogs("victim"), hour); });
     simulate("hung_reads_block_the_line", [](Watched& broker) {
@@ -138,7 +138,7 @@ void simulate_queues_that_stand_still() {
     simulate("batch_above_own_limit", [](Watched& broker) { broker.add_victim(1'000, 100'000).consume_batches(200, 200, tick); });
 }
 
-void simulate_brokers_that_stand_still() {
+TEST_CASE("brokers_that_stand_still") {
     simulate("full_and_producer_waits", [](Watched& broker) {
         broker.leak_all_memory();
         broker.add_producers(1, small_producer);
@@ -168,7 +168,7 @@ void simulate_brokers_that_stand_still() {
     });
 }
 
-void simulate_short_backlogs() {
+TEST_CASE("short_backlogs") {
     simulate("offline_subscribers", [](Watched& broker) { broker.add_devices(2, 2); });
     simulate("offline_subscribers_at_busy_broker", [](Watched& broker) {
         broker.world.disk.read_time = tick;
@@ -221,7 +221,7 @@ void starve_at_hard_limit(Watched& broker) {
     broker.add_named("victim", 1, 30 * MiB, 10)[0]->consume(1, tick);
 }
 
-void simulate_waits_for_memory() {
+TEST_CASE("waits_for_memory") {
     simulate("credit_withdrawn", [](Watched& broker) { withdraw_credit(broker, 0, 0); });
     simulate("credit_withdrawn_with_messages_in_flight", [](Watched& broker) { withdraw_credit(broker, 0, 2); });
     simulate("credit_withdrawn_at_own_limit", [](Watched& broker) { withdraw_credit(broker, MiB, 2); });
@@ -239,7 +239,7 @@ void simulate_waits_for_memory() {
     });
 }
 
-void simulate_write_budgets() {
+TEST_CASE("write_budgets") {
     simulate("bursts_fill_write_budget", [](Watched& broker) {
         broker.every(4 * minute, [&broker] {
             broker.write_budget.increase(16 * MiB);
@@ -254,15 +254,3 @@ void simulate_write_budgets() {
 }
 
 } // namespace
-
-int main() {
-    simulate_healthy_loads();
-    simulate_wasteful_reads();
-    simulate_queues_that_stand_still();
-    simulate_brokers_that_stand_still();
-    simulate_short_backlogs();
-    simulate_waits_for_memory();
-    simulate_write_budgets();
-    simulate_stalled_consumers();
-    simulate_consumers_that_only_look_stalled();
-}

@@ -26,7 +26,7 @@ class Script {
     qc_queue_id id_;
 };
 
-inline void simulate_stalled_consumers() {
+TEST_CASE("stalled_consumers") {
     simulate("consumer_hangs", [](Watched& broker) { broker.add_victim(1'000).stall(10); });
     simulate("consumer_hangs_with_released_bodies", [](Watched& broker) {
         broker.set_reclaim_percent(0);
@@ -89,7 +89,7 @@ inline void simulate_stalled_consumers() {
     });
 }
 
-inline void simulate_consumers_that_only_look_stalled() {
+TEST_CASE("consumers_that_only_look_stalled") {
     simulate("slow_consumer", [](Watched& broker) { broker.add_named("slow", 1, 1'000, 100)[0]->consume(10, 290 * second); });
     simulate("rare_messages_always_in_flight", [](Watched& broker) {
         Queue* queue = broker.add_named("rare", 1, 1'000, 0)[0];

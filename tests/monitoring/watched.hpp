@@ -3,6 +3,7 @@
 #define QUEUECORE_TESTS_MONITORING_WATCHED_HPP
 
 #include "../../examples/prometheus/exporter.hpp"
+#include "../harness/test_case.hpp"
 #include "../loads/case.hpp"
 
 using namespace example;

@@ -9,6 +9,11 @@ add_link_options(-fsanitize=thread)
 find_package(queuecore REQUIRED)
 find_package(SQLite3 REQUIRED)
 
+# The linker ignores this archive for the programs that have their own main function.
+add_library(doctest_main STATIC ../harness/doctest_main.cpp)
+target_compile_options(doctest_main PRIVATE -O0)
+link_libraries(doctest_main)
+
 # Optimizing the fault tests of the examples would take longer than it saves.
 file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp ../examples/fan_out_test.cpp)
 set_source_files_properties(${example_tests} PROPERTIES COMPILE_OPTIONS -O0)

@@ -1,5 +1,5 @@
 // Correct programs whose threads are ordered by a tracker alone. ThreadSanitizer must report nothing.
-#include "../check.h"
+#include "../harness/test_case.hpp"
 #include <queuecore.hpp>
 
 #include <thread>
@@ -20,7 +20,7 @@ void on_four_threads(Work work) {
 }
 
 // The callback frees the memory of its own ticket, on any thread.
-void requests_pass_between_threads() {
+TEST_CASE("requests_pass_between_threads") {
     struct Send {
         qc_usage* usage;
         std::uint64_t ticket = UINT64_MAX;
@@ -40,7 +40,7 @@ void requests_pass_between_threads() {
     CHECK(broker.bytes() == 0);
 }
 
-void the_whole_limit_works_like_a_lock() {
+TEST_CASE("the_whole_limit_works_like_a_lock") {
     queuecore::Usage usage(1);
     int guarded = 0, reports = 0;
     usage.listen([&](int, int) { ++reports; });
@@ -58,7 +58,7 @@ void the_whole_limit_works_like_a_lock() {
     CHECK(guarded == 4 * rounds && reports > 0);
 }
 
-void a_cancel_comes_after_the_callback() {
+TEST_CASE("a_cancel_comes_after_the_callback") {
     queuecore::Usage broker(100);
     on_four_threads([&](int) {
         queuecore::Usage queue(0, &broker);
@@ -71,9 +71,3 @@ void a_cancel_comes_after_the_callback() {
 }
 
 } // namespace
-
-int main() {
-    requests_pass_between_threads();
-    the_whole_limit_works_like_a_lock();
-    a_cancel_comes_after_the_callback();
-}
