@@ -39,3 +39,9 @@ pub fn rounds() -> u64 {
 pub const fn unless_miri(usual: u64, with_miri: u64) -> u64 {
     if cfg!(miri) { with_miri } else { usual }
 }
+
+/// Scales down a number of seeds or steps for `make test`, which compiles without optimization. CI uses the full number.
+#[allow(dead_code, reason = "not every program has long tests")]
+pub const fn sampled(full: u64) -> u64 {
+    if cfg!(sample) { full.div_ceil(60) } else { full }
+}

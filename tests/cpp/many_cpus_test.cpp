@@ -2,6 +2,7 @@
 //
 // One thread plays all CPUs. After each call, the tracker's memory is compared with a copy. A line that has changed, and that
 // another CPU changed last, is a transfer. Reads are not seen, and neither is a lock that a call takes and releases.
+#include "../harness/sample.hpp"
 #include "../played_cpus.h"
 #include <queuecore.hpp>
 
@@ -126,7 +127,7 @@ int main(int /*count*/, char** arguments) {
                            Row{64, 717 * MiB, 100 * KiB, 100, 100}, Row{64, 64 * MiB, KiB, 20, 20},
                            Row{256, 717 * MiB, KiB, 20, 20},
                            Row{256, 717 * MiB, 10 * KiB, 20, 40}, Row{256, 717 * MiB, 100 * KiB, 150, 400}}) {
-        print_and_check(row);
+        if (!is_sample || row.limit == 64 * MiB) print_and_check(row);
     }
     taking_turns_is_no_contention();
 }

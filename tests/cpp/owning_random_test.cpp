@@ -1,5 +1,6 @@
 // Seeded calls of an owning group against a simple model, also from inside consumers, with stores and allocations that fail.
 #include "../harness/dice.hpp"
+#include "../harness/sample.hpp"
 #include "../owning/host.hpp"
 
 #include <array>
@@ -352,7 +353,7 @@ class Run {
 [[gnu::noinline]] void operator delete[](void* block, std::size_t /*size*/) noexcept { free(block); }
 
 int main() {
-    for (std::uint64_t seed = 0; seed < 300; ++seed) {
+    for (std::uint64_t seed = 0; seed < (is_sample ? 30 : 300); ++seed) {
         Run(seed).play();
         CHECK_EQUAL(Body::alive, 0);
     }

@@ -135,6 +135,7 @@ fn the_buffer_of_a_read_is_not_mapped() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn hard_limits_that_claim_the_whole_budget_still_read_many_messages() {
     let broker = broker(GIB);
     let new = |_| Queue::new(&broker, 999, KIB).with_async_store().with_hard_limit();

@@ -28,6 +28,7 @@ fn borrowed_bytes_are_shown_but_do_not_count_against_the_limit() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn guarantees_have_one_bound_in_any_order_of_creation() {
     for (used, at_once) in [(0, 1), (GIB, 1), (GIB, 100), (GIB, 10_000)] {
         let (broker, mut queues) = (broker(used), Vec::new());
@@ -149,6 +150,7 @@ fn without_ticks_no_memory_is_held_back_from_a_batch() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn without_ticks_loans_begin_no_hold() {
     let broker = tracker(100 * MIB, None);
     broker.increase(90 * MIB).unwrap();

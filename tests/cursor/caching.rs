@@ -24,6 +24,7 @@ fn idle_queues_leave_memory_for_producers_and_for_a_busy_queue() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn queues_whose_consumers_have_left_do_not_fill_the_broker() {
     for backlog in [0, 100] {
         let (broker, mut queues) = (broker(0), Vec::new());

@@ -29,6 +29,7 @@ fn messages_that_leaving_consumers_return_do_not_keep_the_broker_full() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn consumers_that_leave_free_half_of_the_budget() {
     for (size, is_created_first) in [(KIB, true), (KIB, false), (64 * KIB, true), (MIB, false)] {
         let broker = broker(GIB);
@@ -120,6 +121,7 @@ fn a_consumer_that_returns_finds_the_room_that_it_has_left() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn consumers_that_come_for_one_message_load_it_about_once() {
     let broker = broker(GIB);
     let mut queues: Vec<_> = (0..1_000).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
@@ -160,6 +162,7 @@ fn a_page_that_arrives_after_the_consumers_have_left_is_no_obstacle() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn consumers_that_return_most_of_their_prefetch_load_each_message_twice_at_most() {
     let broker = tracker(10 * MIB, None);
     broker.increase(10 * MIB).unwrap();

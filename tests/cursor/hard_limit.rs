@@ -1,7 +1,7 @@
 //! With a hard limit, no queue may overdraw. All wait in turn, and none for ever.
 
 use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues, holding, take_first_half};
-use crate::common::{Random, rounds};
+use crate::common::{Random, rounds, sampled};
 use crate::{bytes, tracker};
 use queuecore::cursor::{Options, Wait};
 use queuecore::usage::Usage;
@@ -57,6 +57,7 @@ fn count_starved(broker: &Shared<Usage>, consumers: &mut [Consumer]) -> usize {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn all_queues_are_served_after_a_restart_with_large_messages() {
     for (used, is_async) in [(0, false), (0, true), (GIB / 100 * 96, false), (GIB, true)] {
         let broker = broker(used);
@@ -95,7 +96,7 @@ fn play(mut random: Random) {
 
 #[test]
 fn random_brokers_with_messages_above_a_page_end() {
-    (0..30 * rounds()).for_each(|seed| play(Random::new(seed)));
+    (0..sampled(30) * rounds()).for_each(|seed| play(Random::new(seed)));
 }
 
 /// If each gave its turn to the other one and asked again, they would wake each other without end.
@@ -123,6 +124,7 @@ fn a_queue_keeps_its_turn_while_it_waits_for_the_loan() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn with_a_hard_limit_queues_are_served_in_turn() {
     for used in [0, GIB] {
         let broker = broker(used);

@@ -32,6 +32,7 @@ fn single_acknowledgements_at_a_full_broker_do_not_cause_short_pages() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn freed_memory_wakes_only_queues_that_can_read() {
     for used in [0, 96 * MIB] {
         let broker = tracker(100 * MIB, None);
@@ -71,6 +72,7 @@ fn borrowed_page(limit: u64) -> u64 {
 
 /// The two cases of the manual's limits. The first and the last read of a queue are short.
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn borrowed_pages_are_whole_only_if_the_first_half_of_the_budget_has_room_for_all_consumers() {
     assert_eq!(borrowed_page(2_000 * MIB), 21);
     assert!(borrowed_page(20 * 100 * (200 * 16 * KIB + MIB)) >= 60);

@@ -27,6 +27,7 @@ fn prefetching_consumers_can_reserve_their_results() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn reads_beyond_the_shares_do_not_starve_a_producer() {
     for (used, wanted, count) in [(92, 6, 50), (90, 6, 4)] {
         let broker = tracker(100 * MIB, None);

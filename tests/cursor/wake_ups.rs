@@ -1,7 +1,7 @@
 //! A wait ends when it can, and no `on_ready` is lost.
 
 use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues, holding, take_first_half};
-use crate::common::Random;
+use crate::common::{Random, sampled};
 use crate::store::TestStore;
 use crate::{bytes, tracker};
 use queuecore::cursor::{Cursor, Message, Options, Pull, Wait};
@@ -13,7 +13,7 @@ use std::task::{Context, Poll, Waker};
 
 #[test]
 fn a_pull_calls_no_on_ready_and_loses_none() {
-    for seed in 0..60 {
+    for seed in 0..sampled(60) {
         let (mut random, broker) = (Random::new(seed), tracker(MIB, None));
         broker.increase([0, 0, 950 * KIB, MIB][seed as usize % 4]).unwrap();
         let largest = [20_000, 20_000, 200_000][seed as usize % 3];

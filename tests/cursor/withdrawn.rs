@@ -121,6 +121,7 @@ fn a_page_of_only_withdrawn_rows_does_not_stall_the_queue() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn a_million_consecutive_rollbacks_take_one_span_and_one_read() {
     let mut queue = queue_under(Pressure::Backlog);
     publish(&mut queue, 1);
@@ -134,6 +135,7 @@ fn a_million_consecutive_rollbacks_take_one_span_and_one_read() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn a_million_scattered_rollbacks_take_17_bytes_each_until_they_are_read_past() {
     let mut queue = queue_under(Pressure::Backlog);
     for number in 1..=MILLION {
@@ -146,6 +148,7 @@ fn a_million_scattered_rollbacks_take_17_bytes_each_until_they_are_read_past() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn rollbacks_do_not_pile_up_in_a_queue_whose_messages_expire_unread() {
     for pressure in [Pressure::None, Pressure::Backlog] {
         let mut queue = queue_under(pressure);
@@ -160,6 +163,7 @@ fn rollbacks_do_not_pile_up_in_a_queue_whose_messages_expire_unread() {
 
 /// Each round rolls one message back, and expires three in an order that leaves the spans apart.
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn rollbacks_stay_bounded_if_messages_expire_with_gaps_or_out_of_order() {
     for (step, order) in [(2, [1, 2, 3]), (1, [2, 1, 3])] {
         let mut queue = queue_under(Pressure::Backlog);
@@ -213,6 +217,7 @@ fn removing_an_aborted_message_forgets_no_rollback() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn merged_rollbacks_return_their_memory() {
     let mut queue = queue_under(Pressure::Backlog);
     for number in 1..=100_000 {
@@ -229,6 +234,7 @@ fn merged_rollbacks_return_their_memory() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn rollbacks_are_freed_once_consumers_have_emptied_the_cache() {
     let mut queue = queue_under(Pressure::None);
     for number in 1..=100_000 {

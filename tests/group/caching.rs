@@ -73,6 +73,7 @@ fn consumers_that_have_come_only_once_do_not_poll() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn messages_for_the_next_poll_leave_the_fifo_half_to_batches() {
     let broker = filled(100 * MIB, 100);
     let mut host = Host::new(&broker);

@@ -105,6 +105,7 @@ fn a_message_that_has_to_stay_does_not_stop_the_evictions_at_other_queues() {
 
 /// Pins `POLLING_TICKS`.
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn consumers_that_poll_keep_a_page_until_they_stay_away() {
     let broker = tracker(10 * LIMIT, None);
     let mut host = Host::new(&broker);

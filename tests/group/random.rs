@@ -1,7 +1,7 @@
 //! Random calls of two groups against a simple model: the messages of each queue, and who has each body.
 
 use crate::broker::{KIB, tracker};
-use crate::common::{Random, rounds};
+use crate::common::{Random, rounds, sampled};
 use queuecore::cursor::{
     DeliveryStats, FETCH_STARTED, Fetch, MESSAGE_OVERHEAD_BYTES, Message, Options, Store, Wait,
 };
@@ -575,7 +575,7 @@ fn run(seed: u64, features: Features, bodies: &Bodies, broker: &Shared<Usage>) -
 
 fn run_seeds(features: Features) -> Coverage {
     let mut sum = Coverage::default();
-    for seed in 0..300 * rounds() {
+    for seed in 0..sampled(300) * rounds() {
         let (bodies, broker) = (Bodies::default(), tracker(200 * KIB, None));
         for coverage in run(seed, features, &bodies, &broker) {
             sum.reads_ahead += coverage.reads_ahead;
@@ -591,19 +591,19 @@ fn run_seeds(features: Features) -> Coverage {
 #[test]
 fn random_calls_agree_with_the_model() {
     let coverage = run_seeds(Features::default());
-    assert!(coverage.withdrawn_rows_read > 1000, "only {}", coverage.withdrawn_rows_read);
+    assert!(coverage.withdrawn_rows_read > sampled(1000), "only {}", coverage.withdrawn_rows_read);
 }
 
 #[test]
 fn random_calls_agree_with_the_model_while_queues_read_ahead() {
-    assert!(run_seeds(Features { reads_ahead: true, ..Features::default() }).reads_ahead > 1000);
+    assert!(run_seeds(Features { reads_ahead: true, ..Features::default() }).reads_ahead > sampled(1000));
 }
 
 #[test]
 fn queues_get_their_turns_in_order_and_within_the_read_limit() {
     for reads_ahead in [false, true] {
         let coverage = run_seeds(Features { reads_ahead, limits_reads: true, ..Features::default() });
-        assert!(coverage.turns > 1000, "only {} turns", coverage.turns);
+        assert!(coverage.turns > sampled(1000), "only {} turns", coverage.turns);
     }
 }
 
@@ -616,7 +616,7 @@ fn released_messages_come_back_in_order_and_with_their_redelivery_counts() {
             releases_bodies: true,
             ..Features::default()
         });
-        assert!(coverage.returned_without_body > 1000, "only {}", coverage.returned_without_body);
+        assert!(coverage.returned_without_body > sampled(1000), "only {}", coverage.returned_without_body);
     }
 }
 
@@ -632,6 +632,6 @@ fn random_calls_agree_with_the_model_with_weighted_and_mixed_quotas() {
             calls_sent,
             policies,
         });
-        assert!(coverage.turns > 1000, "only {} turns", coverage.turns);
+        assert!(coverage.turns > sampled(1000), "only {} turns", coverage.turns);
     }
 }

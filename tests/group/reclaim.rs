@@ -47,6 +47,7 @@ fn bodies_are_kept_for_redelivery_until_the_percentage_is_reached() {
 
 /// `SWEEP_TICKS` and `MAX_RELEASES_PER_TICK`
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn a_million_kept_bodies_do_not_pause_a_tick() {
     let (broker, mut host) = reclaiming(4096 * MIB);
     let queues = [10_000, 990_000].map(|messages| add_hung(&mut host, messages));

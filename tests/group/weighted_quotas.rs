@@ -177,6 +177,7 @@ fn a_queue_that_is_idle_between_polls_does_not_keep_its_cache_from_a_producer() 
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn a_sleeping_group_is_woken_for_a_cache_that_exceeds_only_its_weighted_quota() {
     let broker = filled(LIMIT, 72);
     let mut busy_host = weighted(&broker);

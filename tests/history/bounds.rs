@@ -52,6 +52,7 @@ fn remembers(history: &History, mut numbers: Range<u128>, now: i64) -> bool {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn retries_while_the_store_is_down_leave_nothing() {
     let mut history = history(300 * SECOND, 1000);
     for now in 0..3_000_000 {
@@ -73,6 +74,7 @@ fn the_limit_holds_behind_a_backlog() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn inserts_free_what_clear_has_left() {
     let mut history = history(10, 0);
     remember(&mut history, 0..2_000_000, 0);
@@ -139,6 +141,7 @@ fn bursts_allocate_nothing_and_their_memory_goes_when_they_end() {
 
 #[test]
 #[cfg_attr(portable, ignore = "only on Linux does the heap map its blocks")]
+#[cfg_attr(sample, ignore = "large scale")]
 fn histories_that_grow_together_need_few_mappings() {
     let mappings = || std::fs::read_to_string("/proc/self/maps").unwrap().lines().count();
     let before = mappings();

@@ -139,6 +139,7 @@ fn iteration_visits_each_message_once_valkey_2257() {
 /// The bytes are checked for 10 million entries in `history.rs`; this checks what the process keeps.
 #[test]
 #[cfg_attr(portable, ignore = "only on Linux does the heap map its blocks")]
+#[cfg_attr(sample, ignore = "large scale")]
 fn drained_memory_goes_back_to_the_system_nats_server_4397_8485() {
     fn resident() -> u64 {
         let pages = std::fs::read_to_string("/proc/self/statm").unwrap();

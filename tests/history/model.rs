@@ -7,7 +7,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-use common::{Random, rounds, unless_miri};
+use common::{Random, rounds, sampled, unless_miri};
 use queuecore::history::{Entry, History, NO_TIME, Options, Position, Presence};
 use queuecore::{Error, Heap, HostAllocator};
 use std::alloc::Layout;
@@ -543,12 +543,13 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
 fn small() {
     let plan =
         Plan { steps: unless_miri(20_000, 1_000), keys: 200, live: 20, window: 500, tick: 4, is_wild: false };
-    let seeds = unless_miri(20, 1);
+    let seeds = unless_miri(sampled(20), 1);
     run_all(seeds, plan);
     run_all(seeds, Plan { is_wild: true, ..plan });
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn medium() {
     let plan = Plan { steps: 300_000, keys: 40_000, live: 1000, window: 50_000, tick: 2, is_wild: false };
     run_all(2, plan);
@@ -556,6 +557,7 @@ fn medium() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn large() {
     let plan =
         Plan { steps: 1_500_000, keys: 1 << 40, live: 5000, window: 1_000_000, tick: 2, is_wild: false };
@@ -563,6 +565,7 @@ fn large() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn many_stuck_messages() {
     let plan = Plan { steps: 300_000, keys: 40_000, live: 10_000, window: 300, tick: 3, is_wild: false };
     run_all(1, plan);
@@ -571,6 +574,7 @@ fn many_stuck_messages() {
 
 /// Every call from an empty history to 10 million entries and back.
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn no_call_moves_many_entries() {
     const ENTRIES: i64 = 10_000_000;
     let mut history = <History as Subject>::new(ENTRIES);
@@ -591,6 +595,7 @@ fn no_call_moves_many_entries() {
 
 /// One message in a thousand is never acknowledged.
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn stuck_messages_take_little_memory() {
     const WINDOW: u64 = 20_000;
     let mut history = <History as Subject>::new(WINDOW as i64);
@@ -637,7 +642,7 @@ fn refusing_history(window: i64) -> History {
 /// Refuses every allocation in turn. The call that needed it changes nothing, and the next one works.
 #[test]
 fn a_full_heap_changes_nothing() {
-    for refused in 0..300 {
+    for refused in 0..sampled(300) {
         UNTIL_REFUSED.set(u64::MAX);
         let mut history = refusing_history(3000);
         UNTIL_REFUSED.set(refused);

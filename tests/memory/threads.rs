@@ -5,7 +5,7 @@
 mod common;
 
 use allocator_api2::vec::Vec as HeapVec;
-use common::{Random, rounds};
+use common::{Random, rounds, sampled};
 use queuecore::Heap;
 use std::sync::Mutex;
 
@@ -16,7 +16,7 @@ fn blocks_keep_their_contents() {
     let slots: Vec<_> = (0..120).map(|_| Mutex::new((0, HeapVec::new_in(heap.clone())))).collect();
     let replace_blocks = |seed| {
         let mut random = Random::new(seed);
-        for _ in 0..2000 * rounds() {
+        for _ in 0..sampled(2000) * rounds() {
             let size = if random.one_in(1000) { 2 << 20 } else { random.below(36_000) as usize };
             let (byte, mut block) = (1 + random.below(255) as u8, HeapVec::new_in(heap.clone()));
             block.resize(size, byte);

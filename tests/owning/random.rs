@@ -1,6 +1,6 @@
 //! Seeded calls against a simple model, with stores and allocations that fail.
 
-use crate::common::{Random, rounds, unless_miri};
+use crate::common::{Random, rounds, sampled, unless_miri};
 use crate::host::{DiskError, Group, Journal, Lives, MESSAGE_BYTES, Page, Read, tracker};
 use queuecore::owning::{MESSAGE_OVERHEAD_BYTES, PullError, QueueId, QueueOptions, Settled, Write};
 use queuecore::{Error, Heap, HostAllocator, cursor};
@@ -322,7 +322,7 @@ impl Run {
 fn no_order_of_calls_loses_a_message_or_leaks_a_body() {
     let mut errors = Vec::new();
     let mut has_read_ahead = false;
-    for seed in 0..unless_miri(200, 2) * rounds() {
+    for seed in 0..unless_miri(sampled(200), 2) * rounds() {
         FAILURES.set(Random::new(!seed));
         // SAFETY: any thread may call both functions at any time.
         let heap = retry(|| unsafe {

@@ -31,6 +31,7 @@ fn request(usage: &Shared<Usage>, bytes: u64) -> impl Fn() -> bool + use<> {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn one_decrease_serves_many_requests_in_order() {
     let usage = tracker(100_000, None);
     usage.increase(100_000).unwrap();

@@ -1,5 +1,6 @@
 //! What people who run brokers ran into with memory counters. The names in brackets say where.
 
+use super::common::sampled;
 use super::tracker;
 use queuecore::usage::Usage;
 use queuecore::{Error, Shared};
@@ -73,7 +74,7 @@ fn no_wake_up_is_lost() {
     thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
-                for _ in 0..100_000 {
+                for _ in 0..sampled(100_000) {
                     usage.reserve(1, None).unwrap();
                     usage.decrease(1).unwrap();
                 }

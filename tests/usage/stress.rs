@@ -1,6 +1,6 @@
 //! Threads mix all calls of trackers and cursors. Then the sums must be right, and everything must drain.
 
-use super::common::{Random, rounds, unless_miri};
+use super::common::{Random, rounds, sampled, unless_miri};
 use super::{join, tracker, wait_until};
 use queuecore::cursor::{Cursor, DeferReady, FETCH_STARTED, Fetch, Message, Options, Pull, Store};
 use queuecore::usage::Usage;
@@ -284,7 +284,7 @@ fn check_sums(levels: &[Arc<Level>], queues: &[Queue]) {
 
 #[test]
 fn the_sums_are_right_and_everything_drains() {
-    for seed in 0..unless_miri(20, 2) * rounds() {
+    for seed in 0..unless_miri(sampled(20), 2) * rounds() {
         println!("seed {seed}");
         let broker = Level::new(None);
         let group = Level::new(Some(&broker));

@@ -1,6 +1,7 @@
 //! The list against two sorted sets, and its memory.
 
 use super::*;
+use crate::random::sampled;
 use std::collections::BTreeSet;
 
 fn message(sequence: u64) -> Message {
@@ -13,12 +14,12 @@ fn does_what_two_sorted_sets_do() {
     let (mut cached, mut held) = (BTreeSet::new(), BTreeSet::new());
     // The last item that was pushed, and a gap before it that pages fill.
     let (mut last, mut gap) = (0, 0..0);
-    for step in 0..400_000 {
+    for step in 0..sampled(400_000) {
         random = random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
         let number = random >> 33;
         // An item near a random one, or 0.
         let pick = |set: &BTreeSet<u64>| set.range(number % (last + 1)..).next().copied().unwrap_or(0);
-        let is_growing = step / 20_000 % 2 == 0;
+        let is_growing = step / sampled(20_000) % 2 == 0;
         match (random >> 20) % 1_000 {
             0 => {
                 let at = number % (last + 1);

@@ -6,7 +6,7 @@ use super::*;
 use crate::ffi::object::create;
 use crate::ffi::usage::*;
 use crate::memory::Heap;
-use crate::random::{Random, rounds, unless_miri};
+use crate::random::{Random, rounds, sampled, unless_miri};
 use crate::sync::{AtomicI64, AtomicPtr, Ordering::*, PLAYED};
 use crate::usage::Options;
 use std::cell::UnsafeCell;
@@ -62,7 +62,7 @@ fn chain(limits: &[i64]) -> Vec<Level> {
 #[test]
 fn no_level_misses_a_change_or_its_limit_at_any_depth() {
     let (mut sharded, mut exact, mut full) = (0, 0, 0);
-    for seed in 0..unless_miri(60 * rounds(), 6) {
+    for seed in 0..unless_miri(sampled(60).max(6) * rounds(), 6) {
         let mut random = Random::new(seed);
         let limits: Vec<i64> = (0..=seed % 6).map(|_| 50_000_000 + random.below(50_000_000) as i64).collect();
         let levels = chain(&limits);
@@ -104,7 +104,7 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
             full += u64::from(is_full);
         }
     }
-    assert!(sharded.min(exact).min(full) > unless_miri(10_000, 0), "{sharded}, {exact}, {full}");
+    assert!(sharded.min(exact).min(full) > unless_miri(sampled(10_000), 0), "{sharded}, {exact}, {full}");
 }
 
 #[test]

@@ -177,6 +177,7 @@ fn assert_as_good_as_the_model(never_freed: u64, flows: &[Flow], has_timer: bool
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn a_full_tracker_serves_large_requests() {
     for (pause, batch) in [(1, 1), (10, 1), (50, 1), (1000, 100), (5000, 100)] {
         for (bytes, has_timer) in [(256 * KIB, true), (4 * MIB, false), (8 * MIB, true)] {
@@ -187,6 +188,7 @@ fn a_full_tracker_serves_large_requests() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn memory_that_is_never_freed_stops_nobody_else() {
     for has_timer in [false, true] {
         for (never_freed, bytes) in [(40 * MIB, 30 * MIB), (62 * MIB, 3 * MIB), (LIMIT - MIB / 2, MIB)] {

@@ -4,7 +4,7 @@ use super::counter::Wakeups;
 use super::waiting::keys::{Keys, NO_NEED};
 use super::waiting::treap::{Node, Treap};
 use super::*;
-use crate::random::{rounds, unless_miri};
+use crate::random::{rounds, sampled, unless_miri};
 use crate::sync::{AtomicI64, Mutex, PLAYED};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ impl Random {
 
 #[test]
 fn one_thread_gets_what_arithmetic_says() {
-    for seed in 0..300 * rounds() {
+    for seed in 0..sampled(300) * rounds() {
         let mut random = Random(seed);
         let mut limit = random.of(&[10, 99, 1000, 100_000, 1 << 20, 1 << 40]);
         let usage = tracker(limit, None);
@@ -83,7 +83,7 @@ fn one_thread_gets_what_arithmetic_says() {
 /// Reservations only: no limit is exceeded at any moment, and every wait ends.
 #[test]
 fn many_threads_reserve_on_two_levels() {
-    for seed in 0..30 * rounds() {
+    for seed in 0..sampled(30) * rounds() {
         let limit = [1 << 10, 1 << 20, 1 << 30][seed as usize % 3];
         let parent = tracker(limit, None);
         let children: Vec<_> = (0..3).map(|_| tracker(limit / 2, Some(&parent))).collect();
@@ -154,7 +154,7 @@ fn many_threads_reserve_on_two_levels() {
 /// Everything at once, with listeners that see a chain of values up to the final one.
 #[test]
 fn many_threads_count_while_others_listen() {
-    for seed in 0..unless_miri(30, 2) * rounds() {
+    for seed in 0..unless_miri(sampled(30), 2) * rounds() {
         let limit = [100, 1 << 20][seed as usize % 2];
         let parent = tracker(limit, None);
         let child = tracker(limit / 2, Some(&parent));
@@ -202,7 +202,7 @@ fn many_threads_count_while_others_listen() {
 #[test]
 fn credit_changes_no_answer() {
     let (mut steps, mut on_credit) = (0, 0);
-    for seed in 0..40 * rounds() {
+    for seed in 0..sampled(40).max(4) * rounds() {
         let mut random = Random(seed);
         let limit = random.of(&[1_000_003, 64 << 20, 1 << 40]);
         let usage = tracker(limit, None);
@@ -246,7 +246,7 @@ fn credit_changes_no_answer() {
 
 #[test]
 fn the_tree_finds_what_a_scan_finds() {
-    for seed in 0..20 * rounds() {
+    for seed in 0..sampled(20) * rounds() {
         let (mut random, mut tree, mut model) = (Random(seed), Treap::EMPTY, BTreeMap::new());
         for _ in 0..5000 {
             let ticket = random.below(300) as u64;
