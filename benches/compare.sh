@@ -23,7 +23,7 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
                  with 20 million keys; with --quick, 1 million
   tracker        instructions of the demo's message on one thread, through the shared library. Fails above the budget
   tracker-times  throughput of that message on 1, 2 and 8 threads, in 101 alternating rounds; with --quick, 3
-  usage-times    throughput of a half-full tracker in Rust, in 31 alternating rounds; with --quick, 3
+  usage-times    another name for tracker-times
 END
     exit 2
 }
@@ -140,24 +140,6 @@ compare_tracker_times() {
     done
 }
 
-time_tracker() { cargo bench --locked --quiet --bench usage -- --tracker-only; }
-
-# This benchmark is in Rust, so it is compiled with the commit's sources.
-compare_trackers() {
-    local sources round today rounds=$((${#quick[@]} ? 3 : 31))
-    sources=$(sources_of "$commit")
-    cp -p benches/usage/*.rs "$sources/benches/usage"
-    echo "today's throughput divided by that of $commit: median and range of $rounds rounds"
-    for ((round = 0; round < rounds; ++round)); do
-        today=$(time_tracker)
-        (cd "$sources" && CARGO_TARGET_DIR=$PWD/target CARGO_BUILD_BUILD_DIR=$PWD/target time_tracker) |
-            paste <(echo "$today") - | awk '{ print $1, $2 / $4, $2 }'
-    done | sort -k1,1n -k2,2g | awk -v rounds="$rounds" '
-        NR % rounds == 1 { least = $2 }
-        NR % rounds == (rounds + 1) / 2 { median = $2; today = $3 }
-        NR % rounds == 0 { printf "%d threads: %.2f (%.2f to %.2f), %.0f million a second\n", $1, median, least, $2, today }'
-}
-
 if [[ $what == full-broker || $what == reclaim ]] && ! git cat-file -e "$commit:examples/broker/window.hpp" 2>/dev/null; then
     echo "$what requires a commit from 0.2.9 on." >&2 && exit 2
 fi
@@ -218,9 +200,8 @@ case $what in
         compare count_instructions
         check_tracker_budget
         ;;
-    tracker-times)
+    tracker-times | usage-times)
         build_both benches/usage/message_rate.cpp -O3 -DNDEBUG -DQUEUECORE_NO_PLT -pthread
         compare_tracker_times
         ;;
-    usage-times) compare_trackers ;;
 esac

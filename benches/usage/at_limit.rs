@@ -37,7 +37,7 @@ pub fn wait<E: Engine>(engine: &E, bytes: i64) {
 }
 
 pub fn at_limit<E: Engine>(producers: usize, take: fn(&E, i64)) -> AtLimit {
-    let engine = E::new(LIMIT, None);
+    let engine = E::new(LIMIT);
     let rings: Vec<_> = (0..producers).map(|_| Ring::new()).collect();
     let (stop, running, messages) = (AtomicBool::new(false), AtomicUsize::new(producers), AtomicU64::new(0));
     let (seconds, switches, mut waits, overshoot) = thread::scope(|scope| {

@@ -1,17 +1,14 @@
-//! `cargo bench --bench usage`: the tracker against one atomic number per level, a lock, and a sharded sum.
+//! `cargo bench --bench usage`: the tracker against an atomic counter, while threads block at the limit.
 //!
 //! The engines take turns in one process, and all figures are medians. Writes `target/bench/usage.json`.
 #![allow(missing_docs, clippy::disallowed_types, clippy::expect_used)]
 
 mod at_limit;
-mod c_calls;
 mod engines;
-mod half_full;
 mod thread_counts;
 
 use at_limit::{AtLimit, LARGEST, at_limit, reserve, wait};
-use engines::{Atomic, Lock, Sharded, Tracker};
-use half_full::{beside_sleepers, half_full};
+use engines::{Atomic, Tracker};
 use std::fmt::Write;
 use std::sync::Arc;
 use thread_counts::thread_counts;
@@ -20,47 +17,7 @@ use thread_counts::thread_counts;
 type Row = (String, f64, &'static str);
 
 fn main() {
-    let counts = thread_counts(&[1, 2, 8]);
-    // For benches/compare.sh.
-    if std::env::args().any(|argument| argument == "--tracker-only") {
-        return counts
-            .into_iter()
-            .for_each(|threads| println!("{threads} {}", half_full::<Tracker>(threads)));
-    }
-    let mut rows = Vec::new();
-    println!(
-        "half full: millions of messages per second\n{:>9} {:>10} {:>8} {:>8} {:>8}",
-        "threads", "queuecore", "atomic", "lock", "sharded"
-    );
-    for threads in counts {
-        let run = || {
-            let atomic = half_full::<Arc<Atomic>>(threads);
-            let tracker = half_full::<Tracker>(threads);
-            [
-                tracker,
-                atomic,
-                tracker / atomic,
-                half_full::<Arc<Lock>>(threads),
-                half_full::<Arc<Sharded>>(threads),
-            ]
-        };
-        let [tracker, atomic, ratio, lock, sharded] = medians(7, run);
-        println!(
-            "{threads:>9} {tracker:>10.1} {atomic:>8.1} {lock:>8.1} {sharded:>8.1}   {ratio:.2} times the atomic"
-        );
-        rows.push((format!("half_full_{threads}t"), ratio, "times one atomic per level"));
-    }
-
-    for producers in thread_counts(&[16]) {
-        rows.extend(compare_at_limit(producers));
-    }
-
-    let [cost] = medians(3, || [beside_sleepers(5000) / beside_sleepers(0)]);
-    rows.push(("sleepers_5000_cost".to_owned(), cost, "times the cost without sleeping threads"));
-    let [c_call] = medians(15, || [c_calls::c_call()]);
-    rows.push(("c_call_vs_std_atomic".to_owned(), c_call, "times one atomic addition per level"));
-    rows.push(("unused_tracker_bytes".to_owned(), c_calls::unused_tracker_bytes(), "bytes"));
-
+    let rows: Vec<_> = thread_counts(&[16]).into_iter().flat_map(compare_at_limit).collect();
     println!();
     rows.iter().for_each(|(name, value, unit)| println!("{name:<30} {value:>8.2}  {unit}"));
     write(&rows);
@@ -112,10 +69,6 @@ fn write(rows: &[Row]) {
     let target = std::env::var("CARGO_TARGET_DIR").unwrap_or_else(|_| "target".to_owned());
     std::fs::create_dir_all(format!("{target}/bench")).expect("a folder");
     std::fs::write(format!("{target}/bench/usage.json"), json + "\n]}\n").expect("a file");
-}
-
-fn medians<const N: usize>(count: usize, run: impl Fn() -> [f64; N]) -> [f64; N] {
-    medians_of((0..count).map(|_| run()).collect())
 }
 
 fn medians_of<const N: usize>(runs: Vec<[f64; N]>) -> [f64; N] {
