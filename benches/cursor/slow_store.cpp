@@ -8,6 +8,7 @@
 #include <queuecore/owning.hpp>
 
 #include <cstdio>
+#include <deque>
 #include <future>
 
 using example::EventLoop;
@@ -30,14 +31,7 @@ struct Disk {
     // Only the worker calls it.
     Rows select(std::uint64_t first, std::size_t max_messages) {
         std::this_thread::sleep_for(load.delay);
-        std::vector<qc_message> messages(max_messages);
-        messages.resize(sqlite.fetch(first, load.messages, max_messages, UINT64_MAX, messages.data()));
-        Rows rows;
-        for (const qc_message& message : messages) {
-            rows.emplace_back(reinterpret_cast<const char*>(message.user), body_bytes);
-            sqlite.discard(message);
-        }
-        return rows;
+        return sqlite.read(first, load.messages, max_messages);
     }
 
     void read(queuecore::owning::Page<std::string>& request) {
