@@ -9,6 +9,7 @@
 //
 // patterns.hpp has the other ways in which the broker uses the map. The maps take turns, and the results
 // are medians.
+#include "../../cpp-example/median.hpp"
 #include "patterns.hpp"
 
 #include <array>
@@ -28,11 +29,6 @@ void other_work() {
         state = state * 6364136223846793005U + 1442695040888963407U;
         ++lines[state >> 44U][0];
     }
-}
-
-double median(std::vector<double> values) {
-    std::sort(values.begin(), values.end());
-    return values[values.size() / 2];
 }
 
 // What two readings of the clock in a row are apart.

@@ -8,6 +8,7 @@
 //
 // All maps take turns in one process, and the results are medians of several rounds. The last line of each size
 // is not a map, but what a single cache miss costs.
+#include "../../cpp-example/median.hpp"
 #include "engines.hpp"
 
 #include <array>
@@ -58,11 +59,6 @@ void finish() {
 #if defined(__x86_64__)
     _mm_lfence();
 #endif
-}
-
-double median(std::vector<double> values) {
-    std::sort(values.begin(), values.end());
-    return values[values.size() / 2];
 }
 
 struct Calibration {
