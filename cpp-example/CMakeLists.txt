@@ -23,4 +23,6 @@ set_source_files_properties(${others} PROPERTIES COMPILE_OPTIONS -O0)
 
 add_executable(queuecore-demo ${others} ${measured})
 target_compile_options(queuecore-demo PRIVATE -Wall -Wextra)
-target_link_libraries(queuecore-demo PRIVATE queuecore::queuecore SQLite::SQLite3 CLI11::CLI11 nlohmann_json::nlohmann_json)
+# SQLite's variables work in every CMake version, whereas its imported target has been renamed.
+target_include_directories(queuecore-demo SYSTEM PRIVATE ${SQLite3_INCLUDE_DIRS})
+target_link_libraries(queuecore-demo PRIVATE queuecore::queuecore ${SQLite3_LIBRARIES} CLI11::CLI11 nlohmann_json::nlohmann_json)
