@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""run.py CPP_PROGRAM RUST_PROGRAM THREADS_PROGRAM: the cost of the owning group, against a host that allocates and frees each body by hand,
+"""run.py HOSTS_PROGRAM THREADS_PROGRAM: the cost of the owning group, against a host that allocates and frees each body by hand,
 and that of a shared group, against a loop on one thread."""
 
 import re
@@ -51,15 +51,15 @@ def print_pauses(program: str, messages: int) -> None:
 
 
 def main() -> None:
-    for language, program in zip(("C++", "Rust"), sys.argv[1:]):
-        for messages in SIZES:
-            print(f"{language}, {messages:,} messages")
-            print_instructions(program, ENGINES, LOADS, messages)
-            print_pauses(program, messages)
+    hosts, threads = sys.argv[1:]
+    for messages in SIZES:
+        print(f"An owning group, {messages:,} messages")
+        print_instructions(hosts, ENGINES, LOADS, messages)
+        print_pauses(hosts, messages)
     for messages in SIZES:
         print(f"A shared group, {messages:,} messages")
-        print_instructions(sys.argv[3], ("loop", "shared"), SHARED_LOADS, messages)
-    subprocess.run([sys.argv[3]], check=True)
+        print_instructions(threads, ("loop", "shared"), SHARED_LOADS, messages)
+    subprocess.run([threads], check=True)
 
 
 if __name__ == "__main__":
