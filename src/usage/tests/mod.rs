@@ -5,6 +5,8 @@
 #[cfg(not(loom))]
 mod abandoned;
 #[cfg(not(loom))]
+mod costs;
+#[cfg(not(loom))]
 mod fairness;
 #[cfg(not(loom))]
 mod lifecycle;
