@@ -23,6 +23,9 @@ public final class BrokerBench {
     /** Far from the limit, so many messages of a producer are on their way. */
     private static final int WINDOW = 1000;
     private static final int STEP = 100;
+    private static final int QUEUE_MESSAGE_BYTES = 10 << 10;
+    /** ActiveMQ's default memory limit with a heap of 1 GiB. */
+    private static final long DEFAULT_LIMIT = 717L << 20;
     private static final long MEASURED_MILLIS = 2000;
     /** The time for the load to get going after a pause, or for consumers to get the last messages before one. */
     private static final long SETTLING_MILLIS = 200;
@@ -64,7 +67,7 @@ public final class BrokerBench {
                         window.acquire(STEP);
                     }
                     BytesMessage message = session.createBytesMessage();
-                    message.writeBytes(new byte[isQueue ? QueueCounterBench.MESSAGE_BYTES : 1024]);
+                    message.writeBytes(new byte[isQueue ? QUEUE_MESSAGE_BYTES : 1024]);
                     producer.send(message);
                 }
             } catch (JMSException | InterruptedException e) {
@@ -86,6 +89,13 @@ public final class BrokerBench {
     private void resume() throws InterruptedException {
         gate.countDown();
         Thread.sleep(SETTLING_MILLIS);
+    }
+
+    private void printRate() throws InterruptedException {
+        long before = received.sum();
+        long start = System.nanoTime();
+        Thread.sleep(MEASURED_MILLIS);
+        System.out.println("result " + (received.sum() - before) * 1e9 / (System.nanoTime() - start));
     }
 
     /**
@@ -117,7 +127,7 @@ public final class BrokerBench {
             broker.getDestinationPolicy().setDefaultEntry(policy);
         }
         broker.setUseJmx(false);
-        broker.getSystemUsage().getMemoryUsage().setLimit(isAtLimit ? 4 << 20 : isQueue ? QueueCounterBench.LIMIT : 1 << 30);
+        broker.getSystemUsage().getMemoryUsage().setLimit(isAtLimit ? 4 << 20 : isQueue ? DEFAULT_LIMIT : 1 << 30);
         broker.start();
         BrokerBench bench = new BrokerBench(isAtLimit, isQueue);
         bench.startProducer("first");
@@ -130,7 +140,7 @@ public final class BrokerBench {
         System.out.println("warm");
         while (System.in.read() >= 0) {
             bench.resume();
-            SharedWrites.printResult(broker.getSystemUsage().getMemoryUsage(), bench.received, MEASURED_MILLIS);
+            bench.printRate();
             bench.pause();
             System.out.println("idle");
         }

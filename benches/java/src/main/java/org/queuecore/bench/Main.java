@@ -1,12 +1,12 @@
 package org.queuecore.bench;
 
-import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import org.queuecore.bench.Row.Unit;
 
 /** Compares ActiveMQ as it is, with the {@code AtomicLong} of its pull request, and with the agent. */
@@ -15,18 +15,14 @@ public final class Main {
     private final Engine pullRequest;
     private final Engine dividingOnce;
     private final Engine agent;
-    private final Engine countingAgent;
     private final Engine tracker;
     private final List<Row> rows = new ArrayList<>();
 
-    private Main(String agentJar, String trackerJar, String atomicClasses) throws IOException {
+    private Main(String agentJar, String trackerJar, String atomicClasses) {
         pullRequest = new Engine("pull request", atomicClasses);
         dividingOnce = new Engine("dividing once", atomicClasses, "-DdividesOnce=true");
         agent = new Engine("agent", "", "-javaagent:" + agentJar);
         tracker = new Engine("UsageTracker", trackerJar);
-        Path countingClasses = Path.of(atomicClasses).resolveSibling("counting");
-        SharedWrites.writeCountingTracker(agentJar, countingClasses);
-        countingAgent = new Engine("agent", countingClasses.toString(), "-javaagent:" + agentJar);
     }
 
     /** Arguments: the agent's jar, the tracker's jar, the folder with the atomic {@code MemoryUsage}, the file for the results. */
@@ -34,17 +30,27 @@ public final class Main {
         Main main = new Main(args[0], args[1], args[2]);
         main.addCounters();
         main.addBrokers();
+        List<Row> selected = main.select(System.getProperty("rows", ""));
         System.out.println("Java " + Runtime.version());
-        Pattern wanted = Pattern.compile(System.getProperty("rows", ""));
         List<String> results = new ArrayList<>();
-        for (Row row : main.rows) {
-            if (wanted.matcher(row.name).find()) {
-                results.addAll(row.run());
-            }
+        for (Row row : selected) {
+            results.addAll(row.run());
         }
         Path file = Path.of(args[3]);
         Files.createDirectories(file.toAbsolutePath().getParent());
         Files.writeString(file, "{\"rows\": [\n" + String.join(",\n", results) + "\n]}\n");
+    }
+
+    /** Returns the rows whose names contain a match of {@code regex}. Exits with an error if there are none. */
+    private List<Row> select(String regex) {
+        Pattern wanted = Pattern.compile(regex);
+        List<Row> selected = rows.stream().filter(row -> wanted.matcher(row.name).find()).collect(Collectors.toList());
+        if (selected.isEmpty()) {
+            String names = rows.stream().map(row -> row.name).collect(Collectors.joining(", "));
+            System.err.println("ROWS is \"" + regex + "\", which matches none of the rows: " + names);
+            System.exit(2);
+        }
+        return selected;
     }
 
     private void addCounters() {
@@ -52,20 +58,13 @@ public final class Main {
         Engine[] released = release.isEmpty() ? new Engine[0] : new Engine[] {new Engine("release", "", "-javaagent:" + release)};
         for (int threads : threadCounts(1, 2, 8)) {
             add("jmh_half", "half", threads, Unit.MILLIONS).with(CounterBench.class, pullRequest, dividingOnce, unchanged, agent)
-                    .with(TrackerBench.class, tracker).with(FloorBench.class, new Engine("additions alone", ""))
-                    .with(CounterBench.class, released);
+                    .with(TrackerBench.class, tracker).with(CounterBench.class, released);
         }
         for (String usage : List.of("limit", "waited", "listener")) {
             for (int threads : threadCounts(1)) {
                 add("jmh_" + usage, usage, threads, Unit.MILLIONS).with(CounterBench.class, pullRequest, agent)
                         .with(CounterBench.class, released);
             }
-        }
-        for (int threads : threadCounts(2)) {
-            for (String queues : List.of("16", "160")) {
-                add("counters_" + queues + "_queues", queues, threads, Unit.MILLIONS).with(QueueCounterBench.class, pullRequest, agent);
-            }
-            add("shared_writes_counters", "16", threads, Unit.PERCENT).with(QueueCounterBench.class, countingAgent);
         }
     }
 
@@ -80,12 +79,8 @@ public final class Main {
         for (int producers : threadCounts(8)) {
             add("broker_queue", "queue", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, pullRequest, agent);
             add("broker_same_engine", "topic", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, unchanged);
-            add("shared_writes_broker", "queue", producers, Unit.PERCENT).with(BrokerBench.class, countingAgent);
             add("uncached_queue", "queue", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, uncached);
             add("uncached_synced", "synced", producers, Unit.THOUSANDS).with(BrokerBench.class, unchanged, uncached);
-        }
-        for (int producers : threadCounts(600)) {
-            add("parks_topic", "topic", producers, Unit.PARKS).with(ParkBench.class, unchanged, agent);
         }
     }
 

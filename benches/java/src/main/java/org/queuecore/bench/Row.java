@@ -10,8 +10,7 @@ import java.util.Locale;
 final class Row {
     /** The unit of a benchmark's result, with the label and scale used to print it. */
     enum Unit {
-        MILLIONS("million messages/s", 1e6), THOUSANDS("thousand messages/s", 1e3), PERCENT("percent", 1),
-        PARKS("parks per million messages", 1);
+        MILLIONS("million messages/s", 1e6), THOUSANDS("thousand messages/s", 1e3);
 
         private final String words;
         private final double divisor;
@@ -63,7 +62,7 @@ final class Row {
             double[] own = results[i];
             double[] ratios = new double[ROUNDS];
             Arrays.setAll(ratios, round -> own[round] / results[0][round]);
-            String ratio = i == 0 || unit == Unit.PARKS ? "" : spread(ratios) + " times " + engines.get(0).name;
+            String ratio = i == 0 ? "" : spread(ratios) + " times " + engines.get(0).name;
             System.out.printf("  %-18s %-32s %s%n", engines.get(i).name, spread(own), ratio);
             objects.add(String.format(Locale.ROOT, "  {\"name\": \"%s\", \"engine\": \"%s\", \"value\": %.3f, \"unit\": \"%s\"}",
                     name, engines.get(i).name, sorted(own)[ROUNDS / 2], unit.words));
