@@ -7,40 +7,18 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.queuecore.activemq.Endpoint.drain;
 import static org.queuecore.activemq.Endpoint.fill;
 
-import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Collections;
 import java.util.Enumeration;
+import java.util.List;
 import org.apache.activemq.command.ActiveMQQueue;
-import org.junit.jupiter.api.AfterAll;
-import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.io.TempDir;
 
 /** Tests JMS browsers with {@code paging=consumers}. */
-@Timeout(300)
-class PagingBrowserIT {
-    private static BrokerProcess broker;
-
-    @TempDir
-    private Path folder;
-
-    @BeforeAll
-    static void launch() throws IOException {
-        broker = Mode.CONSUMERS.launch();
-    }
-
-    @AfterAll
-    static void end() {
-        broker.close();
-    }
-
-    @AfterEach
-    void stop() throws IOException {
-        broker.stop();
+class PagingBrowserIT extends PagingFixture {
+    static List<Mode> modes() {
+        return List.of(Mode.CONSUMERS);
     }
 
     /** Opens a browser that reads nothing, and returns once the broker has finished dispatching to it. */

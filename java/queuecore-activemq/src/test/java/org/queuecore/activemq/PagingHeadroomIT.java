@@ -7,49 +7,15 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.queuecore.activemq.Endpoint.drain;
 import static org.queuecore.activemq.Endpoint.fill;
 
-import java.io.IOException;
-import java.nio.file.Path;
-import org.junit.jupiter.api.AfterAll;
-import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.BeforeAll;
+import java.util.List;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests edge cases of the rules that are specific to {@code -Dqueuecore.paging=true}. */
-@Timeout(300)
-class PagingHeadroomIT {
-    private static BrokerProcess broker;
-
-    @TempDir
-    private Path folder;
-
-    @BeforeAll
-    static void launch() throws IOException {
-        broker = Mode.TRUE.launch();
-    }
-
-    @AfterAll
-    static void end() {
-        broker.close();
-    }
-
-    @AfterEach
-    void stop() throws IOException {
-        broker.stop();
-    }
-
-    private static void assertAtMost(int most, String figure) throws IOException {
-        int value = broker.number(figure);
-        assertTrue(value <= most, figure + " is " + value);
-    }
-
-    private void startWithBacklog(int messages, String... settings) throws Exception {
-        broker.start(folder, settings);
-        fill(broker, "WORK", messages);
-        broker.restart();
+class PagingHeadroomIT extends PagingFixture {
+    static List<Mode> modes() {
+        return List.of(Mode.TRUE);
     }
 
     @ParameterizedTest

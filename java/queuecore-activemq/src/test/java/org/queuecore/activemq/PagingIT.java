@@ -12,40 +12,23 @@ import static org.queuecore.activemq.Endpoint.fill;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import java.io.IOException;
-import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.apache.activemq.ActiveMQMessageProducer;
-import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestInfo;
-import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.io.TempDir;
-import org.junit.jupiter.params.AfterParameterizedClassInvocation;
-import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
-import org.junit.jupiter.params.Parameter;
-import org.junit.jupiter.params.ParameterizedClass;
-import org.junit.jupiter.params.provider.MethodSource;
 
 /**
  * Reproduces each stall described in docs/activemq.md. A stall must disappear in the paging modes that fix it, and
  * still occur in the other modes. {@code -Dfigures=true} prints the measured counts.
  */
-@Timeout(300)
-@ParameterizedClass(name = "paging={0}")
-@MethodSource("modes")
-class PagingIT {
+class PagingIT extends PagingFixture {
     private static final int STALL_MILLIS = 500;
-    private static BrokerProcess broker;
 
-    @Parameter
-    private Mode mode;
-    @TempDir
-    private Path folder;
     private String testName;
 
     /** Only the slow suite runs the modes in which stalls occur. The quick suite just checks the fixes. */
@@ -53,24 +36,9 @@ class PagingIT {
         return Mode.select(Mode.TRUE, Mode.values());
     }
 
-    @BeforeParameterizedClassInvocation
-    static void launch(Mode mode) throws IOException {
-        broker = mode.launch();
-    }
-
-    @AfterParameterizedClassInvocation
-    static void end() {
-        broker.close();
-    }
-
     @BeforeEach
     void rememberName(TestInfo test) {
         testName = test.getDisplayName();
-    }
-
-    @AfterEach
-    void stop() throws IOException {
-        broker.stop();
     }
 
     /**

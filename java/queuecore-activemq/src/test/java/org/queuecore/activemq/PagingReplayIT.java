@@ -6,56 +6,23 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import jakarta.jms.JMSException;
 import jakarta.jms.MessageProducer;
-import java.io.IOException;
-import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.FutureTask;
 import org.apache.activemq.command.ActiveMQBytesMessage;
-import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.io.TempDir;
-import org.junit.jupiter.params.AfterParameterizedClassInvocation;
-import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
-import org.junit.jupiter.params.Parameter;
-import org.junit.jupiter.params.ParameterizedClass;
-import org.junit.jupiter.params.provider.MethodSource;
 
 /**
  * Tests reads that return previously cached messages. Such reads occur when a transaction overtakes the asynchronous
  * writes of cached messages, and then causes the cache to be disabled.
  */
-@Timeout(300)
-@ParameterizedClass(name = "paging={0}")
-@MethodSource("modes")
-class PagingReplayIT {
+class PagingReplayIT extends PagingFixture {
     /** Enough producers to overflow ActiveMQ's duplicate audit, which remembers only 64. */
     private static final int MANY = 80;
-    private static BrokerProcess broker;
 
-    @Parameter
-    private Mode mode;
-    @TempDir
-    private Path folder;
     private int sent;
 
     static List<Mode> modes() {
         return Mode.select(Mode.TRUE, Mode.CONSUMERS, Mode.TRUE);
-    }
-
-    @BeforeParameterizedClassInvocation
-    static void launch(Mode mode) throws IOException {
-        broker = mode.launch();
-    }
-
-    @AfterParameterizedClassInvocation
-    static void end() {
-        broker.close();
-    }
-
-    @AfterEach
-    void stop() throws IOException {
-        broker.stop();
     }
 
     @Test

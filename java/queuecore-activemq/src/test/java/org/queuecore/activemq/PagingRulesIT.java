@@ -13,67 +13,20 @@ import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.XAConnection;
 import jakarta.jms.XASession;
-import java.io.IOException;
-import java.nio.file.Path;
 import java.util.List;
 import javax.transaction.xa.XAResource;
 import org.apache.activemq.ActiveMQMessageProducer;
 import org.apache.activemq.ActiveMQXAConnectionFactory;
 import org.apache.activemq.command.XATransactionId;
-import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.io.TempDir;
-import org.junit.jupiter.params.AfterParameterizedClassInvocation;
-import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
-import org.junit.jupiter.params.ParameterizedClass;
 import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.MethodSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests edge cases of both paging modes: the ActiveMQ behaviour that they must preserve, and their memory bounds. */
-@Timeout(300)
-@ParameterizedClass(name = "paging={0}")
-@MethodSource("modes")
-class PagingRulesIT {
-    private static BrokerProcess broker;
-
-    @TempDir
-    private Path folder;
-
-    PagingRulesIT(Mode mode) {
-        // JUnit requires a constructor parameter or field for the mode, although only launch() uses it.
-    }
-
+class PagingRulesIT extends PagingFixture {
     static List<Mode> modes() {
         return Mode.select(Mode.CONSUMERS, Mode.CONSUMERS, Mode.TRUE);
-    }
-
-    @BeforeParameterizedClassInvocation
-    static void launch(Mode mode) throws IOException {
-        broker = mode.launch();
-    }
-
-    @AfterParameterizedClassInvocation
-    static void end() {
-        broker.close();
-    }
-
-    @AfterEach
-    void stop() throws IOException {
-        broker.stop();
-    }
-
-    private static void assertAtMost(int most, String figure) throws IOException {
-        int value = broker.number(figure);
-        assertTrue(value <= most, figure + " is " + value);
-    }
-
-    private void startWithBacklog(int messages, String... settings) throws Exception {
-        broker.start(folder, settings);
-        fill(broker, "WORK", messages);
-        broker.restart();
     }
 
     @Test
