@@ -31,7 +31,7 @@
       <!-- Changes ActiveMQ's classes. -->
       <groupId>org.ow2.asm</groupId>
       <artifactId>asm-commons</artifactId>
-      <version>9.9.1</version>
+      <version>9.11.1</version>
     </dependency>
     <dependency>
       <groupId>org.apache.activemq</groupId>
