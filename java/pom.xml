@@ -28,6 +28,9 @@
   <properties>
     <!-- ActiveMQ 5.18 also runs on Java 11. -->
     <maven.compiler.release>11</maven.compiler.release>
+    <!-- Modules that run ActiveMQ 6 raise this to 17. -->
+    <minimum.jdk>11</minimum.jdk>
+    <minimum.jdk.message>JDK ${minimum.jdk} or later is required. Set JAVA_HOME to a newer JDK.</minimum.jdk.message>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The same sources give the same jars. -->
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
@@ -122,6 +125,33 @@
   </build>
 
   <profiles>
+    <profile>
+      <!-- Names the required JDK before the compiler can print hundreds of errors. -->
+      <id>before-jdk-17</id>
+      <activation><jdk>(,17)</jdk></activation>
+      <build>
+        <plugins>
+          <plugin>
+            <artifactId>maven-enforcer-plugin</artifactId>
+            <!-- The latest version requires Maven 3.9, which Debian 12 does not have. -->
+            <version>3.6.2</version>
+            <executions>
+              <execution>
+                <goals><goal>enforce</goal></goals>
+                <configuration>
+                  <rules>
+                    <requireJavaVersion>
+                      <version>${minimum.jdk}</version>
+                      <message>${minimum.jdk.message}</message>
+                    </requireJavaVersion>
+                  </rules>
+                </configuration>
+              </execution>
+            </executions>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
     <profile>
       <!-- What Maven Central requires besides the jars. -->
       <id>release</id>

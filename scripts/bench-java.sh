@@ -6,6 +6,7 @@
 # RELEASE_JAR is the agent of an earlier release: the rows jmh_* then show that too.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+scripts/require-jdk.sh 17 mvn javac "${JDK:+$JDK/bin/}java"
 target=${CARGO_TARGET_DIR:-$PWD/target}
 scripts/build-java.sh
 mvn --batch-mode --quiet -Dstyle.color=never -f benches/java/pom.xml package

@@ -4,6 +4,7 @@
 # The jars run on this processor, with this glibc or a later one. NATIVE_DIR names a folder of libraries to pack instead.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+scripts/require-jdk.sh 11 mvn
 target=${CARGO_TARGET_DIR:-$PWD/target}
 
 native=${NATIVE_DIR:-$target/java/native}

@@ -10,6 +10,7 @@
 #   PARTS=published PAGING=false scripts/check-activemq.sh    the counter alone; AGENT=0: no agent, to compare
 set -euo pipefail
 cd "$(dirname "$0")/.."
+scripts/require-jdk.sh 17 mvn
 module=$PWD/java/check-activemq
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 

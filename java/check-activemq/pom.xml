@@ -13,6 +13,7 @@
   <description>scripts/check-activemq.sh runs it</description>
 
   <properties>
+    <minimum.jdk>17</minimum.jdk>
     <!-- Empty for a run without the agent. -->
     <agent>-javaagent:${project.basedir}/../queuecore-activemq/target/queuecore-activemq-${project.version}.jar</agent>
     <paging>true</paging>
