@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# check-activemq.sh [PATTERN...]: the long checks of the agent, in both modes of paging. 55 minutes. PARTS selects among them:
+# check-activemq.sh [PATTERN...]: the long checks of the agent, in both modes of paging. About an hour. PARTS selects among them:
 #   published   ActiveMQ's own tests from Maven Central, or only the patterns. java/check-activemq/tests.txt runs in the first
 #               mode of PAGING, and cursor-tests.txt in each. Some of them listen on all interfaces, and one needs multicast.
 #   versions    our tests of paging, with brokers of other VERSIONS. 6.4.0+6.3.3 is the broker of 6.4.0 with the KahaDB of 6.3.3
+#   newest      the same tests with the newest ActiveMQ, on the newest installed JDK or the one in the directory JDK
 #   compare     the same scenarios with and without the agent, on 5.x and 6.x, beside idle queues at each of FILLS percent
 #   random      long random runs, each with an unchanged broker as a control
 # For example:
@@ -69,15 +70,20 @@ with_versions() {
 }
 
 (($# == 0)) || PARTS=published
-for part in ${PARTS:-published versions compare random}; do
+for part in ${PARTS:-published versions newest compare random}; do
     case $part in
     published) published "$@" ;;
     # Together they have each version of the classes in known-classes.properties.
     versions) with_versions '5.18.3 5.19.2 6.1.6 6.3.3 6.4.0+6.3.3' 'Paging*IT,DeliveryIT' ;;
+    newest)
+        source scripts/newest-jdk.sh
+        echo "Java $newest_version"
+        with_versions 6.4.1+6.3.3 'Paging*IT,DeliveryIT' "-Djvm=${newest:?set JDK to the directory of a JDK}/bin/java"
+        ;;
     compare) with_versions '5.18.3 6.3.3' 'ComparisonIT#pagingIsNoWorse' "-Dfills=${FILLS:-75,92,98,98.5,100}" ;;
     random) own_tests DeliveryIT "-Dseeds=${SEEDS:-2}" ;;
     *)
-        echo "PARTS has \"$part\"; there are published, versions, compare and random" >&2
+        echo "PARTS has \"$part\"; there are published, versions, newest, compare and random" >&2
         exit 2
         ;;
     esac

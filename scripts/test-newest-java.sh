@@ -7,26 +7,7 @@ first_with_virtual_threads=21
 # Since this version, a virtual thread can lose its carrier while it holds a monitor.
 first_with_unpinned_monitors=24
 
-# major_version FOLDER: prints nothing if that is no JDK.
-major_version() {
-    [[ ! -x $1/bin/java || ! -r $1/release ]] || sed -n 's/^JAVA_VERSION="\([0-9]*\).*/\1/p' "$1/release"
-}
-
-default=${JAVA_HOME:-$(dirname "$(dirname "$(realpath "$(command -v java)")")")}
-candidates=("$default" "$(dirname "$default")"/* /usr/lib/jvm/*)
-[[ -z ${JDK:-} ]] || candidates=("$JDK")
-newest='' newest_version=0
-for folder in "${candidates[@]}"; do
-    version=$(major_version "$folder")
-    if ((${version:-0} > newest_version)); then
-        newest=$folder newest_version=$version
-    fi
-done
-
-if [[ -n ${JDK:-} && -z $newest ]]; then
-    echo "JDK is \"$JDK\", which is not the folder of a JDK" >&2
-    exit 2
-fi
+source scripts/newest-jdk.sh
 if ((newest_version < first_with_virtual_threads)); then
     echo "SKIPPED: the tracker's tests with virtual threads. Found no Java $first_with_virtual_threads or later; set JDK to its folder"
     exit 0
