@@ -16,7 +16,7 @@ if command -v actionlint >/dev/null; then
 else
     echo "SKIPPED: the workflows, since actionlint is not installed"
 fi
-echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,mutants,scripts,seeded_groups}/*.py
+echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,mutants,scripts}/*.py
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" benches/owning/run.py scripts/{count_java_tests,run_suites}.py tests/monitoring/judge.py
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" scripts/api-reference/*.py scripts/{check_docs,follow_tutorial}.py
 mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" examples/stomp-broker/{.,tests}/*.py \

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test-group.sh [VARIANT...]: compares groups with bare cursors in seeded brokers; tests/seeded_groups/plan.hpp has the variants.
+# test-group.sh [VARIANT...]: compares groups with bare cursors in seeded brokers; tests/loads/groups_plan.hpp has the variants.
 # BROKERS is the number of seeds of each: by default 1,000 of the plain variant, and 200 of the others. It needs `make build`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -7,12 +7,12 @@ source scripts/common.sh
 (($#)) || set -- plain asynchronous reserved_writes hard_limit changed_limit two_threads
 folder=$target/seeded-groups
 mkdir -p "$folder"
-g++ -std=c++17 -O2 -Wall -Wextra -Werror -pthread -Iinclude tests/seeded_groups/main.cpp -L"$target/release" -lqueuecore -o "$folder/play"
+g++ -std=c++17 -O2 -Wall -Wextra -Werror -pthread -Iinclude tests/loads/groups.cpp -L"$target/release" -lqueuecore -o "$folder/play"
 export LD_LIBRARY_PATH=$target/release
 
 for variant in "$@"; do
     if [[ $variant == plain ]]; then seeds=${BROKERS:-1000}; else seeds=${BROKERS:-200}; fi
     play_seeds "$folder/$variant.txt" "$seeds" "$folder/play" "$variant"
-    tests/seeded_groups/compare.py "$variant" "$folder/$variant.txt"
+    tests/loads/judge_groups.py "$variant" "$folder/$variant.txt"
     pass "seeded brokers with groups: $variant"
 done

@@ -1,4 +1,4 @@
-//! The behaviour of a group, by topic. `tests/seeded_groups` compares it with bare cursors.
+//! The behaviour of a group, by topic. `tests/loads/groups.cpp` compares it with bare cursors.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 #![allow(clippy::disallowed_types, reason = "a host has its own locks and atomics")]
 

@@ -119,6 +119,12 @@ class BasicQueue : public queuecore::Store {
         if (time > 0) world_.schedule.after(time, [this, message] { commit(message.sequence); });
     }
 
+    // Like write(), but passes a reservation to the group if one is available at once.
+    void write_reserved_if_possible(Nanoseconds time) {
+        if (usage().try_reserve(messages_.bytes)) write_reserved(time);
+        else write(time);
+    }
+
     void push_if_reserved() {
         if (usage().try_reserve(messages_.bytes)) write_reserved(0);
     }
@@ -308,6 +314,7 @@ class BasicQueue : public queuecore::Store {
     std::size_t max_per_pull = SIZE_MAX;
     std::unique_ptr<Dispatcher> dispatcher;
     bool answers_at_once = false;       // whatever the disk's read time
+    bool acknowledges_in_order = false; // if so, no read may include an acknowledged message
 
   private:
     static constexpr std::size_t max_credit = 1000;
@@ -364,6 +371,7 @@ class BasicQueue : public queuecore::Store {
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                       qc_message* out) override {
+        if (acknowledges_in_order) CHECK_AT_MOST(counts.acknowledged, row_from(first));
         if (reads_fail_after > 0) return fail_after(reads_fail_after);
         if (first + max_messages > first_unreadable) return fail_after(world_.disk.read_time);
         // Such a store stops at the end of each block of 32 messages.

@@ -35,6 +35,9 @@ class Schedule {
         return true;
     }
 
+    // Runs all events of the next moment, however late. If there is none, returns false without touching the clock.
+    bool advance() { return !events_.empty() && advance(events_.begin()->first); }
+
   private:
     // The library's clock follows. It goes on from where the last broker has left it.
     void go_to(Nanoseconds time) {

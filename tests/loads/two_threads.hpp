@@ -1,20 +1,22 @@
-// Two dispatchers, each on a thread of its own.
-#ifndef QUEUECORE_TESTS_SEEDED_GROUPS_TWO_THREADS_HPP
-#define QUEUECORE_TESTS_SEEDED_GROUPS_TWO_THREADS_HPP
+// Two shards of a broker, each on a thread of its own.
+#ifndef QUEUECORE_TESTS_LOADS_TWO_THREADS_HPP
+#define QUEUECORE_TESTS_LOADS_TWO_THREADS_HPP
 
-#include "dispatcher.hpp"
-
+#include <array>
 #include <condition_variable>
+#include <deque>
+#include <functional>
 #include <mutex>
 #include <thread>
+#include <utility>
 
-// Runs one step of both dispatchers at the same time. The one that finishes first sleeps, and serves its queues after each signal.
-template <typename Engine>
+// Runs one step of both shards at the same time. The one that finishes first sleeps, and serves its queues after each signal.
+template <typename Shard>
 class TwoThreads {
   public:
-    explicit TwoThreads(std::deque<Dispatcher<Engine>>& dispatchers) : dispatchers_(dispatchers) {
+    explicit TwoThreads(std::deque<Shard>& shards) : shards_(shards) {
         for (const std::size_t index : {0, 1}) {
-            dispatchers_[index].on_signal([this, index] {
+            shards_[index].on_signal([this, index] {
                 const std::lock_guard lock(mutex_);
                 is_signalled_[index] = true;
                 changed_.notify_all();
@@ -22,7 +24,7 @@ class TwoThreads {
         }
     }
 
-    void run(const std::function<void(Dispatcher<Engine>&)>& step) {
+    void run(const std::function<void(Shard&)>& step) {
         awake_ = 2;
         std::thread other([&] { work(1, step); });
         work(0, step);
@@ -30,10 +32,10 @@ class TwoThreads {
     }
 
   private:
-    void work(std::size_t index, const std::function<void(Dispatcher<Engine>&)>& step) {
-        step(dispatchers_[index]);
+    void work(std::size_t index, const std::function<void(Shard&)>& step) {
+        step(shards_[index]);
         for (;;) {
-            dispatchers_[index].settle();
+            shards_[index].settle();
             std::unique_lock lock(mutex_);
             --awake_;
             changed_.notify_all();
@@ -43,7 +45,7 @@ class TwoThreads {
         }
     }
 
-    std::deque<Dispatcher<Engine>>& dispatchers_;
+    std::deque<Shard>& shards_;
     std::mutex mutex_;
     std::condition_variable changed_;
     std::array<bool, 2> is_signalled_{};

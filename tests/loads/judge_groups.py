@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""compare.py VARIANT FILE...: prints the table of a variant from the lines of main.cpp, and fails if a group misses its bounds."""
+"""judge_groups.py VARIANT FILE...: summarizes the output of groups.cpp, and fails if a group misses its bounds."""
 import sys
 from pathlib import Path
 from statistics import geometric_mean

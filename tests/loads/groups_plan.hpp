@@ -1,6 +1,6 @@
-// What a seed decides: a broker, its queues and their consumers. It is played once with bare cursors, and once with groups.
-#ifndef QUEUECORE_TESTS_SEEDED_GROUPS_PLAN_HPP
-#define QUEUECORE_TESTS_SEEDED_GROUPS_PLAN_HPP
+// The seeded workload of groups.cpp: a broker, its queues and their consumers.
+#ifndef QUEUECORE_TESTS_LOADS_GROUPS_PLAN_HPP
+#define QUEUECORE_TESTS_LOADS_GROUPS_PLAN_HPP
 
 #include "../harness/dice.hpp"
 #include "../harness/units.hpp"

@@ -1,11 +1,13 @@
-// Bare cursors with the calls of a group, so that one host can play both.
-#ifndef QUEUECORE_TESTS_SEEDED_GROUPS_BARE_CURSORS_HPP
-#define QUEUECORE_TESTS_SEEDED_GROUPS_BARE_CURSORS_HPP
+// Bare cursors with the calls of a group, so that BasicQueue can run on either.
+#ifndef QUEUECORE_TESTS_LOADS_BARE_CURSORS_HPP
+#define QUEUECORE_TESTS_LOADS_BARE_CURSORS_HPP
 
+#include "../check.h"
 #include <queuecore.hpp>
 
 #include <deque>
 #include <mutex>
+#include <optional>
 
 // It has the ready list that each host of bare cursors writes, and neither tunes nor evicts.
 class BareCursors {
@@ -38,7 +40,7 @@ class BareCursors {
     }
 
     void open(qc_queue_id id, std::uint64_t first, std::uint64_t last) { cursor(id).open(first, last); }
-    bool push(qc_queue_id id, const qc_message& message, bool is_open) { return cursor(id).push(message, is_open); }
+    bool push(qc_queue_id id, const qc_message& message, bool is_open = false) { return cursor(id).push(message, is_open); }
     bool push_reserved(qc_queue_id id, const qc_message& message, queuecore::Reservation& bytes, bool is_open) {
         return cursor(id).push_reserved(message, bytes, is_open);
     }
@@ -62,6 +64,13 @@ class BareCursors {
         cursor(id).pull(nullptr, 0);
         cursor(id).evict(0);
     }
+
+    // BasicQueue refers to these calls, but groups.cpp never reaches them.
+    void set_read_ahead(qc_queue_id /*id*/, bool /*is_on*/) { CHECK(false); }
+    void fetch_failed(qc_queue_id /*id*/) { CHECK(false); }
+    void sent(qc_queue_id /*id*/, std::uint64_t /*sequence*/) { CHECK(false); }
+    bool put_back(qc_queue_id /*id*/, std::uint64_t /*sequence*/) { return false; }
+    std::optional<std::uint64_t> settle(qc_queue_id /*id*/, std::uint64_t /*sequence*/) { return {}; }
 
     ~BareCursors() {
         for (Queue& queue : queues_) queue.cursor.on_ready(nullptr);
