@@ -34,7 +34,7 @@ build_and_run() {
     if [[ $source == *.java ]]; then
         "$with_timeout" java -cp "java/queuecore/target/queuecore-$version.jar" "$source"
     else
-        [[ $source != *_test.cpp ]] || flags+=("$(doctest_main)")
+        [[ $source != *tests/* ]] || flags+=("$(doctest_main)")
         compile_example "$source" "$program" "${flags[@]}" &&
             LD_LIBRARY_PATH=$target/release "$with_timeout" "${fixed_addresses[@]}" "$program"
     fi

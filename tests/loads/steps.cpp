@@ -1,5 +1,6 @@
 // Steps that the manual asks of a host. Each load runs without its step and with it, on the owning group.
 #include "../harness/dice.hpp"
+#include "../harness/test_case.hpp"
 #include "../owning/host.hpp"
 #include "policy.hpp"
 #include "schedule.hpp"
@@ -79,6 +80,13 @@ struct Host {
     bool pulls_after_removal = false;
 };
 
+void check(Count (*harm)(bool takes_step), Count max, const char* unit) {
+    const Count without_step = harm(false), with_step = harm(true);
+    std::cout << "    " << with_step << ' ' << unit << ", and " << without_step << " without the step" << std::endl;
+    CHECK_AT_MOST(with_step, max);
+    CHECK(without_step > max);
+}
+
 Count ack_after_timeout(bool removes) {
     Host host;
     const qc_queue_id queue = host.add_backlog(100);
@@ -90,6 +98,7 @@ Count ack_after_timeout(bool removes) {
     }
     return host.pull_and_hold(queue, 100);
 }
+TEST_CASE("ack_after_timeout") { check(ack_after_timeout, 0, "deleted messages come again"); }
 
 Count poll_at_end_of_page(bool pulls_until_nothing) {
     Host host;
@@ -102,6 +111,7 @@ Count poll_at_end_of_page(bool pulls_until_nothing) {
     }
     return credit;
 }
+TEST_CASE("poll_at_end_of_page") { check(poll_at_end_of_page, 0, "messages too few"); }
 
 // 20 queues share three connections, which whole pages would leave idle for a third of the time.
 Count busy_store(bool lets_reads_wait) {
@@ -123,6 +133,7 @@ Count busy_store(bool lets_reads_wait) {
     host.run(4 * second);
     return host.percent_lost(2 * second);
 }
+TEST_CASE("busy_store") { check(busy_store, 10, "% of the throughput lost"); }
 
 // A read takes 30 ms, in which three pages expire.
 Count consumer_at_expiry_edge(bool sweeps_seldom) {
@@ -139,6 +150,7 @@ Count consumer_at_expiry_edge(bool sweeps_seldom) {
     host.dispatch(queue);
     return host.percent_lost(5 * second);
 }
+TEST_CASE("consumer_at_expiry_edge") { check(consumer_at_expiry_edge, 50, "% of the throughput lost"); }
 
 Count lost_file_of_store(bool pulls_again) {
     constexpr Count first_lost = 1'001, last_lost = 51'000;
@@ -156,6 +168,7 @@ Count lost_file_of_store(bool pulls_again) {
     while (host.acknowledged < 2'000) host.run(second);
     return host.schedule.now() / second;
 }
+TEST_CASE("lost_file_of_store") { check(lost_file_of_store, 10, "seconds"); }
 
 Count retries_during_outage(bool backs_off) {
     constexpr Count queues = 200, seconds = 10;
@@ -180,6 +193,7 @@ Count retries_during_outage(bool backs_off) {
     CHECK_EQUAL(host.acknowledged, queues * 200);
     return host.failed_reads / queues / seconds;
 }
+TEST_CASE("retries_during_outage") { check(retries_during_outage, 2, "failed reads a second at each queue"); }
 
 // One message in 100 is not acknowledged, and is evicted. The log still has the others.
 Count ack_holes_in_log(bool skips_acknowledged) {
@@ -202,6 +216,7 @@ Count ack_holes_in_log(bool skips_acknowledged) {
     CHECK_EQUAL(host.acknowledged, 200);
     return host.group.stats().fetches - reads_before;
 }
+TEST_CASE("ack_holes_in_log") { check(ack_holes_in_log, 2, "reads"); }
 
 Count bounded_replica_joins_under_traffic(bool copies_first) {
     using History = queuecore::History<std::uint64_t>;
@@ -235,6 +250,7 @@ Count bounded_replica_joins_under_traffic(bool copies_first) {
     }
     return forgotten;
 }
+TEST_CASE("bounded_replica_joins_under_traffic") { check(bounded_replica_joins_under_traffic, 0, "IDs forgotten early"); }
 
 // The consumer seeks back to message 101, with messages in flight and a read in progress.
 Count seek(bool adds_queue_anew) {
@@ -258,24 +274,6 @@ Count seek(bool adds_queue_anew) {
     host.run(2 * second);
     return 900 - host.acknowledged;
 }
-
-void check(const char* name, Count (*harm)(bool takes_step), Count max, const char* unit) {
-    const Count without_step = harm(false), with_step = harm(true);
-    std::cout << name << ": " << with_step << ' ' << unit << ", and " << without_step << " without the step" << std::endl;
-    CHECK_AT_MOST(with_step, max);
-    CHECK(without_step > max);
-}
+TEST_CASE("seek") { check(seek, 0, "messages missing"); }
 
 } // namespace
-
-int main() {
-    check("ack_after_timeout", ack_after_timeout, 0, "deleted messages come again");
-    check("poll_at_end_of_page", poll_at_end_of_page, 0, "messages too few");
-    check("busy_store", busy_store, 10, "% of the throughput lost");
-    check("consumer_at_expiry_edge", consumer_at_expiry_edge, 50, "% of the throughput lost");
-    check("lost_file_of_store", lost_file_of_store, 10, "seconds");
-    check("retries_during_outage", retries_during_outage, 2, "failed reads a second at each queue");
-    check("ack_holes_in_log", ack_holes_in_log, 2, "reads");
-    check("bounded_replica_joins_under_traffic", bounded_replica_joins_under_traffic, 0, "IDs forgotten early");
-    check("seek", seek, 0, "messages missing");
-}
