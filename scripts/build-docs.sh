@@ -9,6 +9,7 @@ inputs=scripts/api-reference
 site=$target/docs
 
 scripts/install-deps.sh python docs
+scripts/require-jdk.sh 11 javac
 rm -rf "$site"
 mkdir -p "$site"
 

@@ -9,6 +9,7 @@ cd "$(dirname "$0")/../.."
 source scripts/common.sh
 trap - ERR # Its message is meant for test suites.
 
+scripts/require-jdk.sh 17 mvn java
 cargo build --release --locked --quiet -p queuecore-stomp-bench --target-dir "$target/stomp"
 quietly mvn --batch-mode -f benches/stomp/pom.xml compile
 classpath=benches/stomp/target/classes:$(<benches/stomp/target/classpath)
