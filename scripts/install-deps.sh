@@ -45,6 +45,13 @@ for part in "$@"; do
         command -v clang-tidy >/dev/null || missing+=(clang-tidy)
         ;;
     doctest) has_header doctest/doctest.h || missing+=(doctest-dev) ;;
+    libc++)
+        if ! compgen -G '/usr/lib/llvm-*/include/c++/v1/version' >/dev/null && [[ ! -e /usr/include/c++/v1/version ]]; then
+            # The default version is often years older than the newest one that the distribution offers.
+            suffix=$(apt-cache pkgnames libc++- 2>/dev/null | grep -oP -- '-\d+(?=-dev$)' | sort --version-sort | tail -n 1) || true
+            missing+=("clang$suffix" "libc++$suffix-dev")
+        fi
+        ;;
     python) command -v python3 >/dev/null || missing+=(python3) ;;
     venv) python3 -c "import ensurepip" 2>/dev/null || missing+=(python3-venv) ;;
     stomp-tests)
