@@ -51,11 +51,12 @@ std::vector<std::string> losses_and_ties(const std::vector<CounterRates>& below_
 std::string conclude_history(const Outcome& megabytes, const Outcome& pause_milliseconds) {
     const std::string all_three = "The original design, the proposed fix and queuecore";
     const std::string of_memory = largest(megabytes) < memory.negligible
-        ? all_three + " each use less than 1 MB."
-        : "queuecore uses " + memory.text(megabytes.queuecore) + ", " + against_both(megabytes, memory) + ".";
+                                      ? all_three + " each use less than 1 MB."
+                                      : "queuecore uses " + memory.text(megabytes.queuecore) + ", " + against_both(megabytes, memory) + ".";
     const std::string of_pauses = largest(pause_milliseconds) < pauses.negligible
-        ? all_three + " each pause for less than 1 ms."
-        : "queuecore pauses for at most " + pauses.text(pause_milliseconds.queuecore) + ", " + against_both(pause_milliseconds, pauses) + ".";
+                                      ? all_three + " each pause for less than 1 ms."
+                                      : "queuecore pauses for at most " + pauses.text(pause_milliseconds.queuecore) + ", " +
+                                            against_both(pause_milliseconds, pauses) + ".";
     return of_memory + " " + of_pauses;
 }
 
@@ -63,8 +64,9 @@ std::string conclude_usage(const std::vector<CounterRates>& below_the_limit, con
     if (is_disturbed) return "This run does not show which tracker is faster, because the demo did not have full use of the CPUs.";
     const auto& [threads, rates] = *std::max_element(below_the_limit.begin(), below_the_limit.end(), has_fewer_threads);
     const std::vector<std::string> exceptions = losses_and_ties(below_the_limit, at_the_limit);
-    return "With " + count_of(threads, "thread") + " and no memory pressure, queuecore is " + ratio_or_order(rates.queuecore, rates.incident) +
-           " " + the_original + " and " + ratio_or_order(rates.queuecore, rates.fix) + " " + the_fix + ". " +
+    return "With " + count_of(threads, "thread") + " and no memory pressure, queuecore is " +
+           ratio_or_order(rates.queuecore, rates.incident) + " " + the_original + " and " + ratio_or_order(rates.queuecore, rates.fix) +
+           " " + the_fix + ". " +
            (exceptions.empty() ? "It is faster than both in every measurement, including at the memory limit."
                                : "It does not win every measurement: it is " + listed(exceptions, ", and ") + ".");
 }

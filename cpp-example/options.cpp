@@ -199,8 +199,9 @@ Options parse_options(int count, char** arguments) {
     app.fallthrough();
 
     Options options;
-    app.add_option("DIRECTORY", options.folder,
-                   "Output directory for index.html, the page with charts.\nDefaults to the incident's name, or to \"incidents\" for all three");
+    app.add_option(
+        "DIRECTORY", options.folder,
+        "Output directory for index.html, the page with charts.\nDefaults to the incident's name, or to \"incidents\" for all three");
     app.add_option("--json", options.json_file,
                    "Also write the results as JSON. If FILE is -, the JSON goes to\nstandard output and the text to standard error")
         ->type_name("FILE");

@@ -65,7 +65,7 @@ struct Finding {
 };
 
 struct Report {
-    std::string name; // the subcommand, the JSON key and the anchor on the page
+    std::string name;      // the subcommand, the JSON key and the anchor on the page
     std::string component; // as the manual calls it
     std::string title;
     std::string url; // of the incident's report
@@ -76,7 +76,7 @@ struct Report {
     std::string setup;
     std::string simulated; // what is not real
     std::vector<std::pair<std::string, double>> settings;
-    std::string warning; // why the results cannot be trusted, or empty
+    std::string warning;                                     // why the results cannot be trusted, or empty
     std::vector<std::pair<std::string, double>> disturbance; // the figures behind that, for JSON
     std::vector<Table> tables;
     std::optional<LineChart> line_chart;

@@ -37,7 +37,7 @@ bool is_stopping = false;
 
 // [async]
 void on_publish(const std::shared_ptr<Connection>& connection, const std::string& body) {
-    connection->pause(); // hold back its later publishes
+    connection->pause();     // hold back its later publishes
     if (is_stopping) return; // a stopped tracker can throw
     connection->request = tracker.admit_async(size_of(body), [connection, body](qc_status status) {
         loop.post([connection, body, status] {

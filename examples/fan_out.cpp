@@ -64,8 +64,8 @@ void consume(Broker& broker, const char* label, Sequence last, const Broker::Tas
     once_connected();
     is_done.wait();
     run(broker, [&] {
-        std::cout << label << ": each subscriber received " << received / subscribers << " and missed " << missed / subscribers
-                  << ", with " << broker.store_reads() << " store reads in total\n";
+        std::cout << label << ": each subscriber received " << received / subscribers << " and missed " << missed / subscribers << ", with "
+                  << broker.store_reads() << " store reads in total\n";
     });
 }
 

@@ -27,8 +27,7 @@ static void discard(void *context, const qc_message *message) {
 }
 
 // Reads one page. The first message is returned even if it exceeds max_bytes.
-static int fetch(void *context, uint64_t first, uint64_t last, size_t max_messages, uint64_t max_bytes,
-                 qc_message *out, size_t *count) {
+static int fetch(void *context, uint64_t first, uint64_t last, size_t max_messages, uint64_t max_bytes, qc_message *out, size_t *count) {
     (void)context;
     for (*count = 0; *count < max_messages && first + *count <= last; ++*count) {
         if (*count > 0 && (*count + 1) * SIZE > max_bytes) break;

@@ -346,7 +346,7 @@ int main(void) {
     for (int tick = 0; tick < END_AT; ++tick) {
         if (tick == DISCONNECT_AT) replace_consumer(&queues[0]);
         if (tick == LOCK_AT) {
-            execute(maintenance, "BEGIN EXCLUSIVE"); // the broker's statements get SQLITE_BUSY
+            execute(maintenance, "BEGIN EXCLUSIVE");                                 // the broker's statements get SQLITE_BUSY
             for (int i = QUEUES / 2; i < QUEUES; ++i) on_credit(&queues[i], WINDOW); // the other consumers connect
         }
         if (tick == UNLOCK_AT) {

@@ -124,7 +124,8 @@ void delayed_redelivery() {
     });
     std::cout << "with a delay:";
     for (const int now : {0, 30}) {
-        for (auto due = delayed.begin(); due != delayed.end() && due->first <= now; due = delayed.erase(due)) broker.publish(queue, due->second);
+        for (auto due = delayed.begin(); due != delayed.end() && due->first <= now; due = delayed.erase(due))
+            broker.publish(queue, due->second);
         broker.print(queue, 10);
     }
 }
@@ -182,7 +183,8 @@ std::uint64_t reads_with_window(const Body& body, std::size_t window, std::size_
     }
     const auto refill = [&](Queue& queue) {
         if (queue.in_flight.size() > refill_at) return;
-        broker.group.pull(queue.id, window - queue.in_flight.size(), [&](const Delivery& delivery) { queue.in_flight.push_back(delivery.sequence); });
+        broker.group.pull(queue.id, window - queue.in_flight.size(),
+                          [&](const Delivery& delivery) { queue.in_flight.push_back(delivery.sequence); });
     };
     for (std::size_t left = 300 * queues.size(); left > 0; broker.group.tick()) {
         for (Queue* queue : queues) {

@@ -11,10 +11,10 @@
 #include <cstdlib>
 
 using Key = std::array<std::uint64_t, 2>;
-using Value = std::array<std::uint64_t, 2>;  // the size of a shared_ptr
+using Value = std::array<std::uint64_t, 2>; // the size of a shared_ptr
 
-constexpr int gc_batch = 1000;  // as in the broker
-constexpr std::int64_t gap = 10'000;  // 100,000 messages a second
+constexpr int gc_batch = 1000;       // as in the broker
+constexpr std::int64_t gap = 10'000; // 100,000 messages a second
 
 inline void check(bool is_true) {
     if (!is_true) std::abort();

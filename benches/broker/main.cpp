@@ -67,7 +67,7 @@ void print_cell(std::vector<double> values, int decimals) {
 }
 
 void print_row(const Workload& workload, const std::vector<Result>& results, const std::vector<Result>* without_ids) {
-    const auto column = [&](double Result::*field, double scale = 1) {
+    const auto column = [&](double Result::* field, double scale = 1) {
         std::vector<double> values;
         values.reserve(results.size());
         for (const Result& result : results) values.push_back(result.*field * scale);

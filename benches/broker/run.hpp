@@ -19,7 +19,7 @@ struct Workload {
     double seconds = 2;        ///< Otherwise, producers and consumers run for this long.
     std::size_t queues = 16, window = 256;
     std::chrono::milliseconds commit_delay{0};
-    std::size_t idle_queues = 0;     ///< Their caches fill 70 % of the memory.
+    std::size_t idle_queues = 0; ///< Their caches fill 70 % of the memory.
     Idle idle = Idle::no_consumers;
     std::uint64_t memory_limit = 640 << 20;
     std::uint64_t page_bytes = 0;

@@ -64,8 +64,8 @@ struct Rounds {
         relative.values.push_back(own / of_fix);
     }
     void print(const char* name) {
-        std::printf("  %-24s %9.0f messages/s (%.0f to %.0f)   ratio %.2f (%.2f to %.2f)\n", name, throughput.median(),
-                    throughput.at(0.1), throughput.at(0.9), relative.median(), relative.at(0.1), relative.at(0.9));
+        std::printf("  %-24s %9.0f messages/s (%.0f to %.0f)   ratio %.2f (%.2f to %.2f)\n", name, throughput.median(), throughput.at(0.1),
+                    throughput.at(0.9), relative.median(), relative.at(0.1), relative.at(0.9));
     }
 };
 

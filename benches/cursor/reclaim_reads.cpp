@@ -8,9 +8,7 @@ namespace {
 Count reads_of(const paging::Workload& load, PagingPolicy policy) {
     paging::Run<queuecore::Group> run(load, {policy});
     Sockets sockets(run, {});
-    const auto write = [&run](Bytes /*bytes*/, const Schedule::Event& on_sent) {
-        run.world.schedule.after(run.world.send_time, on_sent);
-    };
+    const auto write = [&run](Bytes /*bytes*/, const Schedule::Event& on_sent) { run.world.schedule.after(run.world.send_time, on_sent); };
     for (Queue* queue : run.queues) sockets.connect(*queue, write);
     run.run(load.duration);
     return run.totals().reads;

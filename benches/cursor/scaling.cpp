@@ -25,8 +25,8 @@ double compare(const char* what, std::size_t size, std::initializer_list<std::pa
         };
         Samples few, many, ratios;
         for (int round = 0; round < rounds; ++round) ratios.values.push_back(time(large, many) / time(usual, few));
-        std::printf("  %-34s %6.0f ns %6.0f ns   ratio %.2f (%.2f to %.2f)\n", row.first, few.median(), many.median(),
-                    ratios.median(), ratios.at(0.1), ratios.at(0.9));
+        std::printf("  %-34s %6.0f ns %6.0f ns   ratio %.2f (%.2f to %.2f)\n", row.first, few.median(), many.median(), ratios.median(),
+                    ratios.at(0.1), ratios.at(0.9));
         worst = std::max(worst, ratios.median());
     }
     return worst;
@@ -36,15 +36,13 @@ double compare(const char* what, std::size_t size, std::initializer_list<std::pa
 
 double measure_scaling() {
     return std::max({
-        compare<IdleQueues>("idle queues", 10'000,
-                            {{"push, pull, ack", &IdleQueues::pass}, {"create, destroy", &IdleQueues::create}}),
-        compare<WaitingQueues>("waiting queues", 10'000,
-                               {{"read, ack and wait, in turn", &WaitingQueues::serve},
-                                {"end a wait, wait again", &WaitingQueues::wait_again}}),
-        compare<IdleGroup>("idle queues in a group", 10'000,
-                           {{"push, pull, ack", &IdleGroup::pass},
-                            {"add, remove", &IdleGroup::create},
-                            {"tick, next_ready", &IdleGroup::tick}}),
+        compare<IdleQueues>("idle queues", 10'000, {{"push, pull, ack", &IdleQueues::pass}, {"create, destroy", &IdleQueues::create}}),
+        compare<WaitingQueues>(
+            "waiting queues", 10'000,
+            {{"read, ack and wait, in turn", &WaitingQueues::serve}, {"end a wait, wait again", &WaitingQueues::wait_again}}),
+        compare<IdleGroup>(
+            "idle queues in a group", 10'000,
+            {{"push, pull, ack", &IdleGroup::pass}, {"add, remove", &IdleGroup::create}, {"tick, next_ready", &IdleGroup::tick}}),
         compare<FullGroup>("idle queues in a group at 85 %", 10'000, {{"add, push, evict, remove", &FullGroup::evict}}),
         compare<WaitingGroup>("waiting queues in a group", 10'000,
                               {{"read, ack and wait, in turn", &WaitingGroup::serve}, {"tick", &WaitingGroup::tick}}),

@@ -12,45 +12,51 @@ inline const std::pair<const char*, void (*)(Workload&)> cases[] = {
     {"200 × 16 KiB to 1,000 live subscribers", [](Workload& w) { w.publish(w.topic(1'000), 200, 16 * KiB, ms); }},
     {"60 × 1 KiB to 10,000", [](Workload& w) { w.publish(w.topic(10'000), 60, KiB, ms); }},
     {"A burst of 31 MiB to 100", [](Workload& w) { w.publish(w.topic(100), 2'000, 16 * KiB, ms); }},
-    {"Slow and hung subscribers among fast ones", [](Workload& w) {
+    {"Slow and hung subscribers among fast ones",
+     [](Workload& w) {
          w.publish(w.topic(120, [&](Client& client, long i) { w.impair(client, i % 12, 2 * second); }), 2'000, 16 * KiB, ms, ms);
      }},
-    {"48 × 256 KiB to 1,000 slow sockets", [](Workload& w) {
-         w.publish(w.topic(1'000, [&](Client& client, long) { w.impair(client, 1, 0); }), 48, 256 * KiB, ms);
-     }},
-    {"1,000 subscribers reconnect", [](Workload& w) {
+    {"48 × 256 KiB to 1,000 slow sockets",
+     [](Workload& w) { w.publish(w.topic(1'000, [&](Client& client, long) { w.impair(client, 1, 0); }), 48, 256 * KiB, ms); }},
+    {"1,000 subscribers reconnect",
+     [](Workload& w) {
          const auto scatter = [&](Client& client, long) {
              client.connects_at = w.dice.below(second);
              client.first = 1 + w.dice.below(300);
          };
          w.publish(w.topic(1'000, scatter), 400, 4 * KiB, before_start);
      }},
-    {"20 return one by one to 2,000 × 4 KiB", [](Workload& w) {
+    {"20 return one by one to 2,000 × 4 KiB",
+     [](Workload& w) {
          w.publish(w.topic(20, [](Client& client, long i) { client.connects_at = (i + 1) * 150 * ms; }), 2'000, 4 * KiB, ms);
      }},
     {"20 overlapping filters", [](Workload& w) { w.wildcards(20, 25, 0.2, 2'000, 4 * KiB, ms, 50); }},
     {"500 overlapping filters", [](Workload& w) { w.wildcards(500, 1, 0.2, 2'000, 4 * KiB, ms, 50); }},
-    {"A topic beside 60 queues", [](Workload& w) {
+    {"A topic beside 60 queues",
+     [](Workload& w) {
          for (int i = 0; i < 20; ++i) w.publish(w.queue(offline), 500, KiB, 0);
          for (int i = 0; i < 20; ++i) w.publish(w.queue(), 4'000, KiB, before_start);
          for (int i = 0; i < 20; ++i) w.publish(w.queue(), 1'000, KiB, ms, ms);
          w.publish(w.topic(50, [&](Client& client, long i) { w.impair(client, i % 25, second); }), 2'000, 8 * KiB, ms, 500);
      }},
-    {"An unread topic beside 300 busy queues", [](Workload& w) {
+    {"An unread topic beside 300 busy queues",
+     [](Workload& w) {
          w.publish(w.topic(1, offline), 1'000, 16 * KiB, 0);
          for (int i = 0; i < 300; ++i) {
              const int log = w.queue();
              for (long round = 1; round <= 10; ++round) w.publish(log, 20, KiB, round * 20 * ms);
          }
      }},
-    {"100 topics with 2 to 5 subscribers", [](Workload& w) {
+    {"100 topics with 2 to 5 subscribers",
+     [](Workload& w) {
          for (int i = 0; i < 100; ++i) {
              const long start = w.dice.below(ms), width = 2 + w.dice.below(4);
              const int log = w.topic(width, [&](Client& client, long) { w.impair(client, w.dice.below(24), second); });
              w.publish(log, 500, 2 * KiB, start, 2 * ms);
          }
      }},
-    {"500 topics with one very slow subscriber", [](Workload& w) {
+    {"500 topics with one very slow subscriber",
+     [](Workload& w) {
          const auto slow = [&](Client& client, long) { client.work = w.dice.log_uniform(second, 4 * second); };
          for (int i = 0; i < 500; ++i) w.publish(w.topic(1, slow), 150, KiB, before_start);
      }},

@@ -63,7 +63,8 @@ int main() {
         }
         for (auto& [subscribers, samples] : times) {
             std::sort(samples.begin(), samples.end());
-            std::printf("| %zu | %zu | %.0f | %.0f | %.0f |\n", message_kib, subscribers, samples[rounds / 2], samples.front(), samples.back());
+            std::printf("| %zu | %zu | %.0f | %.0f | %.0f |\n", message_kib, subscribers, samples[rounds / 2], samples.front(),
+                        samples.back());
         }
     }
 }

@@ -121,7 +121,8 @@ class Simulation {
         client.last_received_at = now;
         if (now >= client.freezes_at) return;
         network_free_at_ = std::max<double>(network_free_at_, now) + double(bytes) / double(workload_.network_bytes_per_us);
-        client.socket_free_at = std::max(network_free_at_, std::max<double>(client.socket_free_at, now) + double(bytes) / client.bytes_per_us);
+        client.socket_free_at =
+            std::max(network_free_at_, std::max<double>(client.socket_free_at, now) + double(bytes) / client.bytes_per_us);
         schedule(long(client.socket_free_at) + 1, Kind::sent, index);
         client.last_ack_at = std::max(client.last_ack_at, long(client.socket_free_at) + client.round_trip) + client.work;
         if (client.last_ack_at < client.hangs_at) schedule(client.last_ack_at, Kind::ack, index);

@@ -35,8 +35,7 @@ struct Bare {
     // All that the thread does between two sleeps.
     void dispatch() {
         require(std::exchange(is_ready, false));
-        while (consume(batch_size) > 0) {
-        }
+        while (consume(batch_size) > 0) {}
     }
 };
 

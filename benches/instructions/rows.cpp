@@ -105,7 +105,9 @@ struct Requests {
         broker.increase(1 << 30);
         for (std::size_t i = 0; i < waiting; ++i) ask();
     }
-    void ask() { require(qc_usage_reserve_async(queue.c_ptr(), body_bytes, [](void*, qc_status) {}, nullptr, &ticket) == QC_OK); }
+    void ask() {
+        require(qc_usage_reserve_async(queue.c_ptr(), body_bytes, [](void*, qc_status) {}, nullptr, &ticket) == QC_OK);
+    }
     void cancel() { ask(), require(qc_usage_cancel(queue.c_ptr(), ticket) == QC_OK); }
     void serve() { ask(), broker.decrease(body_bytes); }
 };

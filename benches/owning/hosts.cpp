@@ -24,7 +24,9 @@ struct ByHand {
         }
         void discard(const qc_message& message) noexcept override { delete reinterpret_cast<Body*>(message.user); }
     };
-    static qc_message load(std::uint64_t sequence) { return {sequence, reinterpret_cast<std::uintptr_t>(new Body{sequence}), size_bytes, 0}; }
+    static qc_message load(std::uint64_t sequence) {
+        return {sequence, reinterpret_cast<std::uintptr_t>(new Body{sequence}), size_bytes, 0};
+    }
 
     void push(std::uint64_t sequence) {
         const qc_message message = load(sequence);

@@ -134,7 +134,8 @@ int main() {
     }
     std::printf("Percent of the store's capacity in the first, second and third 10 s\n");
     for (const Row& row : rows) {
-        std::printf("%5zu queues, %4zu MiB, max_reads %2zu, after %-14s", row.size.queues, row.size.limit_mib, row.size.max_reads, row.name);
+        std::printf("%5zu queues, %4zu MiB, max_reads %2zu, after %-14s", row.size.queues, row.size.limit_mib, row.size.max_reads,
+                    row.name);
         for (std::size_t i = 0; i < Windows().size(); ++i) {
             std::vector<double> runs;
             for (const auto& result : row.results) runs.push_back(result.get()[i]);

@@ -67,7 +67,8 @@ void run(Host& host, const Load& load, std::uint64_t messages) {
     });
     std::uint64_t last = 0;
     const auto push = [&](Group& group) {
-        for (const std::uint64_t end = last + load.messages_for_each_call; last < end; ++last) group.push(id, last + 1, size_bytes, Body{last + 1});
+        for (const std::uint64_t end = last + load.messages_for_each_call; last < end; ++last)
+            group.push(id, last + 1, size_bytes, Body{last + 1});
     };
     const auto acknowledge = [&](Group& group) {
         for (std::uint64_t i = 0; i < load.messages_for_each_call; ++i) {
@@ -132,7 +133,8 @@ void print_reservations(std::uint64_t calls) {
     };
     // The Usage object shares a cache line with its reference count, which the other thread writes.
     const auto reserve_in_c = [calls, tracker = usage->c_ptr()] {
-        for (std::uint64_t i = 0; i < calls && qc_usage_try_reserve(tracker, size_bytes) == QC_OK; ++i) qc_usage_decrease(tracker, size_bytes);
+        for (std::uint64_t i = 0; i < calls && qc_usage_try_reserve(tracker, size_bytes) == QC_OK; ++i)
+            qc_usage_decrease(tracker, size_bytes);
     };
     const auto adopt = [&] {
         for (std::uint64_t i = 0; i < calls && usage->try_reserve(size_bytes); ++i) usage->adopt(size_bytes).release();
@@ -159,6 +161,7 @@ int main(int count, char** arguments) {
     for (const char* load : {"single", "batches"}) {
         for (const std::uint64_t messages : {100'000, 1'000'000}) print_throughput(load, messages);
     }
-    std::printf("Nanoseconds for a reservation, with two threads at one queue: both acquire; one reserves, one adopts; the same through c_ptr()\n");
+    std::printf(
+        "Nanoseconds for a reservation, with two threads at one queue: both acquire; one reserves, one adopts; the same through c_ptr()\n");
     for (const std::uint64_t calls : {500'000, 5'000'000}) print_reservations(calls);
 }

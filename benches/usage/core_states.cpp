@@ -81,7 +81,7 @@ void print_state(const char* name, const std::vector<Sample>& all, Filter is_in_
     std::copy_if(all.begin(), all.end(), std::back_inserter(samples), is_in_state);
     std::printf("%-12s %7zu", name, samples.size());
     if (!samples.empty()) {
-        const auto median = [&](double Sample::*field) { return quantile(samples, 0.5, [&](const Sample& it) { return it.*field; }); };
+        const auto median = [&](double Sample::* field) { return quantile(samples, 0.5, [&](const Sample& it) { return it.*field; }); };
         const auto ratio = [&](double part) { return quantile(samples, part, [](const Sample& it) { return it.atomic / it.tracker; }); };
         std::printf(" %7.1f %10.1f %11.1f   %.2f (%.2f to %.2f)", median(&Sample::narrowest), median(&Sample::atomic),
                     median(&Sample::tracker), ratio(0.5), ratio(0.25), ratio(0.75));
@@ -95,7 +95,8 @@ int main(int argc, char** argv) try {
     const std::vector<Sample> samples = measure();
     // This assumes that the program had the core to itself for at least 1 % of the run. The widths of several runs show if it did.
     const double full_width = quantile(samples, 0.99, [](const Sample& it) { return it.narrowest; });
-    std::printf("\none thread, %s library: throughput relative to an inlined atomic counter, with quartiles\n", argc > 1 ? argv[1] : "this");
+    std::printf("\none thread, %s library: throughput relative to an inlined atomic counter, with quartiles\n",
+                argc > 1 ? argv[1] : "this");
     std::printf("%-12s %7s %7s %10s %11s   %s\n", "", "samples", "width", "atomic, ns", "tracker, ns", "ratio");
     print_state("own core", samples, [&](const Sample& it) { return it.narrowest > 0.95 * full_width; });
     print_state("shared core", samples, [&](const Sample& it) { return it.widest < 0.85 * full_width; });

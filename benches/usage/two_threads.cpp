@@ -119,8 +119,7 @@ double transfer_time() {
     const auto pass_back_and_forth = [&](int side) {
         pin(side);
         for (int own = side; own < transfers; own += 2) {
-            while (turn != own) {
-            }
+            while (turn != own) {}
             turn.store(own + 1, std::memory_order_release);
         }
     };
@@ -152,9 +151,11 @@ void print_placements() {
         rounds.ratio.push_back(tracker / atomic);
     };
     for (int round = 0; round < 500; ++round) {
-        add("one processor", 0, rate<Shape::one_processor, Atomic>(1, limit, bytes), rate<Shape::one_processor, queuecore::Usage>(1, limit, bytes));
+        add("one processor", 0, rate<Shape::one_processor, Atomic>(1, limit, bytes),
+            rate<Shape::one_processor, queuecore::Usage>(1, limit, bytes));
         const double before = transfer_time();
-        const double atomic = rate<Shape::pinned, Atomic>(1, limit, bytes), tracker = rate<Shape::pinned, queuecore::Usage>(1, limit, bytes);
+        const double atomic = rate<Shape::pinned, Atomic>(1, limit, bytes),
+                     tracker = rate<Shape::pinned, queuecore::Usage>(1, limit, bytes);
         const bool was_far = before > far_nanoseconds, is_far = transfer_time() > far_nanoseconds;
         add(was_far != is_far ? "two, changing" : is_far ? "two, far" : "two, near", before, atomic, tracker);
     }

@@ -27,8 +27,8 @@ class NodePool {
     NODE* acquire() {
         if (!partial_) link(spare_ ? std::exchange(spare_, nullptr) : newSlab());
         Slab* const slab = partial_;
-        void* const place = slab->released ? std::exchange(slab->released, slab->released->next)
-                                           : reinterpret_cast<Slot*>(slab + 1) + slab->used;
+        void* const place =
+            slab->released ? std::exchange(slab->released, slab->released->next) : reinterpret_cast<Slot*>(slab + 1) + slab->used;
         if (++slab->used == slab->capacity) unlink(slab);
         return new (place) Slot(slab);
     }
@@ -82,9 +82,9 @@ class NodePool {
     }
 
     BloombergLP::bslma::Allocator* const allocator_;
-    Slab* partial_ = nullptr;  // the list of slabs that are neither full nor empty
+    Slab* partial_ = nullptr; // the list of slabs that are neither full nor empty
     Slab* spare_ = nullptr;
-    std::size_t capacity_ = 0;  // of all slabs
+    std::size_t capacity_ = 0; // of all slabs
 };
 
 } // namespace queuecore::detail

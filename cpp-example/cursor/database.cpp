@@ -19,8 +19,8 @@ Database::Database(const std::string& file, std::uint64_t messages, std::uint64_
     for (std::uint64_t done = 0; done < messages; done += part) {
         progress.update(static_cast<double>(done) / static_cast<double>(messages));
         run("WITH RECURSIVE n(i) AS (SELECT " + std::to_string(done + 1) + " UNION ALL SELECT i + 1 FROM n WHERE i < " +
-            std::to_string(std::min(done + part, messages)) + ") INSERT INTO messages SELECT i, zeroblob(" +
-            std::to_string(message_size) + ") FROM n");
+            std::to_string(std::min(done + part, messages)) + ") INSERT INTO messages SELECT i, zeroblob(" + std::to_string(message_size) +
+            ") FROM n");
     }
     sqlite3_stmt* select = nullptr;
     const char* sql = "SELECT sequence, body FROM messages WHERE sequence BETWEEN ? AND ? ORDER BY sequence LIMIT ?";
@@ -59,8 +59,7 @@ void Database::read(queuecore::owning::Page<std::string>& page, std::uint64_t of
     read_rows(page.first() - offset, page.last() - offset, page.max_messages(), page.max_bytes(), add);
 }
 
-std::size_t Database::fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
-                            qc_message* out) {
+std::size_t Database::fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes, qc_message* out) {
     std::size_t count = 0;
     try {
         read_rows(first, last, max_messages, max_bytes, [&](std::uint64_t sequence, std::string&& body) {

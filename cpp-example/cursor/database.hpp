@@ -10,8 +10,7 @@ class Database : public queuecore::Store {
     Database(const std::string& file, std::uint64_t messages, std::uint64_t message_size);
 
     // Reads for a baseline or a bare cursor. The address of a loaded body is in qc_message::user.
-    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
-                      qc_message* out) override;
+    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes, qc_message* out) override;
     void discard(const qc_message& message) noexcept override;
 
     // Reads for an owning group. The queue's sequences are higher than those of the rows by `offset`.

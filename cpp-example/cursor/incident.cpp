@@ -90,7 +90,8 @@ std::vector<Row> drain_in_turns(Database& database, const CursorSettings& settin
 }
 
 Table compare(const std::string& key, const std::string& caption, Database& database, const CursorSettings& settings, bool has_idle_queue) {
-    std::vector<Row> rows{drain<BaselineQueue<Reads::what_is_free>>({"what an ack has freed", before_label}, database, settings, has_idle_queue)};
+    std::vector<Row> rows{
+        drain<BaselineQueue<Reads::what_is_free>>({"what an ack has freed", before_label}, database, settings, has_idle_queue)};
     for (const Row& row : drain_in_turns(database, settings, has_idle_queue)) rows.push_back(row);
     return {key,
             caption,
@@ -113,8 +114,9 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
         throw std::runtime_error("--limit: the backlog of " + size_text(stored) + " may not fit in the free disk space of " + folder);
     }
     Database database(folder + "/backlog.db", messages, settings.message_size);
-    const Table alone = compare("backlog", std::string("The reported workload, with no idle queue. Peak memory is relative to the limit. ") + about_releasing,
-                                database, settings, false);
+    const Table alone = compare(
+        "backlog", std::string("The reported workload, with no idle queue. Peak memory is relative to the limit. ") + about_releasing,
+        database, settings, false);
     const Table beside = compare("beside_an_idle_queue", "The same workload, after an idle queue has filled 70 % of the memory limit.",
                                  database, settings, true);
     const Table many = compare_many_queues(database, settings.with_many_queues());
@@ -133,7 +135,8 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
                      {keeping_group.name, "queuecore's owning group, which holds each body until it is acknowledged"},
                      {limited_group.name, "the same, but each queue stops reading when it alone holds 70 % of the limit"},
                      {releasing_group.name, "has weighted quotas, and frees sent bodies once memory is half full, as the manual teaches"}};
-    report.summary_note = "The paging rows show the group that releases sent bodies, as the manual teaches. " + std::string(about_releasing);
+    report.summary_note =
+        "The paging rows show the group that releases sent bodies, as the manual teaches. " + std::string(about_releasing);
     const CursorOutcomes outcomes{outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(alone, 2), outcome_of(beside, 0),
                                   outcome_of(beside, 1)};
     report.findings = summarize_cursor(outcomes);
@@ -141,7 +144,8 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
                         conclude_group(many_queues, drain_of(many.rows.front()), drain_of(many.rows.back()));
     report.setup = "Consumers drain a backlog of " + count_of(static_cast<double>(messages), "message") + " of " + size_text(message_size) +
                    " from " + count_of(queues, "queue") + ", in pages of up to " + count_of(settings.page, "message") +
-                   ". The broker has a memory limit of " + size_text(limit) + ". Consumers have unlimited "
+                   ". The broker has a memory limit of " + size_text(limit) +
+                   ". Consumers have unlimited "
                    "prefetch and acknowledge one message at a time.";
     report.simulated = "the single-threaded broker and its consumers, which process messages instantly. The SQLite store, its reads and "
                        "the timings are real. queuecore may use up to 110 % of the limit, plus one message per queue.";

@@ -19,7 +19,7 @@ class Broker {
     /// If those keep making calls that need further confirms, it gives up after a million.
     ~Broker() {
         loop_.call([this] { stop_accepting(); });
-        core_.writer.stop();                         // waits for the submitted changes
+        core_.writer.stop(); // waits for the submitted changes
         transients_.stop_writer();
         loop_.call([this] { dispatch(1'000'000); }); // runs the last confirms
         loop_.stop();
@@ -55,8 +55,8 @@ class Broker {
   private:
     // Nothing runs on the loop until the last step, so a failed recovery leaves no event behind.
     Broker(MessageStore& store, const queuecore::Usage& memory, const Options& options, const Recovered& state)
-        : core_{store, options, [this](EventLoop::Task event) { post(std::move(event)); },
-                owning::Group<Body, Queue>(memory), Writer(writer_callbacks())},
+        : core_{store, options, [this](EventLoop::Task event) { post(std::move(event)); }, owning::Group<Body, Queue>(memory),
+                Writer(writer_callbacks())},
           deduplication_(store, state.secret), transient_ids_(store.limits, state.secret),
           transients_(core_, memory, stalls_, writer_callbacks()), send_timeout_(core_, memory),
           queues_(core_, producers_, consumers_, transients_, stalls_, memory.limit()) {
@@ -73,7 +73,8 @@ class Broker {
     static void warn_about_large_messages(std::uint64_t max_message_bytes, std::uint64_t memory_limit) {
         if (memory_limit == 0 || max_message_bytes <= memory_limit / 2) return;
         log_warning("max_message_bytes (" + std::to_string(max_message_bytes) + ") exceeds half of the memory limit (" +
-                    std::to_string(memory_limit) + "), so one hung consumer can block its queue at a large message;"
+                    std::to_string(memory_limit) +
+                    "), so one hung consumer can block its queue at a large message;"
                     " lower max_message_bytes or raise the limit");
     }
 
@@ -84,12 +85,10 @@ class Broker {
         // The library would take a limit of 0 to mean unlimited.
         require(options.write_budget > 0 && options.disk_quota > 0, "write_budget and disk_quota must be positive");
         require(options.max_pending_deletes > 0, "max_pending_deletes must be positive");
-        require(options.reserved_sequences > 0 && options.reserved_sequences <= 1ULL << 32,
-                "reserved_sequences must be from 1 to 2^32");
+        require(options.reserved_sequences > 0 && options.reserved_sequences <= 1ULL << 32, "reserved_sequences must be from 1 to 2^32");
         require(store.limits.max_ids > 0, "max_ids must be positive");
         require(options.release_percent >= 0 && options.release_percent <= 100, "release_percent must be from 0 to 100");
-        require(options.max_evicted_percent >= 0 && options.max_evicted_percent <= 100,
-                "max_evicted_percent must be from 0 to 100");
+        require(options.max_evicted_percent >= 0 && options.max_evicted_percent <= 100, "max_evicted_percent must be from 0 to 100");
         require(options.send_timeout.count() > 0, "send_timeout must be positive");
         // Producers can exceed their quota by one message, which must not use up the headroom.
         const std::uint64_t most = store.capacity() - std::min(store.capacity(), 2 * store.limits.max_message_bytes);

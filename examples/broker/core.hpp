@@ -30,7 +30,7 @@ struct Core {
 
     MessageStore& store;
     const Options options;
-    const std::function<void(EventLoop::Task)> post; ///< Any thread may call it.
+    const std::function<void(EventLoop::Task)> post;     ///< Any thread may call it.
     owning::Group<Body, Queue> group;                    // its parent tracker limits cached and unacknowledged messages
     Writer writer;                                       // a thread that commits batches of changes
     queuecore::Usage write_budget{options.write_budget}; // limits unfinished writes; it has no parent
@@ -38,9 +38,9 @@ struct Core {
     PendingDeletes pending_deletes{options.max_pending_deletes};
     SpillStore spill{store}; // for transient messages
     owning::ReadPool pool{MessageStore::readers, options.read_timeout, [this](std::size_t worker) {
-        store.interrupt(worker); // cancels an overdue query
-        spill.interrupt(worker); // for transient messages
-    }};
+                              store.interrupt(worker); // cancels an overdue query
+                              spill.interrupt(worker); // for transient messages
+                          }};
     std::uint64_t last_sequence = 0; ///< The highest that any queue has ever used.
     bool is_stopping = false;        ///< Nothing more is submitted to the writer, or delivered.
     std::vector<std::pair<Confirm, Outcome>> answers{};

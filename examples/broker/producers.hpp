@@ -39,8 +39,7 @@ class Producers {
     /// runs, so close the connections from Options::on_failure.
     ///
     /// A transient message is `stored` as soon as it is in its queue, and is gone after a restart; see transients.hpp.
-    bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm,
-                 Durability durability = Durability::durable) {
+    bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm, Durability durability = Durability::durable) {
         const auto producer = producers_.find(id);
         if (producer == producers_.end()) { // it was removed, so no client depends on the order
             core_.answer(std::move(confirm), Outcome::unknown);
@@ -48,8 +47,7 @@ class Producers {
         }
         std::deque<Publish>& held = producer->second.held;
         const bool is_transient = durability == Durability::transient;
-        Publish& publish =
-            held.emplace_back(Publish{queue_id, std::move(body), {producer->second.line, std::move(confirm)}, is_transient});
+        Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), {producer->second.line, std::move(confirm)}, is_transient});
         if (core_.is_stopping) {
             drop_held(producer->second);
             return false;
@@ -197,8 +195,7 @@ class Producers {
     }
 
     // Returns true once the oldest message's `slot` holds the bytes. Otherwise, continue_with() runs when it does.
-    bool admit(ProducerId id, Producer& producer, queuecore::Usage& tracker, std::uint64_t bytes,
-               queuecore::Reservation Publish::*slot) {
+    bool admit(ProducerId id, Producer& producer, queuecore::Usage& tracker, std::uint64_t bytes, queuecore::Reservation Publish::* slot) {
         queuecore::Reservation& admitted = producer.held.front().*slot;
         if (!admitted && tracker.try_admit(bytes)) admitted = tracker.adopt(bytes);
         if (admitted) return true;
@@ -248,8 +245,7 @@ class Producers {
         // The bytes stay counted, until finish() or the message's delete releases them.
         for (auto* admitted : {&publish.disk, &publish.disk_mirror, &publish.budget}) admitted->detach();
         core_.store_name(queue);
-        auto on_done = [this, id = queue.id, entry, ticket = std::move(publish.ticket)](const Insert& insert,
-                                                                                       Outcome outcome) {
+        auto on_done = [this, id = queue.id, entry, ticket = std::move(publish.ticket)](const Insert& insert, Outcome outcome) {
             ticket.answer(core_, finish(id, insert, entry, outcome)); // the publisher confirm
         };
         core_.writer.submit(Insert{queue.number, sequence, std::move(publish.body), publish.key}, std::move(on_done));

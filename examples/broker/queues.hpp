@@ -21,8 +21,7 @@ namespace example {
 /// backpressure, so let a connection wait for each confirm before it makes another one.
 class Queues {
   public:
-    Queues(Core& core, Producers& producers, Consumers& consumers, Transients& transients, StallWatch& stalls,
-           std::uint64_t memory_limit)
+    Queues(Core& core, Producers& producers, Consumers& consumers, Transients& transients, StallWatch& stalls, std::uint64_t memory_limit)
         : core_(core), producers_(producers), consumers_(consumers), transients_(transients), stalls_(stalls),
           queue_options_(choose_page_size(core.options, memory_limit)) {}
 
@@ -126,8 +125,8 @@ class Queues {
 
     Queue& add(const Recovered::Queue& stored) {
         const std::uint64_t last = std::max(core_.last_sequence, stored.first_sequence - 1);
-        const auto queue = std::make_shared<Queue>(Queue{core_.store, owning::ReadPool::Reader(core_.pool), stored.name,
-                                                         stored.number, stored.first_sequence, last, last});
+        const auto queue = std::make_shared<Queue>(
+            Queue{core_.store, owning::ReadPool::Reader(core_.pool), stored.name, stored.number, stored.first_sequence, last, last});
         queue->id = core_.group.add_queue(queue, queue_options_);
         core_.group.open(queue->id, stored.oldest_stored, stored.newest_stored); // a last of 0 means that it is empty
         stalls_.add(core_.group, queue->id, stored.name);
@@ -171,9 +170,7 @@ class Queues {
         });
     }
 
-    void refuse(const Confirm& confirm) {
-        core_.answer(confirm, core_.is_stopping ? Outcome::unknown : Outcome::rejected);
-    }
+    void refuse(const Confirm& confirm) { core_.answer(confirm, core_.is_stopping ? Outcome::unknown : Outcome::rejected); }
 
     Core& core_;
     Producers& producers_;

@@ -59,10 +59,9 @@ class SendTimeout {
 
     void report(const Connections::Connection& connection, Milliseconds stalled_for) const {
         const auto& close = core_.options.on_send_timeout;
-        log_warning("connection " + std::to_string(connection.id) + " has completed no write for " +
-                    std::to_string(stalled_for.count()) + " ms and memory is short, " +
-                    (close ? "so it will be closed" : "but on_send_timeout is not set") + "; it holds messages of " +
-                    queues_of(connection));
+        log_warning("connection " + std::to_string(connection.id) + " has completed no write for " + std::to_string(stalled_for.count()) +
+                    " ms and memory is short, " + (close ? "so it will be closed" : "but on_send_timeout is not set") +
+                    "; it holds messages of " + queues_of(connection));
         if (close) close(connection.id);
     }
 

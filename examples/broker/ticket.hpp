@@ -17,8 +17,7 @@ class Ticket {
     };
     using Line = std::deque<Place>; // it keeps its elements in place while its ends change
 
-    Ticket(std::shared_ptr<Line> line, Confirm confirm)
-        : line_(std::move(line)), place_(&line_->emplace_back(Place{std::move(confirm)})) {}
+    Ticket(std::shared_ptr<Line> line, Confirm confirm) : line_(std::move(line)), place_(&line_->emplace_back(Place{std::move(confirm)})) {}
 
     /// Returns whether all earlier publishes have been confirmed.
     bool is_next() const { return place_ == &line_->front(); }

@@ -15,7 +15,8 @@ class EvictedBodies {
         if (row.body->sockets == 0) return;
         bodies_[{log, row.sequence}] = row.body;
         if (bodies_.size() < sweep_at_) return;
-        for (auto entry = bodies_.begin(); entry != bodies_.end();) entry = entry->second.expired() ? bodies_.erase(entry) : std::next(entry);
+        for (auto entry = bodies_.begin(); entry != bodies_.end();)
+            entry = entry->second.expired() ? bodies_.erase(entry) : std::next(entry);
         sweep_at_ = 2 * bodies_.size(); // which keeps the amortized cost constant
     }
 

@@ -62,9 +62,7 @@ struct Change {
     /// A reservation joins them, because it needs no room either.
     enum Lane { writes, deletes };
 
-    Lane lane() const {
-        return std::holds_alternative<Insert>(what) || std::holds_alternative<NameQueue>(what) ? writes : deletes;
-    }
+    Lane lane() const { return std::holds_alternative<Insert>(what) || std::holds_alternative<NameQueue>(what) ? writes : deletes; }
 
     /// The most bytes of messages that it inserts or deletes.
     std::uint64_t max_bytes() const {

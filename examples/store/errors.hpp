@@ -34,9 +34,7 @@ inline void (*log_error)(const char* operation, const char* reason) = [](const c
 };
 
 /// The same for something that is no failure, but needs attention.
-inline void (*log_warning)(const std::string& text) = [](const std::string& text) {
-    std::fprintf(stderr, "warning: %s\n", text.c_str());
-};
+inline void (*log_warning)(const std::string& text) = [](const std::string& text) { std::fprintf(stderr, "warning: %s\n", text.c_str()); };
 
 } // namespace example
 

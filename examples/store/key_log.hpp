@@ -27,8 +27,7 @@ class KeyLog {
         const std::uint64_t total = database_.number("SELECT max(total) FROM keys") + keys.size();
         const std::string bytes(reinterpret_cast<const char*>(keys.data()), keys.size() * sizeof(qc_key));
         database_.run("DELETE FROM keys WHERE total <= ?", total - std::min(total, max_keys_));
-        database_.run("DELETE FROM keys WHERE total IN (SELECT total FROM keys ORDER BY total LIMIT 4) AND time < ?",
-                      oldest_valid_time());
+        database_.run("DELETE FROM keys WHERE total IN (SELECT total FROM keys ORDER BY total LIMIT 4) AND time < ?", oldest_valid_time());
         database_.run("INSERT INTO keys VALUES (?, ?, ?)", total, wall_clock(), bytes);
     }
 
@@ -53,9 +52,7 @@ class KeyLog {
 
   private:
     // The monotonic clock restarts at a reboot, so the rows have wall-clock times.
-    static std::int64_t wall_clock() {
-        return std::chrono::nanoseconds(std::chrono::system_clock::now().time_since_epoch()).count();
-    }
+    static std::int64_t wall_clock() { return std::chrono::nanoseconds(std::chrono::system_clock::now().time_since_epoch()).count(); }
     std::int64_t oldest_valid_time() const { return wall_clock() - window_.count(); }
 
     Sqlite& database_;

@@ -36,8 +36,10 @@ class LogCheck {
         if (is_repaired) write_header(path, header);
         is_log_torn = state == State::torn;
         if (!is_log_torn) return;
-        log_warning(path + " ends with an unreadable commit. A power loss or a failed write can leave an unconfirmed one;"
-                    " otherwise, confirmed messages may be lost; " + keep_copy(path));
+        log_warning(path +
+                    " ends with an unreadable commit. A power loss or a failed write can leave an unconfirmed one;"
+                    " otherwise, confirmed messages may be lost; " +
+                    keep_copy(path));
     }
 
     bool is_log_torn = false;

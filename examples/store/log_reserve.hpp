@@ -20,7 +20,7 @@ class LogReserve {
   public:
     /// Turns the reserve into the log, unless a crash has left one. The space is never free for others to take.
     explicit LogReserve(const std::string& database) : database_(database), path_(database + ".reserve") {
-        struct stat reserve {};
+        struct stat reserve{};
         if (stat(path_.c_str(), &reserve) != 0) return;
         if (reserve.st_size > step && truncate(path_.c_str(), reserve.st_size - step) == 0) {
             std::ignore = link(path_.c_str(), (database + "-wal").c_str()); // never replaces a log
@@ -30,7 +30,7 @@ class LogReserve {
 
     /// Allocates as much as fits.
     ~LogReserve() {
-        struct stat database {};
+        struct stat database{};
         if (stat(database_.c_str(), &database) != 0) return;
         const int file = open(path_.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, database.st_mode & 0777);
         if (file < 0) return;

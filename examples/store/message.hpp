@@ -21,9 +21,7 @@ inline std::size_t size_of(const Body& body) {
 }
 // [size]
 
-inline Body make_body(std::string id, std::string text) {
-    return std::make_shared<Message>(Message{std::move(id), std::move(text)});
-}
+inline Body make_body(std::string id, std::string text) { return std::make_shared<Message>(Message{std::move(id), std::move(text)}); }
 
 inline constexpr std::uint64_t row_overhead_bytes = 32;
 

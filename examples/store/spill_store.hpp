@@ -16,9 +16,7 @@ namespace example {
 /// last only as long as this object. Their directory may be a link or a mount point, but serves only one store.
 class SpillStore {
   public:
-    explicit SpillStore(const MessageStore& durable) : directory_(durable.path() + ".spill"), limits_(durable.limits) {
-        discard();
-    }
+    explicit SpillStore(const MessageStore& durable) : directory_(durable.path() + ".spill"), limits_(durable.limits) { discard(); }
     ~SpillStore() { discard(); }
 
     void commit(Batch& batch) {

@@ -13,13 +13,13 @@ class StoredMessage {
   public:
     /// Calls `on_message(key, message)` for the rows from `first` to `last`, for as long as that returns true.
     template <typename OnMessage>
-    static void select(Sqlite& connection, std::uint64_t first, std::uint64_t last, std::uint64_t page_bytes,
-                       const OnMessage& on_message) {
+    static void select(Sqlite& connection, std::uint64_t first, std::uint64_t last, std::uint64_t page_bytes, const OnMessage& on_message) {
         // SQLite loads all columns of a result, but finds a length without loading the blob. A small body is part of the
         // result, because it can waste little of a page, and a second query for each would cost more.
         const auto on_row = [&](const Sqlite::Row& row) { return on_message(row.number(0), StoredMessage(connection, row)); };
         connection.query("SELECT key, id, iif(length(body) > ?, length(body), body) FROM messages"
-                         " WHERE key BETWEEN ? AND ? ORDER BY key", on_row, page_bytes / 16, first, last);
+                         " WHERE key BETWEEN ? AND ? ORDER BY key",
+                         on_row, page_bytes / 16, first, last);
     }
 
     /// What size_of() will return for its body.

@@ -51,8 +51,9 @@ class Server {
     Server(MessageStore& store, const queuecore::Usage& memory, const ServerOptions& options = {})
         : store_(store), options_(options), write_budget_(options.write_budget),
           reads_(MessageStore::readers, options.read_timeout, [&store](std::size_t worker) { store.interrupt(worker); }),
-          shared_(memory, [this](Group& group, qc_queue_id id, Queue& queue) { serve(group, id, queue); },
-                  [this] { loop_.post([this] { shared_.poll(); }); }) {
+          shared_(
+              memory, [this](Group& group, qc_queue_id id, Queue& queue) { serve(group, id, queue); },
+              [this] { loop_.post([this] { shared_.poll(); }); }) {
         if (options.write_budget == 0 || options.max_pending_deletes == 0) {
             throw std::invalid_argument("write_budget and max_pending_deletes must be positive");
         }
@@ -159,9 +160,7 @@ class Server {
 
     struct Queue {
         void read(owning::Page<Body>& page) {
-            reader.submit(page, [&store = store, number = number](auto& rows, std::size_t worker) {
-                store.read(worker, number, rows);
-            });
+            reader.submit(page, [&store = store, number = number](auto& rows, std::size_t worker) { store.read(worker, number, rows); });
         }
 
         MessageStore& store;
@@ -260,8 +259,7 @@ class Server {
     EventLoop loop_;
     owning::ReadPool reads_;
     owning::SharedGroup<Body, Queue> shared_;
-    Writer writer_{{[this](Batch& batch) { store_.commit(batch); },
-                    [this](const Batch& batch, Outcome outcome) { finish(batch, outcome); },
+    Writer writer_{{[this](Batch& batch) { store_.commit(batch); }, [this](const Batch& batch, Outcome outcome) { finish(batch, outcome); },
                     [this](const std::string& reason) { fail(reason); }}};
 };
 

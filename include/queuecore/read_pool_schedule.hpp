@@ -161,10 +161,9 @@ class Schedule {
     // Rule 4.
     bool may_start(const Job& job) const noexcept {
         if (workers_of_queue(job) == 0) return true;
-        const std::size_t blocked = count_busy(
-            [&](const Worker& worker) { return worker.is_overdue || worker.job.read->queue == job.read->queue; });
-        return blocked + 1 < workers_.size() &&
-               count_busy([&](const Worker& worker) { return workers_of_queue(worker.job) > 1; }) == 0;
+        const std::size_t blocked =
+            count_busy([&](const Worker& worker) { return worker.is_overdue || worker.job.read->queue == job.read->queue; });
+        return blocked + 1 < workers_.size() && count_busy([&](const Worker& worker) { return workers_of_queue(worker.job) > 1; }) == 0;
     }
 
     Job take(Line::iterator waiting) noexcept {

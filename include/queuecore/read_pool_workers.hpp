@@ -22,8 +22,7 @@ namespace pool_detail {
 class Workers {
   public:
     Workers(std::size_t count, Milliseconds timeout, std::function<void(std::size_t)> cancel)
-        : timeout_(std::min<Milliseconds>(timeout, longest_timeout)), cancel_(std::move(cancel)), schedule_(count),
-          alarms_(count) {}
+        : timeout_(std::min<Milliseconds>(timeout, longest_timeout)), cancel_(std::move(cancel)), schedule_(count), alarms_(count) {}
 
     void submit(const std::shared_ptr<QueueState>& queue, const std::shared_ptr<Read>& read) {
         const Lock lock(mutex_);

@@ -16,7 +16,8 @@ class SharedCall {
   public:
     SharedCall() {
         if (std::exchange(is_running, true)) {
-            throw_error(QC_ERR_MISUSE, "a SharedGroup was called from inside a call of one; use the group that you were given, or post a task");
+            throw_error(QC_ERR_MISUSE,
+                        "a SharedGroup was called from inside a call of one; use the group that you were given, or post a task");
         }
     }
     SharedCall(const SharedCall&) = delete;

@@ -174,7 +174,7 @@ void inserts_without_a_time_forget_nothing() {
   }
 }
 
-}  // namespace
+} // namespace
 
 int main() {
   broadcast_allocates_nothing();

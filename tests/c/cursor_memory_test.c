@@ -12,8 +12,7 @@ typedef struct queue {
 
 static const qc_message page[] = {{1, 0, 100, 0}, {2, 0, 100, 0}, {3, 0, 100, 0}};
 
-static int start(void *ctx, uint64_t first, uint64_t last, size_t max_messages, uint64_t max_bytes, qc_message *out,
-                 size_t *count) {
+static int start(void *ctx, uint64_t first, uint64_t last, size_t max_messages, uint64_t max_bytes, qc_message *out, size_t *count) {
     (void)first, (void)last, (void)max_messages, (void)max_bytes, (void)out;
     if (((queue *)ctx)->returns_started) return QC_FETCH_STARTED;
     *count = QC_FETCH_STARTED;

@@ -27,9 +27,7 @@ void inserts_take_time_points() {
     ChronoHistory<std::string> history{1min};
     const std::string copied = "copied";
     // In whole seconds, since a history rounds its times up a little.
-    const auto time_of = [&](History<std::string>::Lookup put) {
-        return (history.get(put.entry).inserted_at - start_ns) / 1'000'000'000;
-    };
+    const auto time_of = [&](History<std::string>::Lookup put) { return (history.get(put.entry).inserted_at - start_ns) / 1'000'000'000; };
     CHECK(time_of(history.insert({{1}}, "moved", start + 1s)) == 1);
     CHECK(time_of(history.insert({{2}}, copied, start + 2s)) == 2);
     CHECK(time_of(history.insert({{3}}, "moved", start + 3s, start + 7s)) == 3);

@@ -8,9 +8,7 @@ namespace {
 /// Delivered, acknowledged, requeued and put back.
 using Counts = std::array<std::uint64_t, 4>;
 
-Counts counts_of(const qc_delivery_stats& stats) {
-    return {stats.delivered, stats.acknowledged, stats.requeued, stats.put_back};
-}
+Counts counts_of(const qc_delivery_stats& stats) { return {stats.delivered, stats.acknowledged, stats.requeued, stats.put_back}; }
 
 struct Broker {
     /// Adds a queue with ten cached messages.

@@ -122,11 +122,10 @@ int main(int /*count*/, char** arguments) {
     std::puts("SIMULATION: cache-line transfers per 1,000 calls; one atomic number has 985 on 64 CPUs");
     std::puts(" CPUs  limit MiB  message KiB  messages/CPU  increase  reserve  is_below  percent  from a timer");
     // In rising order, since the library remembers the CPUs that it has seen.
-    for (const Row& row : {Row{8, 64 * MiB, KiB, 20, 20}, Row{8, 64 * MiB, 10 * KiB, 20, 20},
-                           Row{64, 717 * MiB, KiB, 20, 20}, Row{64, 717 * MiB, 10 * KiB, 20, 20},
-                           Row{64, 717 * MiB, 100 * KiB, 100, 100}, Row{64, 64 * MiB, KiB, 20, 20},
-                           Row{256, 717 * MiB, KiB, 20, 20},
-                           Row{256, 717 * MiB, 10 * KiB, 20, 40}, Row{256, 717 * MiB, 100 * KiB, 150, 400}}) {
+    for (const Row& row :
+         {Row{8, 64 * MiB, KiB, 20, 20}, Row{8, 64 * MiB, 10 * KiB, 20, 20}, Row{64, 717 * MiB, KiB, 20, 20},
+          Row{64, 717 * MiB, 10 * KiB, 20, 20}, Row{64, 717 * MiB, 100 * KiB, 100, 100}, Row{64, 64 * MiB, KiB, 20, 20},
+          Row{256, 717 * MiB, KiB, 20, 20}, Row{256, 717 * MiB, 10 * KiB, 20, 40}, Row{256, 717 * MiB, 100 * KiB, 150, 400}}) {
         if (!is_sample || row.limit == 64 * MiB) print_and_check(row);
     }
     taking_turns_is_no_contention();

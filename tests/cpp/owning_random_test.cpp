@@ -61,7 +61,8 @@ struct Queue {
         journal->rows.erase(sequence);
     }
     std::uint64_t next_after(std::uint64_t sequence) const {
-        const auto found = std::find_if(messages.upper_bound(sequence), messages.end(), [](const auto& entry) { return !entry.second.is_in_flight; });
+        const auto found =
+            std::find_if(messages.upper_bound(sequence), messages.end(), [](const auto& entry) { return !entry.second.is_in_flight; });
         return found == messages.end() ? 0 : found->first;
     }
     bool is_in_flight(std::uint64_t sequence) const { return messages.count(sequence) != 0 && messages.at(sequence).is_in_flight; }

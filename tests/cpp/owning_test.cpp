@@ -191,7 +191,8 @@ void a_write_in_the_backlog_counts_until_it_ends() {
     broker.open(1000);
     for (const std::uint64_t sequence : {1001, 1002, 1003}) {
         auto memory = broker.group->usage(broker.queue)->acquire(10);
-        CHECK(broker.group->push_reserved(broker.queue, sequence, std::move(memory), Body(sequence), Write::uncommitted) == Pushed::backlog);
+        CHECK(broker.group->push_reserved(broker.queue, sequence, std::move(memory), Body(sequence), Write::uncommitted) ==
+              Pushed::backlog);
     }
     CHECK_EQUAL(broker.usage.bytes(), 30);
     broker.group->committed(broker.queue, 1002);

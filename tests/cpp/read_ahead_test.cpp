@@ -18,7 +18,8 @@ struct DiskError {
 struct Disk : queuecore::Store {
     explicit Disk(int its_number) : number(its_number) {}
 
-    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes, qc_message* out) override {
+    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
+                      qc_message* out) override {
         if (++reads == 2) throw DiskError{number};
         const auto message_of = [](std::uint64_t sequence) { return qc_message{sequence, 0, message_bytes, 0}; };
         return page_without_gaps(first, last, max_messages, max_bytes, message_of).copy_to(out);

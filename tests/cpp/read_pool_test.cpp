@@ -66,9 +66,8 @@ void a_dead_connection_does_not_stall_its_queue() {
     std::atomic<bool> is_first{true};
     const ReadPool pool(3, 20ms);
     PoolHost host;
-    const auto queue = host.add(pool, [&](Page& page, std::size_t worker) {
-        is_first.exchange(false) ? gate.query()(page, worker) : fill(page);
-    });
+    const auto queue =
+        host.add(pool, [&](Page& page, std::size_t worker) { is_first.exchange(false) ? gate.query()(page, worker) : fill(page); });
     host.run_until([&] { return queue->delivered == 100; });
     gate.is_open = true;
 }
@@ -170,9 +169,7 @@ void shutdown_loses_no_message() {
     PoolHost host;
     std::atomic<bool> is_cancelled{false};
     auto pool = std::make_unique<ReadPool>(1, never, [&](std::size_t /*worker*/) { is_cancelled = true; });
-    const auto running = host.add(*pool, [&](Page& /*page*/, std::size_t /*worker*/) {
-        wait_until([&] { return is_cancelled.load(); });
-    });
+    const auto running = host.add(*pool, [&](Page& /*page*/, std::size_t /*worker*/) { wait_until([&] { return is_cancelled.load(); }); });
     wait_until([&] { return pool->stats().running == 1; });
     const auto waiting = host.add(*pool, fail);
     pool.reset();

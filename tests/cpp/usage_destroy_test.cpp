@@ -76,7 +76,7 @@ struct Scene {
         CHECK(blocks == 0 && qc_usage_bytes(broker) == 0);
     }
 
-private:
+  private:
     bool is_destroyed = false;
 };
 

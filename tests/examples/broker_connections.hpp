@@ -121,7 +121,8 @@ TEST_CASE("a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out") {
     const Body body = order(1, 4000);
     for (QueueNumber queue = 1; queue < sockets; ++queue) {
         backlogs.push_back({NameQueue{queue, std::to_string(queue), 1}, nullptr});
-        for (std::uint64_t sequence = 1; sequence <= 10; ++sequence) backlogs.push_back({Insert{queue, sequence, body, std::nullopt}, nullptr});
+        for (std::uint64_t sequence = 1; sequence <= 10; ++sequence)
+            backlogs.push_back({Insert{queue, sequence, body, std::nullopt}, nullptr});
     }
     rig.stop();
     rig.store->commit(backlogs);
@@ -139,11 +140,14 @@ TEST_CASE("a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out") {
     };
     rig.run([&] {
         for (ConnectionId id = 1; id <= sockets; ++id) {
-            rig.add_consumer(std::to_string(id), 100, [&, id](ConsumerId, const auto& /*message*/) {
-                if (!frozen.insert(id).second || frozen.size() < sockets) return;
-                first_tick = rig.broker->group_stats().ticks;
-                rig.add_consumer(std::to_string(sockets), batch, on_message, sockets + 1);
-            }, id);
+            rig.add_consumer(
+                std::to_string(id), 100,
+                [&, id](ConsumerId, const auto& /*message*/) {
+                    if (!frozen.insert(id).second || frozen.size() < sockets) return;
+                    first_tick = rig.broker->group_stats().ticks;
+                    rig.add_consumer(std::to_string(sockets), batch, on_message, sockets + 1);
+                },
+                id);
         }
     });
     wait_until([&] { return received == batch; });

@@ -43,9 +43,8 @@ TEST_CASE("a_consumer_that_rejects_everything_at_once_does_not_block_the_loop") 
     Rig rig;
     restart_with_backlog(rig, 1);
     rig.run([&] {
-        rig.add_consumer("q", 1, [&rig](ConsumerId consumer, const auto& message) {
-            rig.broker->consumers().reject(consumer, message.sequence);
-        });
+        rig.add_consumer("q", 1,
+                         [&rig](ConsumerId consumer, const auto& message) { rig.broker->consumers().reject(consumer, message.sequence); });
     });
     wait_until([&] { return rig.broker->delivery_stats().requeued > 0; });
     rig.publish("other", order(1));

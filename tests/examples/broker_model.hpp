@@ -71,9 +71,7 @@ class ModelRun {
         last_sequence_before_restart_ = highest_sequence_;
     }
 
-    void check_quota_counts_only_rows() const {
-        CHECK_EQUAL(rig_.broker->disk_quota().bytes(), rig_.number("SELECT bytes FROM totals"));
-    }
+    void check_quota_counts_only_rows() const { CHECK_EQUAL(rig_.broker->disk_quota().bytes(), rig_.number("SELECT bytes FROM totals")); }
 
     // The pause lets the writes of evicted and released messages begin, which the next calls then meet at any stage.
     void evict() {
@@ -215,8 +213,8 @@ class ModelRun {
         const std::vector<int> numbers = begin_removal(queue);
         expiring_.insert(numbers.begin(), numbers.end());
         rig_.broker->queues().expire(rig_.id(queue), 0, UINT64_MAX, counted([this, numbers](Outcome) {
-            for (const int number : numbers) messages_.erase(number);
-        }));
+                                         for (const int number : numbers) messages_.erase(number);
+                                     }));
     }
 
     void remove(const std::string& queue) {

@@ -274,10 +274,12 @@ TEST_CASE("a_consumer_learns_that_its_queue_was_deleted_unless_it_has_left") {
     rig.run([&] {
         Consumers& consumers = rig.broker->consumers();
         const auto subscribe = [&](int number) {
-            return consumers.subscribe(rig.id("q"), 1, [](const auto& /*message*/) {}, [&rig, &told, number] {
-                told.push_back(number);
-                rig.add_consumer("q", 1, [&rig](ConsumerId, const auto& message) { rig.record_delivery("q", message.body); });
-            });
+            return consumers.subscribe(
+                rig.id("q"), 1, [](const auto& /*message*/) {},
+                [&rig, &told, number] {
+                    told.push_back(number);
+                    rig.add_consumer("q", 1, [&rig](ConsumerId, const auto& message) { rig.record_delivery("q", message.body); });
+                });
         };
         subscribe(1);
         consumers.unsubscribe(subscribe(2));

@@ -112,7 +112,7 @@ class Clients {
     _exit(0);
 }
 
-std::uint64_t total(const Memory* memory, std::atomic<std::uint64_t> Memory::*field) {
+std::uint64_t total(const Memory* memory, std::atomic<std::uint64_t> Memory::* field) {
     std::uint64_t sum = 0;
     for (int i = 0; i < queues; ++i) sum += memory[i].*field;
     return sum;
@@ -144,6 +144,6 @@ TEST_CASE("kills_lose_no_confirmed_message") {
     }
     for (int i = 0; i < queues; ++i) CHECK_AT_MOST(memory[i].confirmed, memory[i].received);
     CHECK_EQUAL(Sqlite(file.path()).number("SELECT (SELECT count(*) FROM messages) + bytes FROM totals"), 0);
-    std::fprintf(stderr, "  %d kills, %ju messages confirmed, %ju redelivered\n", kills,
-                 std::uintmax_t{total(memory, &Memory::confirmed)}, std::uintmax_t{total(memory, &Memory::redelivered)});
+    std::fprintf(stderr, "  %d kills, %ju messages confirmed, %ju redelivered\n", kills, std::uintmax_t{total(memory, &Memory::confirmed)},
+                 std::uintmax_t{total(memory, &Memory::redelivered)});
 }

@@ -35,8 +35,12 @@ struct Server {
         });
     }
 
-    void attach(fan_out::SubscriptionId id = 1) { run([&] { topics.attach(*connection, id, 20); }); }
-    void ack(fan_out::Sequence sequence) { run([&] { CHECK(topics.ack(*connection, 1, sequence)); }); }
+    void attach(fan_out::SubscriptionId id = 1) {
+        run([&] { topics.attach(*connection, id, 20); });
+    }
+    void ack(fan_out::Sequence sequence) {
+        run([&] { CHECK(topics.ack(*connection, 1, sequence)); });
+    }
 
     void expect(const std::string& expected) {
         std::string got;

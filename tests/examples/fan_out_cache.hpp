@@ -153,9 +153,15 @@ void a_live_topic_does_not_starve_a_backlog_on_the_same_socket() {
     }
     CHECK_EQUAL(backlog.received, 5);
 }
-TEST_CASE("a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::none>") { a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::none>(); }
-TEST_CASE("a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::unreadable_sibling>") { a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::unreadable_sibling>(); }
-TEST_CASE("a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::first_attempts_fail>") { a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::first_attempts_fail>(); }
+TEST_CASE("a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::none>") {
+    a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::none>();
+}
+TEST_CASE("a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::unreadable_sibling>") {
+    a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::unreadable_sibling>();
+}
+TEST_CASE("a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::first_attempts_fail>") {
+    a_live_topic_does_not_starve_a_backlog_on_the_same_socket<Fault::first_attempts_fail>();
+}
 
 TEST_CASE("an_evicted_body_is_not_copied_while_a_socket_holds_it") {
     Rig rig(MiB);
@@ -182,8 +188,12 @@ void retention_does_not_starve_a_subscriber_that_it_overtakes() {
     }
     CHECK_AT_MOST(50, client.received);
 }
-TEST_CASE("retention_does_not_starve_a_subscriber_that_it_overtakes<1'000>") { retention_does_not_starve_a_subscriber_that_it_overtakes<1'000>(); }
-TEST_CASE("retention_does_not_starve_a_subscriber_that_it_overtakes<15>") { retention_does_not_starve_a_subscriber_that_it_overtakes<15>(); }
+TEST_CASE("retention_does_not_starve_a_subscriber_that_it_overtakes<1'000>") {
+    retention_does_not_starve_a_subscriber_that_it_overtakes<1'000>();
+}
+TEST_CASE("retention_does_not_starve_a_subscriber_that_it_overtakes<15>") {
+    retention_does_not_starve_a_subscriber_that_it_overtakes<15>();
+}
 
 TEST_CASE("a_later_read_does_not_void_one_that_retention_has_overtaken") {
     Rig rig(MiB);

@@ -184,7 +184,8 @@ struct Rig : fan_out::LogStore {
             if (!socket.is_frozen) socket.flush();
         }
         for (auto& [id, client] : clients) {
-            for (Count count = client.is_healthy() ? client.in_flight.size() : 0; count > 0; --count) client.ack(client.in_flight.begin()->first);
+            for (Count count = client.is_healthy() ? client.in_flight.size() : 0; count > 0; --count)
+                client.ack(client.in_flight.begin()->first);
         }
         tick();
     }

@@ -86,9 +86,7 @@ class Fixture {
     void restore_table() const { sql({"DROP VIEW messages", "ALTER TABLE hidden RENAME TO messages"}); }
 
     Confirm count_outcome() {
-        return [this](Outcome outcome) {
-            ++(outcome == Outcome::stored ? stored : outcome == Outcome::rejected ? rejected : unknown);
-        };
+        return [this](Outcome outcome) { ++(outcome == Outcome::stored ? stored : outcome == Outcome::rejected ? rejected : unknown); };
     }
     void wait_for_stored(int count) const {
         wait_until([&] { return stored + rejected + unknown >= count; });

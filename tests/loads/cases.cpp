@@ -96,9 +96,8 @@ TEST_CASE("small_message_late_in_grace_period") {
     broker.set_stall_timeout(200 * millisecond);
     add_full_windows(broker, 10 * millisecond);
     std::optional<Producer> small;
-    broker.world.schedule.after(450 * millisecond, [&] {
-        small.emplace(broker.world, broker.memory, Habit{Call::reserve, 64 * KiB, 500 * millisecond});
-    });
+    broker.world.schedule.after(450 * millisecond,
+                                [&] { small.emplace(broker.world, broker.memory, Habit{Call::reserve, 64 * KiB, 500 * millisecond}); });
     expect(wait_of(broker, broker.memory, Call::reserve, 6 * MiB, second));
 }
 

@@ -25,7 +25,8 @@ void act_as_client(Dice& dice, Rig& rig) {
     if (dice.one_in(40)) client.restart();
     if (dice.one_in(100)) rig.reopen(socket);
     if (dice.one_in(10)) client.attach(socket, dice.one_of({1, 5, 20, 1'000}));
-    for (Count acks = dice.one_of({1, 1, 30}); acks > 0 && !client.in_flight.empty(); --acks) client.ack(any_of(dice, client.in_flight).first);
+    for (Count acks = dice.one_of({1, 1, 30}); acks > 0 && !client.in_flight.empty(); --acks)
+        client.ack(any_of(dice, client.in_flight).first);
     client.ack(dice.below(client.topic.last + 3)); // usually one that is not in flight
     socket.flush(dice.one_of({0, 1, 2, UINT64_MAX}));
 }
@@ -120,7 +121,8 @@ void play_neighbours(Dice& dice) {
     const auto serve = [&](Queue& queue) {
         for (bool has_progress = true; has_progress && queue.received - queue.acknowledged < batch;) {
             const Sequence before = queue.received;
-            group.pull(queue.id, batch - (before - queue.acknowledged), [&](const auto& message) { CHECK_EQUAL(message.sequence, ++queue.received); });
+            group.pull(queue.id, batch - (before - queue.acknowledged),
+                       [&](const auto& message) { CHECK_EQUAL(message.sequence, ++queue.received); });
             for (Sequence sequence = before; sequence < queue.received;) group.sent(queue.id, ++sequence);
             has_progress = queue.received > before;
         }

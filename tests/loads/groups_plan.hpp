@@ -18,12 +18,12 @@ constexpr Count backlog_messages = 2500;
 
 struct QueuePlan {
     Bytes message_size = 0;
-    Count window = 0;             // the most messages that its consumer holds
-    Count batch = 1;              // it acknowledges so many together
-    Count arrives = 0;            // in this round
+    Count window = 0;  // the most messages that its consumer holds
+    Count batch = 1;   // it acknowledges so many together
+    Count arrives = 0; // in this round
     Count leaves = never;
-    Count new_messages = 0;       // in each round
-    bool is_stalled = false;      // it never acknowledges
+    Count new_messages = 0;  // in each round
+    bool is_stalled = false; // it never acknowledges
     bool has_backlog = false;
 };
 

@@ -70,21 +70,18 @@ inline void add_neighbours(Broker& broker, const Load& load) {
     constexpr Messages large{64 * KiB};
     const std::uint64_t messages_in_limit = load.limit / large.bytes;
     switch (load.neighbour) {
-    case none:
-        break;
-    case dead_letters:
-        broker.add(large).push_committed(messages_in_limit);
-        break;
-    case stalled_consumers:
-        for (int i = 0; i < 20; ++i) {
-            Queue& queue = broker.add(large);
-            queue.stall(messages_in_limit / 100);
-            queue.push_committed(messages_in_limit / 20 + 1);
-        }
-        break;
-    case producers_fill_broker:
-        for (int i = 0; i < 20; ++i) broker.add({256 * KiB}).flood();
-        break;
+        case none: break;
+        case dead_letters: broker.add(large).push_committed(messages_in_limit); break;
+        case stalled_consumers:
+            for (int i = 0; i < 20; ++i) {
+                Queue& queue = broker.add(large);
+                queue.stall(messages_in_limit / 100);
+                queue.push_committed(messages_in_limit / 20 + 1);
+            }
+            break;
+        case producers_fill_broker:
+            for (int i = 0; i < 20; ++i) broker.add({256 * KiB}).flood();
+            break;
     }
 }
 

@@ -65,7 +65,7 @@ struct Workload {
     Count max_reads = 16; // of all groups together
     Nanoseconds tick = 10 * millisecond;
     Nanoseconds outage = 0; // reads fail for so long after the start
-    bool reclaims = true; // otherwise, the broker calls release_body() itself
+    bool reclaims = true;   // otherwise, the broker calls release_body() itself
     std::vector<Clients> queues;
 };
 
@@ -166,7 +166,9 @@ inline Workload drain_beside_hung() {
 }
 
 inline Workload drain_beside_idle() {
-    return Workload("drain_beside_idle", 60).add(100, without_consumer()).add(200, draining(4 * KiB, 1'000, 10, 50 * millisecond, 20 * second));
+    return Workload("drain_beside_idle", 60)
+        .add(100, without_consumer())
+        .add(200, draining(4 * KiB, 1'000, 10, 50 * millisecond, 20 * second));
 }
 
 inline Workload slow_consumers() { return Workload("slow_consumers", 120).add(3'000, draining(KiB, 1'000, 10, second)); }
@@ -174,7 +176,9 @@ inline Workload slow_consumers() { return Workload("slow_consumers", 120).add(3'
 inline Workload very_slow_consumers() { return Workload("very_slow_consumers", 600).add(3'000, draining(KiB, 1'000, 1, 5 * second)); }
 
 inline Workload fast_among_slow() {
-    return Workload("fast_among_slow", 60).add(3'000, draining(KiB, 1'000, 10, 2 * second)).add(10, draining(KiB, 100'000, 10, 2 * millisecond));
+    return Workload("fast_among_slow", 60)
+        .add(3'000, draining(KiB, 1'000, 10, 2 * second))
+        .add(10, draining(KiB, 100'000, 10, 2 * millisecond));
 }
 
 inline Workload thousand_queues() { return Workload("thousand_queues", 30).add(1'000, draining(KiB, 400, 20, 5 * millisecond)); }
@@ -190,7 +194,9 @@ inline Clients rejecting(Nanoseconds subscribes_at) {
 
 inline Workload nacks() { return Workload("nacks", 60).add(100, rejecting(0)); }
 
-inline Workload nacks_beside_idle() { return Workload("nacks_beside_idle", 60).add(100, without_consumer()).add(10, rejecting(20 * second)); }
+inline Workload nacks_beside_idle() {
+    return Workload("nacks_beside_idle", 60).add(100, without_consumer()).add(10, rejecting(20 * second));
+}
 
 inline Workload outage() {
     Workload load("outage", 60);
@@ -214,9 +220,11 @@ inline Workload mostly_other_memory() {
 }
 
 inline std::vector<Workload> named_workloads() {
-    return {drain_beside_hung(), busy_beside_hung(), drain_beside_idle(), fast_among_slow(), slow_consumers(),
-            very_slow_consumers(), thousand_queues(), large_prefetch(), nacks(), nacks_beside_idle(),
-            outage(), rare_large(), mostly_other_memory()};
+    return {drain_beside_hung(),  busy_beside_hung(), drain_beside_idle(),
+            fast_among_slow(),    slow_consumers(),   very_slow_consumers(),
+            thousand_queues(),    large_prefetch(),   nacks(),
+            nacks_beside_idle(),  outage(),           rare_large(),
+            mostly_other_memory()};
 }
 
 // ---- Seeded workloads

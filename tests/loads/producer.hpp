@@ -37,15 +37,9 @@ class Producer {
             write();
         };
         switch (habit_.call) {
-        case Call::reserve:
-            request_ = usage_.reserve_async(habit_.amount, answer);
-            break;
-        case Call::admit:
-            request_ = usage_.admit_async(habit_.amount, answer);
-            break;
-        case Call::notify_below:
-            request_ = usage_.notify_below(static_cast<int>(habit_.amount), answer);
-            break;
+            case Call::reserve: request_ = usage_.reserve_async(habit_.amount, answer); break;
+            case Call::admit: request_ = usage_.admit_async(habit_.amount, answer); break;
+            case Call::notify_below: request_ = usage_.notify_below(static_cast<int>(habit_.amount), answer); break;
         }
     }
 

@@ -14,7 +14,7 @@ constexpr Nanoseconds network_delay = millisecond / 2;
 
 // The store that all queues of a broker share.
 struct Disk {
-    Nanoseconds read_time = 0;  // give or take a quarter; 0: it answers at once
+    Nanoseconds read_time = 0;    // give or take a quarter; 0: it answers at once
     Nanoseconds time_per_row = 0; // a read takes this and `time_per_mib` in addition
     Nanoseconds time_per_mib = 0;
     Nanoseconds write_time = 0; // 0: a message is stored before its push
@@ -47,7 +47,7 @@ struct World {
     Dice dice{7};
     Disk disk;
     qc_queue_options queue_options{};
-    bool reports_sent = false; // BasicBroker::set_reclaim_percent() sets it
+    bool reports_sent = false;      // BasicBroker::set_reclaim_percent() sets it
     bool releases_manually = false; // instead: release_body() when a write completes, from 50 % usage
     Nanoseconds send_time = network_delay;
     bool reads_ahead = std::getenv("READ_AHEAD") != nullptr;

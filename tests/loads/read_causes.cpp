@@ -173,9 +173,8 @@ TEST_CASE("stores") {
     check(ReadCause::read_failure, "repair the store", [](Broker& broker, bool is_fixed) {
         for (Queue* queue : drain(broker, 10, KiB, 10'000)) {
             if (is_fixed) continue;
-            broker.world.schedule.every(10 * millisecond, [&broker, queue] {
-                queue->reads_fail_after = broker.world.dice.chance(40) ? millisecond : 0;
-            });
+            broker.world.schedule.every(10 * millisecond,
+                                        [&broker, queue] { queue->reads_fail_after = broker.world.dice.chance(40) ? millisecond : 0; });
         }
     });
     check(ReadCause::store_stopped, "fill the page", [](Broker& broker, bool is_fixed) {

@@ -140,12 +140,9 @@ class MixedClients {
     void add_worker(Queue& queue) {
         workers_.push_back(&queue);
         switch (dice_.below(3)) {
-        case 0:
-            return queue.consume(dice_.one_of({1, 20}), 0);
-        case 1:
-            return queue.consume_batches(4, 4, millisecond);
-        default:
-            broker_.world.schedule.every(dice_.one_of({30, 500}) * millisecond, [&queue] { queue.poll(20); });
+            case 0: return queue.consume(dice_.one_of({1, 20}), 0);
+            case 1: return queue.consume_batches(4, 4, millisecond);
+            default: broker_.world.schedule.every(dice_.one_of({30, 500}) * millisecond, [&queue] { queue.poll(20); });
         }
     }
 

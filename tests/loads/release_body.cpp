@@ -145,7 +145,7 @@ Counts drain_on_timers(const Rules& rules) {
 // The cost of expiring credit, compared with a broker that calls release_body() itself.
 TEST_CASE("consumers_that_pull_only_on_a_timer") {
     const Counts manual = drain_on_timers({std::nullopt}), expiring = drain_on_timers({});
-    const auto percent_per_message = [&](Count Counts::*count) {
+    const auto percent_per_message = [&](Count Counts::* count) {
         return 100 * (expiring.*count) * manual.delivered / (manual.*count) / expiring.delivered;
     };
     std::cout << "they receive " << 100 * expiring.delivered / manual.delivered << " % of the messages, and load "

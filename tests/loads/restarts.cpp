@@ -25,7 +25,8 @@ TEST_CASE("beats_the_setup_of_0_2_8") {
         most_time = std::max(most_time, ratio(now.time, old.time));
     }
     const double reads = ratio(after.reads, before.reads), time = ratio(after.time, before.time);
-    std::printf("%lu restarts: %.3f of the reads in %.3f of the time; the worst have %.2f and %.2f\n", seeds, reads, time, most_reads, most_time);
+    std::printf("%lu restarts: %.3f of the reads in %.3f of the time; the worst have %.2f and %.2f\n", seeds, reads, time, most_reads,
+                most_time);
     CHECK(reads <= 0.85);
     CHECK(time <= 1.01);
 }
@@ -44,7 +45,9 @@ void gains_under_small_limits(bool is_store_bottleneck) {
     Cost four, fewer;
     Count restarts = 0;
     double most_reads = 0, most_time = 0;
-    const auto add = [](Cost& sum, const Cost& one) { sum = {sum.reads + one.reads, sum.time + one.time, sum.last_start + one.last_start}; };
+    const auto add = [](Cost& sum, const Cost& one) {
+        sum = {sum.reads + one.reads, sum.time + one.time, sum.last_start + one.last_start};
+    };
     for (std::uint64_t seed = 0; restarts < seed_count(40); ++seed) {
         const Restart restart(seed);
         if (restart.load.limit >= 64 * MiB || (restart.bottleneck == Bottleneck::store) != is_store_bottleneck) continue;

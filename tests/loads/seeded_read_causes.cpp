@@ -13,8 +13,8 @@ struct Totals {
     Count completed = 0;
     Count without_pressure = 0;
     Count blamed_on_pressure = 0;
-    Count compared = 0; // the asynchronous reads, whose causes can be inspected one by one
-    Count misjudged = 0; // of those: an early stop was missed, or a backlog had not ended
+    Count compared = 0;        // the asynchronous reads, whose causes can be inspected one by one
+    Count misjudged = 0;       // of those: an early stop was missed, or a backlog had not ended
     Count misjudged_again = 0; // the same, without the first error of each queue
 };
 
@@ -98,8 +98,8 @@ void check(void (*play)(std::uint64_t, Totals&), Count max_misjudged_percent = 1
     Totals totals;
     for (std::uint64_t seed = 0; seed < seeds; ++seed) play(seed, totals);
     std::cout << "    " << totals.completed << " reads, " << totals.without_pressure << " without memory pressure, "
-              << totals.blamed_on_pressure << " blamed on it; " << totals.misjudged << " of " << totals.compared
-              << " are misjudged, " << totals.misjudged_again << " of them after a queue's first error" << std::endl;
+              << totals.blamed_on_pressure << " blamed on it; " << totals.misjudged << " of " << totals.compared << " are misjudged, "
+              << totals.misjudged_again << " of them after a queue's first error" << std::endl;
     // A few seeds need not be representative.
     if (seeds < 50) return;
     CHECK_AT_MOST(1'000, totals.without_pressure);

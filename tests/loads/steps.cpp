@@ -230,12 +230,15 @@ Count bounded_replica_joins_under_traffic(bool copies_first) {
     options.max_remembered = keys + keys / 4;
     History leader(keys, options), replica(keys, options);
     std::int64_t now = 0;
-    const auto apply = [&](History& history, const qc_key& key, std::int64_t time) { history.erase(history.readmit(key, 0, time, now).entry); };
+    const auto apply = [&](History& history, const qc_key& key, std::int64_t time) {
+        history.erase(history.readmit(key, 0, time, now).entry);
+    };
 
     for (; now < keys; ++now) apply(leader, key_of(now), now);
     std::uint64_t position = 0;
     for (int part = 0; part < keys / 100; ++part) {
-        leader.scan(position, 100, [&](const qc_record& record, const std::uint64_t* /*value*/) { apply(replica, record.key, record.inserted_at); });
+        leader.scan(position, 100,
+                    [&](const qc_record& record, const std::uint64_t* /*value*/) { apply(replica, record.key, record.inserted_at); });
         for (int i = 0; i < 10; ++i, ++now) {
             apply(leader, key_of(now), now);
             if (!copies_first) apply(replica, key_of(now), now);

@@ -148,7 +148,8 @@ TEST_CASE("polls_that_do_not_wait_for_a_read") {
         Workload load("", 0);
         load.other_percent = 70;
         Run run(load.add(50, draining(KiB, 20'000, 10, 2 * millisecond)).add(200, draining(KiB, 2'000, 0, 0)), {policy});
-        for (Queue* queue : last(run, 200)) run.world.schedule.every(2 * second, run.world.dice.below(2 * second), [queue] { queue->poll(50); });
+        for (Queue* queue : last(run, 200))
+            run.world.schedule.every(2 * second, run.world.dice.below(2 * second), [queue] { queue->poll(50); });
         return run.measure(last(run, 200), 30 * second).acknowledged;
     };
     const Count percent = 100 * messages_with(weighted) / std::max<Count>(messages_with(equal), 1);
@@ -318,16 +319,12 @@ class MixedBroker {
         workers_.push_back({&queue, messages, kind == 0 ? 0 : pause * 5 / 4, start});
         broker_.world.schedule.at(start, [this, &queue, kind, pause] {
             switch (kind) {
-            case 0:
-                return queue.consume(20, 0);
-            case 1:
-                return queue.consume(1, pause / 10, 50);
-            case 2:
-                return broker_.world.schedule.every(pause, 0, [&queue] { queue.poll(20); });
-            case 3:
-                return queue.consume_batches(4, 4, pause);
-            default: // It acknowledges so late that its queue can become idle in between.
-                return queue.consume_batches(200, 200, pause);
+                case 0: return queue.consume(20, 0);
+                case 1: return queue.consume(1, pause / 10, 50);
+                case 2: return broker_.world.schedule.every(pause, 0, [&queue] { queue.poll(20); });
+                case 3: return queue.consume_batches(4, 4, pause);
+                default: // It acknowledges so late that its queue can become idle in between.
+                    return queue.consume_batches(200, 200, pause);
             }
         });
     }

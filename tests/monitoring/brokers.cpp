@@ -35,7 +35,8 @@ TEST_CASE("healthy_loads") {
         for (Queue* queue : broker.add_named("healthy", 200, 1'000, 1'000)) queue->consume(200, 0);
         broker.world.schedule.at(19 * minute, [&broker] { CHECK(broker.queued_reads() > 190); });
     });
-    simulate("large_messages", [](Watched& broker) { broker.acknowledge_every(*broker.add_named("large", 1, 257 * KiB, long_backlog)[0], tick, 5, 10); });
+    simulate("large_messages",
+             [](Watched& broker) { broker.acknowledge_every(*broker.add_named("large", 1, 257 * KiB, long_backlog)[0], tick, 5, 10); });
     simulate("rare_polls", [](Watched& broker) {
         for (Queue* queue : broker.add_named("polled", 2'000, 1'000, 0)) {
             broker.every(2 * minute, [queue] { queue->push_committed(1); });
@@ -43,7 +44,8 @@ TEST_CASE("healthy_loads") {
         }
         broker.add_idle_caches();
     });
-    simulate("slow_consumer_at_own_limit", [](Watched& broker) { broker.acknowledge_every(broker.add_victim(1'000, 100'000), 5 * second, 1, 1'000); });
+    simulate("slow_consumer_at_own_limit",
+             [](Watched& broker) { broker.acknowledge_every(broker.add_victim(1'000, 100'000), 5 * second, 1, 1'000); });
     simulate("long_jobs_at_own_limits", [](Watched& broker) {
         for (Queue* queue : broker.add_named("jobs", 100, 1'000, 1'000, 100'000)) broker.acknowledge_every(*queue, 2 * minute, 1, 1'000);
     });
@@ -248,9 +250,8 @@ TEST_CASE("write_budgets") {
     });
     simulate("saturated_write_budget", [](Watched& broker) { broker.saturate_write_budget(second); });
     simulate("writes_hang", [](Watched& broker) { broker.saturate_write_budget(hour); });
-    simulate("writes_hang_and_producer_tries", [](Watched& broker) {
-        broker.every(tick, [&broker] { broker.write_budget.try_acquire(MiB).detach(); });
-    });
+    simulate("writes_hang_and_producer_tries",
+             [](Watched& broker) { broker.every(tick, [&broker] { broker.write_budget.try_acquire(MiB).detach(); }); });
 }
 
 } // namespace

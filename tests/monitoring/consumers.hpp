@@ -126,9 +126,8 @@ TEST_CASE("consumers_that_only_look_stalled") {
             broker.world.schedule.at(time + 7 * second, [queue] { queue.leave(); });
         }
     });
-    simulate("unrelated_rejections", [](Watched& broker) {
-        broker.world.schedule.every(17 * minute, minute, [queue = Script(broker)] { queue.reject_next(); });
-    });
+    simulate("unrelated_rejections",
+             [](Watched& broker) { broker.world.schedule.every(17 * minute, minute, [queue = Script(broker)] { queue.reject_next(); }); });
     simulate("most_messages_rejected", [](Watched& broker) {
         const Script queue(broker);
         broker.every(second, [queue] { queue.reject_next(); });

@@ -72,7 +72,9 @@ class Watched : public Broker {
         every(period, [&queue, messages] { queue.acknowledge_oldest(messages); });
     }
 
-    void every(Nanoseconds period, const Schedule::Event& event) { world.schedule.every(period, tick * (1 + world.dice.below(period / tick)), event); }
+    void every(Nanoseconds period, const Schedule::Event& event) {
+        world.schedule.every(period, tick * (1 + world.dice.below(period / tick)), event);
+    }
 
     void at_onset(const Schedule::Event& fault) { world.schedule.at(minute, fault); }
 

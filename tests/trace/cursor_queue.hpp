@@ -106,15 +106,11 @@ class CursorQueue {
         store_.sizes[last_] = message.size_bytes;
         if (is_open) uncommitted_.push_back(last_);
         int kept = 0;
-        const qc_status status = is_reserved
-                                     ? qc_cursor_push_reserved(cursor_, &message, usage_, message.size_bytes, is_open, &kept)
-                                     : qc_cursor_push(cursor_, &message, is_open, &kept);
-        events_.add(is_reserved ? "push_reserved" : "push", {{"queue", id_},
-                                                             {"sequence", last_},
-                                                             {"size", message.size_bytes},
-                                                             {"open", is_open},
-                                                             {"status", status},
-                                                             {"kept", kept}});
+        const qc_status status = is_reserved ? qc_cursor_push_reserved(cursor_, &message, usage_, message.size_bytes, is_open, &kept)
+                                             : qc_cursor_push(cursor_, &message, is_open, &kept);
+        events_.add(
+            is_reserved ? "push_reserved" : "push",
+            {{"queue", id_}, {"sequence", last_}, {"size", message.size_bytes}, {"open", is_open}, {"status", status}, {"kept", kept}});
         if (is_reserved && kept == 0) CHECK_EQUAL(qc_usage_decrease(usage_, message.size_bytes), QC_OK);
     }
 

@@ -64,8 +64,8 @@ class GroupQueue {
 
     // The same, with the calls that only brokers with the recommended setup make.
     void disturb_with_recommended_calls() {
-        const auto action = dice_.pick({&GroupQueue::change_socket, &GroupQueue::set_read_ahead, &GroupQueue::put_back,
-                                        &GroupQueue::requeue_all, &GroupQueue::take});
+        const auto action = dice_.pick(
+            {&GroupQueue::change_socket, &GroupQueue::set_read_ahead, &GroupQueue::put_back, &GroupQueue::requeue_all, &GroupQueue::take});
         (this->*action)();
         show_stats();
     }
@@ -161,9 +161,7 @@ class GroupQueue {
             case Consumer::absent: return;
             case Consumer::stalled: return pull();
             case Consumer::steady:
-            case Consumer::distracted:
-                acknowledge(1 + dice_.below(habits_.consumer.credit));
-                return pull();
+            case Consumer::distracted: acknowledge(1 + dice_.below(habits_.consumer.credit)); return pull();
             case Consumer::batch:
                 if (credit() == 0) acknowledge_all();
                 return pull();
@@ -171,9 +169,7 @@ class GroupQueue {
                 pull();
                 acknowledge_all();
                 return leave();
-            case Consumer::crashing:
-                pull();
-                return leave();
+            case Consumer::crashing: pull(); return leave();
         }
     }
 

@@ -12,12 +12,9 @@ struct RequestHabits {
     explicit RequestHabits(Dice& dice)
         : asks(dice.pick({Asks::reserve, Asks::reserve, Asks::reserve, Asks::admit, Asks::try_reserve, Asks::try_reserve,
                           Asks::notify_below, Asks::notify_below})),
-          percent_of_limit(dice.one_of({1, 5, 10, 20, 30, 40, 50, 60, 75, 90, 100, 101})),
-          varies_size(dice.one_in(3)),
-          mark(dice.pick({1, 10, 25, 26, 35, 50, 60, 80})),
-          patience_ticks(dice.one_of({0, 1, 3, 10, 40, 300, 1'200})),
-          hold_ticks(dice.one_of({0, 0, 0, 1, 5, 30})),
-          pause_ticks(dice.one_of({0, 0, 1, 4, 20, 70, 256, 1'100})) {}
+          percent_of_limit(dice.one_of({1, 5, 10, 20, 30, 40, 50, 60, 75, 90, 100, 101})), varies_size(dice.one_in(3)),
+          mark(dice.pick({1, 10, 25, 26, 35, 50, 60, 80})), patience_ticks(dice.one_of({0, 1, 3, 10, 40, 300, 1'200})),
+          hold_ticks(dice.one_of({0, 0, 0, 1, 5, 30})), pause_ticks(dice.one_of({0, 0, 1, 4, 20, 70, 256, 1'100})) {}
 
     Asks asks;
     std::uint64_t percent_of_limit;
@@ -61,10 +58,8 @@ struct SocketHabits {
 
 struct WriterHabits {
     explicit WriterHabits(Dice& dice)
-        : burst(dice.one_of({0, 0, 1, 3, 20})),
-          period_ticks(dice.one_of({2, 7, 30, 130})),
-          uncommitted_percent(dice.one_of({0, 0, 30, 100})),
-          reserved_percent(dice.one_of({0, 0, 50, 100})),
+        : burst(dice.one_of({0, 0, 1, 3, 20})), period_ticks(dice.one_of({2, 7, 30, 130})),
+          uncommitted_percent(dice.one_of({0, 0, 30, 100})), reserved_percent(dice.one_of({0, 0, 50, 100})),
           commit_ticks(dice.one_of({1, 3, 40})) {}
 
     std::uint64_t burst;
@@ -77,11 +72,8 @@ struct WriterHabits {
 struct QueueHabits {
     // `share` is the broker's limit divided by the number of its queues.
     QueueHabits(Dice& dice, std::uint64_t share)
-        : requests(dice), consumer(dice), writer(dice),
-          usual_size(1 + share / dice.one_of({1'000, 200, 100, 60, 30, 10, 4})),
-          first_messages(dice.one_of({0, 3, 40, 150, 400})),
-          is_restart(dice.one_in(2)),
-          read_ticks(dice.one_of({1, 1, 2, 6})) {
+        : requests(dice), consumer(dice), writer(dice), usual_size(1 + share / dice.one_of({1'000, 200, 100, 60, 30, 10, 4})),
+          first_messages(dice.one_of({0, 3, 40, 150, 400})), is_restart(dice.one_in(2)), read_ticks(dice.one_of({1, 1, 2, 6})) {
         options.struct_size = sizeof options;
         options.limit_bytes = dice.one_of({0, 0, 0, 0, share / 3, share});
         options.high_percent = dice.pick({0U, 0U, 0U, 30U, 100U});

@@ -13,7 +13,9 @@ class Request {
     Request(const Request&) = delete;
     Request& operator=(const Request&) = delete;
 
-    void reserve(std::uint64_t bytes) { note_call("reserve_async", bytes, qc_usage_reserve_async(usage_, bytes, on_outcome, this, &ticket_)); }
+    void reserve(std::uint64_t bytes) {
+        note_call("reserve_async", bytes, qc_usage_reserve_async(usage_, bytes, on_outcome, this, &ticket_));
+    }
     void admit(std::uint64_t bytes) { note_call("admit_async", bytes, qc_usage_admit_async(usage_, bytes, on_outcome, this, &ticket_)); }
 
     void try_reserve(std::uint64_t bytes) {

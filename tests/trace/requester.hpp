@@ -17,7 +17,8 @@ class Requester {
 
     // Call it once in each tick.
     void step() {
-        if (!request_ && habits_.asks != Asks::never && world_.tick >= due_at_) ask(request_.emplace(world_.next_number++, usage_, world_.events));
+        if (!request_ && habits_.asks != Asks::never && world_.tick >= due_at_)
+            ask(request_.emplace(world_.next_number++, usage_, world_.events));
         if (!request_) return;
         if (was_waiting_ && !request_->is_waiting()) {
             was_waiting_ = false;

@@ -63,11 +63,8 @@ class Store {
     static int fetch(void* context, std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                      qc_message* out, std::size_t* count) {
         Store& store = *static_cast<Store*>(context);
-        store.events_.add("fetch", {{"queue", store.queue_},
-                                    {"first", first},
-                                    {"last", last},
-                                    {"max_messages", max_messages},
-                                    {"max_bytes", max_bytes}});
+        store.events_.add(
+            "fetch", {{"queue", store.queue_}, {"first", first}, {"last", last}, {"max_messages", max_messages}, {"max_bytes", max_bytes}});
         if (store.is_unreliable_ && store.dice_.one_in(5)) return disk_error;
         const Read read{first, last, max_messages, max_bytes};
         const std::vector<qc_message> page = store.load(read);

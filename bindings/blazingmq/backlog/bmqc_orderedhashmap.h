@@ -23,7 +23,7 @@
 
 // BlazingMQ's header of the same name. We use its nodes and iterators, and its class remains for all other maps.
 #pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wpedantic"  // BlazingMQ turns on all warnings of Clang
+#pragma GCC diagnostic ignored "-Wpedantic" // BlazingMQ turns on all warnings of Clang
 #include_next <bmqc_orderedhashmap.h>
 #pragma GCC diagnostic pop
 
@@ -88,12 +88,11 @@ class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_T
     using allocator_type = bslma::Allocator*;
     using iterator = OrderedHashMap_SequentialIterator<value_type>;
     using const_iterator = OrderedHashMap_SequentialIterator<const value_type>;
-    using UsesLinearHashing = void;  // for isLinearHashMap
+    using UsesLinearHashing = void; // for isLinearHashMap
 
     explicit OrderedHashMap(bslma::Allocator* allocator = nullptr)
         : allocator_(bslma::Default::allocator(allocator)),
-          nodes_(sizeof(Node), bsls::BlockGrowth::BSLS_GEOMETRIC, MAX_NODES_PER_ALLOCATION, allocator_),
-          end_(newLink()),
+          nodes_(sizeof(Node), bsls::BlockGrowth::BSLS_GEOMETRIC, MAX_NODES_PER_ALLOCATION, allocator_), end_(newLink()),
           buckets_(allocator_) {
         join(end_, end_);
     }
@@ -223,9 +222,7 @@ class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_T
         link->setNextInBucket(nullptr);
         return link;
     }
-    void construct(Link* link, const value_type& value) {
-        bslalg::ScalarPrimitives::copyConstruct(&valueOf(link), value, allocator_);
-    }
+    void construct(Link* link, const value_type& value) { bslalg::ScalarPrimitives::copyConstruct(&valueOf(link), value, allocator_); }
 
     static void join(Link* first, Link* second) {
         first->setNextInList(second);

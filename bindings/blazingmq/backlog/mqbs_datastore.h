@@ -5,7 +5,7 @@
 #define INCLUDED_QUEUECORE_MQBS_DATASTORE
 
 #pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wpedantic"  // BlazingMQ turns on all warnings of Clang
+#pragma GCC diagnostic ignored "-Wpedantic" // BlazingMQ turns on all warnings of Clang
 #include_next <mqbs_datastore.h>
 #pragma GCC diagnostic pop
 

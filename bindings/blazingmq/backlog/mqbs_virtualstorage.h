@@ -5,7 +5,7 @@
 #define INCLUDED_QUEUECORE_MQBS_VIRTUALSTORAGE
 
 #pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wpedantic"  // BlazingMQ turns on all warnings of Clang
+#pragma GCC diagnostic ignored "-Wpedantic" // BlazingMQ turns on all warnings of Clang
 #include_next <mqbs_virtualstorage.h>
 #pragma GCC diagnostic pop
 

@@ -103,15 +103,13 @@ class Buckets {
         return hash + (((mixed ^ (mixed >> 32)) * GOLDEN_RATIO) >> 32);
     }
 
-    LINK*& at(std::size_t index) {
-        return index < INITIAL ? initial_[index] : segments_[log2(index)][index - floorToPowerOfTwo(index)];
-    }
+    LINK*& at(std::size_t index) { return index < INITIAL ? initial_[index] : segments_[log2(index)][index - floorToPowerOfTwo(index)]; }
 
     BloombergLP::bslma::Allocator* const allocator_;
     std::size_t size_ = INITIAL;
     std::size_t capacity_ = INITIAL;
     LINK* initial_[INITIAL] = {};
-    LINK** segments_[64] = {};  // beyond the initial buckets, segment s has the buckets 2^s to 2^(s+1) - 1
+    LINK** segments_[64] = {}; // beyond the initial buckets, segment s has the buckets 2^s to 2^(s+1) - 1
 };
 
 } // namespace queuecore::detail

@@ -44,7 +44,7 @@ struct Key {
   std::uint64_t hash() const { return ++uses, number; }
   bool operator==(const Key& other) const { return ++uses, number == other.number && twin == other.twin; }
   std::uint64_t number;
-  bool twin = false;  // makes another key with the same hash
+  bool twin = false; // makes another key with the same hash
   std::size_t padding = uses;
 };
 
@@ -190,10 +190,12 @@ void a_failed_insert_changes_nothing_and_loses_no_node() {
   for (std::uint64_t n = 0; n < 300; ++n) {
     const auto add = [n](Records& to) { CHECK((n % 3 == 1 ? to.rinsert({{n}, 0}) : to.insert({{n}, 0})).second); };
     const auto end = map.end();
-    fail_each_allocation(allocator, [&] { add(map); }, [&] {
-      CHECK(map.size() == n && map.end() == end && map.count({n}) == 0);
-      for (const Element& element : reference) CHECK(map.count(element.first) == 1);
-    });
+    fail_each_allocation(
+        allocator, [&] { add(map); },
+        [&] {
+          CHECK(map.size() == n && map.end() == end && map.count({n}) == 0);
+          for (const Element& element : reference) CHECK(map.count(element.first) == 1);
+        });
     add(reference);
     CHECK(allocator.blocks.size() == never_full.blocks.size());
   }
@@ -226,12 +228,15 @@ void a_copy_has_the_same_order_and_its_own_allocator() {
   Allocator allocator, other;
   Messages map(&allocator);
   for (int n = 0; n < 40; ++n) map.insert({{std::uint64_t(n)}, n});
-  fail_each_allocation(other, [&] {
-    const Messages copy(map, &other);
-    int n = 0;
-    for (const Element& element : copy) CHECK(element.second == n++ && element.allocator == &other);
-    CHECK(n == 40);
-  }, [&] { CHECK(other.blocks.empty()); });
+  fail_each_allocation(
+      other,
+      [&] {
+        const Messages copy(map, &other);
+        int n = 0;
+        for (const Element& element : copy) CHECK(element.second == n++ && element.allocator == &other);
+        CHECK(n == 40);
+      },
+      [&] { CHECK(other.blocks.empty()); });
   CHECK(Messages(map).get_allocator() == bslma::Default::allocator(nullptr));
 }
 
@@ -255,7 +260,7 @@ void erasing_the_first_element_visits_no_other() {
   while (!map.empty()) {
     Key::uses = 0;
     map.erase(map.begin());
-    CHECK(Key::uses == 2);  // one hash, one comparison
+    CHECK(Key::uses == 2); // one hash, one comparison
   }
 }
 
@@ -263,14 +268,14 @@ void buckets_are_not_written_ahead_of_their_use() {
   Allocator allocator;
   Records map(1000000, &allocator);
   for (std::uint64_t n = 0; n < 4096 + 10; ++n) map.insert({{n}, 0});
-  const auto [block, size] = *std::max_element(allocator.blocks.begin(), allocator.blocks.end(),
-                                               [](const auto& a, const auto& b) { return a.second < b.second; });
+  const auto [block, size] =
+      *std::max_element(allocator.blocks.begin(), allocator.blocks.end(), [](const auto& a, const auto& b) { return a.second < b.second; });
   CHECK(size == 4096 * sizeof(void*));
   const char* const bytes = static_cast<char*>(block);
   CHECK(std::all_of(bytes + 10 * sizeof(void*), bytes + size, [](char byte) { return byte == Allocator::GARBAGE; }));
 }
 
-}  // namespace
+} // namespace
 
 int main() {
   random_operations_agree_with_a_simple_model();

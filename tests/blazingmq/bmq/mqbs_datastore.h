@@ -5,7 +5,9 @@ namespace BloombergLP::mqbs {
 class DataStoreRecordKeyHashAlgo {
  public:
   template <class KEY>
-  auto operator()(const KEY& key) const { return key.hash(); }
+  auto operator()(const KEY& key) const {
+    return key.hash();
+  }
 };
 struct DataStoreConfig {
 #ifdef OTHER_RECORD_HASH

@@ -6,7 +6,9 @@ namespace BloombergLP::bmqt {
 class MessageGUIDHashAlgo {
  public:
   template <class KEY>
-  auto operator()(const KEY& key) const { return __builtin_bswap64(key.hash() * 6364136223846793005U); }
+  auto operator()(const KEY& key) const {
+    return __builtin_bswap64(key.hash() * 6364136223846793005U);
+  }
 };
 }
 namespace BloombergLP::mqbs {

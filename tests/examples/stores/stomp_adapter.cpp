@@ -78,7 +78,8 @@ class Session : public std::enable_shared_from_this<Session> {
         const auto deliver = [this, name, index = consumers_.size()](const owning::Delivery<Body>& message) {
             const std::string id = std::to_string(message.sequence), &text = message.body->text;
             send("MESSAGE\ndestination:" + name + "\nmessage-id:" + id + "\nack:" + std::to_string(index) + "-" + id +
-                     "\ncontent-length:" + std::to_string(text.size()) + "\n", text);
+                     "\ncontent-length:" + std::to_string(text.size()) + "\n",
+                 text);
             broker_.consumers().on_sent(consumers_[index], message.sequence);
         };
         consumers_.push_back(broker_.consumers().subscribe(broker_.queues().open(name), prefetch, deliver));
