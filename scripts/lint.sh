@@ -5,6 +5,7 @@ cd "$(dirname "$0")/.."
 source scripts/common.sh
 
 echo "format" && cargo fmt --all --check && rustfmt --edition 2024 --check fuzz/stomp.rs
+echo "C and C++ format" && scripts/format-cpp.sh --check
 echo "clippy" && cargo clippy --workspace --all-targets --features async --locked --quiet -- -D warnings
 echo "clippy for loom" &&
     RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
