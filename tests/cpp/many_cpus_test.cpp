@@ -126,7 +126,7 @@ int main(int /*count*/, char** arguments) {
          {Row{8, 64 * MiB, KiB, 20, 20}, Row{8, 64 * MiB, 10 * KiB, 20, 20}, Row{64, 717 * MiB, KiB, 20, 20},
           Row{64, 717 * MiB, 10 * KiB, 20, 20}, Row{64, 717 * MiB, 100 * KiB, 100, 100}, Row{64, 64 * MiB, KiB, 20, 20},
           Row{256, 717 * MiB, KiB, 20, 20}, Row{256, 717 * MiB, 10 * KiB, 20, 40}, Row{256, 717 * MiB, 100 * KiB, 150, 400}}) {
-        if (!is_sample || row.limit == 64 * MiB) print_and_check(row);
+        if (!is_sample || row.cpus == 8) print_and_check(row);
     }
     taking_turns_is_no_contention();
 }

@@ -207,6 +207,7 @@ fn a_cached_message_takes_27_bytes() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn a_burst_drains_without_an_allocation_and_leaves_nothing_at_rest() {
     for messages in [1, 100, 100_000] {
         let mut host = Host::after_burst(messages);

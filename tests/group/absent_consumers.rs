@@ -42,6 +42,7 @@ fn completes_batch(host: &mut Host, messages: usize, options: QueueOptions, idle
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn a_consumer_that_seldom_polls_gets_its_messages() {
     for percent in [90, 100] {
         for options in without_and_with_hard_limit() {

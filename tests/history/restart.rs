@@ -118,6 +118,7 @@ fn a_purged_message_whose_write_fails_can_be_forgotten() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn a_clock_that_wraps_rejects_no_new_message_and_leaks_no_key() {
     const MILLISECOND: i64 = 1_000_000;
     for ids in [65_536, u64::MAX] {

@@ -1,6 +1,6 @@
 //! Requests of `admit` that wait are granted in the order of asking, among those that their own levels allow.
 
-use super::common::{Random, rounds};
+use super::common::{Random, rounds, sampled};
 use super::tracker;
 use queuecore::Shared;
 use queuecore::usage::Usage;
@@ -35,7 +35,7 @@ fn path(at: usize) -> impl Iterator<Item = usize> {
 
 #[test]
 fn the_order_is_that_of_one_list_for_all_levels() {
-    for seed in 0..200 * rounds() {
+    for seed in 0..sampled(200) * rounds() {
         let (mut random, log) = (Random::new(seed), Log::default());
         let limits = PARENTS.map(|_| [50, 100, 100][random.below(3) as usize]);
         let mut levels = Vec::new();

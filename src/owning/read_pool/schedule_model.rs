@@ -2,7 +2,7 @@
 
 use super::Stats;
 use super::schedule::{ReaderId, Request, Schedule};
-use crate::random::{Random, rounds};
+use crate::random::{Random, rounds, sampled};
 use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -150,5 +150,5 @@ fn run(seed: u64) {
 
 #[test]
 fn the_schedule_agrees_with_the_model() {
-    (0..60 * rounds()).for_each(run);
+    (0..sampled(60) * rounds()).for_each(run);
 }

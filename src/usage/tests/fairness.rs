@@ -201,6 +201,7 @@ fn memory_that_is_never_freed_stops_nobody_else() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn memory_that_turns_over_slowly_is_waited_for() {
     for (pause, batch) in [(1, 1), (5, 1), (40, 1), (1000, 100), (3000, 800)] {
         let slow = Flow { most_held: 4096, ..small(pause, batch) };

@@ -125,6 +125,7 @@ fn two_full_levels_do_not_refuse_a_request_in_turn() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn memory_that_is_never_freed_does_not_stop_small_traffic() {
     let polls = Producer::Polls(1);
     for (producer, stuck, bytes) in [

@@ -1,6 +1,7 @@
 // Our bmqc::OrderedHashMap: random operations against a simple model, with allocations that fail, and the work of an
 // insert, counted in hashes, comparisons and written bytes.
 #include "../../check.h"
+#include "../../harness/sample.hpp"
 
 #include <mqbs_datastore.h>
 #include <mqbs_virtualstorage.h>
@@ -161,6 +162,7 @@ void random_operations_agree_with_a_simple_model() {
   unsigned seed = 0;
   for (const unsigned keys : {3, 40, 300, 5000}) {
     for (const std::uint64_t stride : {1ULL, 64ULL, 1ULL << 32}) {
+      if (is_sample && stride != 64) continue;
       printf("seed %u\n", ++seed);
       fflush(stdout);
       ModelTest<Records>(seed).run(keys, stride);
