@@ -5,9 +5,10 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 scripts/require-jdk.sh 11 mvn
-target=${CARGO_TARGET_DIR:-$PWD/target}
+# Maven would resolve a relative path against each module, and pack no library.
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 
-native=${NATIVE_DIR:-$target/java/native}
+native=$(realpath -m "${NATIVE_DIR:-$target/java/native}")
 if [[ -z ${NATIVE_DIR:-} ]]; then
     # In a folder of its own, since it contains the library without the C functions.
     CARGO_PROFILE_RELEASE_DEBUG=false cargo rustc --release --locked --quiet -p queuecore-jni --target-dir "$target/jni" -- -C strip=symbols
