@@ -10,6 +10,6 @@ case $* in
 esac
 
 scripts/install-deps.sh format
-git ls-files -z --cached --others --exclude-standard '*.[ch]' '*.[ch]pp' |
-    while IFS= read -r -d '' file; do [[ ! -f $file ]] || printf '%s\0' "$file"; done |
-    xargs -0 --no-run-if-empty clang-format-19 "${mode[@]}"
+# A source archive has no git repository to list the files.
+find benches bindings cpp-example examples include tests \( -name CMakeFiles -o -name target \) -prune -o \
+    -type f \( -name '*.[ch]' -o -name '*.[ch]pp' \) -exec clang-format-19 "${mode[@]}" {} +
