@@ -19,10 +19,13 @@
 namespace {
 
 unsigned timeout_seconds = 120;
+bool is_query = true; // such as --list-test-cases or --help
 std::vector<std::string> started_tests;
 
 struct StartListener : doctest::IReporter {
     explicit StartListener(const doctest::ContextOptions& /*options*/) {}
+
+    void test_run_start() override { is_query = false; }
 
     // After an abort or a timeout, the last name in the output is that of the failed test.
     void test_case_start(const doctest::TestCaseData& test) override {
@@ -32,7 +35,6 @@ struct StartListener : doctest::IReporter {
     }
 
     void report_query(const doctest::QueryData&) override {}
-    void test_run_start() override {}
     void test_run_end(const doctest::TestRunStats&) override {}
     void test_case_reenter(const doctest::TestCaseData&) override {}
     void test_case_end(const doctest::CurrentTestCaseStats&) override {}
@@ -79,7 +81,7 @@ int main(int count, char** arguments) {
     context.applyCommandLine(count, arguments);
     std::vector<std::string> patterns = apply_arguments(context, {arguments + 1, arguments + count});
     const int status = context.run();
-    if (context.shouldExit() && started_tests.empty()) return status; // a query, such as --list-test-cases
+    if (is_query) return status;
 
     if (patterns.empty()) patterns.emplace_back("*");
     for (const std::string& pattern : patterns) {

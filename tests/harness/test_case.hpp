@@ -19,6 +19,8 @@
 #include <unistd.h>
 
 #define TEST_CASE(name) DOCTEST_TEST_CASE(name)
+// A mistyped --subcase filter would skip all subcases and pass. Write separate tests instead.
+#undef DOCTEST_SUBCASE
 
 // Returns the number in an environment variable.
 inline int setting(const char* name, int otherwise) {

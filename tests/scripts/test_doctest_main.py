@@ -1,6 +1,7 @@
 """A C++ test must not be left out or fail without notice. These tests link tests/harness/doctest_main.cpp with their own program."""
 
 import os
+import re
 import resource
 import signal
 import subprocess
@@ -44,7 +45,8 @@ class DoctestMainTest(unittest.TestCase):
             self.assertEqual((result.returncode, result.stdout), (0, "first\nlast\n"), arguments)
 
     def test_a_mistyped_filter_fails(self) -> None:
-        for arguments in (["typo"], ["passes", "typo"], ["-tc=typo"], ["-tc=passes*,typo"], ["--source-file=typo"], ["-tce=*"]):
+        for arguments in (["typo"], ["passes", "typo"], ["-tc=typo"], ["-tc=passes*,typo"], ["--source-file=typo"], ["-tce=*"],
+                          ["typo", "--exit"]):
             result = self.run_program(*arguments)
             self.assertEqual(result.returncode, 2, arguments)
             self.assertIn("No test", result.stderr)
@@ -72,3 +74,10 @@ class DoctestMainTest(unittest.TestCase):
         compiled = set(map(os.path.normpath, shell(f"gcc -MM -MG -nostdinc -I. {programs}").split()))
         with_tests = set(shell(r"grep -rlE --include='*.[ch]pp' '^\s*(DOCTEST_)?TEST_CASE' tests").split())
         self.assertEqual(with_tests - compiled, set())
+
+    def test_no_test_is_written_as_a_function_that_nobody_calls(self) -> None:
+        # The compiler reports only those that are static or in an anonymous namespace, and not inline.
+        code = shell("cat tests/{examples,loads,monitoring,tsan}/*.[ch]pp")
+        functions = re.findall(r"^(?:inline )?(?:void|Result) (\w+)\(\) \{", code, re.MULTILINE)
+        self.assertNotEqual(functions, [])
+        self.assertEqual([name for name in functions if len(re.findall(rf"\b{name}\b", code)) == 1], [])

@@ -19,7 +19,7 @@ fn does_what_two_sorted_sets_do() {
         let number = random >> 33;
         // An item near a random one, or 0.
         let pick = |set: &BTreeSet<u64>| set.range(number % (last + 1)..).next().copied().unwrap_or(0);
-        let is_growing = step / sampled(20_000) % 2 == 0;
+        let is_growing = (step / sampled(20_000)).is_multiple_of(2);
         match (random >> 20) % 1_000 {
             0 => {
                 let at = number % (last + 1);
