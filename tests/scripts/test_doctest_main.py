@@ -71,7 +71,7 @@ class DoctestMainTest(unittest.TestCase):
     def test_every_file_with_tests_is_part_of_a_program_that_runs(self) -> None:
         # The scripts and CMake find the programs in these directories by themselves.
         programs = "tests/{examples,tsan}/*.cpp $(grep -l '^TEST_CASE' tests/loads/*.cpp) tests/monitoring/brokers.cpp"
-        compiled = set(map(os.path.normpath, shell(f"gcc -MM -MG -nostdinc -I. {programs}").split()))
+        compiled = {os.path.normpath(path) for path in shell(f"gcc -MM -MG -nostdinc -I. {programs}").split()}
         with_tests = set(shell(r"grep -rlE --include='*.[ch]pp' '^\s*(DOCTEST_)?TEST_CASE' tests").split())
         self.assertEqual(with_tests - compiled, set())
 
