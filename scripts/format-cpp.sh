@@ -9,7 +9,11 @@ case $* in
 *) echo "usage: $0 [--check]" >&2 && exit 2 ;;
 esac
 
-scripts/install-deps.sh format
+formatter=clang-format
+if [[ $($formatter --version 2>/dev/null || true) != *" version 19."* ]]; then
+    scripts/install-deps.sh format
+    formatter=clang-format-19
+fi
 # A source archive has no git repository to list the files.
 find benches bindings cpp-example examples include tests \( -name CMakeFiles -o -name target \) -prune -o \
-    -type f \( -name '*.[ch]' -o -name '*.[ch]pp' \) -exec clang-format-19 "${mode[@]}" {} +
+    -type f \( -name '*.[ch]' -o -name '*.[ch]pp' \) -exec $formatter "${mode[@]}" {} +
