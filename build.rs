@@ -5,6 +5,11 @@ use std::error::Error;
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
+    // `make test` sets this, and only tests read the flag. RUSTFLAGS would override the user's Cargo configuration.
+    println!("cargo::rerun-if-env-changed=QUEUECORE_SAMPLE_TESTS");
+    if env::var_os("QUEUECORE_SAMPLE_TESTS").is_some() {
+        println!("cargo::rustc-cfg=sample");
+    }
     #[cfg(feature = "header")]
     header::write()?;
     name_library()

@@ -140,7 +140,7 @@ impl Test {
 
 #[test]
 fn work_and_memory_are_bounded_in_every_mix() {
-    for seed in 0..sampled(12) * rounds() {
+    for seed in 0..sampled(12).max(3) * rounds() {
         let window = [10, 20_000, 100_000_000][seed as usize % 3];
         let options = Options { max_remembered: seed % 2 * 300, hash_seed: seed + 1, max_live: 0 };
         let new = if seed % 4 < 2 { History::new } else { History::with_remembered_values };

@@ -83,7 +83,7 @@ fn one_thread_gets_what_arithmetic_says() {
 /// Reservations only: no limit is exceeded at any moment, and every wait ends.
 #[test]
 fn many_threads_reserve_on_two_levels() {
-    for seed in 0..sampled(30) * rounds() {
+    for seed in 0..sampled(30).max(3) * rounds() {
         let limit = [1 << 10, 1 << 20, 1 << 30][seed as usize % 3];
         let parent = tracker(limit, None);
         let children: Vec<_> = (0..3).map(|_| tracker(limit / 2, Some(&parent))).collect();
@@ -154,7 +154,7 @@ fn many_threads_reserve_on_two_levels() {
 /// Everything at once, with listeners that see a chain of values up to the final one.
 #[test]
 fn many_threads_count_while_others_listen() {
-    for seed in 0..unless_miri(sampled(30), 2) * rounds() {
+    for seed in 0..unless_miri(sampled(30).max(3), 2) * rounds() {
         let limit = [100, 1 << 20][seed as usize % 2];
         let parent = tracker(limit, None);
         let child = tracker(limit / 2, Some(&parent));
