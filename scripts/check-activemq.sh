@@ -78,7 +78,7 @@ for part in ${PARTS:-published versions newest compare random}; do
     newest)
         source scripts/newest-jdk.sh
         echo "Java $newest_version"
-        with_versions 6.4.1+6.3.3 'Paging*IT,DeliveryIT' "-Djvm=${newest:?set JDK to the directory of a JDK}/bin/java"
+        VERSIONS='' with_versions 6.4.1+6.3.3 'Paging*IT,DeliveryIT' "-Djvm=${newest:?set JDK to the directory of a JDK}/bin/java"
         ;;
     compare) with_versions '5.18.3 6.3.3' 'ComparisonIT#pagingIsNoWorse' "-Dfills=${FILLS:-75,92,98,98.5,100}" ;;
     random) own_tests DeliveryIT "-Dseeds=${SEEDS:-2}" ;;
