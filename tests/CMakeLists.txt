@@ -8,7 +8,7 @@ set(CMAKE_CXX_STANDARD 17)
 add_compile_options(-Wall -Wextra -Wshadow -Werror)
 find_package(queuecore REQUIRED)
 
-option(QUICK "Compile as quickly as possible, and run only a sample of each long test")
+option(QUICK "Compile as quickly as possible, and run only a sample of the longest tests")
 if(QUICK)
   add_compile_options(-O0 -DSAMPLE)
 endif()

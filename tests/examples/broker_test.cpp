@@ -1,4 +1,4 @@
-// The reference broker of examples/broker under failures. Link with -lsqlite3.
+// The reference broker of examples/broker under failures. Link with -lsqlite3 and doctest_main.cpp.
 #include "broker_confirms.hpp"
 #include "broker_connections.hpp"
 #include "broker_consumers.hpp"

@@ -1,4 +1,5 @@
-// The server of examples/threads.cpp under failures, and the fan-out recipe's publish lock. Link with -lsqlite3.
+// The server of examples/threads.cpp under failures, and the fan-out recipe's publish lock. Link with -lsqlite3 and
+// doctest_main.cpp.
 #define WITH_THREADS_RIG
 
 #include "busy_neighbours.hpp"

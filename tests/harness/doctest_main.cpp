@@ -1,4 +1,4 @@
-// The main function of every program that includes test_case.hpp. Beside doctest's options, it accepts:
+// The main function of every program that includes test_case.hpp. Besides doctest's options, it accepts:
 //
 //   PREFIX...           Runs the tests whose names start with one of these.
 //   --timeout=SECONDS   Kills the program if one test takes longer. The default is 120, and 0 turns the timeout off.

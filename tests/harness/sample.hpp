@@ -1,4 +1,4 @@
-// `make test` runs only a sample of each long test. CI runs them in full.
+// `make test` runs only a sample of the longest tests. CI runs them in full.
 #ifndef QUEUECORE_TESTS_HARNESS_SAMPLE_HPP
 #define QUEUECORE_TESTS_HARNESS_SAMPLE_HPP
 
