@@ -9,11 +9,8 @@ case $* in
 *) echo "usage: $0 [--check]" >&2 && exit 2 ;;
 esac
 
-formatter=clang-format
-if [[ $($formatter --version 2>/dev/null || true) != *" version 19."* ]]; then
-    scripts/install-deps.sh format
-    formatter=clang-format-19
-fi
+scripts/install-deps.sh format
+formatter=$(command -v clang-format-19 || command -v clang-format)
 # A source archive has no git repository to list the files.
 find benches bindings cpp-example examples include tests \( -name CMakeFiles -o -name target \) -prune -o \
-    -type f \( -name '*.[ch]' -o -name '*.[ch]pp' \) -exec $formatter "${mode[@]}" {} +
+    -type f \( -name '*.[ch]' -o -name '*.[ch]pp' \) -exec "$formatter" "${mode[@]}" {} +

@@ -52,7 +52,9 @@ for part in "$@"; do
             missing+=("clang$suffix" "libc++$suffix-dev")
         fi
         ;;
-    format) command -v clang-format-19 >/dev/null || missing+=(clang-format-19) ;;
+    format)
+        command -v clang-format-19 >/dev/null || [[ $(clang-format --version 2>/dev/null) == *" version 19."* ]] || missing+=(clang-format-19)
+        ;;
     python) command -v python3 >/dev/null || missing+=(python3) ;;
     venv) python3 -c "import ensurepip" 2>/dev/null || missing+=(python3-venv) ;;
     stomp-tests)
