@@ -13,7 +13,7 @@ use std::task::{Context, Poll, Waker};
 
 #[test]
 fn a_pull_calls_no_on_ready_and_loses_none() {
-    for seed in 0..sampled(60) {
+    for seed in 0..sampled(60).max(4) {
         let (mut random, broker) = (Random::new(seed), tracker(MIB, None));
         broker.increase([0, 0, 950 * KIB, MIB][seed as usize % 4]).unwrap();
         let largest = [20_000, 20_000, 200_000][seed as usize % 3];
