@@ -17,7 +17,7 @@ set(measured history/incident.cpp usage/incident.cpp usage/at_limit.cpp cursor/i
     cursor/database.cpp)
 set(others options.cpp main.cpp progress.cpp arguments/near_miss.cpp arguments/numbers.cpp arguments/split_values.cpp
     output/file.cpp output/json.cpp output/chart.cpp output/page.cpp output/terminal.cpp output/text.cpp
-    conclusions.cpp summary.cpp usage/disturbance.cpp)
+    conclusions.cpp summary.cpp usage/disturbance.cpp usage/rounds.cpp)
 # Optimising the two large libraries would take longer than the demo runs.
 set_source_files_properties(${others} PROPERTIES COMPILE_OPTIONS -O0)
 

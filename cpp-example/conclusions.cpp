@@ -2,6 +2,8 @@
 
 #include "scales.hpp"
 
+#include <array>
+
 using namespace scales;
 
 namespace {
@@ -19,29 +21,35 @@ std::string against_both(const Outcome& outcome, const Scale& scale) {
 
 double largest(const Outcome& outcome) { return std::max({outcome.incident, outcome.fix, outcome.queuecore}); }
 
-// "a, b and c"
-std::string listed(const std::vector<std::string>& items, const std::string& before_last = " and ") {
-    std::string text;
-    for (std::size_t i = 0; i < items.size(); ++i) text += (i == 0 ? "" : i + 1 == items.size() ? before_last : ", ") + items[i];
-    return text;
-}
+constexpr std::array baselines{std::pair{the_original, &Outcome::incident}, std::pair{the_fix, &Outcome::fix}};
 
-std::string ratio_or_order(double ours, double theirs) {
-    const Order order = millions.order(ours, theirs);
-    return order != Order::same && theirs > 0 ? with_commas(ours / theirs, 1) + " times as fast as" : millions.words(order);
-}
-
-std::vector<std::string> losses_and_ties(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit) {
+// "3.0 times as fast as the proposed fix", for each baseline with a clear result.
+std::vector<std::string> speedups(const Outcome& rates) {
     std::vector<std::string> clauses;
-    for (const Order order : {Order::less, Order::same}) {
-        for (const auto& [name, rival] : {std::pair{the_original, &Outcome::incident}, std::pair{the_fix, &Outcome::fix}}) {
-            std::vector<std::string> runs;
-            for (const auto& [threads, rates] : below_the_limit) {
-                if (millions.order(rates.queuecore, rates.*rival) == order) runs.push_back("with " + count_of(threads, "thread"));
-            }
-            if (throughput.order(at_the_limit.queuecore, at_the_limit.*rival) == order) runs.emplace_back("at the memory limit");
-            if (!runs.empty()) clauses.push_back(millions.words(order) + " " + name + " " + listed(runs));
+    for (const auto& [name, baseline] : baselines) {
+        const double theirs = rates.*baseline;
+        const std::optional<Order> order = millions.order_despite(rates.ratio_error, rates.queuecore, theirs);
+        if (!order) continue;
+        const bool has_ratio = order != Order::same && theirs > 0;
+        clauses.push_back((has_ratio ? with_commas(rates.queuecore / theirs, 1) + " times as fast as" : millions.words(*order)) + " " +
+                          name);
+    }
+    return clauses;
+}
+
+// "slower than the proposed fix with 1 thread", for each baseline that has rows in this order. An empty order selects the unclear rows.
+std::vector<std::string> rows_in(std::optional<Order> order, const std::vector<CounterRates>& below_the_limit,
+                                 const Outcome& at_the_limit) {
+    std::vector<std::string> clauses;
+    for (const auto& [name, baseline] : baselines) {
+        std::vector<std::string> rows;
+        for (const auto& [threads, rates] : below_the_limit) {
+            if (millions.order_despite(rates.ratio_error, rates.queuecore, rates.*baseline) == order) rows.push_back(with_threads(threads));
         }
+        if (throughput.order_despite(at_the_limit.ratio_error, at_the_limit.queuecore, at_the_limit.*baseline) == order) {
+            rows.emplace_back(at_the_memory_limit);
+        }
+        if (!rows.empty()) clauses.push_back((order ? millions.words(*order) : "faster than") + " " + name + " " + listed(rows));
     }
     return clauses;
 }
@@ -60,15 +68,20 @@ std::string conclude_history(const Outcome& megabytes, const Outcome& pause_mill
     return of_memory + " " + of_pauses;
 }
 
-std::string conclude_usage(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit, bool is_disturbed) {
-    if (is_disturbed) return "This run does not show which tracker is faster, because the demo did not have full use of the CPUs.";
+std::string conclude_usage(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit) {
     const auto& [threads, rates] = *std::max_element(below_the_limit.begin(), below_the_limit.end(), has_fewer_threads);
-    const std::vector<std::string> exceptions = losses_and_ties(below_the_limit, at_the_limit);
-    return "With " + count_of(threads, "thread") + " and no memory pressure, queuecore is " +
-           ratio_or_order(rates.queuecore, rates.incident) + " " + the_original + " and " + ratio_or_order(rates.queuecore, rates.fix) +
-           " " + the_fix + ". " +
-           (exceptions.empty() ? "It is faster than both in every measurement, including at the memory limit."
-                               : "It does not win every measurement: it is " + listed(exceptions, ", and ") + ".");
+    const std::vector<std::string> headline = speedups(rates), unclear = rows_in(std::nullopt, below_the_limit, at_the_limit);
+    std::vector<std::string> exceptions = rows_in(Order::less, below_the_limit, at_the_limit);
+    for (const std::string& tie : rows_in(Order::same, below_the_limit, at_the_limit)) exceptions.push_back(tie);
+
+    std::string text;
+    if (!headline.empty())
+        text = "With " + count_of(threads, "thread") + " and no memory pressure, queuecore is " + listed(headline) + ". ";
+    if (exceptions.empty() && unclear.empty()) text += "It is faster than both in every measurement, including at the memory limit. ";
+    if (!exceptions.empty()) text += "The tracker does not win every measurement: it is " + listed(exceptions, ", and ") + ". ";
+    if (!unclear.empty()) text += "This run was too disturbed to show whether the tracker is " + listed(unclear, ", or ") + ". ";
+    text.pop_back();
+    return text;
 }
 
 std::string conclude_cursor(const CursorOutcomes& outcomes) {

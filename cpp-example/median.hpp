@@ -4,8 +4,6 @@
 #include <algorithm>
 #include <vector>
 
-inline constexpr int rounds = 5; // of the counters
-
 inline double median(std::vector<double> values) {
     std::sort(values.begin(), values.end());
     return values[values.size() / 2];

@@ -1,11 +1,13 @@
 // The figures that the summary and the conclusions judge.
 #pragma once
 
+#include "output/text.hpp"
 #include "report.hpp"
 
 // One figure of a run.
 struct Outcome {
     double incident, fix, queuecore;
+    double ratio_error = 1; // the factor by which a disturbance may have changed the ratio of any two
 };
 
 // Takes one column of a table whose last row is queuecore's.
@@ -18,6 +20,10 @@ struct CounterRates {
     int threads;
     Outcome millions_per_second;
 };
+
+// How sentences refer to the tracker's rows.
+inline std::string with_threads(int threads) { return "with " + count_of(threads, "thread"); }
+inline constexpr const char* at_the_memory_limit = "at the memory limit";
 
 inline bool has_fewer_threads(const CounterRates& first, const CounterRates& second) { return first.threads < second.threads; }
 

@@ -76,8 +76,9 @@ struct Report {
     std::string setup;
     std::string simulated; // what is not real
     std::vector<std::pair<std::string, double>> settings;
-    std::string warning;                                     // why the results cannot be trusted, or empty
+    std::string warning;                                     // which results are imprecise and why, or empty
     std::vector<std::pair<std::string, double>> disturbance; // the figures behind that, for JSON
+    std::optional<std::size_t> repeated_rounds;              // for JSON
     std::vector<Table> tables;
     std::optional<LineChart> line_chart;
     std::vector<BarChart> bar_charts;

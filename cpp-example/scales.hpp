@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
+#include <optional>
 
 enum class Order : std::uint8_t { less, same, more };
 
@@ -22,6 +23,12 @@ struct Scale {
         const double larger = std::max(ours, theirs);
         if (text(ours) == text(theirs) || std::abs(ours - theirs) <= noise * larger || larger < negligible) return Order::same;
         return ours < theirs ? Order::less : Order::more;
+    }
+
+    // The same, but empty if the order could change when the ratio is wrong by this factor.
+    std::optional<Order> order_despite(double ratio_error, double ours, double theirs) const {
+        const Order lowest = order(ours / ratio_error, theirs), highest = order(ours, theirs / ratio_error);
+        return lowest == highest ? std::optional(lowest) : std::nullopt;
     }
 
     std::string words(Order order) const { return order == Order::less ? less : order == Order::same ? same : more; }

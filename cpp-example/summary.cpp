@@ -5,8 +5,8 @@
 namespace {
 
 Finding judge(const std::string& measure, const Outcome& outcome, const Scale& scale, Order better) {
-    const Order order = scale.order(outcome.queuecore, outcome.fix);
-    const char* verdict = order == Order::same ? "tie" : order == better ? "better" : "worse";
+    const std::optional<Order> order = scale.order_despite(outcome.ratio_error, outcome.queuecore, outcome.fix);
+    const char* verdict = !order ? "unclear" : order == Order::same ? "tie" : order == better ? "better" : "worse";
     return {measure, scale.text(outcome.incident), scale.text(outcome.fix), scale.text(outcome.queuecore), verdict};
 }
 
@@ -31,7 +31,7 @@ std::vector<Finding> summarize_history(const Outcome& megabytes, const Outcome& 
             judge("Maximum pause", pause_milliseconds, scales::pauses, Order::less)};
 }
 
-std::vector<Finding> summarize_usage(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit, bool is_disturbed) {
+std::vector<Finding> summarize_usage(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit) {
     const auto [fewest, most] = std::minmax_element(below_the_limit.begin(), below_the_limit.end(), has_fewer_threads);
     std::vector<Finding> findings;
     for (const auto& [threads, rates] : below_the_limit) {
@@ -41,9 +41,6 @@ std::vector<Finding> summarize_usage(const std::vector<CounterRates>& below_the_
         }
     }
     findings.push_back(judge("Messages per second, at the memory limit", at_the_limit, scales::throughput, Order::more));
-    if (is_disturbed) {
-        for (Finding& finding : findings) finding.verdict = "unclear";
-    }
     return findings;
 }
 

@@ -16,10 +16,6 @@
 
 namespace {
 
-constexpr const char* about_releasing =
-    "Releasing bodies is a different technique, which the original broker did not have. It makes each requeue cost a store read, "
-    "but these consumers never requeue.";
-
 // Producers send to a queue without consumers, for as long as it keeps their messages in memory.
 template <typename Queue>
 void fill(Queue& idle, const CursorSettings& settings) {
@@ -114,9 +110,8 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
         throw std::runtime_error("--limit: the backlog of " + size_text(stored) + " may not fit in the free disk space of " + folder);
     }
     Database database(folder + "/backlog.db", messages, settings.message_size);
-    const Table alone = compare(
-        "backlog", std::string("The reported workload, with no idle queue. Peak memory is relative to the limit. ") + about_releasing,
-        database, settings, false);
+    const Table alone =
+        compare("backlog", "The reported workload, with no idle queue. Peak memory is relative to the limit.", database, settings, false);
     const Table beside = compare("beside_an_idle_queue", "The same workload, after an idle queue has filled 70 % of the memory limit.",
                                  database, settings, true);
     const Table many = compare_many_queues(database, settings.with_many_queues());
@@ -135,8 +130,8 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
                      {keeping_group.name, "queuecore's owning group, which holds each body until it is acknowledged"},
                      {limited_group.name, "the same, but each queue stops reading when it alone holds 70 % of the limit"},
                      {releasing_group.name, "has weighted quotas, and frees sent bodies once memory is half full, as the manual teaches"}};
-    report.summary_note =
-        "The paging rows show the group that releases sent bodies, as the manual teaches. " + std::string(about_releasing);
+    report.summary_note = "The paging rows show the group that releases sent bodies. That is a different technique, which the original "
+                          "broker did not have. It makes each requeue cost a store read, but these consumers never requeue.";
     const CursorOutcomes outcomes{outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(alone, 2), outcome_of(beside, 0),
                                   outcome_of(beside, 1)};
     report.findings = summarize_cursor(outcomes);

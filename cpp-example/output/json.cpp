@@ -34,6 +34,7 @@ std::string to_json(const std::vector<Report>& reports) {
         part["conclusion"] = report.conclusion;
         if (!report.warning.empty()) part["warning"] = report.warning;
         for (const auto& [name, value] : report.disturbance) part["disturbance"][name] = number(value);
+        if (report.repeated_rounds) part["repeated_rounds"] = *report.repeated_rounds;
         for (const Table& table : report.tables) part["tables"][table.key] = rows_of(table);
     }
     return all.dump(2) + "\n";

@@ -91,7 +91,6 @@ std::string to_page(const std::vector<Report>& reports) {
     std::string page = head + summary_of(reports) + paragraph(std::string(about_the_verdicts) + " " + about_the_baselines);
     for (const Report& report : reports) {
         page += "<h2 id=\"" + report.name + "\">" + report.display_name() + ": " + report.title + "</h2>\n";
-        page += warning_of(report);
         page += paragraph("<b>Conclusion:</b> " + report.conclusion);
         page += paragraph("<a href=\"" + report.url + "\">Read the incident report</a>");
         page += paragraph(report.setup) + legend_of(report) + paragraph("<b>Simulated:</b> " + report.simulated);

@@ -45,7 +45,6 @@ void print_report(std::FILE* out, const Report& report) {
         print_table(out, cells_of(table));
     }
     std::fputs("\n", out);
-    if (!report.warning.empty()) print_paragraph(out, "WARNING: " + report.warning);
     print_paragraph(out, "Conclusion: " + report.conclusion);
     std::fflush(out);
 }

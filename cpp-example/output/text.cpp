@@ -37,6 +37,12 @@ std::string size_text(double bytes) { return scaled(bytes, 1024, {" bytes", " Ki
 
 std::string count_of(double count, const std::string& thing) { return with_commas(count) + " " + thing + (count == 1 ? "" : "s"); }
 
+std::string listed(const std::vector<std::string>& items, const std::string& before_last) {
+    std::string text;
+    for (std::size_t i = 0; i < items.size(); ++i) text += (i == 0 ? "" : i + 1 == items.size() ? before_last : ", ") + items[i];
+    return text;
+}
+
 std::vector<std::string> wrapped(const std::string& text, std::size_t width) {
     std::vector<std::string> lines;
     std::istringstream words(text);

@@ -15,6 +15,8 @@ std::string short_number(double number);
 std::string size_text(double bytes);
 // "1 queue", "2 queues".
 std::string count_of(double count, const std::string& thing);
+// "a, b and c".
+std::string listed(const std::vector<std::string>& items, const std::string& before_last = " and ");
 // Lines of at most so many characters, unless a word is longer.
 std::vector<std::string> wrapped(const std::string& text, std::size_t width);
 

@@ -1,7 +1,6 @@
 #include "at_limit.hpp"
 
 #include "activemq_counters.hpp"
-#include "../median.hpp"
 #include "../progress.hpp"
 #include <queuecore.hpp>
 
@@ -38,15 +37,9 @@ double context_switches() {
     return static_cast<double>(usage.ru_nvcsw + usage.ru_nivcsw);
 }
 
-// The results of one counter's rounds.
-struct Runs {
-    std::vector<double> rates, switches;
-
-    Row row(const Label& label) const { return {label, {median(rates), median(switches)}}; }
-};
-
+// Appends two figures: the messages per second, and the context switches per 1,000 messages.
 template <typename Counter>
-void run(Runs& runs) {
+void run(std::vector<double>& figures) {
     Counter counter(limit);
     // All messages are alike, so a queue is a number: how many messages are in it.
     struct alignas(128) Queue {
@@ -87,24 +80,31 @@ void run(Runs& runs) {
     for (std::thread& thread : threads) thread.join();
 
     const auto messages = static_cast<double>(std::max<std::int64_t>(consumed, 1));
-    runs.rates.push_back(messages / seconds.count());
-    runs.switches.push_back((context_switches() - switches_before) / messages * 1000);
+    figures.push_back(messages / seconds.count());
+    figures.push_back((context_switches() - switches_before) / messages * 1000);
 }
 
 } // namespace
 
-Table run_at_limit() {
+RowResult run_at_limit() {
     Progress progress("Memory tracker, at the memory limit");
-    Runs lock, atomic, ours;
-    for (int round = 0; round < rounds; ++round) {
-        progress.update(1.0 * round / rounds);
-        run<LockedCounter>(lock);
-        run<AtomicCounter<>>(atomic);
-        run<queuecore::Usage>(ours);
-    }
+    return measure_row([&](int round) {
+        progress.update(1.0 * round / rounds_per_row);
+        std::vector<double> figures;
+        run<LockedCounter>(figures);
+        run<AtomicCounter<>>(figures);
+        run<queuecore::Usage>(figures);
+        return figures;
+    });
+}
+
+Table table_at_limit(const RowResult& result) {
+    const auto row = [&](std::size_t counter, const Label& label) {
+        return Row{label, {result.medians[2 * counter], result.medians[2 * counter + 1]}};
+    };
     return {"at_the_limit",
             "At the memory limit (64 MiB), 16 producers block until 4 consumers release memory. The reported incident never "
             "reached the limit.",
             {{"messages_per_second", "messages per second"}, {"switches_per_1000", "context switches per 1,000 messages", 1}},
-            {lock.row({"lock", before_label}), atomic.row({"atomic", fix_label}), ours.row({"queuecore", "queuecore"})}};
+            {row(0, {"lock", before_label}), row(1, {"atomic", fix_label}), row(2, {"queuecore", "queuecore"})}};
 }

@@ -3,6 +3,9 @@
 #pragma once
 
 #include "../report.hpp"
+#include "rounds.hpp"
+
+RowResult run_at_limit();
 
 // Its first column is the messages per second.
-Table run_at_limit();
+Table table_at_limit(const RowResult& result);

@@ -3,8 +3,10 @@
 #include "../output/text.hpp"
 
 #include <algorithm>
+#include <array>
 #include <ctime>
 #include <fstream>
+#include <limits>
 #include <sstream>
 #include <thread>
 
@@ -27,9 +29,10 @@ void add_processors(ProcessorTimes& times, const std::set<int>& processors, cons
         std::istringstream(line) >> name >> user >> nice >> system >> idle >> io_wait >> interrupts >> soft_interrupts >> stolen;
         if (names.count(name) == 0) continue;
         // Interrupts are not other programs: our own threads cause many when they wake each other.
-        const double busy = user + nice + system + stolen;
+        const double busy = user + nice + system;
         times.busy += busy / ticks_per_second;
-        times.all += (busy + idle + io_wait + interrupts + soft_interrupts) / ticks_per_second;
+        times.stolen += stolen / ticks_per_second;
+        times.all += (busy + stolen + idle + io_wait + interrupts + soft_interrupts) / ticks_per_second;
     }
 }
 
@@ -57,6 +60,25 @@ void add_quotas(ProcessorTimes& times, const std::filesystem::path& root) {
 
 double percent(double part, double whole) { return whole > 0 ? std::clamp(100 * part / whole, 0.0, 100.0) : 0; }
 
+struct Cause {
+    double Disturbance::* percent;
+    const char *name, *measure, *advice;
+
+    // Steal time and other processes add up, so half of the threshold makes either one a cause.
+    bool contributes_to(const Disturbance& disturbance) const {
+        return !disturbance.is_harmless() && disturbance.*percent > harmless_percent / 2;
+    }
+};
+
+constexpr std::array<Cause, 3> causes{{
+    {&Disturbance::steal_percent, "steal time", "Steal time, the share of the CPU time that the hypervisor withheld from this machine,",
+     "Dedicated cores avoid that."},
+    {&Disturbance::processes_percent, "other processes", "The share of the CPU time that other processes used",
+     "Stop them, and run the demo again."},
+    {&Disturbance::throttled_percent, "a CPU quota", "The share of the scheduling periods in which a CPU quota throttled the demo",
+     "Raise the quota, or use taskset to stay within it."},
+}};
+
 } // namespace
 
 std::set<int> permitted_processors() {
@@ -78,22 +100,44 @@ ProcessorTimes read_processor_times(const std::set<int>& processors, const std::
     return times;
 }
 
-void Disturbance::add(const ProcessorTimes& before, const ProcessorTimes& after) {
-    const double others = (after.busy - before.busy) - (after.own - before.own);
-    const double throttled = after.throttled_periods - before.throttled_periods;
-    others_percent = std::max(others_percent, percent(others, after.all - before.all));
-    throttled_percent = std::max(throttled_percent, percent(throttled, after.quota_periods - before.quota_periods));
+Disturbance Disturbance::between(const ProcessorTimes& before, const ProcessorTimes& after) {
+    const double all = after.all - before.all;
+    return {percent((after.busy - before.busy) - (after.own - before.own), all), percent(after.stolen - before.stolen, all),
+            percent(after.throttled_periods - before.throttled_periods, after.quota_periods - before.quota_periods)};
 }
 
-std::string Disturbance::warning() const {
-    const std::string effect = ", so the memory tracker's throughput results are not valid. ";
-    if (others_percent > harmless_percent) {
-        return "Other processes used up to " + with_commas(others_percent) + " % of the CPU time" + effect +
-               "Run the demo again on an idle machine.";
+double Disturbance::lost_percent() const { return std::max(others_percent(), throttled_percent); }
+
+bool Disturbance::is_harmless() const { return lost_percent() <= harmless_percent; }
+
+// This is an estimate: one contender may have lost that share of its throughput, while the other gained as much from less contention.
+double Disturbance::ratio_error() const {
+    if (is_harmless()) return 1;
+    const double remaining = 1 - lost_percent() / 100;
+    return remaining > 0 ? 1 / (remaining * remaining) : std::numeric_limits<double>::infinity();
+}
+
+std::string warning_about(const std::vector<RowDisturbance>& rows) {
+    std::string warning;
+    for (const Cause& cause : causes) {
+        std::vector<std::string> shares;
+        for (const auto& [workload, disturbance] : rows) {
+            if (cause.contributes_to(disturbance)) shares.push_back(with_commas(disturbance.*cause.percent) + " % " + workload);
+        }
+        if (!shares.empty()) warning += std::string(cause.measure) + " was " + listed(shares) + ". " + cause.advice + " ";
     }
-    if (throttled_percent > harmless_percent) {
-        return "A CPU quota throttled the demo in up to " + with_commas(throttled_percent) + " % of scheduling periods" + effect +
-               "Raise the quota, or use taskset to stay within it.";
+    if (warning.empty()) return "";
+    return "Some of the memory tracker's results are imprecise. " + warning +
+           "A row's verdict is unclear only if its disturbance could have changed it.";
+}
+
+std::string note_about(const std::vector<Disturbance>& repeats, std::size_t all_rounds) {
+    if (repeats.empty()) return "";
+    std::vector<std::string> names;
+    for (const Cause& cause : causes) {
+        const auto has_cause = [&](const Disturbance& disturbance) { return cause.contributes_to(disturbance); };
+        if (std::any_of(repeats.begin(), repeats.end(), has_cause)) names.emplace_back(cause.name);
     }
-    return "";
+    return "The demo repeated " + std::to_string(repeats.size()) + " of the memory tracker's " + std::to_string(all_rounds) +
+           " rounds because of " + listed(names) + ", and kept the least disturbed attempt of each.";
 }

@@ -1,29 +1,47 @@
-// Finds out whether the threads had the processors to themselves. If not, they contend less, and their rates say nothing.
+// Measures how much CPU time the demo was denied. Threads that are kept off the CPUs run less, but they also contend less, so a
+// disturbance can move a throughput in either direction.
 #pragma once
 
 #include <filesystem>
 #include <set>
 #include <string>
+#include <vector>
 
 // The numbers of the processors that this process may use.
 std::set<int> permitted_processors();
 
-// The kernel's totals at one moment. What it does not tell is 0.
+// The kernel's totals at one moment. A total that the kernel does not provide is 0.
 struct ProcessorTimes {
-    // Seconds on the permitted processors. `busy` includes what a hypervisor has taken.
-    double all = 0, busy = 0, own = 0;
-    // The periods of the processor quotas above this process, and those in which it was stopped.
+    // Seconds on the permitted processors: in total, in any process, in this process, and withheld by a hypervisor.
+    double all = 0, busy = 0, own = 0, stolen = 0;
+    // The scheduling periods of the CPU quotas above this process, and those in which it was throttled.
     double quota_periods = 0, throttled_periods = 0;
 };
 
-// `root` is the folder that has proc and sys.
+// `root` is the directory that contains proc and sys.
 ProcessorTimes read_processor_times(const std::set<int>& processors, const std::filesystem::path& root = "/");
 
-// The worst of several measurements, since each one has a row of its own.
 struct Disturbance {
-    double others_percent = 0, throttled_percent = 0;
+    double processes_percent = 0, steal_percent = 0; // of the CPU time
+    double throttled_percent = 0;                    // of the scheduling periods
 
-    void add(const ProcessorTimes& before, const ProcessorTimes& after);
-    // Empty if the rates can be compared.
-    std::string warning() const;
+    static Disturbance between(const ProcessorTimes& before, const ProcessorTimes& after);
+
+    double others_percent() const { return processes_percent + steal_percent; }
+    // The share of the CPU time that the demo may have lost.
+    double lost_percent() const;
+    bool is_harmless() const;
+    // The factor by which the ratio of two throughputs may be wrong, or 1 if the disturbance is harmless.
+    double ratio_error() const;
 };
+
+struct RowDisturbance {
+    std::string workload; // such as "with 8 threads"
+    Disturbance disturbance;
+};
+
+// Names the causes and the affected rows. Empty if all disturbances are harmless.
+std::string warning_about(const std::vector<RowDisturbance>& rows);
+
+// Says how many of all rounds were repeated, and why. Empty if none was.
+std::string note_about(const std::vector<Disturbance>& repeats, std::size_t all_rounds);

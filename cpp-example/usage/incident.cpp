@@ -3,27 +3,37 @@
 #include "activemq_counters.hpp"
 #include "message_pattern.hpp"
 #include "../conclusions.hpp"
-#include "../median.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "../summary.hpp"
 #include "at_limit.hpp"
-#include "disturbance.hpp"
+#include "rounds.hpp"
 #include <queuecore.hpp>
+
+#include <algorithm>
 
 namespace {
 
 constexpr std::chrono::milliseconds one_run{60};
 
-// Millions of messages a second.
-Outcome measure(int threads) {
-    std::vector<double> lock, atomic, ours;
-    for (int round = 0; round < rounds; ++round) {
-        lock.push_back(messages_per_second<LockedCounter>(threads, one_run));
-        atomic.push_back(messages_per_second<AtomicCounter<>>(threads, one_run));
-        ours.push_back(messages_per_second<queuecore::Usage>(threads, one_run));
+// Its figures are millions of messages per second.
+RowResult measure(int threads) {
+    return measure_row([threads](int /*round*/) {
+        return std::vector{messages_per_second<LockedCounter>(threads, one_run) / 1e6,
+                           messages_per_second<AtomicCounter<>>(threads, one_run) / 1e6,
+                           messages_per_second<queuecore::Usage>(threads, one_run) / 1e6};
+    });
+}
+
+// The highest value of each JSON key in any row. Scripts rely on `others_percent` to include the steal time.
+std::vector<std::pair<std::string, double>> worst_of(const std::vector<RowDisturbance>& rows) {
+    double others = 0, throttled = 0, steal = 0;
+    for (const RowDisturbance& row : rows) {
+        others = std::max(others, row.disturbance.others_percent());
+        throttled = std::max(throttled, row.disturbance.throttled_percent);
+        steal = std::max(steal, row.disturbance.steal_percent);
     }
-    return {median(lock) / 1e6, median(atomic) / 1e6, median(ours) / 1e6};
+    return {{"others_percent", others}, {"throttled_percent", throttled}, {"steal_percent", steal}};
 }
 
 // Scripts look rows up by this JSON key, so it must not follow changes to the label.
@@ -44,46 +54,52 @@ Report replay_usage(const UsageSettings& settings) {
                 {}};
     BarChart chart{"Throughput without memory pressure (millions of messages per second)", {}};
     std::vector<CounterRates> rates;
-    const std::set<int> permitted = permitted_processors();
-    const auto processors = static_cast<double>(permitted.size());
-    Disturbance disturbance;
-    const auto watched = [&](auto measurement) {
-        const ProcessorTimes before = read_processor_times(permitted);
-        auto result = measurement();
-        disturbance.add(before, read_processor_times(permitted));
-        return result;
+    const auto processors = static_cast<double>(permitted_processors().size());
+    std::vector<RowDisturbance> disturbances;
+    std::vector<Disturbance> repeats;
+    const auto note_disturbance = [&](const std::string& workload, const RowResult& result) {
+        disturbances.push_back({workload, result.disturbance});
+        repeats.insert(repeats.end(), result.repeats.begin(), result.repeats.end());
     };
     {
         Progress progress("Memory tracker, without memory pressure");
         for (const int threads : settings.threads) {
             progress.update(static_cast<double>(table.rows.size()) / static_cast<double>(settings.threads.size()));
-            const auto [lock, atomic, ours] = watched([&] { return measure(threads); });
-            rates.push_back({threads, {lock, atomic, ours}});
+            const RowResult result = measure(threads);
+            note_disturbance(with_threads(threads), result);
+            const double lock = result.medians[0], atomic = result.medians[1], ours = result.medians[2];
+            rates.push_back({threads, {lock, atomic, ours, result.disturbance.ratio_error()}});
             const std::string name = count_of(threads, "thread");
             table.rows.push_back({{row_key(threads), name}, {lock, atomic, ours, ours / lock, ours / atomic}});
             chart.groups.push_back({{name + ", " + before_label, lock}, {name + ", " + fix_label, atomic}, {name + ", queuecore", ours}});
         }
     }
-    const Table at_limit = watched(run_at_limit);
+    const RowResult limit_result = run_at_limit();
+    note_disturbance(at_the_memory_limit, limit_result);
+    const Table at_limit = table_at_limit(limit_result);
+    Outcome rates_at_limit = outcome_of(at_limit, 0);
+    rates_at_limit.ratio_error = limit_result.disturbance.ratio_error();
 
     Report report;
     report.name = "usage";
     report.component = "Memory tracker";
     report.title = "Threads contend for a single lock";
     report.url = "https://github.com/apache/activemq/pull/2671";
-    const bool is_disturbed = !disturbance.warning().empty();
-    report.findings = summarize_usage(rates, outcome_of(at_limit, 0), is_disturbed);
-    report.conclusion = conclude_usage(rates, outcome_of(at_limit, 0), is_disturbed);
+    report.findings = summarize_usage(rates, rates_at_limit);
+    report.conclusion = conclude_usage(rates, rates_at_limit);
+    report.summary_note = note_about(repeats, disturbances.size() * rounds_per_row);
     report.legend = {{before_label, "ActiveMQ's original design, a counter behind a read-write lock"},
                      {fix_label, "an atomic counter"},
                      {"queuecore", "the memory tracker"}};
     report.setup = "16 queues share a memory limit of 123 GB, of which 48 % is in use. For each message, a thread adds 1 KiB to its "
                    "queue's tracker, checks whether the queue or the broker is at its limit, and releases the bytes.";
-    report.simulated = "the broker. The threads, trackers and timings are real, and each figure is the median of " + with_commas(rounds) +
-                       " rounds. The threads share " + count_of(processors, "CPU") + ", which limits how many can contend at once.";
+    report.simulated = "the broker. The threads, trackers and timings are real, and each figure is the median of " +
+                       with_commas(rounds_per_row) + " rounds. The threads share " + count_of(processors, "CPU") +
+                       ", which limits how many can contend at once.";
     report.settings = {{"processors", processors}};
-    report.warning = disturbance.warning();
-    report.disturbance = {{"others_percent", disturbance.others_percent}, {"throttled_percent", disturbance.throttled_percent}};
+    report.warning = warning_about(disturbances);
+    report.disturbance = worst_of(disturbances);
+    report.repeated_rounds = repeats.size();
     report.tables = {table, at_limit};
     report.bar_charts = {chart, {"Throughput at the memory limit (messages per second)", {bars_of(at_limit, 0)}}};
     return report;

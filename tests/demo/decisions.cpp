@@ -1,12 +1,15 @@
 // Feeds made-up measurements to the parts of the demo that judge them, and prints the result for test_demo.py.
-//   decisions warning ROOT...: each ROOT is a moment, with files as in /proc and /sys. Only processor 1 is permitted.
-//   decisions history|cursor|usage|disturbed NUMBER...: three numbers are the incident's, the fix's and queuecore's. history has memory and
+//   decisions warning ROOT...: each ROOT is a moment, with files as in /proc and /sys. Only processor 1 is permitted. The rows lie
+//   between the moments, and have 1, 2, ... threads.
+//   decisions rounds (FIGURE STEAL_PERCENT)...: measures a row with these attempts, and prints what it makes of them.
+//   decisions history|cursor|usage NUMBER...: three numbers are the incident's, the fix's and queuecore's. history has memory and
 //   pauses. cursor has reads, memory and throughput, then messages and reads beside an idle queue.
-//   The others have the rates at the limit, then those with 1, 2, ... threads.
+//   usage has the rates at the limit, then those with 1, 2, ... threads.
+//   decisions disturbed NUMBER...: like usage, but each row has a fourth number, its steal time in percent.
 //   decisions summary KIND NUMBER...: the same, but prints the measure and the verdict of each row of the summary.
 #include "../../cpp-example/conclusions.hpp"
 #include "../../cpp-example/summary.hpp"
-#include "../../cpp-example/usage/disturbance.hpp"
+#include "../../cpp-example/usage/rounds.hpp"
 
 #include <fstream>
 #include <iostream>
@@ -21,9 +24,26 @@ ProcessorTimes moment(const std::string& root) {
 }
 
 std::string warning(const std::vector<std::string>& roots) {
-    Disturbance disturbance;
-    for (std::size_t i = 1; i < roots.size(); ++i) disturbance.add(moment(roots[i - 1]), moment(roots[i]));
-    return disturbance.warning();
+    std::vector<RowDisturbance> rows;
+    for (std::size_t i = 1; i < roots.size(); ++i) {
+        rows.push_back({with_threads(static_cast<int>(i)), Disturbance::between(moment(roots[i - 1]), moment(roots[i]))});
+    }
+    return warning_about(rows);
+}
+
+void print_rounds(const std::vector<std::string>& numbers) {
+    ProcessorTimes times;
+    std::size_t attempts = 0;
+    const auto run_round = [&](int /*round*/) {
+        const std::size_t first = 2 * attempts++;
+        times.all += 100;
+        times.stolen += std::stod(numbers.at(first + 1));
+        return std::vector{std::stod(numbers.at(first))};
+    };
+    const RowResult result = measure_row(run_round, [&] { return times; });
+    std::cout << "median " << result.medians.at(0) << ", lost " << result.disturbance.lost_percent() << " %, repeated "
+              << result.repeats.size() << ", attempts " << attempts << "\n"
+              << note_about(result.repeats, rounds_per_row);
 }
 
 struct Judgement {
@@ -33,8 +53,11 @@ struct Judgement {
 
 Judgement judge(const std::string& kind, const std::vector<std::string>& numbers) {
     std::vector<Outcome> outcomes;
-    for (std::size_t i = 0; i + 2 < numbers.size(); i += 3) {
-        outcomes.push_back({std::stod(numbers[i]), std::stod(numbers[i + 1]), std::stod(numbers[i + 2])});
+    const bool has_steal = kind == "disturbed";
+    for (std::size_t i = 0; i < numbers.size(); i += has_steal ? 4 : 3) {
+        const Disturbance disturbance{0, has_steal ? std::stod(numbers.at(i + 3)) : 0, 0};
+        outcomes.push_back(
+            {std::stod(numbers.at(i)), std::stod(numbers.at(i + 1)), std::stod(numbers.at(i + 2)), disturbance.ratio_error()});
     }
     if (kind == "history") return {conclude_history(outcomes.at(0), outcomes.at(1)), summarize_history(outcomes.at(0), outcomes.at(1))};
     if (kind == "cursor") {
@@ -43,7 +66,7 @@ Judgement judge(const std::string& kind, const std::vector<std::string>& numbers
     }
     std::vector<CounterRates> rows;
     for (std::size_t i = 1; i < outcomes.size(); ++i) rows.push_back({static_cast<int>(i), outcomes[i]});
-    return {conclude_usage(rows, outcomes.at(0), kind == "disturbed"), summarize_usage(rows, outcomes.at(0), kind == "disturbed")};
+    return {conclude_usage(rows, outcomes.at(0)), summarize_usage(rows, outcomes.at(0))};
 }
 
 } // namespace
@@ -55,6 +78,8 @@ int main(int count, char** arguments) {
         for (const Finding& finding : judge(words.at(0), {words.begin() + 1, words.end()}).findings) {
             std::cout << finding.measure << ": " << finding.verdict << "\n";
         }
+    } else if (kind == "rounds") {
+        print_rounds(words);
     } else {
         std::cout << (kind == "warning" ? warning(words) : judge(kind, words).conclusion);
     }

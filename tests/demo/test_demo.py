@@ -1,6 +1,7 @@
 """Runs the demo as a user would. The argument is the program. No test depends on a time or a rate."""
 
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -44,7 +45,8 @@ RELEASED_KEYS = {
     "usage": {
         **COMMON_KEYS,
         "settings": keys("processors"),
-        "disturbance": keys("others_percent", "throttled_percent"),
+        "disturbance": keys("others_percent", "throttled_percent", "steal_percent"),
+        "repeated_rounds": None,
         "tables": {"below_the_limit": keys("1 thread", "2 threads", each=keys("lock", "atomic", "queuecore", "times_lock", "times_atomic")),
                    "at_the_limit": keys("lock", "atomic", "queuecore", each=keys("messages_per_second", "switches_per_1000"))},
     },
@@ -153,7 +155,16 @@ class DemoTest(unittest.TestCase):
         is_disturbed = max(results["usage"]["disturbance"].values()) > 10
         page = (self.folder / "out/index.html").read_text()
         self.assertEqual(["warning" in results["usage"], "Warning:" in page, "WARNING:" in self.printed], [is_disturbed] * 3)
-        self.assertEqual("does not show" in results["usage"]["conclusion"], is_disturbed)
+        self.assertTrue(is_disturbed or "unclear" not in self.printed, self.printed)
+        repeated = results["usage"]["repeated_rounds"]
+        self.assertEqual(f"repeated {repeated} of the memory tracker's 15 rounds" in self.printed, repeated > 0)
+
+    def test_no_sentence_of_the_paging_results_is_printed_twice(self) -> None:
+        self.results("out cursor --limit 160KiB")
+        for text in [self.printed, re.sub("(?s)<svg.*?</svg>|<.*?>", " ", (self.folder / "out/index.html").read_text())]:
+            sentences = re.findall(r"[A-Z][^.:]{40,}\.", text)
+            self.assertGreater(len(sentences), 10)
+            self.assertEqual([sentence for sentence in sentences if sentences.count(sentence) > 1], [])
 
     def test_only_the_second_rival_starves_and_only_the_first_reads_singly(self) -> None:
         tables = self.results("out cursor --queues 3 --limit 2MiB --page 16 --message-size 512")["cursor"]["tables"]
@@ -243,7 +254,7 @@ class DemoTest(unittest.TestCase):
         self.assertEqual(page.read_text().split("</h1>")[1].split()[0], "<table")
         summary = tables_of(page)[0]
         text = " ".join(cell for row in summary for cell in row)
-        note = re.findall(r"</table>\s*(?:<p class.*\n)*<p>(.*?)</p>", page.read_text())[0]
+        note = " ".join(re.findall(r"<p>(.*?)</p>", page.read_text().split("</table>")[1].split("<p>The verdict compares")[0]))
         self.assertIn("which the original broker did not have", note)
         self.assertEqual(self.printed[-len(f"{text} {note}"):], f"{text} {note}")
         self.assertEqual([row[0].split(":")[0] for row in summary if len(row) == 1],
@@ -377,7 +388,7 @@ class DecisionsTest(unittest.TestCase):
         cls.folder = Path(scratch.name)
         # CMake has compiled these for the demo.
         objects = PROGRAM.parent / "CMakeFiles/queuecore-demo.dir"
-        parts = [objects / f"{name}.cpp.o" for name in ["conclusions", "summary", "usage/disturbance", "output/text"]]
+        parts = [objects / f"{name}.cpp.o" for name in ["conclusions", "summary", "usage/disturbance", "usage/rounds", "output/text"]]
         subprocess.run([os.environ.get("CXX", "c++"), "-std=c++17", TOP / "tests/demo/decisions.cpp", *parts, "-o", cls.folder / "decisions"],
                        check=True)
 
@@ -399,10 +410,44 @@ class DecisionsTest(unittest.TestCase):
         for after in [self.ticks(user=100, own=100), self.ticks(user=50, idle=50, own=41), self.ticks(user=95, own=100), self.moment({})]:
             self.assertEqual(self.decide("warning", self.ticks(), after), "")
 
-    def test_a_warning_for_other_programs_during_any_row(self) -> None:
-        for percent, moments in [(11, [self.ticks(user=50, idle=50, own=39)]), (30, [self.ticks(user=70, stolen=30, own=70)]),
-                                 (50, [self.ticks(user=100, own=50), self.ticks(user=1000, own=950)])]:
-            self.assertIn(f"Other processes used up to {percent} %", self.decide("warning", self.ticks(), *moments))
+    def test_the_warning_names_only_the_disturbed_rows(self) -> None:
+        moments = [self.ticks(user=50, idle=50, own=39), self.ticks(user=1050, idle=50, own=1000), self.ticks(user=1150, idle=50, own=1050)]
+        self.assertIn("other processes used was 11 % with 1 thread and 50 % with 3 threads.", self.decide("warning", self.ticks(), *moments))
+
+    def test_steal_time_is_not_blamed_on_other_processes(self) -> None:
+        # Some kernels count the stolen time as part of the process's own.
+        for own in [68, 70, 100]:
+            warning = self.decide("warning", self.ticks(), self.ticks(user=70, stolen=30, own=own))
+            self.assertRegex(warning, "Steal time.* was 30 % with 1 thread")
+            self.assertNotIn("processes", warning)
+
+    def test_two_small_causes_add_up_and_are_both_named(self) -> None:
+        warning = self.decide("warning", self.ticks(), self.ticks(user=93, stolen=7, own=87))
+        self.assertRegex(warning, "Steal time.* was 7 % .* other processes used was 6 %")
+
+    def rounds(self, *attempts: tuple[int, int]) -> str:
+        """Each attempt is a result and its steal time in percent."""
+        return self.decide("rounds", *(number for attempt in attempts for number in attempt)).splitlines()[0]
+
+    def test_an_undisturbed_round_is_not_repeated_however_odd_its_result(self) -> None:
+        self.assertEqual(self.rounds((50, 0), (1, 10), (900, 2), (51, 4), (49, 3)), "median 50, lost 3 %, repeated 0, attempts 5")
+
+    def test_a_disturbed_round_is_repeated_until_it_is_undisturbed(self) -> None:
+        self.assertEqual(self.rounds(*[(1, 40), (50, 0)] * 2, (1, 40), (1, 11), (50, 0), (1, 0), (1, 0)),
+                         "median 50, lost 0 %, repeated 3, attempts 9")
+
+    def test_repeats_are_bounded_and_chosen_by_the_disturbance_whatever_the_result(self) -> None:
+        for results in itertools.permutations([10, 20, 30]):
+            for steal in itertools.permutations([15, 25, 35]):
+                self.assertEqual(self.rounds(*list(zip(results, steal)) * 5),
+                                 f"median {results[steal.index(15)]}, lost 15 %, repeated 5, attempts 15")
+
+    def test_the_summary_says_why_rounds_were_repeated_even_if_that_helped(self) -> None:
+        self.assertIn("repeated 1 of the memory tracker's 5 rounds because of steal time,", self.decide("rounds", 1, 40, *(50, 0) * 5))
+
+    def test_a_row_is_disturbed_only_if_most_of_its_rounds_are(self) -> None:
+        self.assertIn("median 50, lost 0 %", self.rounds(*[(1, 90)] * 6, *[(50, 0)] * 3))
+        self.assertIn("median 1, lost 90 %", self.rounds(*[(1, 90)] * 9, *[(50, 0)] * 2))
 
     def test_a_warning_for_a_quota_that_stops_the_threads(self) -> None:
         for groups, folder in [("0::/", "."), ("0::/pod/demo", "pod"), ("3:cpuset:/\n2:cpu,cpuacct:/docker/1", "cpu")]:
@@ -410,7 +455,7 @@ class DecisionsTest(unittest.TestCase):
                 self.moment({"proc/self/cgroup": groups + "\n", f"sys/fs/cgroup/{folder}/cpu.stat": f"nr_periods {n}\nnr_throttled {throttled}\n"})
                 for n, throttled in [(100, 50), (110, 50), (110, 58)])
             self.assertEqual(self.decide("warning", before, free), "")
-            self.assertIn("quota throttled the demo in up to 80 %", self.decide("warning", before, stopped))
+            self.assertIn("quota throttled the demo was 80 % with 1 thread.", self.decide("warning", before, stopped))
 
     def test_the_historys_conclusion_admits_ties_and_losses(self) -> None:
         self.assertEqual(self.decide("history", 0.01, 9, 0.04, 2.1, 1, 2),
@@ -458,15 +503,26 @@ class DecisionsTest(unittest.TestCase):
     def test_the_summary_claims_no_win_by_noise(self) -> None:
         self.assertEqual(self.verdicts("history", 9, 0.1, 0.04, 9, 0.9, 0.1), ["tie", "tie"])
         self.assertEqual(self.verdicts("usage", 5, 58, 60, 5, 58, 60), ["tie", "tie"])
-        self.assertEqual(self.verdicts("disturbed", 5, 20, 60, 5, 20, 60), ["unclear", "unclear"])
 
     def test_the_summary_leaves_out_no_lost_run_of_the_counter(self) -> None:
         wins, loses = (5, 20, 60), (5, 90, 60)
         rows = self.decide("summary", "usage", *wins, *wins, *wins, *loses, *wins).replace("Messages per second, ", "")
         self.assertEqual(rows.splitlines(), ["1 thread: better", "3 threads: worse", "4 threads: better", "at the memory limit: better"])
 
-    def test_a_disturbed_run_claims_no_figure(self) -> None:
-        self.assertRegex(self.decide("disturbed", 5, 20, 60, 5, 20, 60), r"^This run does not show\D*$")
+    def test_a_disturbed_row_does_not_void_the_others(self) -> None:
+        self.assertEqual(self.verdicts("disturbed", 5, 20, 60, 90, 5, 90, 60, 0, 5, 58, 60, 10), ["worse", "tie", "unclear"])
+
+    def test_a_verdict_stands_if_the_disturbance_cannot_explain_the_difference(self) -> None:
+        for fix, ours, steal, verdict in [(20, 46, 25, "better"), (46, 20, 25, "worse"), (20, 72, 40, "better"), (20, 46, 40, "unclear"),
+                                          (46, 20, 40, "unclear"), (20, 26, 11, "unclear"), (20, 20, 11, "unclear"), (1, 900, 100, "unclear")]:
+            with self.subTest(fix=fix, ours=ours, steal=steal):
+                self.assertEqual(self.verdicts("disturbed", *(5, fix, ours, steal) * 2), [verdict] * 2)
+
+    def test_the_conclusion_claims_only_what_the_disturbance_cannot_explain(self) -> None:
+        self.assertEqual(self.decide("disturbed", 5, 20, 60, 0, 5, 40, 60, 30),
+                         "With 1 thread and no memory pressure, queuecore is 12.0 times as fast as the original design. "
+                         "This run was too disturbed to show whether the tracker is faster than the proposed fix with 1 thread.")
+        self.assertRegex(self.decide("disturbed", *(5, 20, 60, 100) * 2), r"^This run was too disturbed to show[^.]*\.$")
 
 
 if __name__ == "__main__":
