@@ -30,6 +30,8 @@ struct Queue {
 struct Broker {
     static constexpr std::size_t limit = 600'000;
 
+    Broker() { group.set_policy(queuecore::PagingPolicy::weighted_quotas); }
+
     Queue& connect(const std::shared_ptr<Queue>& queue = std::make_shared<Queue>()) {
         queue->id = group.add_queue(queue);
         if (!queue->rows.empty()) group.open(queue->id, queue->rows.begin()->first, queue->last);
@@ -272,6 +274,6 @@ int main() {
 // prints: with a delay: good rejected
 // prints: depth 0, dead after 3 attempts: poison
 // prints: cached up to 70 % of the queue's limit, read ahead of 199 messages
-// prints: reads: 21272 with windows of 20, 6982 with 6
+// prints: reads: 21927 with windows of 20, 7006 with 6
 // prints: 1 queue during its read, 0 while offline, then: unacknowledged unread missed
 // prints: polls: [still open] [delivered] [still open] [empty]
