@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 scripts/require-jdk.sh 17 mvn javac "${JDK:+$JDK/bin/}java"
-target=${CARGO_TARGET_DIR:-$PWD/target}
+source scripts/common.sh
 scripts/build-java.sh
 mvn --batch-mode --quiet -Dstyle.color=never -f benches/java/pom.xml package
 bench=benches/java/target
@@ -15,5 +15,5 @@ trap 'rm -rf "$bench"/data-*' EXIT # the stores of brokers that were interrupted
 javac -d $bench/atomic -cp "$bench/lib/*" benches/java/atomic/org/apache/activemq/usage/MemoryUsage.java
 "${JDK:+$JDK/bin/}java" -Drounds="${ROUNDS:-5}" -Drows="${ROWS:-}" -Drelease="${RELEASE_JAR:-}" \
     -cp "$bench/classes:$(echo $bench/lib/*.jar | tr ' ' ':')" org.queuecore.bench.Main \
-    java/queuecore-activemq/target/queuecore-activemq-*[0-9].jar java/queuecore/target/queuecore-*[0-9].jar $bench/atomic \
+    "java/queuecore-activemq/target/queuecore-activemq-$version.jar" "java/queuecore/target/queuecore-$version.jar" $bench/atomic \
     "$target/bench/java.json"
