@@ -11,7 +11,8 @@
 # PARTS selects some of these parts:
 #   cursors      bare cursors
 #   groups       groups with the default settings
-#   recommended  groups with a read limit, released bodies and read-ahead
+#   recommended  groups with equal quotas, a read limit, released bodies and read-ahead. The name is that of an older setup:
+#                the manual now recommends weighted quotas and reclaiming
 #   weighted     the same with weighted quotas, also beside groups with equal ones
 #   reclaiming   the same with groups that release sent bodies and expire unused credit by themselves
 set -euo pipefail
