@@ -3,14 +3,17 @@ import org.queuecore.UsageTracker;
 
 class Usage {
     public static void main(String[] arguments) throws InterruptedException {
-        UsageTracker broker = new UsageTracker(1 << 30);
-        try (UsageTracker queue = new UsageTracker(64 << 20, broker)) {
-            if (queue.reserve(1024, 5, TimeUnit.SECONDS)) {
+        // [limits]
+        UsageTracker broker = new UsageTracker(1 << 30);                // 1 GiB for all queues
+        try (UsageTracker queue = new UsageTracker(64 << 20, broker)) { // 64 MiB for this one
+            if (queue.reserve(1024, 5, TimeUnit.SECONDS)) {             // the producer waits here at either limit
                 System.out.println(broker.usage() + " bytes in use");
+                queue.decrease(1024);                                   // once the message has been consumed
             }
         }
-        System.out.println(broker.usage() + " after the queue has been closed");
+        // [limits]
+        System.out.println(broker.usage() + " at the end");
     }
 }
 // prints: 1024 bytes in use
-// prints: 0 after the queue has been closed
+// prints: 0 at the end

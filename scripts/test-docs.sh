@@ -55,6 +55,17 @@ examples_run_as_the_index_says() {
     prints_expected examples/Usage.java "$with_timeout" java -cp "$target/examples/queuecore.jar:$target/examples" Usage
 }
 
+# Runs the README's commands in a stand-in for a clone, because the build directory may be elsewhere. The library is already built.
+readme_commands_run() (
+    local clone=$programs/clone commands
+    commands=$(sed -n '/^## A first program/,/^## /p' README.md | sed -n '/^```sh$/,/^```$/{/^```/!p}')
+    mkdir -p "$clone/target"
+    ln -sf -t "$clone" "$PWD/examples" "$PWD/include"
+    ln -sf -t "$clone/target" "$target/release"
+    cd "$clone" || return
+    prints_expected examples/orders.cpp "$with_timeout" bash -ec "make() { [[ \$* == build ]]; }; $commands"
+)
+
 is_each_example_in_the_index() {
     local source status=0
     for source in examples/*.{c,cpp,rs,java}; do
@@ -76,6 +87,7 @@ if (($# == 0)); then
     for language in C++ C Rust Java; do
         check "getting started in $language" "$with_timeout" python3 -B scripts/follow_tutorial.py "$language"
     done
+    check "the commands in the README" readme_commands_run
     check "the programs of make examples" examples_run_as_the_index_says
     check "the index of the examples" is_each_example_in_the_index
     check "the table of test directories" is_each_test_directory_in_the_manual

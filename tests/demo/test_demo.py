@@ -18,6 +18,7 @@ from typing import Any
 PROGRAM = Path(sys.argv.pop(1)).resolve()
 TOP = Path(__file__).resolve().parents[2]
 README = TOP / "README.md"
+BENCHMARKS = TOP / "docs/benchmarks.md"
 SHORT_RUN = "history --rate 100 --duration 10"
 
 
@@ -62,6 +63,10 @@ RELEASED_KEYS = {
 GROUP_LABELS = ["group, keeps bodies", "group, per-queue limit", "group, releases bodies"]
 
 
+def results_table(page: Path) -> str:
+    return page.read_text().split("| Before | Proposed fix | queuecore |")[1].split("\n\n")[0].replace("**", "")
+
+
 def is_writing_database(process: int) -> bool:
     with contextlib.suppress(FileNotFoundError):
         return any("backlog.db" in str(file.readlink()) and file.stat().st_size > 0 for file in Path(f"/proc/{process}/fd").iterdir())
@@ -97,7 +102,7 @@ class DemoTest(unittest.TestCase):
         self.printed = " ".join(run.stdout.split())
         return json.loads((self.folder / "results.json").read_text())
 
-    def test_a_folder_gets_all_incidents_with_the_counts_of_the_readme(self) -> None:
+    def test_a_folder_gets_all_incidents_with_the_counts_of_the_manual(self) -> None:
         results = self.results("out")
         self.assertEqual(sorted(file.name for file in (self.folder / "out").iterdir()), ["incident.svg", "index.html"])
         xml.etree.ElementTree.parse(self.folder / "out/incident.svg")
@@ -110,7 +115,7 @@ class DemoTest(unittest.TestCase):
             self.assertIn(result["conclusion"], part)
             self.assertIn(result["conclusion"], self.printed)
             self.assertIn(f'<a href="{result["report"]}">', part)
-        readme_table = README.read_text().split("| Before | Proposed fix | queuecore |")[1].split("\n\n")[0].replace("**", "")
+        readme_table, full_table = results_table(README), results_table(BENCHMARKS)
         self.assertEqual([result["report"] for result in results.values()], re.findall(r"\((https://.*?)\)", readme_table))
         ours = results["history"]["tables"]["maps"]["queuecore"]["megabytes"]
         self.assertIn(f"uses {ours:.1f} MB, less than both the original design and the proposed fix", results["history"]["conclusion"])
@@ -126,10 +131,13 @@ class DemoTest(unittest.TestCase):
         ]:
             rows = [tables[table][key] for key in compared[table != "maps"]]
             cells = ["stalled" if column == "reads" and row["delivered"] == 0 else form.format(row[column]) for row in rows]
-            self.assertIn(f"| {measurement} | {' | '.join(cells)} |", readme_table)
+            line = f"| {measurement} | {' | '.join(cells)} |"
+            self.assertIn(line, full_table)
+            if measurement in ["Memory", "Store reads while an idle queue fills memory"]:
+                self.assertIn(line, readme_table)
         fix, keeping, limited = (tables["backlog"][key] for key in ["whole pages below 70 %", KEEPING, LIMITED])
         self.assertEqual((limited["reads"], round(limited["most_percent"])), (fix["reads"], round(fix["most_percent"])))
-        self.assertIn(f"{keeping['reads']} reads and {keeping['most_percent']:.0f} %", " ".join(README.read_text().split()))
+        self.assertIn(f"{keeping['reads']} reads and {keeping['most_percent']:.0f} %", " ".join(BENCHMARKS.read_text().split()))
 
         pages, bare, *groups = tables["many_queues"].values()
         self.assertEqual([row["delivered"] for row in (pages, bare, *groups)], [96_000] * 5)
