@@ -23,14 +23,14 @@ double largest(const Outcome& outcome) { return std::max({outcome.incident, outc
 
 constexpr std::array baselines{std::pair{the_original, &Outcome::incident}, std::pair{the_fix, &Outcome::fix}};
 
-// "3.0 times as fast as the proposed fix", for each baseline with a clear result.
+// "3.0 times as fast as the proposed fix", for each baseline with a clear result. A disturbed row supports only "faster than".
 std::vector<std::string> speedups(const Outcome& rates) {
     std::vector<std::string> clauses;
     for (const auto& [name, baseline] : baselines) {
         const double theirs = rates.*baseline;
         const std::optional<Order> order = millions.order_despite(rates.ratio_error, rates.queuecore, theirs);
         if (!order) continue;
-        const bool has_ratio = order != Order::same && theirs > 0;
+        const bool has_ratio = order != Order::same && theirs > 0 && rates.ratio_error == 1;
         clauses.push_back((has_ratio ? with_commas(rates.queuecore / theirs, 1) + " times as fast as" : millions.words(*order)) + " " +
                           name);
     }
@@ -73,6 +73,9 @@ std::string conclude_usage(const std::vector<CounterRates>& below_the_limit, con
     const std::vector<std::string> headline = speedups(rates), unclear = rows_in(std::nullopt, below_the_limit, at_the_limit);
     std::vector<std::string> exceptions = rows_in(Order::less, below_the_limit, at_the_limit);
     for (const std::string& tie : rows_in(Order::same, below_the_limit, at_the_limit)) exceptions.push_back(tie);
+    if (exceptions.empty() && rows_in(Order::more, below_the_limit, at_the_limit).empty()) {
+        return "This run does not show which tracker is faster, because the demo did not have full use of the CPUs.";
+    }
 
     std::string text;
     if (!headline.empty())

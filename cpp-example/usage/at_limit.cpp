@@ -37,9 +37,12 @@ double context_switches() {
     return static_cast<double>(usage.ru_nvcsw + usage.ru_nivcsw);
 }
 
-// Appends two figures: the messages per second, and the context switches per 1,000 messages.
+struct Run {
+    double messages_per_second, switches_per_1000;
+};
+
 template <typename Counter>
-void run(std::vector<double>& figures) {
+Run run() {
     Counter counter(limit);
     // All messages are alike, so a queue is a number: how many messages are in it.
     struct alignas(128) Queue {
@@ -80,8 +83,7 @@ void run(std::vector<double>& figures) {
     for (std::thread& thread : threads) thread.join();
 
     const auto messages = static_cast<double>(std::max<std::int64_t>(consumed, 1));
-    figures.push_back(messages / seconds.count());
-    figures.push_back((context_switches() - switches_before) / messages * 1000);
+    return {messages / seconds.count(), (context_switches() - switches_before) / messages * 1000};
 }
 
 } // namespace
@@ -90,17 +92,15 @@ RowResult run_at_limit() {
     Progress progress("Memory tracker, at the memory limit");
     return measure_row([&](int round) {
         progress.update(1.0 * round / rounds_per_row);
-        std::vector<double> figures;
-        run<LockedCounter>(figures);
-        run<AtomicCounter<>>(figures);
-        run<queuecore::Usage>(figures);
-        return figures;
+        const Run lock = run<LockedCounter>(), atomic = run<AtomicCounter<>>(), ours = run<queuecore::Usage>();
+        return std::vector{lock.messages_per_second, atomic.messages_per_second, ours.messages_per_second,
+                           lock.switches_per_1000,   atomic.switches_per_1000,   ours.switches_per_1000};
     });
 }
 
 Table table_at_limit(const RowResult& result) {
     const auto row = [&](std::size_t counter, const Label& label) {
-        return Row{label, {result.medians[2 * counter], result.medians[2 * counter + 1]}};
+        return Row{label, {result.medians[counter], result.medians[3 + counter]}};
     };
     return {"at_the_limit",
             "At the memory limit (64 MiB), 16 producers block until 4 consumers release memory. The reported incident never "

@@ -5,6 +5,7 @@
 #include "../report.hpp"
 #include "rounds.hpp"
 
+// Its figures are the three throughputs, and then the three counts of context switches.
 RowResult run_at_limit();
 
 // Its first column is the messages per second.

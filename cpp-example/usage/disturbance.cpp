@@ -42,6 +42,8 @@ void add_quota(ProcessorTimes& times, const std::filesystem::path& stat) {
     for (double value = 0; file >> key >> value;) {
         if (key == "nr_periods") times.quota_periods += value;
         if (key == "nr_throttled") times.throttled_periods += value;
+        if (key == "throttled_usec") times.throttled += value / 1e6; // cgroup v2
+        if (key == "throttled_time") times.throttled += value / 1e9; // cgroup v1
     }
 }
 
@@ -103,12 +105,11 @@ ProcessorTimes read_processor_times(const std::set<int>& processors, const std::
 Disturbance Disturbance::between(const ProcessorTimes& before, const ProcessorTimes& after) {
     const double all = after.all - before.all;
     return {percent((after.busy - before.busy) - (after.own - before.own), all), percent(after.stolen - before.stolen, all),
+            percent(after.throttled - before.throttled, all),
             percent(after.throttled_periods - before.throttled_periods, after.quota_periods - before.quota_periods)};
 }
 
-double Disturbance::lost_percent() const { return std::max(others_percent(), throttled_percent); }
-
-bool Disturbance::is_harmless() const { return lost_percent() <= harmless_percent; }
+bool Disturbance::is_harmless() const { return std::max(others_percent(), throttled_percent) <= harmless_percent; }
 
 // This is an estimate: one contender may have lost that share of its throughput, while the other gained as much from less contention.
 double Disturbance::ratio_error() const {

@@ -14,22 +14,22 @@ std::set<int> permitted_processors();
 struct ProcessorTimes {
     // Seconds on the permitted processors: in total, in any process, in this process, and withheld by a hypervisor.
     double all = 0, busy = 0, own = 0, stolen = 0;
-    // The scheduling periods of the CPU quotas above this process, and those in which it was throttled.
-    double quota_periods = 0, throttled_periods = 0;
+    // The scheduling periods of the CPU quotas above this process, those in which it was throttled, and the CPU seconds that this cost.
+    double quota_periods = 0, throttled_periods = 0, throttled = 0;
 };
 
 // `root` is the directory that contains proc and sys.
 ProcessorTimes read_processor_times(const std::set<int>& processors, const std::filesystem::path& root = "/");
 
 struct Disturbance {
-    double processes_percent = 0, steal_percent = 0; // of the CPU time
-    double throttled_percent = 0;                    // of the scheduling periods
+    double processes_percent = 0, steal_percent = 0, quota_percent = 0; // of the CPU time
+    double throttled_percent = 0;                                       // of the scheduling periods
 
     static Disturbance between(const ProcessorTimes& before, const ProcessorTimes& after);
 
     double others_percent() const { return processes_percent + steal_percent; }
-    // The share of the CPU time that the demo may have lost.
-    double lost_percent() const;
+    // The share of the CPU time that the demo may have lost. A quota can throttle it in every period, and yet cost little.
+    double lost_percent() const { return others_percent() + quota_percent; }
     bool is_harmless() const;
     // The factor by which the ratio of two throughputs may be wrong, or 1 if the disturbance is harmless.
     double ratio_error() const;

@@ -67,8 +67,8 @@ Report replay_usage(const UsageSettings& settings) {
             progress.update(static_cast<double>(table.rows.size()) / static_cast<double>(settings.threads.size()));
             const RowResult result = measure(threads);
             note_disturbance(with_threads(threads), result);
-            const double lock = result.medians[0], atomic = result.medians[1], ours = result.medians[2];
-            rates.push_back({threads, {lock, atomic, ours, result.disturbance.ratio_error()}});
+            rates.push_back({threads, result.throughputs()});
+            const auto [lock, atomic, ours, ratio_error] = result.throughputs();
             const std::string name = count_of(threads, "thread");
             table.rows.push_back({{row_key(threads), name}, {lock, atomic, ours, ours / lock, ours / atomic}});
             chart.groups.push_back({{name + ", " + before_label, lock}, {name + ", " + fix_label, atomic}, {name + ", queuecore", ours}});
@@ -77,16 +77,14 @@ Report replay_usage(const UsageSettings& settings) {
     const RowResult limit_result = run_at_limit();
     note_disturbance(at_the_memory_limit, limit_result);
     const Table at_limit = table_at_limit(limit_result);
-    Outcome rates_at_limit = outcome_of(at_limit, 0);
-    rates_at_limit.ratio_error = limit_result.disturbance.ratio_error();
 
     Report report;
     report.name = "usage";
     report.component = "Memory tracker";
     report.title = "Threads contend for a single lock";
     report.url = "https://github.com/apache/activemq/pull/2671";
-    report.findings = summarize_usage(rates, rates_at_limit);
-    report.conclusion = conclude_usage(rates, rates_at_limit);
+    report.findings = summarize_usage(rates, limit_result.throughputs());
+    report.conclusion = conclude_usage(rates, limit_result.throughputs());
     report.summary_note = note_about(repeats, disturbances.size() * rounds_per_row);
     report.legend = {{before_label, "ActiveMQ's original design, a counter behind a read-write lock"},
                      {fix_label, "an atomic counter"},

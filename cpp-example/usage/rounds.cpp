@@ -12,7 +12,8 @@ struct Attempt {
 };
 
 bool is_less_disturbed(const Attempt& first, const Attempt& second) {
-    return first.disturbance.lost_percent() < second.disturbance.lost_percent();
+    const auto rank = [](const Disturbance& disturbance) { return std::pair(!disturbance.is_harmless(), disturbance.lost_percent()); };
+    return rank(first.disturbance) < rank(second.disturbance);
 }
 
 } // namespace

@@ -1,6 +1,7 @@
 // Measures one row of the memory tracker's results in several rounds, and repeats the rounds that were disturbed.
 #pragma once
 
+#include "../outcome.hpp"
 #include "disturbance.hpp"
 
 #include <functional>
@@ -13,6 +14,9 @@ struct RowResult {
     // That of the median round. Most rounds were disturbed no more than this, and each median lies among their results.
     Disturbance disturbance;
     std::vector<Disturbance> repeats; // for each round that was repeated, the disturbance of its first attempt
+
+    // The first three figures are the throughputs of the original design, the proposed fix and queuecore.
+    Outcome throughputs() const { return {medians.at(0), medians.at(1), medians.at(2), disturbance.ratio_error()}; }
 };
 
 // `run_round` measures every contender once, and gets the number of its round. Of a round's attempts, the least disturbed one

@@ -1,6 +1,7 @@
 // Feeds made-up measurements to the parts of the demo that judge them, and prints the result for test_demo.py.
 //   decisions warning ROOT...: each ROOT is a moment, with files as in /proc and /sys. Only processor 1 is permitted. The rows lie
 //   between the moments, and have 1, 2, ... threads.
+//   decisions error ROOT ROOT: prints the factor by which a ratio that was measured between two such moments may be wrong.
 //   decisions rounds (FIGURE STEAL_PERCENT)...: measures a row with these attempts, and prints what it makes of them.
 //   decisions history|cursor|usage NUMBER...: three numbers are the incident's, the fix's and queuecore's. history has memory and
 //   pauses. cursor has reads, memory and throughput, then messages and reads beside an idle queue.
@@ -55,9 +56,10 @@ Judgement judge(const std::string& kind, const std::vector<std::string>& numbers
     std::vector<Outcome> outcomes;
     const bool has_steal = kind == "disturbed";
     for (std::size_t i = 0; i < numbers.size(); i += has_steal ? 4 : 3) {
-        const Disturbance disturbance{0, has_steal ? std::stod(numbers.at(i + 3)) : 0, 0};
-        outcomes.push_back(
-            {std::stod(numbers.at(i)), std::stod(numbers.at(i + 1)), std::stod(numbers.at(i + 2)), disturbance.ratio_error()});
+        RowResult row;
+        row.medians = {std::stod(numbers.at(i)), std::stod(numbers.at(i + 1)), std::stod(numbers.at(i + 2))};
+        if (has_steal) row.disturbance.steal_percent = std::stod(numbers.at(i + 3));
+        outcomes.push_back(row.throughputs());
     }
     if (kind == "history") return {conclude_history(outcomes.at(0), outcomes.at(1)), summarize_history(outcomes.at(0), outcomes.at(1))};
     if (kind == "cursor") {
@@ -78,6 +80,8 @@ int main(int count, char** arguments) {
         for (const Finding& finding : judge(words.at(0), {words.begin() + 1, words.end()}).findings) {
             std::cout << finding.measure << ": " << finding.verdict << "\n";
         }
+    } else if (kind == "error") {
+        std::cout << Disturbance::between(moment(words.at(0)), moment(words.at(1))).ratio_error();
     } else if (kind == "rounds") {
         print_rounds(words);
     } else {

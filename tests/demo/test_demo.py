@@ -465,6 +465,13 @@ class DecisionsTest(unittest.TestCase):
             self.assertEqual(self.decide("warning", before, free), "")
             self.assertIn("quota throttled the demo was 80 % with 1 thread.", self.decide("warning", before, stopped))
 
+    def test_a_quota_counts_by_the_time_that_it_costs_not_by_its_periods(self) -> None:
+        ticks = 10 * os.sysconf("SC_CLK_TCK")
+        for groups, folder, half_a_second in [("0::/", ".", "throttled_usec 500000"), ("2:cpu:/", "cpu", "throttled_time 500000000")]:
+            after = self.moment({"proc/self/cgroup": groups + "\n", "proc/stat": f"cpu1 0 0 0 {ticks} 0 0 0 0\n",
+                                 f"sys/fs/cgroup/{folder}/cpu.stat": f"nr_periods 100\nnr_throttled 100\n{half_a_second}\n"})
+            self.assertAlmostEqual(float(self.decide("error", self.ticks(), after)), 1 / 0.95**2, places=3)
+
     def test_the_historys_conclusion_admits_ties_and_losses(self) -> None:
         self.assertEqual(self.decide("history", 0.01, 9, 0.04, 2.1, 1, 2),
                          "queuecore uses 0.0 MB, about as much as the original design and less than the proposed fix. "
@@ -528,9 +535,9 @@ class DecisionsTest(unittest.TestCase):
 
     def test_the_conclusion_claims_only_what_the_disturbance_cannot_explain(self) -> None:
         self.assertEqual(self.decide("disturbed", 5, 20, 60, 0, 5, 40, 60, 30),
-                         "With 1 thread and no memory pressure, queuecore is 12.0 times as fast as the original design. "
+                         "With 1 thread and no memory pressure, queuecore is faster than the original design. "
                          "This run was too disturbed to show whether the tracker is faster than the proposed fix with 1 thread.")
-        self.assertRegex(self.decide("disturbed", *(5, 20, 60, 100) * 2), r"^This run was too disturbed to show[^.]*\.$")
+        self.assertRegex(self.decide("disturbed", *(5, 20, 60, 100) * 2), r"^This run does not show\D*$")
 
 
 if __name__ == "__main__":
