@@ -41,14 +41,16 @@ public final class Main {
         Files.writeString(file, "{\"rows\": [\n" + String.join(",\n", results) + "\n]}\n");
     }
 
-    /** Returns the rows whose names contain a match of {@code regex}. Exits with an error if there are none. */
+    /**
+     * Returns the rows whose names contain a match of {@code regex}. If there are none, it only warns, because a script
+     * may select rows that an earlier release had.
+     */
     private List<Row> select(String regex) {
         Pattern wanted = Pattern.compile(regex);
         List<Row> selected = rows.stream().filter(row -> wanted.matcher(row.name).find()).collect(Collectors.toList());
         if (selected.isEmpty()) {
             String names = rows.stream().map(row -> row.name).collect(Collectors.joining(", "));
-            System.err.println("ROWS is \"" + regex + "\", which matches none of the rows: " + names);
-            System.exit(2);
+            System.err.println("Warning: ROWS is \"" + regex + "\", which matches none of the rows: " + names);
         }
         return selected;
     }
