@@ -7,7 +7,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
     // `make test` sets this, and only tests read the flag. RUSTFLAGS would override the user's Cargo configuration.
     println!("cargo::rerun-if-env-changed=QUEUECORE_SAMPLE_TESTS");
-    if env::var_os("QUEUECORE_SAMPLE_TESTS").is_some() {
+    if env::var_os("QUEUECORE_SAMPLE_TESTS").is_some_and(|value| value == "1") {
         println!("cargo::rustc-cfg=sample");
     }
     #[cfg(feature = "header")]

@@ -59,9 +59,10 @@ examples_run_as_the_index_says() {
 readme_commands_run() (
     local clone=$programs/clone commands
     commands=$(sed -n '/^## A first program/,/^## /p' README.md | sed -n '/^```sh$/,/^```$/{/^```/!p}')
+    rm -rf "$clone"
     mkdir -p "$clone/target"
-    ln -sf -t "$clone" "$PWD/examples" "$PWD/include"
-    ln -sf -t "$clone/target" "$target/release"
+    ln -s -t "$clone" "$PWD/examples" "$PWD/include"
+    ln -s -t "$clone/target" "$target/release"
     cd "$clone" || return
     prints_expected examples/orders.cpp "$with_timeout" bash -ec "make() { [[ \$* == build ]]; }; $commands"
 )

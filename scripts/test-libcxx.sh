@@ -11,7 +11,8 @@ for compiler in $(compgen -c clang++ | sort --version-sort --reverse); do
     libcxx=
 done
 [[ -n $libcxx ]] || { echo "No Clang with libc++ is installed. Run scripts/install-deps.sh libc++" >&2 && exit 1; }
-((libcxx >= 220000)) || echo "SKIPPED: the [[nodiscard]] checks of libc++ 22, since only $libcxx is installed"
+libcxx=$((libcxx >= 160000 ? libcxx / 10000 : libcxx / 1000)) # the major version; the format changed in 16
+((libcxx >= 22)) || echo "SKIPPED: the [[nodiscard]] checks of libc++ 22, since only version $libcxx is installed"
 
 compile=("$compiler" -stdlib=libc++ -fsyntax-only -Wall -Wextra -Wpedantic -Werror -D_LIBCPP_REMOVE_TRANSITIVE_INCLUDES
     -Iinclude -Ibindings/blazingmq -Itests/blazingmq/bde)
