@@ -73,7 +73,7 @@ struct Cause {
 };
 
 constexpr std::array<Cause, 3> causes{{
-    {&Disturbance::steal_percent, "steal time", "Steal time, the share of the CPU time that the hypervisor withheld from this machine,",
+    {&Disturbance::steal_percent, "steal time", "Steal time, the share of the requested CPU time that the hypervisor withheld,",
      "Dedicated cores avoid that."},
     {&Disturbance::processes_percent, "other processes", "The share of the CPU time that other processes used",
      "Stop them, and run the demo again."},
@@ -103,9 +103,9 @@ ProcessorTimes read_processor_times(const std::set<int>& processors, const std::
 }
 
 Disturbance Disturbance::between(const ProcessorTimes& before, const ProcessorTimes& after) {
-    const double all = after.all - before.all;
-    return {percent((after.busy - before.busy) - (after.own - before.own), all), percent(after.stolen - before.stolen, all),
-            percent(after.throttled - before.throttled, all),
+    const double all = after.all - before.all, busy = after.busy - before.busy, stolen = after.stolen - before.stolen;
+    // Nothing can be stolen from an idle CPU, so counting those would hide the steal time of a single thread on a large machine.
+    return {percent(busy - (after.own - before.own), all), percent(stolen, busy + stolen), percent(after.throttled - before.throttled, all),
             percent(after.throttled_periods - before.throttled_periods, after.quota_periods - before.quota_periods)};
 }
 

@@ -37,8 +37,10 @@ void print_rounds(const std::vector<std::string>& numbers) {
     std::size_t attempts = 0;
     const auto run_round = [&](int /*round*/) {
         const std::size_t first = 2 * attempts++;
+        const double stolen = std::stod(numbers.at(first + 1));
         times.all += 100;
-        times.stolen += std::stod(numbers.at(first + 1));
+        times.stolen += stolen;
+        times.own = times.busy += 100 - stolen;
         return std::vector{std::stod(numbers.at(first))};
     };
     const RowResult result = measure_row(run_round, [&] { return times; });

@@ -429,6 +429,9 @@ class DecisionsTest(unittest.TestCase):
             self.assertRegex(warning, "Steal time.* was 30 % with 1 thread")
             self.assertNotIn("processes", warning)
 
+    def test_idle_time_does_not_dilute_the_steal_time_of_one_busy_thread(self) -> None:
+        self.assertIn("was 30 % with 1 thread", self.decide("warning", self.ticks(), self.ticks(user=70, stolen=30, idle=1500, own=70)))
+
     def test_two_small_causes_add_up_and_are_both_named(self) -> None:
         warning = self.decide("warning", self.ticks(), self.ticks(user=93, stolen=7, own=87))
         self.assertRegex(warning, "Steal time.* was 7 % .* other processes used was 6 %")
