@@ -34,12 +34,16 @@ struct StartListener : doctest::IReporter {
         restart_timeout();
     }
 
+    // Filters skip tests too, but a test that skips itself must not go unnoticed.
+    void test_case_skipped(const doctest::TestCaseData& test) override {
+        if (test.m_skip) std::cerr << "SKIPPED: " << test.m_name << '\n';
+    }
+
     void report_query(const doctest::QueryData&) override {}
     void test_run_end(const doctest::TestRunStats&) override {}
     void test_case_reenter(const doctest::TestCaseData&) override {}
     void test_case_end(const doctest::CurrentTestCaseStats&) override {}
     void test_case_exception(const doctest::TestCaseException&) override {}
-    void test_case_skipped(const doctest::TestCaseData&) override {}
     void subcase_start(const doctest::SubcaseSignature&) override {}
     void subcase_end() override {}
     void log_assert(const doctest::AssertData&) override {}

@@ -9,7 +9,7 @@
 
 constexpr Nanoseconds hour = 3'600 * second;
 
-struct Result {
+struct [[nodiscard]] Result { // a test that forgets `expect` must not compile
     std::uint64_t got;
     std::uint64_t max;
     const char* unit;

@@ -17,6 +17,7 @@ TEST_CASE("fails") { try { CHECK(false); } catch (...) {} puts("continued"); }
 TEST_CASE("throws") { throw 1; }
 TEST_CASE("hangs") { pause(); }
 TEST_CASE("exceeds_its_bound") { DOCTEST_CHECK_LE(2, 1); }
+TEST_CASE("passes_never" * doctest::skip()) {}
 TEST_CASE("passes_last") { puts("last"); }
 """
 
@@ -64,6 +65,13 @@ class DoctestMainTest(unittest.TestCase):
 
     def test_a_later_success_does_not_hide_an_exceeded_bound(self) -> None:
         self.assertEqual(self.run_program("exceeds", "passes").returncode, 1)
+
+    def test_a_test_that_skips_itself_is_reported(self) -> None:
+        self.assertEqual(re.findall("SKIPPED: (.*)", self.run_program("passes").stderr), ["passes_never"])
+
+    def test_a_workload_whose_result_is_not_judged_does_not_compile(self) -> None:
+        code = '#include "tests/loads/case.hpp"\nResult measure();\nvoid test() { measure(); }\n'
+        self.assertIn("nodiscard", shell("g++ -std=c++17 -fsyntax-only -I. -Iinclude -x c++ - 2>&1", code))
 
     def test_a_hang_fails(self) -> None:
         self.assertEqual(self.run_program("hangs", "--timeout=1").returncode, -signal.SIGALRM)
