@@ -58,7 +58,7 @@ examples_run_as_the_index_says() {
 # Runs the README's commands in a stand-in for a clone, because the build directory may be elsewhere. The library is already built.
 readme_commands_run() (
     local clone=$programs/clone commands
-    commands=$(sed -n '/^## A first program/,/^## /p' README.md | sed -n '/^```sh$/,/^```$/{/^```/!p}')
+    commands=$(sed -n '/^## A first program/,/^## /p' README.md | awk '/^```/ { inside = /sh$/; next } inside')
     rm -rf "$clone"
     mkdir -p "$clone/target"
     ln -s -t "$clone" "$PWD/examples" "$PWD/include"
