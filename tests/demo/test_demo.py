@@ -36,7 +36,7 @@ KEEPING, LIMITED, RELEASING = GROUPS = "a group", "a group with queue limits", "
 BACKLOG_KEYS = keys("what an ack has freed", "whole pages below 70 %", "queuecore", *GROUPS,
                     each=keys("delivered", "reads", "messages_per_second", "most_percent"))
 COMMON_KEYS = keys("simulated", "rivals", "settings", "report", "conclusion")
-RELEASED_KEYS = {
+RELEASED_KEYS: dict[str, dict[str, object]] = {
     "history": {
         **COMMON_KEYS,
         "settings": keys("rate", "stall", "duration", "window"),
