@@ -4,7 +4,7 @@
 #include <map>
 #include <queuecore/owning.hpp>
 
-std::size_t size_of(const std::string& body) { return sizeof(body) + body.size() + QC_MESSAGE_OVERHEAD_BYTES; }
+std::size_t size_of(const std::string& body) { return sizeof(std::string) + body.size() + QC_MESSAGE_OVERHEAD_BYTES; }
 
 struct Store { // stands in for your database
     std::map<std::uint64_t, std::string> rows;
