@@ -103,9 +103,10 @@ ProcessorTimes read_processor_times(const std::set<int>& processors, const std::
 }
 
 Disturbance Disturbance::between(const ProcessorTimes& before, const ProcessorTimes& after) {
-    const double all = after.all - before.all, busy = after.busy - before.busy, stolen = after.stolen - before.stolen;
-    // Nothing can be stolen from an idle CPU, so counting those would hide the steal time of a single thread on a large machine.
-    return {percent(busy - (after.own - before.own), all), percent(stolen, busy + stolen), percent(after.throttled - before.throttled, all),
+    const double busy = after.busy - before.busy, own = after.own - before.own;
+    const double stolen = after.stolen - before.stolen, throttled = after.throttled - before.throttled;
+    // Hypervisors and quotas take nothing from an idle CPU, so counting those would hide what a few threads lose on a large machine.
+    return {percent(busy - own, after.all - before.all), percent(stolen, busy + stolen), percent(throttled, own + throttled),
             percent(after.throttled_periods - before.throttled_periods, after.quota_periods - before.quota_periods)};
 }
 

@@ -22,8 +22,10 @@ struct ProcessorTimes {
 ProcessorTimes read_processor_times(const std::set<int>& processors, const std::filesystem::path& root = "/");
 
 struct Disturbance {
-    double processes_percent = 0, steal_percent = 0, quota_percent = 0; // of the CPU time
-    double throttled_percent = 0;                                       // of the scheduling periods
+    double processes_percent = 0; // of all time on the permitted processors
+    double steal_percent = 0;     // of the time in which they had work
+    double quota_percent = 0;     // of the time in which this process had work
+    double throttled_percent = 0; // of the scheduling periods
 
     static Disturbance between(const ProcessorTimes& before, const ProcessorTimes& after);
 

@@ -469,9 +469,9 @@ class DecisionsTest(unittest.TestCase):
             self.assertIn("quota throttled the demo was 80 % with 1 thread.", self.decide("warning", before, stopped))
 
     def test_a_quota_counts_by_the_time_that_it_costs_not_by_its_periods(self) -> None:
-        ticks = 10 * os.sysconf("SC_CLK_TCK")
+        idle_ticks = 600 * os.sysconf("SC_CLK_TCK")  # must not dilute the cost
         for groups, folder, half_a_second in [("0::/", ".", "throttled_usec 500000"), ("2:cpu:/", "cpu", "throttled_time 500000000")]:
-            after = self.moment({"proc/self/cgroup": groups + "\n", "proc/stat": f"cpu1 0 0 0 {ticks} 0 0 0 0\n",
+            after = self.moment({"proc/self/cgroup": groups + "\n", "proc/stat": f"cpu1 0 0 0 {idle_ticks} 0 0 0 0\n", "own_seconds": "9.5",
                                  f"sys/fs/cgroup/{folder}/cpu.stat": f"nr_periods 100\nnr_throttled 100\n{half_a_second}\n"})
             self.assertAlmostEqual(float(self.decide("error", self.ticks(), after)), 1 / 0.95**2, places=3)
 
