@@ -9,7 +9,7 @@
 //! use queuecore::history::{History, Options, key_from_bytes};
 //! use std::time::Duration;
 //!
-//! let mut history = History::with_window(Duration::from_secs(300), &Options::default(), &Heap::system())?;
+//! let mut history = History::with_window(Duration::from_secs(300), &Options::default(), &Heap::system()?)?;
 //! let secret = [42; 16]; // in a broker: random bytes, made once and stored
 //! let (key, now) = (key_from_bytes(b"order-17", &secret), 0);
 //! if let Some(entry) = history.insert(&key, 0, now, now)?.entry {
@@ -106,7 +106,7 @@ impl Lookup {
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options}};
-    /// let mut history = History::new(1000, &Options::default(), &Heap::system())?;
+    /// let mut history = History::new(1000, &Options::default(), &Heap::system()?)?;
     /// let first = history.insert(&[1; 16], 0, 0, 0)?;
     /// assert!(!first.is_duplicate() && history.insert(&[1; 16], 0, 1, 1)?.is_duplicate());
     /// history.erase(first.entry.unwrap())?;
