@@ -112,8 +112,9 @@ TEST_CASE("a_pause_of_the_loop_causes_no_send_timeout") {
     CHECK_EQUAL(rig.closed, 0);
 }
 
+// Checks that a worker receives its batch soon after the send timeout, and returns whether it had to wait for that timeout.
 // It counts ticks of 10 ms, because those slow down with the machine. SEND_TIMEOUT_MS=30000 runs it with the default.
-TEST_CASE("a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out") {
+inline bool run_worker_beside_frozen_sockets() {
     constexpr int sockets = 1000, batch = 200;
     const int timeout_ms = setting("SEND_TIMEOUT_MS", 1000);
     ClosingRig rig{std::chrono::milliseconds(timeout_ms)};
@@ -152,8 +153,17 @@ TEST_CASE("a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out") {
     });
     wait_until([&] { return received == batch; });
     rig.stop();
-    CHECK(closed_before_resuming > 0); // so it was blocked until then
     CHECK_AT_MOST(last_tick - first_tick, timeout_ms / 10 + 200);
+    return closed_before_resuming > 0;
+}
+
+// The timing of the reads decides how much of the reserve pool the sockets hold, and thus whether they block the worker.
+// On a busy machine, they do not in about a third of the rounds, so the test continues until they have.
+TEST_CASE("a_consumer_resumes_soon_after_a_thousand_frozen_sockets_time_out") {
+    for (int round = 1; !run_worker_beside_frozen_sockets(); ++round) {
+        CHECK_AT_MOST(round, 20);
+        restart_timeout();
+    }
 }
 
 #endif
