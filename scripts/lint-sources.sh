@@ -10,6 +10,7 @@ cd "$(dirname "$0")/.."
 source scripts/common.sh
 scratch=$target/lint
 baseline=9f67689
+formatter=$(command -v clang-format-19 || echo clang-format)
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
 # files_since COMMIT FILTER: prints the sources that match this --diff-filter of git, and the untracked ones.
@@ -17,6 +18,14 @@ files_since() {
     local patterns=('*.c' '*.h' '*.cpp' '*.hpp' '*.java')
     git diff --name-only --no-renames --diff-filter="$2" "$1" -- "${patterns[@]}"
     git ls-files --others --exclude-standard -- "${patterns[@]}"
+}
+
+# without_reformatted COMMIT: copies a list of files, except those that differ from this commit only by `make fmt`.
+without_reformatted() {
+    local file
+    while read -r file; do
+        git show "$1:$file" 2>/dev/null | "$formatter" --assume-filename="$file" | cmp --silent - "$file" || echo "$file"
+    done
 }
 
 # tidy HEADERS FILE: also reports faults in the included headers that match the regular expression.
@@ -89,7 +98,7 @@ if (($# == 0)); then
     mapfile -t reported_files <<<"$list"
     if [[ ${LINT:-} != all ]] && git diff --quiet "$latest" -- .clang-tidy; then
         # javac is quick, and a change to one Java class can cause a warning in another.
-        changed=$(files_since "$latest" AM && git ls-files '*.java')
+        changed=$(files_since "$latest" AM | without_reformatted "$latest" && git ls-files '*.java')
         list=$(grep --line-regexp --fixed-strings "$changed" <<<"$list")
         list=$(without_included_headers "$list")
     fi
