@@ -76,7 +76,7 @@ constexpr std::array<Cause, 3> causes{{
     {&Disturbance::steal_percent, "steal time", "Steal time, the share of the requested CPU time that the hypervisor withheld,",
      "Dedicated cores avoid that."},
     {&Disturbance::processes_percent, "other processes", "The share of the CPU time that other processes used",
-     "Stop them, and run the demo again."},
+     "Stop those processes, and run the demo again."},
     {&Disturbance::throttled_percent, "a CPU quota", "The share of the scheduling periods in which a CPU quota throttled the demo",
      "Raise the quota, or use taskset to stay within it."},
 }};
