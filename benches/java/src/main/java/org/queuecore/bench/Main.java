@@ -31,9 +31,6 @@ public final class Main {
         main.addCounters();
         main.addBrokers();
         List<Row> selected = main.select(System.getProperty("rows", ""));
-        if (selected.isEmpty()) {
-            return; // keeps the results of the previous run
-        }
         System.out.println("Java " + Runtime.version());
         List<String> results = new ArrayList<>();
         for (Row row : selected) {
