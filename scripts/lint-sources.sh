@@ -2,9 +2,9 @@
 # lint-sources.sh [FILE...]: checks C and C++ files with clang-tidy, and Java files with `javac -Xlint -Werror`.
 # Paths start at the top of the repository. Files that already existed in 0.2.0 are only checked if they are named.
 #
-# clang-tidy takes several seconds per file. So by default, it checks the files that have changed since the latest release, at which
-# all files passed, and checks a header as part of a source that includes it. With LINT=all, or if .clang-tidy has changed, it checks
-# every file by itself, so that the static analyzer also visits the functions of a header that no source reaches.
+# clang-tidy takes several seconds per file. So by default, it checks the files that have changed in more than their formatting since the
+# latest release, at which all files passed, and checks a header as part of a source that includes it. With LINT=all, or if .clang-tidy
+# has changed, it checks every file by itself, so that the static analyzer also visits the functions of a header that no source reaches.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -21,10 +21,14 @@ files_since() {
 }
 
 # without_reformatted COMMIT: copies a list of files, except those that differ from this commit only by `make fmt`.
+# It keeps files with a NOLINT comment, which formatting can move to another line.
 without_reformatted() {
     local file
     while read -r file; do
-        git show "$1:$file" 2>/dev/null | "$formatter" --assume-filename="$file" | cmp --silent - "$file" || echo "$file"
+        if [[ $file == *.java ]] || grep --quiet NOLINT "$file" ||
+            ! git show "$1:$file" 2>/dev/null | "$formatter" --assume-filename="$file" | cmp --silent - "$file"; then
+            echo "$file"
+        fi
     done
 }
 
