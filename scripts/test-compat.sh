@@ -377,6 +377,8 @@ while read -r -u 3 release commit; do
         fi
         started=$SECONDS
         "check_$check"
+        # The Rust check replaces the release's crate with today's. Other checks build that crate or follow the manual's links into it.
+        [[ $check != rust ]] || git -C "$today" archive "$commit" src build.rs Cargo.{toml,lock} | tar -x
         pass "programs of $release: $check ($((SECONDS - started)) s)"
     done
 done 3< <(releases)
