@@ -7,7 +7,8 @@
 #   groups     random brokers do no worse with groups than with bare cursors                      no release
 #   calls      an existing C++ method calls no newer C function, unless its class refuses older   all releases
 #              libraries when it is constructed
-#   abi        C and C++ tests built with old headers pass with the current library               all releases
+#   abi        C and C++ tests built with old headers pass with the current library               the oldest, 0.2.5
+#                                                                                                 and the latest
 #   sweep      the code for releasing bodies that users have copied from the examples still       0.2.9
 #              passes its workloads, with LOADS seeds (default: 20)
 #   layout     C++ classes keep their size, and plugins and programs work across versions         the latest
@@ -337,7 +338,7 @@ is_checked_in_full() { [[ -n ${RELEASES:-} || $release == "${versions[-1]}" ]]; 
 is_due() {
     case $1 in
         waits | groups | calls) false ;;
-        abi) true ;;
+        abi) is_checked_in_full || [[ $release == "${versions[0]}" || $release == 0.2.5 ]] ;; # 0.2.5 froze the C++ layouts
         sweep) [[ $release == 0.2.9 ]] ;;
         layout) is_checked_in_full && [[ $release != 0.2.[0-4] ]] ;; # their Usage and Reservation were smaller
         *) is_checked_in_full ;;

@@ -23,7 +23,7 @@ foreach(source IN LISTS c_tests cpp_tests)
   # bde/ imitates the few headers of BDE that BlazingMQ's map needs.
   target_include_directories(${target} PRIVATE blazingmq/bde ../bindings/blazingmq)
   # All C++ programs share the first one's precompiled headers, except one that has to configure libstdc++ itself.
-  if(QUICK AND source IN_LIST cpp_tests AND NOT name STREQUAL "read_pool_clock_test.cpp")
+  if(source IN_LIST cpp_tests AND NOT name STREQUAL "read_pool_clock_test.cpp")
     if(first_program)
       target_precompile_headers(${target} REUSE_FROM ${first_program})
     else()
