@@ -155,6 +155,28 @@ class SharedGroup {
     /// in progress. It takes no lock, so you can call it from any thread or callback.
     std::uint64_t queued_reads() const { return group_.queued_reads(); }
 
+    /// Returns how many committed messages the store's reads have skipped, and you have not removed since.
+    /// It takes no lock, so you can call it from any thread or callback.
+    ///
+    /// If it stays above 0, consumers will not receive those messages: either your `read` leaves out rows, or rows
+    /// are deleted without Group::remove_message(). The number is a lower bound; see qc_group_get_missing_messages().
+    ///
+    /// Throws an Error with QC_ERR_MISUSE if the loaded library is older than 0.2.11.
+    template <typename = void>
+    std::uint64_t missing_messages() const {
+        return group_.missing_messages();
+    }
+
+    /// Returns one queue's part of missing_messages(). Any thread may call it, but it is a call of with(), so it takes
+    /// the lock and can serve ready queues. Inside with() or `serve`, call Group::queue_missing_messages() instead.
+    ///
+    /// Throws an Error with QC_ERR_MISUSE if the queue is not in this group, from inside a call of any SharedGroup, or
+    /// if the loaded library is older than 0.2.11.
+    template <typename = void>
+    std::uint64_t queue_missing_messages(qc_queue_id queue) {
+        return with([queue](Group& group) { return group.queue_missing_messages(queue); });
+    }
+
   private:
     // Invariants, while the lock is free. src/group/loom_models.rs has a model of the first.
     // 1. After the first call, the group's signal is armed, or a poll is due, or some thread is about to request one. Each call cancels

@@ -53,8 +53,8 @@ pub(super) struct Backlog {
     not_cached: u64,
     /// The last change of the ranges was a read that brought all committed messages.
     has_read_all_committed: bool,
-    /// See `Cursor::paging_revision`. Only `ranges_mut` changes the ranges, and it counts.
-    revision: u64,
+    /// See `Cursor::paging_revision`. Only `ranges_mut` changes the ranges, and it counts. It may wrap around.
+    revision: u32,
 }
 
 impl Backlog {
@@ -125,7 +125,7 @@ impl Backlog {
     #[cfg(all(feature = "capi", not(loom)))]
     #[inline]
     pub fn revision(&self) -> u64 {
-        self.revision
+        self.revision.into()
     }
 
     /// The sequence of a new message must be above all others.
@@ -240,7 +240,7 @@ impl Backlog {
     }
 
     fn ranges_mut(&mut self) -> &mut Vec<Range, Heap> {
-        self.revision += 1;
+        self.revision = self.revision.wrapping_add(1);
         self.has_read_all_committed = false;
         &mut self.ranges
     }

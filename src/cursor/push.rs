@@ -40,6 +40,7 @@ impl<S: Store> Cursor<S> {
             self.backlog.skip(sequence);
         } else {
             self.backlog.push(sequence)?;
+            self.ledger.note_pushed();
             self.reader.note_size(&message);
         }
         if write == Write::Uncommitted {

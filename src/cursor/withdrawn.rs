@@ -53,7 +53,7 @@ impl Withdrawn {
     /// The broker has deleted and removed a committed message. It joins the spans next to it, but never gets its own.
     #[inline]
     pub fn note_removed(&mut self, sequence: u64) {
-        if self.span_of(sequence).is_some() {
+        if self.contains(sequence) {
             return; // it separated no spans
         }
         let Some(spans) = self.0.get_mut() else { return };
@@ -77,6 +77,11 @@ impl Withdrawn {
             page.retain(|message| self.span_of(message.sequence).inspect(|span| end = span.last).is_none());
         }
         end
+    }
+
+    #[inline]
+    pub fn contains(&self, sequence: u64) -> bool {
+        self.span_of(sequence).is_some()
     }
 
     fn span_of(&self, sequence: u64) -> Option<Span> {

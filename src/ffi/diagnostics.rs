@@ -1,4 +1,4 @@
-//! The C functions that help an exporter to tell a memory shortage from a healthy workload with similar statistics.
+//! The C functions that help an exporter to tell a fault from a healthy workload with similar statistics.
 
 use super::arguments::{Growing, GrowingOutput, Output, end_of};
 use super::common::qc_status;
@@ -65,6 +65,50 @@ pub unsafe extern "C" fn qc_group_waits_for_memory(
         // SAFETY: the header requires `waits` to be valid or NULL.
         let waits = unsafe { Output::new("waits", waits)? };
         Ok(waits.write(group.waits_for_memory(queue_id(queue)?)?.into()))
+    };
+    // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
+    unsafe { read_alone("group", group, get) }
+}
+
+/// Sets *count to the number of committed messages that the store's reads have skipped, and that you have not removed
+/// since.
+///
+/// If it stays above 0, consumers will not receive those messages: either qc_store.fetch leaves out rows, or rows are
+/// deleted without qc_group_remove_message(). In a correct broker, it is above 0 only between the deletion of a row and
+/// that call. Purging or removing a queue resets that queue's part.
+///
+/// The number is a lower bound. It does not cover the range given to qc_group_open(). If a backlog's sequence numbers
+/// have gaps, a skip may count only after the messages that were behind it have been read, and removing a nearby
+/// message that is already gone can cancel it.
+///
+/// count must not be NULL.
+///
+/// It runs no callbacks. Any thread may call it at any time, even from a callback; see qc_group for the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_get_missing_messages(group: *const qc_group, count: *mut u64) -> qc_status {
+    call(|| {
+        // SAFETY: the header requires each pointer to be valid or NULL, and both functions reject NULL.
+        let (monitor, count) = unsafe { (&for_any_thread(group)?.monitor, Output::new("count", count)?) };
+        Ok(count.write(monitor.missing_messages()))
+    })
+}
+
+/// Sets *count to one queue's part of qc_group_get_missing_messages(): the committed messages that its reads have
+/// skipped, and that you have not removed since.
+///
+/// count must not be NULL.
+///
+/// It runs no callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_get_queue_missing_messages(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    count: *mut u64,
+) -> qc_status {
+    let get = |group: &Group<QueueStore>| {
+        // SAFETY: the header requires `count` to be valid or NULL, and `Output::new` rejects NULL.
+        let count = unsafe { Output::new("count", count)? };
+        Ok(count.write(group.queue_missing_messages(queue_id(queue)?)?))
     };
     // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
     unsafe { read_alone("group", group, get) }

@@ -99,6 +99,7 @@
 // | `parent.rs`               | The group's state for one parent                             |
 // | `index.rs`, `caches.rs`   | Totals and lists over all queues, and the eviction order     |
 // | `inbox.rs`, `futures.rs`  | Events from other threads, the wake-up callback, and futures |
+// | `missing.rs`              | The gauge of messages that reads have skipped                |
 // | `stats.rs`                | The statistics                                               |
 // | `timer.rs`, `lists.rs`    | Deadlines and reminders, and lists that need no allocation   |
 
@@ -113,6 +114,7 @@ mod lists;
 #[cfg(all(test, loom))]
 mod loom_models;
 mod messages;
+mod missing;
 mod options;
 mod parent;
 mod policy;
@@ -256,6 +258,9 @@ pub struct Group<S: Store> {
     /// Neither the policy nor the reclaim percentage can change once this is set.
     has_added_queue: bool,
     timer: Timer,
+    /// Both owning groups take the body of a message in flight, and then call `remove_message` for it. That second call
+    /// finds no entry, and must not be taken for the removal of a missing message.
+    last_removed_in_flight: Option<(QueueId, u64)>,
     checks: Checks,
     heap: Heap,
 }
@@ -293,6 +298,7 @@ impl<S: Store> Group<S> {
             reclaim: None,
             has_added_queue: false,
             timer: Timer::new(heap),
+            last_removed_in_flight: None,
             checks: Checks::default(),
             heap: heap.clone(),
         };

@@ -58,6 +58,7 @@ pub struct ReadLine {
 pub struct ReadState {
     totals: ReadTotals,
     causes: CauseCounts,
+    missing: u64,
     has_read_slot: bool,
 }
 
@@ -73,6 +74,7 @@ impl<S: Store> Queue<S> {
         ReadState {
             totals: self.cursor.read_totals(),
             causes: self.cursor.cause_counts(),
+            missing: self.cursor.missing_messages(),
             has_read_slot: self.cursor.is_reading_first_attempt(),
         }
     }
@@ -151,12 +153,14 @@ impl ReadLine {
         self.running = self.running + u64::from(after.has_read_slot) - u64::from(before.has_read_slot);
         counters.count_reads(before.totals, after.totals);
         counters.count_causes(before.causes, after.causes);
+        counters.missing.replace_part(before.missing, after.missing);
     }
 
     /// A queue is removed. Its read no longer counts, because the broker will not report its end.
     pub fn forget<S: Store>(&mut self, queue: &Queue<S>, counters: &Counters) {
         self.running -= u64::from(queue.cursor.is_reading_first_attempt());
         counters.queued_reads.subtract(queue.cursor.has_queued_read().into());
+        counters.missing.replace_part(queue.cursor.missing_messages(), 0);
         self.queues.remove(queue.id.slot());
     }
 

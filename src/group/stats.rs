@@ -126,6 +126,14 @@ impl Monitor {
     pub fn read_causes(&self) -> ReadCauses {
         self.0.read_causes()
     }
+
+    /// Returns how many committed messages the store's reads have skipped, and you have not removed since. If it stays
+    /// above 0, messages were lost; [`Group::missing_messages`](super::Group::missing_messages) has the details.
+    ///
+    /// Any thread may call it at any time.
+    pub fn missing_messages(&self) -> u64 {
+        self.0.missing.get()
+    }
 }
 
 impl std::fmt::Debug for Monitor {
@@ -154,6 +162,14 @@ impl Counter {
         self.0.store(self.0.load(Relaxed) - amount, Release);
     }
 
+    /// Replaces one queue's part of a sum. It saturates, because a panic in a store can skip an earlier update.
+    #[inline]
+    pub fn replace_part(&self, before: u64, after: u64) {
+        if before != after {
+            self.0.store((self.0.load(Relaxed) + after).saturating_sub(before), Release);
+        }
+    }
+
     /// Counts a queue that has got a role, or has lost it.
     #[inline]
     pub fn count_role(&self, had_role: bool, has_role: bool) {
@@ -173,6 +189,7 @@ pub(super) struct Counters {
     pub reading: Counter,
     pub waiting: Counter,
     pub queued_reads: Counter,
+    pub missing: Counter,
     pub ticks: Counter,
     pub delivered: Counter,
     pub acknowledged: Counter,
@@ -222,9 +239,9 @@ impl Counters {
         ReadCauses(self.read_causes.each_ref().map(Counter::get))
     }
 
-    /// Sets the numbers of queues to 0, for a monitor that outlives its group.
+    /// Sets the gauges to 0, for a monitor that outlives its group.
     pub fn forget_queues(&self) {
-        for gauge in [&self.reading, &self.waiting, &self.queued_reads, &self.queues] {
+        for gauge in [&self.reading, &self.waiting, &self.queued_reads, &self.missing, &self.queues] {
             gauge.subtract(gauge.get());
         }
     }

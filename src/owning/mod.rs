@@ -414,6 +414,26 @@ impl<S: Store> Group<S> {
         self.raw.last_read_cause(queue)
     }
 
+    /// Returns how many committed messages the store's reads have skipped, and you have not removed since.
+    ///
+    /// If it stays above 0, consumers will not receive those messages: either [`Store::read`] leaves out rows, or rows
+    /// are deleted without [`remove_message`](Group::remove_message). The number is a lower bound, with
+    /// [the same limits as in a raw group](crate::group::Group::missing_messages).
+    ///
+    /// Other threads can get the same number from a [`monitor`](Group::monitor).
+    pub fn missing_messages(&self) -> u64 {
+        self.raw.missing_messages()
+    }
+
+    /// Returns one queue's part of [`missing_messages`](Group::missing_messages): the committed messages that its reads
+    /// have skipped, and that you have not removed since.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
+    pub fn queue_missing_messages(&self, queue: QueueId) -> Result<u64> {
+        self.raw.queue_missing_messages(queue)
+    }
+
     /// Returns a handle through which any thread can read the group's statistics, for example to export metrics.
     ///
     /// The handle is `Send`, `Sync` and `Clone`, and never waits for the group's thread. It may outlive the group, and

@@ -379,6 +379,21 @@ static void test_an_exporter_can_list_the_causes_of_reads_without_knowing_them(v
     finish(broker);
 }
 
+static void test_a_failed_query_for_missing_messages_writes_no_count(void) {
+    qc_usage *broker = new_broker();
+    queue orders = {0};
+    uint64_t missing = 7;
+    CHECK(qc_group_create(broker, NULL, &group) == QC_OK && add(&orders, NULL) == QC_OK);
+    CHECK_EQUAL(qc_group_get_missing_messages(NULL, &missing), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_get_missing_messages(group, NULL), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_get_queue_missing_messages(group, 0, &missing), QC_ERR_MISUSE);
+    CHECK_EQUAL(qc_group_get_queue_missing_messages(group, orders.id, NULL), QC_ERR_MISUSE);
+    CHECK_EQUAL(missing, 7);
+    CHECK_EQUAL(qc_group_get_queue_missing_messages(group, orders.id, &missing), QC_OK);
+    CHECK_EQUAL(missing, 0);
+    finish(broker);
+}
+
 static void test_a_released_body_is_freed_once_and_never_returned(void) {
     qc_usage *broker = new_broker(), *usage = NULL;
     queue orders = {.calls_group = 1};
@@ -484,6 +499,7 @@ int main(void) {
     test_a_queued_read_starts_in_next_ready();
     test_a_short_backlog_is_no_memory_shortage();
     test_an_exporter_can_list_the_causes_of_reads_without_knowing_them();
+    test_a_failed_query_for_missing_messages_writes_no_count();
     test_a_removed_message_is_no_acknowledgement();
     test_read_ahead_and_its_refusal();
     test_queues_are_listed_once_while_others_are_removed();

@@ -149,15 +149,35 @@ fn assert_at_most(bytes: isize, max: isize) {
 
 /// The group's lists grow by doubling, and this number of queues fills them.
 #[test]
-fn a_new_queue_takes_1864_bytes_and_12_more_for_reclaiming() {
+fn a_new_queue_takes_1896_bytes_and_12_more_for_reclaiming() {
     const QUEUES: isize = 4096;
-    for (new_host, max) in [(Host::new as fn() -> Host, 1864), (Host::reclaiming, 1876)] {
+    for (new_host, max) in [(Host::new as fn() -> Host, 1896), (Host::reclaiming, 1908)] {
         let mut host = new_host();
         for _ in 1..QUEUES {
             host.group.add_queue(Journal::default(), QueueOptions::default()).unwrap();
         }
         assert_at_most(host.growth() / (QUEUES - 1), max);
     }
+}
+
+#[test]
+fn missing_messages_take_bounded_memory_until_they_are_removed() {
+    let mut host = Host::new();
+    host.group.store_mut(host.queue).unwrap().is_asynchronous = true;
+    host.group.open(host.queue, 1, 1).unwrap();
+    (2..=2000).for_each(|sequence| assert!(!host.write(sequence)));
+    host.drain();
+    for sequence in (2..=2000).step_by(2) {
+        host.group.fetched(host.queue, Ok(&[message(sequence)])).unwrap();
+        host.drain();
+    }
+    host.rest();
+    assert_eq!(host.group.missing_messages(), 999);
+    assert_at_most(host.growth(), 500);
+    for sequence in (3..2000).step_by(2) {
+        without_memory(|| host.group.remove_message(host.queue, sequence)).unwrap();
+    }
+    assert_eq!(host.growth(), 0);
 }
 
 #[test]

@@ -12,6 +12,8 @@ mod large_requests;
 mod lent_shares;
 mod low_watermarks;
 mod manual;
+mod missing;
+mod missing_random;
 mod monitoring;
 mod pages;
 mod producers;

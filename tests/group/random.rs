@@ -455,6 +455,7 @@ impl Dispatcher {
     }
 
     fn check_reads(&self) {
+        assert_eq!(self.group.missing_messages(), 0);
         let DetailedGroupStats { fetches, failed_fetches, loaded, .. } =
             self.group.monitor().detailed_stats();
         let of_all = self.queues.iter().fold(self.reads_of_removed, |sum, id| self.add_reads(sum, *id));

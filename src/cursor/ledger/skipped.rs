@@ -1,0 +1,145 @@
+//! Remembers where a queue's skipped messages are, so that removing another message does not hide a loss.
+//!
+//! A faulty store can skip any number of messages, so the list is bounded: when it is full, its two closest spans are
+//! merged. That keeps the total, but a removal between those two spans then lowers it too. The list takes no memory
+//! while nothing is missing.
+
+use crate::memory::{Empty, Heap, OnDemand, reserve};
+use allocator_api2::vec::Vec;
+use std::ops::Range;
+
+/// With this many spans, a queue that has missing messages uses about 500 bytes for them.
+const MAX_SPANS: usize = 16;
+
+/// `count` of the sequence numbers from `first` to `last` belong to skipped messages.
+#[derive(Clone, Copy)]
+pub(super) struct Span {
+    pub first: u64,
+    pub last: u64,
+    pub count: u64,
+}
+
+impl Span {
+    pub fn all_of(sequences: Range<u64>) -> Span {
+        Span { first: sequences.start, last: sequences.end - 1, count: sequences.end - sequences.start }
+    }
+
+    fn sequences(self) -> u64 {
+        self.last - self.first + 1
+    }
+
+    fn merge(self, other: Span) -> Span {
+        let (first, last) = (self.first.min(other.first), self.last.max(other.last));
+        Span { first, last, count: self.count + other.count }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Skipped(OnDemand<Spans>);
+
+impl Skipped {
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        !self.0.is_allocated()
+    }
+
+    #[inline]
+    pub fn count(&self) -> u64 {
+        self.0.if_allocated().map_or(0, Spans::count)
+    }
+
+    /// Records a span, unless that requires memory and there is none.
+    pub fn add(&mut self, span: Span, heap: &Heap) {
+        if let Ok(spans) = self.0.get_or_allocate(heap)
+            && (!spans.is_empty() || reserve(&mut spans.0, MAX_SPANS + 1).is_ok())
+        {
+            spans.insert(span);
+        }
+        self.0.take_if_empty();
+    }
+
+    /// Lowers the count if this could be a skipped message, and returns whether it certainly was. It never allocates.
+    #[inline]
+    pub fn remove(&mut self, sequence: u64) -> bool {
+        let Some(spans) = self.0.get_mut() else { return false };
+        let is_certain = spans.remove(sequence);
+        self.0.take_if_empty();
+        is_certain
+    }
+
+    /// Removes and returns the last span, if it ends at or after this sequence number.
+    pub fn take_last_if_reaching(&mut self, sequence: u64) -> Option<Span> {
+        let spans = &mut self.0.get_mut()?.0;
+        let span = if spans.last()?.last >= sequence { spans.pop() } else { None };
+        self.0.take_if_empty();
+        span
+    }
+
+    pub fn check_invariants(&self) {
+        let spans = &self.0.0;
+        assert!(spans.len() <= MAX_SPANS, "the list of skipped messages is bounded");
+        assert!(spans.is_sorted_by(|one, next| one.last < next.first), "its spans do not overlap");
+        assert!(
+            spans.iter().all(|span| (1..=span.sequences()).contains(&span.count)),
+            "their counts are possible"
+        );
+    }
+}
+
+/// In order, without overlaps, and with room for one more than [`MAX_SPANS`].
+struct Spans(Vec<Span, Heap>);
+
+impl Empty for Spans {
+    const EMPTY: &Spans = &Spans(Vec::new_in(Heap::DEFAULT));
+
+    fn empty_in(heap: &Heap) -> Spans {
+        Spans(Vec::new_in(heap.clone()))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl Spans {
+    #[cold]
+    #[inline(never)]
+    fn count(&self) -> u64 {
+        self.0.iter().map(|span| span.count).sum()
+    }
+
+    fn insert(&mut self, span: Span) {
+        if span.count == 0 {
+            return;
+        }
+        let spans = &mut self.0;
+        let start = spans.partition_point(|other| other.last < span.first);
+        let end = spans.partition_point(|other| other.first <= span.last);
+        let merged = spans.drain(start..end).fold(span, Span::merge);
+        spans.insert(start, merged);
+        if spans.len() > MAX_SPANS
+            && let Some(closest) =
+                (1..spans.len()).min_by_key(|&next| spans[next].first - spans[next - 1].last)
+        {
+            let next = spans.remove(closest);
+            spans[closest - 1] = spans[closest - 1].merge(next);
+        }
+    }
+
+    #[inline(never)]
+    fn remove(&mut self, sequence: u64) -> bool {
+        let Some(index) = self.0.iter().position(|span| (span.first..=span.last).contains(&sequence)) else {
+            return false;
+        };
+        let span = self.0.remove(index);
+        let is_certain = span.count == span.sequences();
+        if is_certain {
+            // Splitting the span keeps a repeated removal from counting twice.
+            self.insert(Span::all_of(span.first..sequence));
+            self.insert(Span::all_of(sequence + 1..span.last + 1));
+        } else {
+            self.insert(Span { count: span.count - 1, ..span });
+        }
+        is_certain
+    }
+}

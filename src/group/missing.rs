@@ -1,0 +1,47 @@
+//! The gauge of the messages that store reads have skipped. `cursor/ledger` finds them for one queue.
+//!
+//! The group's gauge is the sum over its queues. Only a completed read or a removal changes a queue's part, so
+//! `ReadLine::count_reads` and `remove_with` keep the sum current at no cost to a cached message.
+
+use super::{Group, QueueId};
+use crate::cursor::{Cursor, Store};
+use crate::error::Result;
+
+impl<S: Store> Group<S> {
+    /// Returns how many committed messages the store's reads have skipped, and you have not removed since.
+    ///
+    /// If it stays above 0, consumers will not receive those messages: either [`Store::fetch`] leaves out rows, or rows
+    /// are deleted without [`remove_message`](Group::remove_message). In a correct broker, it is above 0 only between
+    /// the deletion of a row and that call. Purging or removing a queue resets that queue's part.
+    ///
+    /// The number is a lower bound. It does not cover the range given to [`open`](Group::open). If a backlog's sequence
+    /// numbers have gaps, a skip may count only after the messages that were behind it have been read, and removing a
+    /// nearby message that is already gone can cancel it.
+    ///
+    /// It runs no callbacks. Other threads can get the same number from a [`monitor`](Group::monitor).
+    pub fn missing_messages(&self) -> u64 {
+        self.index.counters().missing.get()
+    }
+
+    /// Returns one queue's part of [`missing_messages`](Group::missing_messages): the committed messages that its reads
+    /// have skipped, and that you have not removed since.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`](crate::Error::Misuse) if the queue is not in this group.
+    pub fn queue_missing_messages(&self, queue: QueueId) -> Result<u64> {
+        Ok(self.queues.get(queue)?.cursor.missing_messages())
+    }
+
+    /// Like `change`, for a call that removes committed messages, and can therefore lower the gauge.
+    #[inline(always)]
+    pub(super) fn remove_with(&mut self, id: QueueId, remove: impl FnOnce(&mut Cursor<S>)) -> Result<()> {
+        let (before, after) = self.change(id, |cursor| {
+            let before = cursor.missing_messages();
+            remove(cursor);
+            Ok((before, cursor.missing_messages()))
+        })?;
+        Ok(self.index.counters().missing.replace_part(before, after))
+    }
+}

@@ -1,0 +1,316 @@
+//! Compares the gauge of skipped messages with what seeded brokers have really lost, with and without a mistake.
+
+use crate::broker::filled;
+use crate::common::{Random, rounds, sampled};
+use queuecore::Heap;
+use queuecore::cursor::{FETCH_STARTED, Fetch, Message, Store};
+use queuecore::group::{Group, PagingPolicy, QueueId, QueueOptions};
+use std::collections::BTreeSet;
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Mistake {
+    SkipsAtRandom,
+    NoOrderBy,
+    ExcludesFirst,
+    ExcludesLast,
+    ErrorBecomesEmptyPage,
+    LaggingReplica,
+    CommitsBeforeWrite,
+    ReadsOtherQueue,
+    RefusesOversizedRow,
+    DeletesAtSend,
+    PurgeDeletesInFlight,
+    StoresOnlyUncached,
+}
+use Mistake::*;
+
+#[derive(Clone, Copy, Debug)]
+struct Plan {
+    seed: u64,
+    mistake: Option<Mistake>,
+    has_gaps: bool,
+    has_expiry: bool,
+}
+
+/// Keeps the read that the group has asked for, and its maximum number of messages.
+struct Request(Option<(Fetch, usize)>);
+
+impl Store for Request {
+    fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
+        self.0 = Some((*fetch, page.len()));
+        Ok(FETCH_STARTED)
+    }
+}
+
+fn message(sequence: u64) -> Message {
+    let size_bytes = if sequence.is_multiple_of(97) { 9000 } else { 200 + (sequence * 7919 % 1500) as u32 };
+    Message { sequence, size_bytes, ..Message::default() }
+}
+
+/// The broker's own records of one queue.
+#[derive(Default)]
+struct Model {
+    newest: u64,
+    recovered_through: u64,
+    page: Option<Vec<Message>>,
+    rows: BTreeSet<u64>,
+    writing: BTreeSet<u64>,
+    cached_at_push: BTreeSet<u64>,
+    in_flight: BTreeSet<u64>,
+    /// Acknowledged, with a row that is still to be deleted.
+    acknowledged: BTreeSet<u64>,
+    /// Deleted, with a removal that is still to be reported.
+    expired: BTreeSet<u64>,
+    /// Committed, and neither acknowledged nor removed.
+    owed: BTreeSet<u64>,
+    /// Those that a page has left out.
+    skipped: BTreeSet<u64>,
+}
+
+impl Model {
+    fn forget(&mut self, sequence: u64) {
+        for set in [&mut self.owed, &mut self.skipped, &mut self.in_flight] {
+            set.remove(&sequence);
+        }
+    }
+}
+
+/// Takes a random member out of a set, on one of so many calls.
+fn take_sometimes(random: &mut Random<'_>, calls: u64, set: &mut BTreeSet<u64>) -> Option<u64> {
+    if set.is_empty() || !random.one_in(calls) {
+        return None;
+    }
+    let sequence = *set.iter().nth(random.below(set.len() as u64) as usize)?;
+    set.take(&sequence)
+}
+
+struct Broker {
+    plan: Plan,
+    random: Random<'static>,
+    group: Group<Request>,
+    is_draining: bool,
+}
+
+impl Broker {
+    fn makes(&self, mistake: Mistake) -> bool {
+        self.plan.mistake == Some(mistake)
+    }
+
+    fn is_disturbed(&mut self, one_in: u64) -> bool {
+        !self.is_draining && self.random.one_in(one_in)
+    }
+
+    fn recover_queue(&mut self) -> (QueueId, Model) {
+        let id = self.group.add_queue(Request(None), QueueOptions::default()).unwrap();
+        self.group.set_read_ahead(id, self.random.one_in(2)).unwrap();
+        let newest = self.random.below(2) * 80;
+        self.group.open(id, 1, newest).unwrap();
+        let rows = BTreeSet::from_iter((1..=newest).filter(|_| self.random.one_in(2)));
+        (id, Model { newest, recovered_through: newest, owed: rows.clone(), rows, ..Model::default() })
+    }
+
+    fn write(&mut self, id: QueueId, queue: &mut Model) {
+        let is_open = !self.makes(CommitsBeforeWrite);
+        if self.is_disturbed(2) {
+            queue.newest += 1 + if self.plan.has_gaps { self.random.below(500) } else { 0 };
+            let is_cached = self.group.push(id, message(queue.newest), is_open).unwrap();
+            queue.cached_at_push.extend(is_cached.then_some(queue.newest));
+            queue.writing.insert(queue.newest);
+            queue.owed.extend((!is_open).then_some(queue.newest));
+        }
+        while let Some(sequence) = take_sometimes(&mut self.random, 2, &mut queue.writing) {
+            if is_open && self.random.one_in(20) {
+                self.group.aborted(id, sequence).unwrap();
+                continue;
+            }
+            if !(queue.cached_at_push.remove(&sequence) && self.makes(StoresOnlyUncached)) {
+                queue.rows.insert(sequence);
+            }
+            if is_open {
+                queue.owed.insert(sequence);
+                self.group.committed(id, sequence).unwrap();
+            }
+        }
+    }
+
+    fn query(&mut self, queue: &Model, fetch: Fetch, max_messages: usize) -> Vec<Message> {
+        let mut rows = Vec::from_iter(queue.rows.range(fetch.first..=fetch.last).copied());
+        match self.plan.mistake {
+            Some(SkipsAtRandom) => {
+                rows.retain(|row| *row <= queue.recovered_through || !self.random.one_in(50))
+            }
+            Some(NoOrderBy) => rows.sort_by_key(|row| row % 64),
+            Some(ExcludesFirst) => rows.retain(|row| *row != fetch.first),
+            Some(ExcludesLast) => rows.retain(|row| *row != fetch.last),
+            Some(ErrorBecomesEmptyPage) if self.random.one_in(10) => rows.clear(),
+            Some(LaggingReplica) => rows.retain(|row| *row < queue.newest),
+            Some(ReadsOtherQueue) => rows.retain(|row| *row < 100), // that queue has fewer messages
+            _ => {}
+        }
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        for row in rows.into_iter().take(max_messages).map(message) {
+            bytes += u64::from(row.size_bytes);
+            if bytes > fetch.max_bytes && (!page.is_empty() || self.makes(RefusesOversizedRow)) {
+                break;
+            }
+            page.push(row);
+        }
+        page
+    }
+
+    fn read(&mut self, id: QueueId, queue: &mut Model) {
+        if let Some((fetch, max_messages)) = self.group.store_mut(id).unwrap().0.take() {
+            let page = self.query(queue, fetch, max_messages);
+            let passed = queue.owed.range(fetch.first..=page.last().map_or(fetch.last, |row| row.sequence));
+            queue.skipped.extend(passed.filter(|sequence| !page.contains(&message(**sequence))));
+            queue.page = Some(page);
+        }
+        if let Some(page) = queue.page.take_if(|_| self.random.one_in(2)) {
+            let result = if self.is_disturbed(12) { Err(5) } else { Ok(&page[..]) };
+            self.group.fetched(id, result).unwrap();
+        }
+    }
+
+    fn consume(&mut self, id: QueueId, queue: &mut Model, is_slow: bool) {
+        let mut delivered = Vec::new();
+        if queue.in_flight.len() < 20 && (!is_slow || self.random.one_in(30)) {
+            // A failed read is retried.
+            _ = self.group.pull(id, 20 - queue.in_flight.len(), |message| delivered.push(message.sequence));
+        }
+        for sequence in delivered {
+            queue.in_flight.insert(sequence);
+            self.group.sent(id, sequence).unwrap();
+            if self.makes(DeletesAtSend) {
+                queue.rows.remove(&sequence);
+            }
+        }
+        while let Some(sequence) = take_sometimes(&mut self.random, 2, &mut queue.in_flight) {
+            if self.is_disturbed(10) {
+                self.group.requeue(id, sequence).unwrap();
+            } else {
+                self.group.ack(id, sequence).unwrap();
+                queue.forget(sequence);
+                queue.acknowledged.insert(sequence);
+            }
+        }
+        if self.is_disturbed(300) {
+            self.group.consumers_left(id).unwrap();
+            queue.in_flight.clear();
+        }
+    }
+
+    /// Expiry races with reads and acknowledgements, because its removals are reported late.
+    fn delete(&mut self, id: QueueId, queue: &mut Model) {
+        while let Some(sequence) = take_sometimes(&mut self.random, 2, &mut queue.acknowledged) {
+            queue.rows.remove(&sequence);
+        }
+        if self.plan.has_expiry && !self.is_draining {
+            queue.expired.extend(take_sometimes(&mut self.random, 16, &mut queue.rows));
+        }
+        if let Some(sequence) = take_sometimes(&mut self.random, 7, &mut queue.expired) {
+            self.group.remove_message(id, sequence).unwrap();
+            queue.forget(sequence);
+        }
+        if self.is_disturbed(if self.makes(PurgeDeletesInFlight) { 300 } else { 3000 }) {
+            self.group.clear(id).unwrap();
+            for set in [&mut queue.rows, &mut queue.owed, &mut queue.skipped] {
+                set.retain(|sequence| queue.in_flight.contains(sequence));
+            }
+            if self.makes(PurgeDeletesInFlight) {
+                queue.rows.clear();
+            }
+        }
+    }
+}
+
+struct Outcome {
+    lost: u64,
+    missing: u64,
+    peak_missing: u64,
+}
+
+/// Runs a broker until it has delivered all that it can. Checks after each step that the gauge does not exaggerate.
+fn run(plan: Plan) -> Outcome {
+    let mut random = Random::new(plan.seed);
+    let mut group = Group::new(filled(20_000 + random.below(150_000), 0), &Heap::default()).unwrap();
+    group.set_policy(PagingPolicy::WeightedQuotas).unwrap();
+    group.set_max_reads(random.below(4)).unwrap();
+    group.set_reclaim_percent(50).unwrap();
+    let mut broker = Broker { plan, random, group, is_draining: false };
+    let mut queues: [_; 3] = std::array::from_fn(|_| broker.recover_queue());
+    let mut peak_missing = 0;
+    for step in 0..2000 {
+        broker.is_draining = step > 1000;
+        for (id, queue) in &mut queues {
+            broker.write(*id, queue);
+            broker.read(*id, queue);
+            broker.consume(*id, queue, !broker.is_draining && step % 300 < 150);
+            broker.delete(*id, queue);
+            let (missing, skipped) = (broker.group.queue_missing_messages(*id).unwrap(), &queue.skipped);
+            assert!(missing <= skipped.len() as u64, "{missing} are missing of {skipped:?}: {plan:?}");
+        }
+        broker.group.tick();
+        while broker.group.next_ready().is_some() {}
+        let sum: u64 = queues.iter().map(|(id, _)| broker.group.queue_missing_messages(*id).unwrap()).sum();
+        assert_eq!(broker.group.missing_messages(), sum, "{plan:?}");
+        peak_missing = peak_missing.max(sum);
+    }
+    let lost = queues.iter().map(|(_, queue)| queue.owed.len() as u64).sum();
+    let missing = broker.group.missing_messages();
+    assert!(missing <= lost, "{missing} are missing, but {lost} were lost: {plan:?}");
+    Outcome { lost, missing, peak_missing }
+}
+
+#[test]
+fn correct_brokers_end_without_an_alarm() {
+    let mut races = 0;
+    for seed in 0..4 * sampled(30) * rounds() {
+        let outcome = run(Plan { seed, mistake: None, has_gaps: seed & 1 != 0, has_expiry: seed & 2 != 0 });
+        assert_eq!(outcome.lost, 0, "seed {seed}");
+        races += outcome.peak_missing;
+    }
+    assert_ne!(races, 0, "no read has raced with an expiry");
+}
+
+#[test]
+#[cfg_attr(sample, ignore = "large scale")]
+fn no_common_mistake_loses_messages_silently() {
+    let in_reads = [
+        NoOrderBy,
+        ExcludesFirst,
+        ExcludesLast,
+        ErrorBecomesEmptyPage,
+        LaggingReplica,
+        ReadsOtherQueue,
+        RefusesOversizedRow,
+    ];
+    let in_writes = [CommitsBeforeWrite, DeletesAtSend, PurgeDeletesInFlight, StoresOnlyUncached];
+    for mistake in in_reads.into_iter().chain(in_writes) {
+        for has_gaps in [false, true] {
+            let plan = |seed| Plan { seed, mistake: Some(mistake), has_gaps, has_expiry: false };
+            let missing: u64 = (0..5 * rounds()).map(|seed| run(plan(seed)).missing).sum();
+            assert_ne!(missing, 0, "{mistake:?}, gaps: {has_gaps}");
+        }
+    }
+}
+
+/// It prints the figures in `docs/monitoring.md`.
+#[test]
+#[cfg_attr(sample, ignore = "large scale")]
+fn expiry_rarely_hides_a_loss() {
+    for (has_gaps, has_expiry, min_percent) in
+        [(false, false, 98), (true, false, 98), (false, true, 80), (true, true, 60)]
+    {
+        let plan = |seed| Plan { seed, mistake: Some(SkipsAtRandom), has_gaps, has_expiry };
+        let lossy = Vec::from_iter((0..50 * rounds()).map(plan).map(run).filter(|outcome| outcome.lost > 0));
+        let noticed = lossy.iter().filter(|outcome| outcome.missing > 0).count();
+        let counted: u64 = lossy.iter().map(|outcome| outcome.missing).sum();
+        let lost: u64 = lossy.iter().map(|outcome| outcome.lost).sum();
+        let brokers = lossy.len();
+        println!(
+            "gaps: {has_gaps}, expiry: {has_expiry}: {noticed} of {brokers} brokers, {counted} of {lost} messages"
+        );
+        assert!(brokers >= 20, "only {brokers} brokers have lost messages");
+        assert!(100 * noticed >= min_percent * brokers, "only {noticed} of {brokers} were noticed");
+    }
+}
