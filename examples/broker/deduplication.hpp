@@ -7,6 +7,8 @@
 
 #include "queue.hpp"
 
+#include <atomic>
+
 namespace example {
 
 class Deduplication {
@@ -69,8 +71,15 @@ class Deduplication {
         return flag;
     }
 
+    /// Call it once per filtered publish, because the history does not count the duplicates that find() reports.
+    void count_duplicate() { duplicates_ += 1; }
+
     /// Any thread may call it.
-    qc_history_stats stats() const { return history_.stats(); }
+    qc_history_stats stats() const {
+        qc_history_stats stats = history_.stats();
+        stats.duplicates += duplicates_;
+        return stats;
+    }
 
   private:
     using Clock = std::chrono::steady_clock;
@@ -94,6 +103,7 @@ class Deduplication {
     std::map<qc_key, std::weak_ptr<bool>, ByBytes> watched_; // exactly the flags that are still false
     std::multimap<qc_key, Confirm, ByBytes> followers_;
     std::string buffer_;
+    std::atomic<std::uint64_t> duplicates_{0};
 };
 
 } // namespace example

@@ -56,11 +56,12 @@ class Producers {
         if (queue) publish.key = ids_of(publish).key_of(*queue, publish.body->id);
         if (!queue || disk_size_of(publish.body) > core_.store.limits.max_message_bytes) {
             // The original may have been stored before the limit was lowered.
-            decide(publish, original_of(publish) == Original::stored ? Outcome::stored : Outcome::rejected);
+            if (original_of(publish) == Original::stored) decide_as_duplicate(publish);
+            else decide(publish, Outcome::rejected);
         }
         if (held.size() == 1 && advance(id, producer->second)) return true;
         // The wait could outlast the deduplication window.
-        if (original_of(publish) == Original::stored) decide(publish, Outcome::stored);
+        if (original_of(publish) == Original::stored) decide_as_duplicate(publish);
         else if (publish.key) publish.is_copy_stored = ids_of(publish).watch(*publish.key);
         return false;
     }
@@ -119,6 +120,11 @@ class Producers {
         publish.is_copy_stored = nullptr;
     }
 
+    void decide_as_duplicate(Publish& publish) const {
+        ids_of(publish).count_duplicate();
+        decide(publish, Outcome::stored);
+    }
+
     // With a shared history, a transient message could stand in for a durable one and then be lost, and a burst of them
     // could push out the durable IDs.
     Deduplication& ids_of(const Publish& publish) const { return publish.is_transient ? transient_ids_ : deduplication_; }
@@ -143,7 +149,7 @@ class Producers {
             const auto queue = core_.find(next.queue);
             const Original original = original_of(next); // again after every wait
             if (!queue && !next.outcome) decide(next, Outcome::rejected);
-            else if (original == Original::stored) decide(next, Outcome::stored);
+            else if (original == Original::stored) decide_as_duplicate(next);
 
             const bool is_new = !next.outcome && original == Original::none;
             if (is_new && next.is_transient && !accept_transient(id, producer, *queue)) return false;
@@ -231,6 +237,7 @@ class Producers {
         publish.budget.shrink_to(budget_for_confirm);
         publish.ticket.keep(std::move(publish.budget));
         if (publish.outcome) return publish.ticket.answer(core_, *publish.outcome);
+        deduplication_.count_duplicate();
         deduplication_.follow(*publish.key, [this, id = publish.queue, ticket = publish.ticket](Outcome outcome) {
             ticket.answer(core_, outcome == Outcome::stored && !core_.find(id) ? Outcome::rejected : outcome);
         });

@@ -15,6 +15,23 @@ TEST_CASE("a_duplicate_is_not_confirmed_before_its_original") {
     CHECK_EQUAL(rig.count_rows(), 1);
 }
 
+TEST_CASE("each_filtered_retry_counts_as_one_duplicate") {
+    Rig rig;
+    rig.run([&] { // the second copy of each durable message arrives while the first is being written
+        const ProducerId producer = rig.broker->producers().add([] {});
+        for (const Durability durability : {Durability::durable, Durability::transient}) {
+            for (const int number : {1, 1, 2, 2, 3}) {
+                rig.broker->producers().publish(producer, rig.id("q"), order(number), rig.count_outcome(), durability);
+            }
+        }
+    });
+    rig.wait_for_stored(10);
+    CHECK_EQUAL(rig.broker->history_stats().duplicates, 2);
+    for (int retry = 0; retry < 500; ++retry) rig.publish("q", order(3));
+    CHECK_EQUAL(rig.broker->history_stats().duplicates, 502);
+    CHECK_EQUAL(rig.broker->transient_history_stats().duplicates, 2);
+}
+
 TEST_CASE("copies_that_both_waited_for_the_budget_are_stored_once") {
     Rig rig;
     rig.fill_write_budget();
@@ -41,6 +58,7 @@ TEST_CASE("a_retry_does_not_outwait_its_deduplication_window") {
     rig.repair_inserts();
     rig.wait_for_stored(5);
     CHECK_EQUAL(rig.count_rows(), 3);
+    CHECK_EQUAL(rig.broker->history_stats().duplicates, 2);
 }
 
 // One copy waits behind another message while its original is pending, and one waits at the quota beside its original.
