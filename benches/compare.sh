@@ -13,6 +13,7 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
   cursor         instructions of the steps of bare cursors and trackers
   group          instructions of a cached message in a group. Without COMMIT: against a bare cursor
   weighted       the same with weighted quotas, against the equal quotas of COMMIT
+  paged          instructions of a message that a group leaves to the store and reads back, for several sizes of backlog
   full-broker    instructions per message in the demo's cursor scenario, at limits of 16 and 160 MiB; with --quick, only 16.
                  Its rows are the proposed fix, a bare cursor, and groups that keep and release bodies; COMMIT from 0.2.9 on
   broker         instructions per durable message in the C++ reference broker, including SQLite; COMMIT from 0.2.8 on
@@ -33,7 +34,7 @@ for word in "$@"; do
     if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
 done
 what=${words[0]:-}
-[[ $what =~ ^(cursor|group|weighted|full-broker|broker|reclaim|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+[[ $what =~ ^(cursor|group|weighted|paged|full-broker|broker|reclaim|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
 commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
 if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
     echo "$commit is no commit of this clone." >&2
@@ -160,6 +161,11 @@ case $what in
     weighted)
         build benches/instructions/group_rows.cpp
         compare count_weighted_today
+        ;;
+    paged)
+        unit='instructions per message'
+        build benches/instructions/paged.cpp
+        compare count_instructions
         ;;
     full-broker)
         unit='instructions per message'

@@ -43,6 +43,18 @@ groups:
         annotations:
           summary: 'Store reads in group {{ $labels.group }} keep failing'
 
+      # Store reads have skipped committed messages, so consumers will not receive them. The `for` clause allows for rows
+      # that your broker has deleted, but not yet reported with `remove_message`.
+      # False alarms: a store that expires rows by itself, or expiry that runs ahead of the reads without a pause. If you
+      # have neither, make this alert critical.
+      - alert: QueuecoreMessagesMissing
+        expr: queuecore_group_missing_messages > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Store reads in group {{ $labels.group }} have skipped committed messages (at least {{ $value | humanize }})'
+
       # A request has been blocked for over 10 seconds. Keep this threshold well below your producers' timeout, or they
       # will time out before the alert can fire.
       # False alarm: the total prefetch exceeds the memory limit, so store reads wait for slow consumers.

@@ -53,6 +53,7 @@ struct Broker {
         write_catch_up_reads(text, {{"dispatcher-1", group.catch_up_stats()}});
         write_read_causes(text, {{"dispatcher-1", group.read_causes()}});
         write_queued_reads(text, {{"dispatcher-1", group.queued_reads()}});
+        write_missing_messages(text, {{"dispatcher-1", group.missing_messages()}});
         write_stalls(text, {{"dispatcher-1", stalls.longest()}});
         write_consumer_stalls(text, {{"dispatcher-1", stalls.longest_consumer_stall()}});
         write_read_pools(text, {{"journal", pool.stats()}});
@@ -165,9 +166,13 @@ int main() {
 // prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="reread"} 0
 // prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="read_failure"} 4
 // prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="store_stopped"} 0
+// prints: queuecore_group_completed_reads_total{group="dispatcher-1",cause="not_cached"} 0
 // prints: # HELP queuecore_group_queued_reads Queues waiting for their turn at the read limit.
 // prints: # TYPE queuecore_group_queued_reads gauge
 // prints: queuecore_group_queued_reads{group="dispatcher-1"} 0
+// prints: # HELP queuecore_group_missing_messages Committed messages that store reads have skipped and the broker has not removed.
+// prints: # TYPE queuecore_group_missing_messages gauge
+// prints: queuecore_group_missing_messages{group="dispatcher-1"} 0
 // prints: # HELP queuecore_group_longest_stall_seconds Longest current queue stall, by cause.
 // prints: # TYPE queuecore_group_longest_stall_seconds gauge
 // prints: queuecore_group_longest_stall_seconds{group="dispatcher-1",cause="read"} 0
@@ -216,11 +221,11 @@ int main() {
 // prints: # TYPE queuecore_tracker_held_bytes gauge
 // prints: queuecore_tracker_held_bytes{tracker="broker"} 0
 // prints: queuecore_tracker_held_bytes{tracker="write-budget"} 0
-// prints: # HELP queuecore_tracker_waits_total Finished waits, including timeouts.
+// prints: # HELP queuecore_tracker_waits_total Finished waits, including timeouts. Use this to measure backpressure.
 // prints: # TYPE queuecore_tracker_waits_total counter
 // prints: queuecore_tracker_waits_total{tracker="broker"} 0
 // prints: queuecore_tracker_waits_total{tracker="write-budget"} 0
-// prints: # HELP queuecore_tracker_refusals_total Requests not granted immediately.
+// prints: # HELP queuecore_tracker_refusals_total Refused attempts. Omits asynchronous admits that queue behind another.
 // prints: # TYPE queuecore_tracker_refusals_total counter
 // prints: queuecore_tracker_refusals_total{tracker="broker"} 0
 // prints: queuecore_tracker_refusals_total{tracker="write-budget"} 0
@@ -230,7 +235,7 @@ int main() {
 // prints: # HELP queuecore_history_remembered_ids Erased IDs kept for deduplication.
 // prints: # TYPE queuecore_history_remembered_ids gauge
 // prints: queuecore_history_remembered_ids{history="orders"} 1
-// prints: # HELP queuecore_history_duplicates_total Inserts rejected as duplicates.
+// prints: # HELP queuecore_history_duplicates_total Messages recognized as duplicates.
 // prints: # TYPE queuecore_history_duplicates_total counter
 // prints: queuecore_history_duplicates_total{history="orders"} 1
 // prints: # HELP queuecore_history_forgotten_early_total IDs dropped before they expired.

@@ -44,6 +44,7 @@ class Broker {
     // Any thread may read these for monitoring; see prometheus/exporter.hpp.
     qc_group_stats group_stats() const { return core_.group.stats(); }
     qc_delivery_stats delivery_stats() const { return core_.group.delivery_stats(); }
+    std::uint64_t missing_messages() const { return core_.group.missing_messages(); }
     qc_history_stats history_stats() const { return deduplication_.stats(); }
     qc_history_stats transient_history_stats() const { return transient_ids_.stats(); }
     owning::ReadPool::Stats pool_stats() const { return core_.pool.stats(); }

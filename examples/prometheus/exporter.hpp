@@ -111,6 +111,12 @@ inline void write_queued_reads(std::ostream& out, const std::map<std::string, st
     metrics.write("gauge", "queued_reads", count, "Queues waiting for their turn at the read limit.");
 }
 
+inline void write_missing_messages(std::ostream& out, const std::map<std::string, std::uint64_t>& groups) {
+    const Metrics<std::uint64_t> metrics{out, "group", groups};
+    const auto count = [](std::uint64_t messages) { return messages; };
+    metrics.write("gauge", "missing_messages", count, "Committed messages that store reads have skipped and the broker has not removed.");
+}
+
 // Only a stall of a minute or more names its queue. Otherwise each queue would get a series in time.
 inline void finish_stall_line(std::ostream& out, const Stall& stall) {
     if (stall.duration >= std::chrono::minutes(1)) out << ",queue=\"" << escaped(stall.queue) << '"';
@@ -157,15 +163,17 @@ inline void write_trackers(std::ostream& out, const std::map<std::string, qc_usa
     metrics.write("gauge", "oldest_request_seconds", oldest_wait, "Age of the oldest waiting request.");
     metrics.write("gauge", "oldest_request_bytes", &qc_usage_stats::oldest_bytes, "Size of the oldest waiting request.");
     metrics.write("gauge", "held_bytes", &qc_usage_stats::held_bytes, "Free bytes set aside for the first reservation in line.");
-    metrics.write("counter", "waits_total", &qc_usage_stats::waits, "Finished waits, including timeouts.");
-    metrics.write("counter", "refusals_total", &qc_usage_stats::refusals, "Requests not granted immediately.");
+    metrics.write("counter", "waits_total", &qc_usage_stats::waits,
+                  "Finished waits, including timeouts. Use this to measure backpressure.");
+    metrics.write("counter", "refusals_total", &qc_usage_stats::refusals,
+                  "Refused attempts. Omits asynchronous admits that queue behind another.");
 }
 
 inline void write_histories(std::ostream& out, const std::map<std::string, qc_history_stats>& histories) {
     const Metrics<qc_history_stats> metrics{out, "history", histories};
     metrics.write("gauge", "live_messages", &qc_history_stats::live, "Message IDs inserted and not yet erased.");
     metrics.write("gauge", "remembered_ids", &qc_history_stats::remembered, "Erased IDs kept for deduplication.");
-    metrics.write("counter", "duplicates_total", &qc_history_stats::duplicates, "Inserts rejected as duplicates.");
+    metrics.write("counter", "duplicates_total", &qc_history_stats::duplicates, "Messages recognized as duplicates.");
     metrics.write("counter", "forgotten_early_total", &qc_history_stats::forgotten_early, "IDs dropped before they expired.");
 }
 

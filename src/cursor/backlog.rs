@@ -53,6 +53,8 @@ pub(super) struct Backlog {
     not_cached: u64,
     /// The last change of the ranges was a read that brought all committed messages.
     has_read_all_committed: bool,
+    /// The backlog exists only because a parent had no memory to cache new messages: see `read_diagnosis.rs`.
+    pub lacked_memory_to_cache: bool,
     /// See `Cursor::paging_revision`. Only `ranges_mut` changes the ranges, and it counts. It may wrap around.
     revision: u32,
 }
@@ -64,6 +66,7 @@ impl Backlog {
             newest: 0,
             not_cached: 0,
             has_read_all_committed: false,
+            lacked_memory_to_cache: false,
             revision: 0,
         }
     }
@@ -147,11 +150,12 @@ impl Backlog {
         }
         self.append(Range::spanning(first, last))?;
         self.newest = last;
+        self.lacked_memory_to_cache = false;
         Ok(())
     }
 
     /// Appends a new message that is not cached.
-    #[inline(never)]
+    #[inline]
     pub fn push(&mut self, sequence: u64) -> Result<()> {
         if self.has_newest()
             && let Some(range) = self.ranges_mut().last_mut()
@@ -188,6 +192,7 @@ impl Backlog {
             joined.max_messages += range.max_messages;
         }
         ranges.push(joined);
+        self.lacked_memory_to_cache = false;
         Ok(joined.first)
     }
 

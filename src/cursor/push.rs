@@ -39,8 +39,7 @@ impl<S: Store> Cursor<S> {
             self.cache.push(message);
             self.backlog.skip(sequence);
         } else {
-            self.backlog.push(sequence)?;
-            self.ledger.note_pushed();
+            self.add_to_backlog(sequence, queue.message_bytes, space, fill)?;
             self.reader.note_size(&message);
         }
         if write == Write::Uncommitted {
@@ -78,6 +77,33 @@ impl<S: Store> Cursor<S> {
             }
         }
         Space::Available
+    }
+
+    /// Appends a message that is not cached, and records for the causes of reads whether a full parent is to blame.
+    #[inline(never)]
+    fn add_to_backlog(&mut self, sequence: u64, due_bytes: u64, space: Space, fill: Fill) -> Result<()> {
+        if space != Space::QueueIsNotCaching {
+            self.backlog.lacked_memory_to_cache = self.keeps_up_within_own_limit(due_bytes);
+        } else if self.backlog.lacked_memory_to_cache {
+            // A message that only has to follow the backlog shares its reason.
+            self.backlog.lacked_memory_to_cache = self.consumers.are_pulling_or_between_polls()
+                && self.backlog.has_newest()
+                && fill != Fill::Full
+                && !self.options.bypass_cache;
+        }
+        self.backlog.push(sequence)?;
+        Ok(self.ledger.note_pushed())
+    }
+
+    /// Whether the queue has consumers that are less than a page behind, and its own limit has room for these bytes.
+    #[cold]
+    #[inline(never)]
+    fn keeps_up_within_own_limit(&self, bytes: u64) -> bool {
+        let own = self.account.usage();
+        self.consumers.are_pulling_or_between_polls()
+            && self.evictable_bytes() < self.full_page_bytes
+            && self.cache.cached_count() < self.options.page_messages + self.uncommitted.count()
+            && (own.limit() == 0 || own.used() + bytes <= own.limit())
     }
 
     /// Returns whether the trackers count the message now.

@@ -33,6 +33,9 @@ pub enum ReadCause {
     /// A store does not say why it stops, so a queue reports this only after a page has begun with a row that would
     /// have fit into the previous one. Until then, such pages usually count as the end of the backlog.
     StoreStopped,
+    /// The read fetched new messages that were not cached, although their queue had consumers that kept up, because the
+    /// group's tracker or one above it was nearly full.
+    NotCached,
 }
 
 /// The length of an array that is indexed by `cause as usize`.
@@ -49,6 +52,7 @@ impl ReadCause {
         ReadCause::Reread,
         ReadCause::ReadFailure,
         ReadCause::StoreStopped,
+        ReadCause::NotCached,
     ];
 
     /// Returns the name for metric labels and logs, such as `"end_of_backlog"`. It is the same in every version, and
@@ -68,6 +72,7 @@ impl ReadCause {
             ReadCause::Reread => c"reread",
             ReadCause::ReadFailure => c"read_failure",
             ReadCause::StoreStopped => c"store_stopped",
+            ReadCause::NotCached => c"not_cached",
         }
     }
 }
@@ -75,5 +80,32 @@ impl ReadCause {
 impl fmt::Display for ReadCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name())
+    }
+}
+
+/// A number of completed reads for each cause, which may wrap around.
+pub(crate) struct CauseCounts {
+    counts: [u32; READ_CAUSES],
+    /// A bit for each cause that has occurred. There is usually only one, so this saves looking at the others.
+    occurred: u32,
+}
+
+impl CauseCounts {
+    pub const NONE: CauseCounts = CauseCounts { counts: [0; READ_CAUSES], occurred: 0 };
+
+    pub fn add(&mut self, cause: ReadCause) {
+        self.counts[cause as usize] = self.counts[cause as usize].wrapping_add(1);
+        self.occurred |= 1 << cause as u32;
+    }
+
+    /// Passes the index and the count of each cause that has occurred.
+    #[inline]
+    pub fn for_each(&self, mut visit: impl FnMut(usize, u32)) {
+        let mut left = self.occurred;
+        while left != 0 {
+            let cause = left.trailing_zeros() as usize;
+            visit(cause, self.counts[cause]);
+            left &= left - 1;
+        }
     }
 }

@@ -11,6 +11,11 @@
 //! explanation that was right the last time. At first, it assumes that the range has no more rows, which calls for no
 //! fix. If it blamed the store without evidence, large and expired messages would send operators after a fault that
 //! does not exist.
+//!
+//! # Backlogs that only a full broker has
+//! The last page of a backlog is normally short for a harmless reason. But if a queue cannot cache new messages for
+//! consumers that keep up, every page is such a last page. The queue therefore remembers whether a lack of memory has
+//! begun its backlog, until that turns out to be an ordinary one: it needs several pages, or it grows for another reason.
 
 use super::backlog::Backlog;
 use super::policy::reading::Bound;
@@ -24,6 +29,8 @@ pub(super) struct ReadBounds {
     pub last_sequence: u64,
     /// The range consists of evicted entries, and is not part of the backlog.
     pub is_reread: bool,
+    /// The cause if the page reaches the end of the range. It is fixed at the start, so later pushes cannot change it.
+    pub end_of_range: ReadCause,
     pub messages: Bound,
     pub bytes: Bound,
 }
@@ -85,9 +92,8 @@ impl ReadDiagnosis {
         if bounds.is_reread && 2 * page.loaded <= page.rows.len() {
             return ReadCause::Reread;
         }
-        let end_of_range = if bounds.is_reread { ReadCause::Reread } else { ReadCause::EndOfBacklog };
         if page.rows.last().is_none_or(|row| row.sequence >= bounds.last_sequence) {
-            return end_of_range;
+            return bounds.end_of_range;
         }
         if page.rows.len() as u64 >= bounds.messages.max {
             return bounds.messages.cause;
@@ -109,7 +115,7 @@ impl ReadDiagnosis {
         match self.last_explanation {
             Explanation::StoreStopped => ReadCause::StoreStopped,
             Explanation::NextMessageWasLarger => bounds.bytes.cause,
-            Explanation::NoMoreRows => end_of_range,
+            Explanation::NoMoreRows => bounds.end_of_range,
         }
     }
 

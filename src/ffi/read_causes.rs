@@ -35,6 +35,9 @@ pub const QC_READ_CAUSE_READ_FAILURE: c_int = 7;
 /// A store does not say why it stops, so a queue reports this only after a page has begun with a row that would have
 /// fit into the previous one. Until then, such pages usually count as the end of the backlog.
 pub const QC_READ_CAUSE_STORE_STOPPED: c_int = 8;
+/// The read fetched new messages that were not cached, although their queue had consumers that kept up, because the
+/// group's tracker or one above it was nearly full.
+pub const QC_READ_CAUSE_NOT_CACHED: c_int = 9;
 
 fn number_of(cause: ReadCause) -> c_int {
     match cause {
@@ -46,6 +49,7 @@ fn number_of(cause: ReadCause) -> c_int {
         ReadCause::Reread => QC_READ_CAUSE_REREAD,
         ReadCause::ReadFailure => QC_READ_CAUSE_READ_FAILURE,
         ReadCause::StoreStopped => QC_READ_CAUSE_STORE_STOPPED,
+        ReadCause::NotCached => QC_READ_CAUSE_NOT_CACHED,
     }
 }
 

@@ -37,11 +37,10 @@ impl<S: Store> Group<S> {
     /// Like `change`, for a call that removes committed messages, and can therefore lower the gauge.
     #[inline(always)]
     pub(super) fn remove_with(&mut self, id: QueueId, remove: impl FnOnce(&mut Cursor<S>)) -> Result<()> {
-        let (before, after) = self.change(id, |cursor| {
-            let before = cursor.missing_messages();
+        let change = self.change(id, |cursor| {
             remove(cursor);
-            Ok((before, cursor.missing_messages()))
+            Ok(cursor.publish_missing())
         })?;
-        Ok(self.index.counters().missing.replace_part(before, after))
+        Ok(self.index.counters().missing.adjust(change))
     }
 }

@@ -128,7 +128,7 @@ impl<S: Store> Group<S> {
             && self.read_line.is_open()
             && !limits().any(is_awaited)
         {
-            let before = queue.read_state();
+            let before = queue.watch_reads();
             queue.cursor.read_if_free(&page, max_bytes - bytes_before_pull);
             queue.has_read_ahead |= queue.has_read_since(before);
             self.read_line.count_reads(queue, before, self.index.counters());

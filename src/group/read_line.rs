@@ -37,7 +37,7 @@ use super::lists::{Lists, Slot, grow_to};
 use super::queue::Queue;
 use super::rules::MAX_STEPS_PER_CALL;
 use super::stats::Counters;
-use crate::cursor::{CauseCounts, ReadGate, ReadTotals, Store, Wait};
+use crate::cursor::{ReadGate, ReadTotals, Store, Wait};
 use crate::error::Result;
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
@@ -57,8 +57,6 @@ pub struct ReadLine {
 #[derive(Clone, Copy)]
 pub struct ReadState {
     totals: ReadTotals,
-    causes: CauseCounts,
-    missing: u64,
     has_read_slot: bool,
 }
 
@@ -69,14 +67,16 @@ impl<S: Store> Queue<S> {
         self.cursor.read_totals().reads > before.totals.reads
     }
 
+    /// Precedes each call that may start or end a read. Pass the result to `ReadLine::count_reads` afterwards.
     #[inline]
-    pub fn read_state(&self) -> ReadState {
-        ReadState {
-            totals: self.cursor.read_totals(),
-            causes: self.cursor.cause_counts(),
-            missing: self.cursor.missing_messages(),
-            has_read_slot: self.cursor.is_reading_first_attempt(),
-        }
+    pub fn watch_reads(&mut self) -> ReadState {
+        self.cursor.reset_cause_counts();
+        self.read_state()
+    }
+
+    #[inline]
+    fn read_state(&self) -> ReadState {
+        ReadState { totals: self.cursor.read_totals(), has_read_slot: self.cursor.is_reading_first_attempt() }
     }
 }
 
@@ -148,19 +148,19 @@ impl ReadLine {
 
     /// Follows each call that may have started or ended a read. Updates the read slots and the statistics.
     #[inline]
-    pub fn count_reads<S: Store>(&mut self, queue: &Queue<S>, before: ReadState, counters: &Counters) {
+    pub fn count_reads<S: Store>(&mut self, queue: &mut Queue<S>, before: ReadState, counters: &Counters) {
         let after = queue.read_state();
         self.running = self.running + u64::from(after.has_read_slot) - u64::from(before.has_read_slot);
         counters.count_reads(before.totals, after.totals);
-        counters.count_causes(before.causes, after.causes);
-        counters.missing.replace_part(before.missing, after.missing);
+        counters.count_causes(queue.cursor.cause_counts());
+        counters.missing.adjust(queue.cursor.publish_missing());
     }
 
     /// A queue is removed. Its read no longer counts, because the broker will not report its end.
     pub fn forget<S: Store>(&mut self, queue: &Queue<S>, counters: &Counters) {
         self.running -= u64::from(queue.cursor.is_reading_first_attempt());
         counters.queued_reads.subtract(queue.cursor.has_queued_read().into());
-        counters.missing.replace_part(queue.cursor.missing_messages(), 0);
+        counters.missing.subtract(queue.cursor.missing_messages());
         self.queues.remove(queue.id.slot());
     }
 
@@ -239,7 +239,7 @@ impl<S: Store> Group<S> {
         self.size_page(slot, credit);
 
         let Some(queue) = self.queues.at(slot) else { return };
-        let before = queue.read_state();
+        let before = queue.watch_reads();
         queue.read_on_turn(credit);
         self.read_line.count_reads(queue, before, self.index.counters());
         self.index.update(queue);

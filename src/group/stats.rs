@@ -162,11 +162,10 @@ impl Counter {
         self.0.store(self.0.load(Relaxed) - amount, Release);
     }
 
-    /// Replaces one queue's part of a sum. It saturates, because a panic in a store can skip an earlier update.
     #[inline]
-    pub fn replace_part(&self, before: u64, after: u64) {
-        if before != after {
-            self.0.store((self.0.load(Relaxed) + after).saturating_sub(before), Release);
+    pub fn adjust(&self, change: i64) {
+        if change != 0 {
+            self.0.store(self.0.load(Relaxed).wrapping_add_signed(change), Release);
         }
     }
 
@@ -227,12 +226,8 @@ impl Counters {
 
     /// Adds the reads that one queue has completed in a call. It must follow `count_reads`, for invariant 2.
     #[inline]
-    pub fn count_causes(&self, before: CauseCounts, after: CauseCounts) {
-        for (cause, counter) in self.read_causes.iter().enumerate() {
-            if after[cause] != before[cause] {
-                counter.add(after[cause].wrapping_sub(before[cause]).into());
-            }
-        }
+    pub fn count_causes(&self, counts: &CauseCounts) {
+        counts.for_each(|cause, reads| self.read_causes[cause].add(reads.into()));
     }
 
     pub fn read_causes(&self) -> ReadCauses {

@@ -3,6 +3,7 @@
 #ifndef QUEUECORE_TESTS_COMPAT_GROUP_ENGINE_HPP
 #define QUEUECORE_TESTS_COMPAT_GROUP_ENGINE_HPP
 
+#include "../harness/missing.hpp"
 #include "later_calls.hpp"
 #include "world.hpp"
 
@@ -16,7 +17,10 @@ class GroupEngine {
 
     bool has_timer() const { return true; }
     void tick() {
-        for (auto& [parent, group] : groups_) group.tick();
+        for (auto& [parent, group] : groups_) {
+            group.tick();
+            check_nothing_missing(group.c_ptr());
+        }
     }
     // Calls on_ready of each queue that can go on, and returns whether there was any.
     bool report_ready() {

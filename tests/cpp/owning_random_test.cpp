@@ -81,6 +81,7 @@ class Run {
         for (int i = 0; i < 2000; ++i) {
             step(queues_[dice_.below(queues_.size())]);
             if (dice_.one_in(50)) count_bodies();
+            CHECK_EQUAL(group_.missing_messages(), 0);
         }
         totals.evicted += static_cast<long>(group_.stats().evicted);
         // The other runs end with messages in each state, and with pages that outlive the group.

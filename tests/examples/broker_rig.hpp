@@ -13,6 +13,7 @@ struct Rig : Fixture {
     }
 
     void stop() {
+        if (owner_) wait_until([&] { return broker->missing_messages() == 0; }); // a sweep may not have reported its removals yet
         owner_.reset();
         subscriptions_.clear();
     }

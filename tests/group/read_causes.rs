@@ -68,6 +68,20 @@ impl Broker {
         broker
     }
 
+    /// An empty queue with a waiting consumer.
+    fn live(used_percent: u64, options: QueueOptions) -> Broker {
+        let mut broker = Broker::with_options(used_percent, &[], options);
+        broker.group.pull(broker.queue, 1, |_| {}).unwrap();
+        broker
+    }
+
+    /// Returns whether the message is cached.
+    fn publish(&mut self, bytes: u64) -> bool {
+        let sequence = self.table().sizes.len() as u64 + 1;
+        self.table().sizes.insert(sequence, bytes);
+        self.group.push(self.queue, message(sequence, bytes), false).unwrap()
+    }
+
     fn table(&mut self) -> &mut Table {
         self.group.store_mut(self.queue).unwrap()
     }
@@ -292,4 +306,95 @@ fn every_read_of_one_pull_counts_and_stays_counted() {
     broker.group.pull(broker.queue, 200, |_| {}).unwrap();
     broker.group.remove_queue(broker.queue).unwrap();
     assert_eq!(broker.counts(), [(FullPage, 2), (EndOfBacklog, 2)]);
+}
+
+/// A full broker cannot borrow the memory to cache such a message.
+const LARGE: u64 = 400 * KIB;
+
+#[test]
+fn reads_that_only_a_full_broker_needs_do_not_look_normal() {
+    let mut broker = Broker::live(94, QueueOptions::default());
+    for _ in 0..3 {
+        assert!(!broker.publish(LARGE));
+        assert_eq!(broker.read(), [NotCached]);
+        broker.group.pull(broker.queue, 1, |_| {}).unwrap();
+        let sequence = broker.table().sizes.len() as u64;
+        broker.group.ack(broker.queue, sequence).unwrap();
+    }
+}
+
+#[test]
+fn a_full_broker_is_not_blamed_for_messages_that_it_would_not_cache_anyway() {
+    let uncached = Options { bypass_cache: true, ..Options::default() };
+    for used_percent in [0, 94] {
+        for options in
+            [QueueOptions::default().with_cursor_options(uncached), QueueOptions::default().with_limit(KIB)]
+        {
+            let mut broker = Broker::live(used_percent, options);
+            assert!(!broker.publish(LARGE));
+            assert_eq!(broker.read(), [EndOfBacklog], "{used_percent} %, {options:?}");
+        }
+    }
+}
+
+#[test]
+fn a_full_broker_is_not_blamed_for_the_backlog_of_an_absent_or_slow_consumer() {
+    let mut absent = Broker::new(94, &[]);
+    assert!(!absent.publish(LARGE));
+    assert_eq!(absent.read(), [EndOfBacklog]);
+
+    for (used_percent, bytes) in [(0, 100 * KIB), (80, KIB)] {
+        let mut slow = Broker::live(used_percent, QueueOptions::default());
+        while slow.publish(bytes) {}
+        assert_eq!(slow.read(), [EndOfBacklog], "messages of {bytes} bytes");
+    }
+}
+
+#[test]
+fn a_backlog_that_began_at_a_full_broker_becomes_ordinary_if_it_grows() {
+    let after_shortage = || {
+        let mut broker = Broker::live(0, QueueOptions::default());
+        broker.memory.increase(3 * MIB).unwrap();
+        assert!(!broker.publish(LARGE));
+        broker.memory.decrease(3 * MIB).unwrap();
+        broker
+    };
+    let mut short = after_shortage();
+    short.publish(KIB);
+    assert_eq!(short.read(), [NotCached]);
+
+    let mut long = after_shortage();
+    (0..210).for_each(|_| _ = long.publish(KIB));
+    assert_eq!(long.read(), [FullPage, EndOfBacklog]);
+
+    let mut abandoned = after_shortage();
+    abandoned.group.consumers_left(abandoned.queue).unwrap();
+    (0..2000).for_each(|_| abandoned.group.tick());
+    abandoned.publish(KIB);
+    assert_eq!(abandoned.read(), [EndOfBacklog]);
+}
+
+#[test]
+fn a_message_that_is_not_cached_does_not_relabel_the_last_page_of_a_backlog() {
+    let mut broker = Broker::new(0, &[(210, KIB)]);
+    broker.read::<1>();
+    broker.start_read();
+    broker.memory.increase(3 * MIB).unwrap();
+    assert!(!broker.publish(LARGE));
+    assert_eq!(broker.read(), [EndOfBacklog, NotCached]);
+}
+
+#[test]
+fn an_earlier_shortage_is_not_blamed_for_an_evicted_cache() {
+    let mut broker = Broker::live(94, QueueOptions::default());
+    broker.publish(LARGE);
+    assert_eq!(broker.read(), [NotCached]);
+    broker.group.clear(broker.queue).unwrap();
+    broker.memory.decrease(2 * MIB).unwrap();
+    (0..10).for_each(|_| assert!(broker.publish(KIB)));
+    broker.group.consumers_left(broker.queue).unwrap();
+    broker.memory.increase(2 * MIB).unwrap();
+    broker.group.tick();
+    broker.memory.decrease(2 * MIB).unwrap();
+    assert_eq!(broker.read(), [EndOfBacklog]);
 }

@@ -2,6 +2,7 @@
 #ifndef QUEUECORE_TESTS_LOADS_BROKER_HPP
 #define QUEUECORE_TESTS_LOADS_BROKER_HPP
 
+#include "../harness/missing.hpp"
 #include "policy.hpp"
 #include "queue.hpp"
 
@@ -92,6 +93,11 @@ class BasicBroker {
         do {
             while (dispatch_ready()) {}
         } while (world.schedule.advance(end));
+        if constexpr (std::is_same_v<Group, queuecore::Group>) {
+            for (const Group& group : groups_) {
+                if (!world.disk.hides_errors) check_nothing_missing(group.c_ptr());
+            }
+        }
     }
 
     // Runs, and returns what some queues have done meanwhile.

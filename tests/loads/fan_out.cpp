@@ -141,6 +141,7 @@ void play_neighbours(Dice& dice) {
         rig.publish(busy, rate, body);
         rig.step();
         group.tick();
+        CHECK_EQUAL(group.missing_messages(), 0);
         while (const auto ready = group.next_ready()) serve(*ready.store);
         for (const auto& queue : healthy) {
             if (queue->received - queue->acknowledged < batch) continue;

@@ -1,5 +1,6 @@
 // groups VARIANT FIRST_SEED COUNT: runs each seeded broker with bare cursors and with groups, and prints a line for
 // judge_groups.py. The brokers run in rounds, which makes the throughput with unlimited memory easy to compute.
+#include "../harness/missing.hpp"
 #include "../harness/runs.hpp"
 #include "../harness/suites.hpp"
 #include "bare_cursors.hpp"
@@ -46,6 +47,7 @@ class Shard {
     void begin_round(Count round) {
         round_ = round;
         engine_.tick();
+        if constexpr (std::is_same_v<Engine, queuecore::Group>) check_nothing_missing(engine_.c_ptr());
         for (PlannedQueue& queue : queues_) {
             if (round == queue.plan.leaves) queue.detach();
             for (Count i = 0; i < queue.plan.new_messages; ++i) produce(queue);

@@ -20,6 +20,7 @@ struct Disk {
     Nanoseconds write_time = 0; // 0: a message is stored before its push
     bool commits_in_groups = false;
     bool returns_short_pages = false;
+    bool hides_errors = false; // every read returns an empty page, which loses its messages
     Nanoseconds flooded_until = 0;
 };
 
@@ -372,6 +373,7 @@ class BasicQueue : public queuecore::Store {
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                       qc_message* out) override {
         if (acknowledges_in_order) CHECK_AT_MOST(counts.acknowledged, row_from(first));
+        if (world_.disk.hides_errors) return 0;
         if (reads_fail_after > 0) return fail_after(reads_fail_after);
         if (first + max_messages > first_unreadable) return fail_after(world_.disk.read_time);
         // Such a store stops at the end of each block of 32 messages.

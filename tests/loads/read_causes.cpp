@@ -146,6 +146,20 @@ TEST_CASE("memory") {
     });
 }
 
+TEST_CASE("uncached_messages") {
+    check(ReadCause::not_cached, "report sent messages", [](Broker& broker, bool is_fixed) {
+        if (is_fixed) broker.set_reclaim_percent(50);
+        for (Queue* queue : broker.add_many(245, {64 * KiB})) {
+            queue->stall(4);
+            queue->push_committed(4);
+        }
+        broker.run(3 * second);
+        for (Queue* queue : drain(broker, 10, 16 * KiB, 0)) {
+            broker.world.schedule.every(50 * millisecond, [queue] { queue->push_committed(1); });
+        }
+    });
+}
+
 TEST_CASE("rereads") {
     check(ReadCause::reread, "raise the memory limit", [](Broker& broker, bool is_fixed) {
         broker.set_reclaim_percent(50);

@@ -59,7 +59,8 @@ class Witness {
         CHECK(cause != ReadCause::queue_limit);
         CHECK(cause != ReadCause::read_failure);
         const bool misses_early_stop = end == PageEnd::stopped_early && cause != ReadCause::store_stopped;
-        if (misses_early_stop || (cause == ReadCause::end_of_backlog && end != PageEnd::no_more_rows)) {
+        const bool claims_end = cause == ReadCause::end_of_backlog || cause == ReadCause::not_cached;
+        if (misses_early_stop || (claims_end && end != PageEnd::no_more_rows)) {
             // A queue is wrong until its next page shows why the store stopped, which an eviction can delay.
             totals_.misjudged += 1;
             totals_.misjudged_again += misjudged_queues_.insert(queue).second ? 0 : 1;

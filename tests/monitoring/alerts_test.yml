@@ -147,3 +147,17 @@ tests:
         exp_alerts:
           - exp_labels: {group: '1', queue: second, severity: warning}
             exp_annotations: {summary: Queue second of group 1 has had no acknowledgement for at least 10m 0s}
+
+  - name: one lost message raises an alert until it is dealt with, but expiries that are reported late do not
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_missing_messages{group="lossy"}', values: 0 1x8 0}
+      - {series: 'queuecore_group_missing_messages{group="expiring"}', values: 0 900 40 7 0 300 20 0x3}
+    alert_rule_test:
+      - alertname: QueuecoreMessagesMissing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {group: lossy, severity: warning}
+            exp_annotations: {summary: 'Store reads in group lossy have skipped committed messages (at least 1)'}
+      - alertname: QueuecoreMessagesMissing
+        eval_time: 10m

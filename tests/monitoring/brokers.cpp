@@ -89,6 +89,12 @@ TEST_CASE("wasteful_reads") {
 
 TEST_CASE("queues_that_stand_still") {
     simulate("store_down", [](Watched& broker) { broker.fail_reads(broker.add_backlogs("victim"), millisecond); });
+    simulate("failed_query_returns_empty_page", [](Watched& broker) {
+        broker.world.disk.hides_errors = true;
+        Queue* queue = broker.add_named("victim", 1, MiB, 0)[0];
+        queue->push_committed(100);
+        broker.at_onset([queue] { queue->consume(10, millisecond); });
+    });
     simulate("all_reads_hang", [](Watched& broker) { broker.fail_reads(broker.add_backlogs("victim"), hour); });
     simulate("hung_reads_block_the_line", [](Watched& broker) {
         broker.world.disk.read_time = tick;
@@ -197,6 +203,13 @@ TEST_CASE("short_backlogs") {
         broker.add_devices(1, 4, 1);
     });
     // Each read exhausts its backlog, but there would be no backlog if the message had been cached.
+    simulate("live_messages_at_full_broker", [](Watched& broker) {
+        broker.memory.increase(60 * MiB);
+        for (Queue* queue : broker.add_named("victim", 20, 500'000, 0)) {
+            queue->consume(10, millisecond);
+            broker.every(second / 2, [queue] { queue->push_committed(1); });
+        }
+    });
     simulate("one_read_per_live_message", [](Watched& broker) {
         for (Queue* queue : broker.add_named("victim", 2, 1'000, 1, 500)) {
             queue->consume(10, millisecond);

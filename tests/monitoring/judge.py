@@ -50,6 +50,7 @@ INCIDENTS: dict[str, list[str]] = {
     "pages_read_twice": ["ReadsWasted"],
     "store_down": ["ReadsFail", "QueueStandsStill"],
     "damaged_message": ["ReadsFail", "QueueStandsStill"],
+    "failed_query_returns_empty_page": ["MessagesMissing"],
     "all_reads_hang": ["QueueStandsStill"],
     "hung_reads_block_the_line": ["QueueStandsStill"],
     "one_read_hangs": ["QueueStandsStill"],
@@ -71,6 +72,7 @@ INCIDENTS: dict[str, list[str]] = {
     "short_pages_beside_offline_subscribers": ["ShortPages"],
     "short_pages_of_offline_subscribers": ["ShortPages"],
     "one_read_per_live_message": ["ShortPages"],
+    "live_messages_at_full_broker": ["ShortPages"],
     "hard_limit_with_nothing_in_flight": ["QueueWaitsForMemory", "ProducerWaitsLong"],
     "poller_always_finds_memory_short": ["QueueWaitsForMemory"],
     "writes_hang": ["MemoryStaysFull", "ProducerWaitsLong"],
@@ -103,6 +105,7 @@ MAIN_CAUSES = {
     "short_pages_beside_offline_subscribers": "queue_limit",
     "short_pages_of_offline_subscribers": "memory",
     "one_read_per_live_message": "end_of_backlog",
+    "live_messages_at_full_broker": "not_cached",
 }
 [CAUSE_QUERY] = re.findall(r"```promql\n(.*)\n```", (Path(__file__).parents[2] / "docs/troubleshooting.md").read_text())
 FIRED = 'count_over_time(ALERTS{alertstate="firing"%s}[1h])'

@@ -108,6 +108,7 @@ class Watched : public Broker {
             write_consumer_stalls(std::cout, {{name, watch_.longest_consumer_stall()}});
             write_catch_up_reads(std::cout, {{name, first_group().catch_up_stats()}});
             write_read_causes(std::cout, {{name, first_group().read_causes()}});
+            write_missing_messages(std::cout, {{name, first_group().missing_messages()}});
             write_trackers(std::cout, {{name, memory.stats()}, {name + "-writes", write_budget.stats()}});
         }
     }

@@ -37,6 +37,7 @@ TESTS_OF_FILE = {
     "weights.txt": WEIGHTED_LOADS,
     "reclaim.txt": RECLAIM_TESTS,
     "read_causes.txt": {"read_causes.rs": "timeout 600 cargo test --locked --quiet --test group read_causes::"},
+    "missing.txt": {"missing.rs": "timeout 600 cargo test --locked --quiet --test group missing"},
 }
 
 

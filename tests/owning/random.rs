@@ -275,6 +275,7 @@ impl Run {
 
     fn dispatch(&mut self) {
         self.group.tick();
+        assert_eq!(self.group.missing_messages(), 0);
         // With a read limit, `next_ready` can read at any queue.
         let queues = Vec::from_iter(self.queues.keys().copied());
         queues.iter().for_each(|queue| self.prepare_read(*queue));

@@ -2,6 +2,7 @@
 #ifndef QUEUECORE_TESTS_TRACE_DISPATCHER_HPP
 #define QUEUECORE_TESTS_TRACE_DISPATCHER_HPP
 
+#include "../harness/missing.hpp"
 #include "group_queue.hpp"
 
 #include <memory>
@@ -105,6 +106,7 @@ class Dispatcher {
     }
 
     void show_stats() {
+        check_nothing_missing(group_);
         qc_group_stats stats{};
         stats.struct_size = sizeof stats;
         CHECK_EQUAL(qc_group_get_stats(group_, &stats), QC_OK);

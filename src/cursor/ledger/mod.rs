@@ -48,20 +48,19 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    /// Returns a ledger that expects no message up to this sequence number.
-    pub fn starting_after(sequence: u64) -> Ledger {
-        Ledger {
-            batch_last: sequence,
-            first_gap: END,
-            in_batch: 0,
-            after_batch: 0,
-            skipped: Skipped::default(),
-        }
+    pub fn new() -> Ledger {
+        Ledger { batch_last: 0, first_gap: END, in_batch: 0, after_batch: 0, skipped: Skipped::default() }
     }
 
-    #[inline]
+    /// The number of missing messages as of the last `publish`.
     pub fn missing(&self) -> u64 {
-        self.skipped.count()
+        self.skipped.published()
+    }
+
+    /// Returns how much the number of missing messages has changed since the last call.
+    #[inline]
+    pub fn publish(&mut self) -> i64 {
+        if self.skipped.is_empty() { 0 } else { self.skipped.publish() }
     }
 
     pub fn batch_last(&self) -> u64 {
@@ -103,6 +102,13 @@ impl Ledger {
             let count = if sequence <= self.batch_last { &mut self.in_batch } else { &mut self.after_batch };
             *count = count.saturating_sub(1);
         }
+    }
+
+    /// The queue was purged. The uncommitted messages that remain in its backlog become a batch of unknown size.
+    pub fn note_purged(&mut self, backlog: &Backlog) {
+        self.extend_batch(backlog);
+        (self.first_gap, self.in_batch) = (END, 0);
+        self.skipped.clear();
     }
 
     /// A read has taken the `passed` sequence numbers out of the backlog, and has cached the `loaded` messages.

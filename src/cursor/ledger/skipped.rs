@@ -6,6 +6,7 @@
 
 use crate::memory::{Empty, Heap, OnDemand, reserve};
 use allocator_api2::vec::Vec;
+use std::mem::replace;
 use std::ops::Range;
 
 /// With this many spans, a queue that has missing messages uses about 500 bytes for them.
@@ -38,45 +39,57 @@ impl Span {
 pub(super) struct Skipped(OnDemand<Spans>);
 
 impl Skipped {
+    /// Whether there is neither a span nor a change to publish.
     #[inline]
     pub fn is_empty(&self) -> bool {
         !self.0.is_allocated()
     }
 
-    #[inline]
-    pub fn count(&self) -> u64 {
-        self.0.if_allocated().map_or(0, Spans::count)
+    /// The count as of the last `publish`.
+    pub fn published(&self) -> u64 {
+        self.0.published
+    }
+
+    /// Returns how much the count has changed since the last call, and frees the list if it is empty.
+    #[cold]
+    #[inline(never)]
+    pub fn publish(&mut self) -> i64 {
+        let Some(spans) = self.0.get_mut() else { return 0 };
+        let count = spans.list.iter().map(|span| span.count).sum();
+        let before = replace(&mut spans.published, count);
+        self.0.take_if_empty();
+        count as i64 - before as i64
     }
 
     /// Records a span, unless that requires memory and there is none.
     pub fn add(&mut self, span: Span, heap: &Heap) {
         if let Ok(spans) = self.0.get_or_allocate(heap)
-            && (!spans.is_empty() || reserve(&mut spans.0, MAX_SPANS + 1).is_ok())
+            && (!spans.is_empty() || reserve(&mut spans.list, MAX_SPANS + 1).is_ok())
         {
             spans.insert(span);
         }
-        self.0.take_if_empty();
     }
 
     /// Lowers the count if this could be a skipped message, and returns whether it certainly was. It never allocates.
     #[inline]
     pub fn remove(&mut self, sequence: u64) -> bool {
-        let Some(spans) = self.0.get_mut() else { return false };
-        let is_certain = spans.remove(sequence);
-        self.0.take_if_empty();
-        is_certain
+        self.0.get_mut().is_some_and(|spans| spans.remove(sequence))
     }
 
     /// Removes and returns the last span, if it ends at or after this sequence number.
     pub fn take_last_if_reaching(&mut self, sequence: u64) -> Option<Span> {
-        let spans = &mut self.0.get_mut()?.0;
-        let span = if spans.last()?.last >= sequence { spans.pop() } else { None };
-        self.0.take_if_empty();
-        span
+        let spans = &mut self.0.get_mut()?.list;
+        if spans.last()?.last >= sequence { spans.pop() } else { None }
+    }
+
+    pub fn clear(&mut self) {
+        if let Some(spans) = self.0.get_mut() {
+            spans.list.clear();
+        }
     }
 
     pub fn check_invariants(&self) {
-        let spans = &self.0.0;
+        let spans = &self.0.list;
         assert!(spans.len() <= MAX_SPANS, "the list of skipped messages is bounded");
         assert!(spans.is_sorted_by(|one, next| one.last < next.first), "its spans do not overlap");
         assert!(
@@ -86,33 +99,31 @@ impl Skipped {
     }
 }
 
-/// In order, without overlaps, and with room for one more than [`MAX_SPANS`].
-struct Spans(Vec<Span, Heap>);
+struct Spans {
+    /// In order, without overlaps, and with room for one more than [`MAX_SPANS`].
+    list: Vec<Span, Heap>,
+    /// This queue's part of its group's gauge.
+    published: u64,
+}
 
 impl Empty for Spans {
-    const EMPTY: &Spans = &Spans(Vec::new_in(Heap::DEFAULT));
+    const EMPTY: &Spans = &Spans { list: Vec::new_in(Heap::DEFAULT), published: 0 };
 
     fn empty_in(heap: &Heap) -> Spans {
-        Spans(Vec::new_in(heap.clone()))
+        Spans { list: Vec::new_in(heap.clone()), published: 0 }
     }
 
     fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.list.is_empty()
     }
 }
 
 impl Spans {
-    #[cold]
-    #[inline(never)]
-    fn count(&self) -> u64 {
-        self.0.iter().map(|span| span.count).sum()
-    }
-
     fn insert(&mut self, span: Span) {
         if span.count == 0 {
             return;
         }
-        let spans = &mut self.0;
+        let spans = &mut self.list;
         let start = spans.partition_point(|other| other.last < span.first);
         let end = spans.partition_point(|other| other.first <= span.last);
         let merged = spans.drain(start..end).fold(span, Span::merge);
@@ -128,10 +139,11 @@ impl Spans {
 
     #[inline(never)]
     fn remove(&mut self, sequence: u64) -> bool {
-        let Some(index) = self.0.iter().position(|span| (span.first..=span.last).contains(&sequence)) else {
+        let Some(index) = self.list.iter().position(|span| (span.first..=span.last).contains(&sequence))
+        else {
             return false;
         };
-        let span = self.0.remove(index);
+        let span = self.list.remove(index);
         let is_certain = span.count == span.sequences();
         if is_certain {
             // Splitting the span keeps a repeated removal from counting twice.

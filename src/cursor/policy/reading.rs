@@ -11,7 +11,7 @@
 //!
 //! | Bound | Applies | Cause | Where |
 //! |---|---|---|---|
-//! | The next message that is in memory or uncommitted | Always. A queue that releases bodies may read up to a page past those in memory | `EndOfBacklog` or `Reread` | `Cursor::next_range` |
+//! | The next message that is in memory or uncommitted | Always. A queue that releases bodies may read up to a page past those in memory | `EndOfBacklog`, `NotCached` or `Reread` | `Cursor::next_range` |
 //! | A quarter of what a failed read requested, multiplied by 4 after each success | Until that reaches a whole page, or with a read limit, until [`ends_outage`] | `ReadFailure` | [`next_max_retry_messages`] |
 //! | The pull's credit | With `lazy_dispatch` | `FullPage` | [`plan_page`] |
 //! | The pull's credit | From 90 % while the message size is unknown, as after a restart | `Memory` | [`plan_page`] |

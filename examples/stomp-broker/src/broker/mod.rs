@@ -127,6 +127,11 @@ impl Broker {
     }
 
     #[cfg(test)]
+    pub fn missing_messages(&self) -> u64 {
+        self.queues.group.missing_messages()
+    }
+
+    #[cfg(test)]
     pub fn any_queue_id(&mut self) -> Result<queuecore::owning::QueueId> {
         self.queues.find_or_add("/queue/any")
     }

@@ -45,6 +45,7 @@ fn run_in(data: &TempDir, arguments: &str, test: impl AsyncFnOnce(&Arc<Server>) 
             result = timeout(DEADLINE, test(&server)) => result?,
         }
     });
+    assert_eq!(server.broker().missing_messages(), 0);
     drop((runtime, server));
     while commits.blocking_recv().is_some() {} // until the writer has closed the store
     result

@@ -91,7 +91,13 @@ fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
         let end = Position { previous: 1 << 40, not_cached: 0 };
         reader.begin_read(&Heap::default()).unwrap();
         let one = Bound::full_page(1);
-        let bounds = ReadBounds { last_sequence: 1 << 40, is_reread: false, messages: one, bytes: one };
+        let bounds = ReadBounds {
+            last_sequence: 1 << 40,
+            is_reread: false,
+            end_of_range: crate::cursor::ReadCause::EndOfBacklog,
+            messages: one,
+            bytes: one,
+        };
         reader.keep(Read::new(
             Fetch { first: 1, last: 1 << 40, max_bytes: 1 },
             bounds,
