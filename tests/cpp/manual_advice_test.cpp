@@ -2,6 +2,7 @@
 #include "manual_advice/deadlocks.hpp"
 #include "manual_advice/deduplication.hpp"
 #include "manual_advice/delivery.hpp"
+#include "manual_advice/store.hpp"
 #include "manual_advice/writes.hpp"
 
 using namespace manual_advice;
@@ -92,6 +93,7 @@ void a_stuck_consumer_does_not_block_other_keys() {
 } // namespace
 
 int main() {
+    store_test::only_a_correct_store_passes();
     a_confirmed_duplicate_is_not_lost_with_its_original();
     backpressure_does_not_let_retries_through();
     dropped_messages_do_not_leak_their_ids();

@@ -1,0 +1,97 @@
+// The guide's test of a store, and the mistakes that it has to find.
+#ifndef QUEUECORE_TESTS_CPP_MANUAL_ADVICE_STORE_HPP
+#define QUEUECORE_TESTS_CPP_MANUAL_ADVICE_STORE_HPP
+
+#include "../../../examples/store/message.hpp"
+#include "../../check.h"
+#include <queuecore/owning.hpp>
+
+#include <algorithm>
+
+namespace store_test {
+
+using example::Body;
+using example::Message;
+
+enum class Mistake { none, no_order_by, excludes_first, excludes_last, ignores_queue, refuses_large_row, omits_overhead };
+
+struct Database {
+    struct Row {
+        int queue;
+        std::uint64_t sequence;
+        Body body;
+    };
+
+    void insert(int queue, std::uint64_t sequence, const Body& body) { rows.push_back({queue, sequence, body}); }
+
+    void select(int queue, queuecore::owning::Page<Body>& page) {
+        const auto by_sequence = [](const Row& a, const Row& b) { return a.sequence < b.sequence; };
+        if (mistake != Mistake::no_order_by) std::sort(rows.begin(), rows.end(), by_sequence);
+        const std::uint64_t first = page.first() + (mistake == Mistake::excludes_first ? 1 : 0);
+        const std::uint64_t last = page.last() - (mistake == Mistake::excludes_last ? 1 : 0);
+        for (const Row& row : rows) {
+            if ((row.queue != queue && mistake != Mistake::ignores_queue) || row.sequence < first || row.sequence > last) continue;
+            const std::uint64_t bytes = mistake == Mistake::omits_overhead ? row.body->text.size() : size_of(row.body);
+            if (mistake == Mistake::refuses_large_row && bytes > page.max_bytes()) break;
+            if (!page.add(row.sequence, bytes, row.body)) break;
+        }
+    }
+
+    Mistake mistake;
+    std::vector<Row> rows{};
+};
+
+// [store]
+struct TestQueue {
+    void read(queuecore::owning::Page<Body>& page) { database.select(1, page); } // your query, for queue 1
+    Database& database;
+};
+
+inline bool reads_every_row(Database& empty_database, std::uint64_t page_bytes) {
+    for (std::uint64_t sequence = 120; sequence > 0; --sequence) { // descending, to reveal a missing ORDER BY
+        const Body body = std::make_shared<Message>(Message{"", std::string(sequence, 'x')});
+        empty_database.insert(sequence % 3 == 0 ? 1 : 2, sequence, body); // queue 1 gets every third message
+    }
+    queuecore::owning::Group<Body, TestQueue> group{queuecore::Usage(1 << 30)};
+    qc_queue_options options{};
+    options.page_bytes = page_bytes;
+    const qc_queue_id queue = group.add_queue(std::make_shared<TestQueue>(TestQueue{empty_database}), options);
+    group.open(queue, 3, 120);
+    std::uint64_t expected = 0;
+    bool is_correct = true;
+    const auto check = [&](const queuecore::owning::Delivery<Body>& message) {
+        expected += 3;
+        is_correct &= message.sequence == expected && message.body->text == std::string(expected, 'x');
+        is_correct &= message.size_bytes == size_of(message.body); // the size that you pass to push
+        is_correct &= message.size_bytes >= expected + QC_MESSAGE_OVERHEAD_BYTES;
+    };
+    while (group.pull(queue, 100, check) > 0) {} // throws if a page is out of order
+    return is_correct && expected == 120;
+}
+// [store]
+
+inline bool passes(Mistake mistake) {
+    for (const std::uint64_t page_bytes : {1, 1'000, 1'000'000}) {
+        Database database{mistake};
+        try {
+            if (!reads_every_row(database, page_bytes)) return false;
+        } catch (const queuecore::Error&) {
+            return false;
+        }
+    }
+    return true;
+}
+
+inline void only_a_correct_store_passes() {
+    CHECK(passes(Mistake::none));
+    CHECK(!passes(Mistake::no_order_by));
+    CHECK(!passes(Mistake::excludes_first));
+    CHECK(!passes(Mistake::excludes_last));
+    CHECK(!passes(Mistake::ignores_queue));
+    CHECK(!passes(Mistake::refuses_large_row));
+    CHECK(!passes(Mistake::omits_overhead));
+}
+
+} // namespace store_test
+
+#endif
