@@ -78,8 +78,8 @@ pub unsafe extern "C" fn qc_group_waits_for_memory(
 /// that call. Purging or removing a queue resets that queue's part.
 ///
 /// The number is a lower bound. It does not cover the range given to qc_group_open(). If a backlog's sequence numbers
-/// have gaps, a skip may count only after the messages that were behind it have been read, and removing a nearby
-/// message that is already gone can cancel it.
+/// have gaps, a skip may count only after the messages that were behind it have been read, and removing an acknowledged
+/// message of that backlog can cancel it.
 ///
 /// count must not be NULL.
 ///

@@ -13,7 +13,7 @@ namespace store_test {
 using example::Body;
 using example::Message;
 
-enum class Mistake { none, no_order_by, excludes_first, excludes_last, ignores_queue, refuses_large_row, omits_overhead };
+enum class Mistake { none, no_order_by, excludes_first, excludes_last, ignores_queue, refuses_large_row, omits_overhead, assumes_no_gaps };
 
 struct Database {
     struct Row {
@@ -31,6 +31,7 @@ struct Database {
         const std::uint64_t last = page.last() - (mistake == Mistake::excludes_last ? 1 : 0);
         for (const Row& row : rows) {
             if ((row.queue != queue && mistake != Mistake::ignores_queue) || row.sequence < first || row.sequence > last) continue;
+            if (mistake == Mistake::assumes_no_gaps && row.sequence >= first + page.max_messages()) break;
             const std::uint64_t bytes = mistake == Mistake::omits_overhead ? row.body->text.size() : size_of(row.body);
             if (mistake == Mistake::refuses_large_row && bytes > page.max_bytes()) break;
             if (!page.add(row.sequence, bytes, row.body)) break;
@@ -48,7 +49,7 @@ struct TestQueue {
 };
 
 inline bool reads_every_row(Database& empty_database, std::uint64_t page_bytes) {
-    for (std::uint64_t sequence = 120; sequence > 0; --sequence) { // descending, to reveal a missing ORDER BY
+    for (std::uint64_t sequence = 12'000; sequence > 0; sequence -= 100) { // descending, to reveal a missing ORDER BY
         const Body body = std::make_shared<Message>(Message{"", std::string(sequence, 'x')});
         empty_database.insert(sequence % 3 == 0 ? 1 : 2, sequence, body); // queue 1 gets every third message
     }
@@ -56,22 +57,22 @@ inline bool reads_every_row(Database& empty_database, std::uint64_t page_bytes) 
     qc_queue_options options{};
     options.page_bytes = page_bytes;
     const qc_queue_id queue = group.add_queue(std::make_shared<TestQueue>(TestQueue{empty_database}), options);
-    group.open(queue, 3, 120);
+    group.open(queue, 300, 12'000);
     std::uint64_t expected = 0;
     bool is_correct = true;
     const auto check = [&](const queuecore::owning::Delivery<Body>& message) {
-        expected += 3;
+        expected += 300;
         is_correct &= message.sequence == expected && message.body->text == std::string(expected, 'x');
         is_correct &= message.size_bytes == size_of(message.body); // the size that you pass to push
         is_correct &= message.size_bytes >= expected + QC_MESSAGE_OVERHEAD_BYTES;
     };
     while (group.pull(queue, 100, check) > 0) {} // throws if a page is out of order
-    return is_correct && expected == 120;
+    return is_correct && expected == 12'000;
 }
 // [store]
 
 inline bool passes(Mistake mistake) {
-    for (const std::uint64_t page_bytes : {1, 1'000, 1'000'000}) {
+    for (const std::uint64_t page_bytes : {1, 10'000, 1'000'000}) {
         Database database{mistake};
         try {
             if (!reads_every_row(database, page_bytes)) return false;
@@ -90,6 +91,7 @@ inline void only_a_correct_store_passes() {
     CHECK(!passes(Mistake::ignores_queue));
     CHECK(!passes(Mistake::refuses_large_row));
     CHECK(!passes(Mistake::omits_overhead));
+    CHECK(!passes(Mistake::assumes_no_gaps));
 }
 
 } // namespace store_test
