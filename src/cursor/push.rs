@@ -56,11 +56,21 @@ impl<S: Store> Cursor<S> {
         self.uncommitted.finish(sequence)?;
         self.cache.note_commit(sequence);
         if self.uncommitted.may_be_beyond_thresholds(sequence) && !self.keeps_committed(sequence) {
-            let freed = self.evict_one(sequence);
-            self.move_evicted_to_backlog();
-            self.account.release(freed);
+            self.evict_at_commit(sequence);
         }
         Ok(())
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn evict_at_commit(&mut self, sequence: u64) {
+        let freed = self.evict_one(sequence);
+        let lacked_memory = self.fill != Fill::Full && self.lacks_only_parent_memory(0, freed);
+        self.move_evicted_to_backlog();
+        if freed > 0 {
+            self.backlog.lacked_memory_to_cache = lacked_memory;
+        }
+        self.account.release(freed);
     }
 
     #[inline(always)]
@@ -83,7 +93,7 @@ impl<S: Store> Cursor<S> {
     #[inline(never)]
     fn add_to_backlog(&mut self, sequence: u64, due_bytes: u64, space: Space, fill: Fill) -> Result<()> {
         if space != Space::QueueIsNotCaching {
-            self.backlog.lacked_memory_to_cache = self.keeps_up_within_own_limit(due_bytes);
+            self.backlog.lacked_memory_to_cache = self.lacks_only_parent_memory(due_bytes, 0);
         } else if self.backlog.lacked_memory_to_cache {
             // A message that only has to follow the backlog shares its reason.
             self.backlog.lacked_memory_to_cache = self.consumers.are_pulling_or_between_polls()
@@ -95,15 +105,25 @@ impl<S: Store> Cursor<S> {
         Ok(self.ledger.note_pushed())
     }
 
-    /// Whether the queue has consumers that are less than a page behind, and its own limit has room for these bytes.
+    /// Whether only a full parent can have kept a message out of the cache: the queue has consumers that keep up, no
+    /// ordinary backlog that still waits for its read, and room for `due_bytes` within its own limit.
+    ///
+    /// Consumers keep up if the cache has less than a page, and at most a quarter of each parent's limit, because less
+    /// than a page can fill a small one. `evicted_bytes` have left the cache, but are not released yet.
     #[cold]
     #[inline(never)]
-    fn keeps_up_within_own_limit(&self, bytes: u64) -> bool {
+    fn lacks_only_parent_memory(&self, due_bytes: u64, evicted_bytes: u64) -> bool {
         let own = self.account.usage();
+        let cached_bytes = self.evictable_bytes().saturating_sub(evicted_bytes);
+        let has_caught_up = self.backlog.range_count() == 0
+            || self.backlog.has_read_all_committed()
+            || self.reader.is_reading();
         self.consumers.are_pulling_or_between_polls()
-            && self.evictable_bytes() < self.full_page_bytes
+            && (has_caught_up || self.backlog.lacked_memory_to_cache)
+            && cached_bytes < self.full_page_bytes
             && self.cache.cached_count() < self.options.page_messages + self.uncommitted.count()
-            && (own.limit() == 0 || own.used() + bytes <= own.limit())
+            && self.account.parents().all(|(parent, _)| cached_bytes <= parent.limit() / 4)
+            && (own.limit() == 0 || own.used() + due_bytes <= own.limit())
     }
 
     /// Returns whether the trackers count the message now.

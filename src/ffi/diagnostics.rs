@@ -78,8 +78,8 @@ pub unsafe extern "C" fn qc_group_waits_for_memory(
 /// that call. Purging or removing a queue resets that queue's part.
 ///
 /// The number is a lower bound. It does not cover the range given to qc_group_open(). If a backlog's sequence numbers
-/// have gaps, a skip may count only after the messages that were behind it have been read, and removing an acknowledged
-/// message of that backlog can cancel it.
+/// have gaps, a skip may count only once the rest of that backlog has been read. With such gaps or with many losses,
+/// removing an acknowledged message can cancel one loss.
 ///
 /// count must not be NULL.
 ///

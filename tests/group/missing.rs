@@ -203,3 +203,23 @@ fn the_alarm_outlasts_idleness_but_not_its_queue() {
         assert_eq!(monitor.missing_messages(), 0);
     }
 }
+
+#[test]
+fn one_removal_does_not_hide_many_losses_until_the_end_of_a_long_backlog() {
+    let lost = Vec::from_iter(1..=50);
+    let mut broker = Broker::new(1..=1000, &lost);
+    broker.missing_after_removing(&[999]);
+    assert_eq!(broker.missing_after_consuming(1), 49);
+    assert_eq!(broker.missing_after_removing(&lost), 0);
+    assert_eq!(broker.missing_after_draining(), 0);
+}
+
+#[test]
+fn an_eviction_does_not_silence_the_alarm_for_earlier_losses() {
+    let lost = Vec::from_iter((10..=200).step_by(10).chain((202..=300).step_by(2)));
+    let mut broker = Broker::new(1..=1000, &lost);
+    let missing = broker.missing_after_consuming(221);
+    broker.evict_all();
+    assert_eq!(broker.missing_after_consuming(1), missing + 1);
+    assert_eq!(broker.missing_after_draining(), 70);
+}

@@ -343,8 +343,9 @@ fn a_full_broker_is_not_blamed_for_the_backlog_of_an_absent_or_slow_consumer() {
     assert!(!absent.publish(LARGE));
     assert_eq!(absent.read(), [EndOfBacklog]);
 
-    for (used_percent, bytes) in [(0, 100 * KIB), (80, KIB)] {
-        let mut slow = Broker::live(used_percent, QueueOptions::default());
+    for (page_bytes, bytes) in [(100 * KIB, 10 * KIB), (MIB, KIB)] {
+        let options = Options { page_bytes, ..Options::default() };
+        let mut slow = Broker::live(80, QueueOptions::default().with_cursor_options(options));
         while slow.publish(bytes) {}
         assert_eq!(slow.read(), [EndOfBacklog], "messages of {bytes} bytes");
     }
@@ -396,5 +397,46 @@ fn an_earlier_shortage_is_not_blamed_for_an_evicted_cache() {
     broker.memory.increase(2 * MIB).unwrap();
     broker.group.tick();
     broker.memory.decrease(2 * MIB).unwrap();
+    assert_eq!(broker.read(), [EndOfBacklog]);
+}
+
+#[test]
+fn a_reserved_message_that_is_dropped_at_its_commit_blames_the_tracker_that_is_full() {
+    for (own_limit, cause) in [(0, NotCached), (MIB, EndOfBacklog)] {
+        let mut broker = Broker::live(0, QueueOptions::default().with_limit(own_limit));
+        assert!(broker.publish(200 * KIB));
+        broker.group.pull(broker.queue, 1, |_| {}).unwrap();
+        broker.memory.increase(3 * MIB - 1001 * KIB).unwrap();
+        let usage = broker.group.usage(broker.queue).unwrap().clone();
+        let mut reservation = Some(usage.try_acquire(800 * KIB).unwrap());
+        assert_eq!(
+            broker.group.push_reserved(broker.queue, message(2, 800 * KIB), &mut reservation, true),
+            Ok(true)
+        );
+        broker.table().sizes.insert(2, 800 * KIB);
+        broker.group.committed(broker.queue, 2).unwrap();
+        broker.memory.decrease(MIB).unwrap();
+        broker.group.ack(broker.queue, 1).unwrap();
+        assert_eq!(broker.read(), [cause]);
+    }
+}
+
+#[test]
+fn a_consumer_whose_own_cache_fills_a_small_limit_is_not_keeping_up() {
+    let mut broker = Broker::live(0, QueueOptions::default());
+    broker.memory.set_limit(MIB / 2).unwrap();
+    while broker.publish(8 * KIB) {}
+    assert_eq!(broker.read(), [EndOfBacklog]);
+}
+
+#[test]
+fn a_new_consumer_does_not_relabel_the_backlog_that_was_waiting_for_it() {
+    let mut broker = Broker::new(94, &[]);
+    broker.table().sizes.insert(1, KIB);
+    assert_eq!(broker.group.push(broker.queue, message(1, KIB), true), Ok(false));
+    broker.group.pull(broker.queue, 1, |_| {}).unwrap();
+    assert!(!broker.publish(LARGE));
+    broker.memory.decrease(2 * MIB).unwrap();
+    broker.group.committed(broker.queue, 1).unwrap();
     assert_eq!(broker.read(), [EndOfBacklog]);
 }

@@ -14,7 +14,8 @@
 //! ```
 //!
 //! If the batch has a message for every sequence number, each gap in a page is a skip, and counts at once. Otherwise,
-//! the end of the batch shows how many messages were skipped, but only roughly where.
+//! the end of the batch shows how many messages were skipped, but only roughly where. Until then, the gauge counts
+//! only those for which the batch has too few unread sequence numbers left.
 //!
 //! # Why a correct broker ends at 0
 //! Its reads do skip messages, because it deletes an expired row before it reports the removal. Call a message
@@ -41,7 +42,7 @@ pub(super) struct Ledger {
     batch_last: u64,
     /// The lowest sequence number that reads have passed and that `in_batch` may still include, or [`END`].
     first_gap: u64,
-    // These two can overflow, which leaves them lower bounds.
+    // These two can wrap around, which leaves them lower bounds.
     in_batch: u32,
     after_batch: u32,
     skipped: Skipped,
@@ -59,8 +60,16 @@ impl Ledger {
 
     /// Returns how much the number of missing messages has changed since the last call.
     #[inline]
-    pub fn publish(&mut self) -> i64 {
-        if self.skipped.is_empty() { 0 } else { self.skipped.publish() }
+    pub fn publish(&mut self, backlog: &Backlog) -> i64 {
+        if self.skipped.is_empty() {
+            return 0;
+        }
+        self.skipped.publish(u64::from(self.in_batch).saturating_sub(self.unread_in_batch(backlog)))
+    }
+
+    /// Returns how many of the batch's sequence numbers the reads have yet to pass.
+    fn unread_in_batch(&self, backlog: &Backlog) -> u64 {
+        (self.batch_last + 1).saturating_sub(backlog.first_sequence())
     }
 
     pub fn batch_last(&self) -> u64 {
@@ -153,7 +162,7 @@ impl Ledger {
         if self.in_batch == 0 {
             return;
         }
-        let unread = (self.batch_last + 1).saturating_sub(backlog.first_sequence());
+        let unread = self.unread_in_batch(backlog);
         let absent = passed.end - passed.start - loaded.len() as u64;
         if earlier_gap >= passed.start && u64::from(self.in_batch) >= absent + unread {
             // The batch has so many messages left that every absent number must be one.
@@ -170,6 +179,9 @@ impl Ledger {
         };
         if unread > 0 {
             self.first_gap = first;
+            if u64::from(self.in_batch) > unread {
+                self.skipped.allocate(heap);
+            }
         } else {
             let end = gaps(&passed, loaded).next_back().map_or(passed.start, |gap| gap.end);
             self.skipped.add(Span { first, last: end - 1, count: take(&mut self.in_batch).into() }, heap);

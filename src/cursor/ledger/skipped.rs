@@ -39,7 +39,7 @@ impl Span {
 pub(super) struct Skipped(OnDemand<Spans>);
 
 impl Skipped {
-    /// Whether there is neither a span nor a change to publish.
+    /// Whether there is neither a span nor a count to publish.
     #[inline]
     pub fn is_empty(&self) -> bool {
         !self.0.is_allocated()
@@ -50,21 +50,27 @@ impl Skipped {
         self.0.published
     }
 
-    /// Returns how much the count has changed since the last call, and frees the list if it is empty.
+    /// Returns how much the count has changed since the last call, and frees the list if the count is 0. The count
+    /// includes `unlocated` messages that have no span yet, provided that `allocate` has succeeded.
     #[cold]
     #[inline(never)]
-    pub fn publish(&mut self) -> i64 {
+    pub fn publish(&mut self, unlocated: u64) -> i64 {
         let Some(spans) = self.0.get_mut() else { return 0 };
-        let count = spans.list.iter().map(|span| span.count).sum();
+        let count = spans.list.iter().map(|span| span.count).sum::<u64>() + unlocated;
         let before = replace(&mut spans.published, count);
         self.0.take_if_empty();
         count as i64 - before as i64
     }
 
+    /// Lets `publish` report skipped messages that have no span yet, unless there is no memory.
+    pub fn allocate(&mut self, heap: &Heap) {
+        _ = self.0.get_or_allocate(heap);
+    }
+
     /// Records a span, unless that requires memory and there is none.
     pub fn add(&mut self, span: Span, heap: &Heap) {
         if let Ok(spans) = self.0.get_or_allocate(heap)
-            && (!spans.is_empty() || reserve(&mut spans.list, MAX_SPANS + 1).is_ok())
+            && (!spans.list.is_empty() || reserve(&mut spans.list, MAX_SPANS + 1).is_ok())
         {
             spans.insert(span);
         }
@@ -114,7 +120,7 @@ impl Empty for Spans {
     }
 
     fn is_empty(&self) -> bool {
-        self.list.is_empty()
+        self.list.is_empty() && self.published == 0
     }
 }
 
