@@ -19,7 +19,7 @@ foreach(source IN LISTS c_tests cpp_tests)
   get_filename_component(name ${source} NAME)
   string(REPLACE "." "_" target ${name})
   add_executable(${target} ${source})
-  target_link_libraries(${target} PRIVATE queuecore::queuecore Threads::Threads)
+  target_link_libraries(${target} PRIVATE queuecore::queuecore Threads::Threads ${CMAKE_DL_LIBS})
   # bde/ imitates the few headers of BDE that BlazingMQ's map needs.
   target_include_directories(${target} PRIVATE blazingmq/bde ../bindings/blazingmq)
   # All C++ programs share the first one's precompiled headers, except one that has to configure libstdc++ itself.

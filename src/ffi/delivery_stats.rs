@@ -3,7 +3,7 @@
 use super::arguments::{Growing, GrowingOutput, end_of};
 use super::common::qc_status;
 use super::cursor::{qc_cursor, qc_store};
-use super::group::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id};
+use super::group::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id, read_group};
 use super::object::{call, read_alone};
 use crate::cursor::{Cursor, DeliveryStats};
 use crate::group::Group;
@@ -65,7 +65,7 @@ pub unsafe extern "C" fn qc_group_get_queue_delivery_stats(
         Ok(out.write(&group.queue_stats(queue_id(queue)?)?.deliveries.into()))
     };
     // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
-    unsafe { read_alone("group", group, get) }
+    unsafe { read_group(group, get) }
 }
 
 /// Returns the totals of a cursor. Unlike with qc_cursor_get_stats(), only the thread that uses the cursor may call it.

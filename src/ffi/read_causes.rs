@@ -5,8 +5,8 @@
 
 use super::arguments::Output;
 use super::common::qc_status;
-use super::group::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id};
-use super::object::{call, read_alone};
+use super::group::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id, read_group};
+use super::object::call;
 use crate::error::Error;
 use crate::group::{Group, ReadCause};
 use std::ffi::{c_char, c_int};
@@ -111,5 +111,5 @@ pub unsafe extern "C" fn qc_group_get_last_read_cause(
         Ok(cause.write(group.last_read_cause(queue_id(queue)?)?.map_or(QC_READ_CAUSE_NONE, number_of)))
     };
     // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
-    unsafe { read_alone("group", group, get) }
+    unsafe { read_group(group, get) }
 }

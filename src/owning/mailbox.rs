@@ -9,7 +9,7 @@
 use crate::error::{Error, Result};
 use crate::group::Inbox;
 use crate::memory::{Heap, Shared};
-use crate::sync::{AtomicBool, Mutex, Ordering::Relaxed, lock};
+use crate::sync::{AtomicBool, Mutex, MutexGuard, Ordering::Relaxed, lock};
 use std::collections::VecDeque;
 use std::mem::take;
 
@@ -49,6 +49,17 @@ impl<T> Mailbox<T> {
     pub fn post(&self, result: T) {
         let mut state = lock(&self.state);
         state.expected -= 1;
+        self.push(state, result);
+    }
+
+    /// Posts a result without `expect_result`, and so ends the process if it cannot allocate room. A mailbox uses either
+    /// this or `post`.
+    #[cfg(all(feature = "capi", any(test, not(loom))))]
+    pub fn post_unreserved(&self, result: T) {
+        self.push(lock(&self.state), result);
+    }
+
+    fn push(&self, mut state: MutexGuard<'_, State<T>>, result: T) {
         if state.is_closed {
             return drop(state);
         }

@@ -204,18 +204,14 @@ impl<B, E> Page<B, E> {
     #[inline]
     fn append(&mut self, sequence: u64, size_bytes: u64, body: PageBody<B>) -> Result<bool> {
         let Ok(rows) = &mut self.rows else { return Ok(false) };
-        let Fetch { first, last, max_bytes } = self.fetch;
-        if sequence < rows.last().map_or(first, |(previous, _)| previous.sequence + 1) {
-            return Err(Error::BadPage("a message below the range, or out of order"));
-        }
         let bytes = self.bytes.saturating_add(size_bytes);
-        if sequence > last || (!rows.is_empty() && bytes > max_bytes) {
+        if !self.fetch.accepts(rows.last().map(|(previous, _)| previous.sequence), sequence, bytes)? {
             return Ok(false);
         }
         rows.try_reserve(1).map_err(|_| Error::NoMemory)?;
         rows.push((Message { sequence, size_bytes: checked_size(size_bytes)?, ..Message::default() }, body));
         self.bytes = bytes;
-        Ok(sequence < last && rows.len() < self.max_messages && bytes < max_bytes)
+        Ok(rows.len() < self.max_messages && self.fetch.has_room_after(sequence, bytes))
     }
 
     fn take_rows(&mut self) -> Rows<B, E> {

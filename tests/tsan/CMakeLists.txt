@@ -1,6 +1,6 @@
 # Correct hosts that are built with ThreadSanitizer, while the library is not. They must get no report.
 cmake_minimum_required(VERSION 3.16)
-project(queuecore-tsan-hosts CXX)
+project(queuecore-tsan-hosts C CXX)
 enable_testing()
 
 set(CMAKE_CXX_STANDARD 17)
@@ -20,7 +20,7 @@ link_libraries(doctest_main)
 file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp ../examples/fan_out_test.cpp)
 set_source_files_properties(${example_tests} PROPERTIES COMPILE_OPTIONS -O0)
 
-file(GLOB sources CONFIGURE_DEPENDS *.cpp)
+file(GLOB sources CONFIGURE_DEPENDS *.cpp ../c/read_pool*.c)
 foreach(source IN LISTS sources example_tests)
   get_filename_component(name ${source} NAME_WE)
   add_library(${name} OBJECT ${source})

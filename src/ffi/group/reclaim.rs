@@ -1,8 +1,7 @@
 //! The C functions that let a group reclaim memory from slow and hung consumers.
 
-use super::{change, qc_group, qc_queue_id};
+use super::{change, change_group, qc_group, qc_queue_id};
 use crate::ffi::common::qc_status;
-use crate::ffi::object::call_alone;
 
 /// Lets the group reclaim memory from slow and hung consumers. Call it before you add the first queue.
 ///
@@ -20,7 +19,7 @@ use crate::ffi::object::call_alone;
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_set_reclaim_percent(group: *mut qc_group, percent: i32) -> qc_status {
     // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
-    unsafe { call_alone("group", group, |group| group.set_signed_reclaim_percent(percent.into())) }
+    unsafe { change_group(group, |group| group.set_signed_reclaim_percent(percent.into())) }
 }
 
 /// Reports that the socket write of a message in flight has completed, and hands its body to the group.

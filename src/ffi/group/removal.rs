@@ -56,7 +56,7 @@ pub unsafe extern "C" fn qc_group_remove_in_flight(
 /// Call it before you delete from the store, or it would also hide the messages that were committed during that delete.
 /// Note the last committed sequence number and the messages that are in flight or uncommitted, call this, delete only
 /// the other rows up to that number, and then confirm the purge. The noted messages survive, so reads must still find
-/// their rows. A background read in progress still requires qc_group_fetched(), which discards its page.
+/// their rows. A read in progress still requires qc_group_fetched(), unless a pool runs it, and its page is discarded.
 ///
 /// The queue never delivers a purged message, however long its row stays in the store, unless the broker restarts or
 /// recreates the queue. It remembers those behind an uncommitted write like a run of aborted messages. Until their rows

@@ -1,10 +1,10 @@
 //! The C functions that report the statistics of a group and of its queues.
 
-use super::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id};
+use super::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id, read_group};
 use crate::ffi::arguments::{Growing, GrowingOutput, end_of};
 use crate::ffi::common::qc_status;
 use crate::ffi::cursor::qc_cursor_stats;
-use crate::ffi::object::{call, read_alone};
+use crate::ffi::object::call;
 use crate::group::{DetailedGroupStats, Group, Stats};
 
 /// A snapshot of a group's statistics, which qc_group_get_stats() fills in. The totals count from the group's creation,
@@ -95,5 +95,5 @@ pub unsafe extern "C" fn qc_group_get_queue_stats(
         Ok(out.write(&group.queue_stats(queue_id(queue)?)?.into()))
     };
     // SAFETY: as the caller promises.
-    unsafe { read_alone("group", group, get) }
+    unsafe { read_group(group, get) }
 }

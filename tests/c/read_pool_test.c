@@ -1,0 +1,283 @@
+/* The contract of the C read pool. A queue's key is a word that tells the query how to behave. */
+#define _POSIX_C_SOURCE 200809L
+#include "read_pool_support.h"
+
+#include <signal.h>
+
+#define FAILS(call, status, text) (CHECK_EQUAL(call, status), check_last_error(text))
+
+enum { NO_TIMEOUT_MS = 1000000, HANG_MS = 30000 };
+
+static qc_usage *memory;
+static event_loop *loop;
+static qc_read_pool *pool;
+static long queries;
+static bool is_released;
+
+static void check_last_error(const char *text) {
+    if (strstr(qc_last_error(), text) != NULL) return;
+    fprintf(stderr, "\"%s\" does not contain \"%s\"\n", qc_last_error(), text);
+    abort();
+}
+
+static bool is_blocked(int signal_number) {
+    sigset_t mask;
+    CHECK_EQUAL(pthread_sigmask(SIG_BLOCK, NULL, &mask), 0);
+    return sigismember(&mask, signal_number) == 1;
+}
+
+static bool has_key(const qc_read *read, const char *key) { return read->key_size == strlen(key) && strcmp(read->key, key) == 0; }
+
+static int query(void *ctx, const qc_read *read, qc_page *page) {
+    (void)ctx;
+    CHECK_EQUAL((uintptr_t)read->key % 16, 0);
+    CHECK(is_blocked(SIGTERM));
+    CHECK(!is_blocked(SIGSEGV));
+    const bool hangs = has_key(read, "hangs") && !GET(is_released);
+    ADD(queries, 1);
+    while (hangs && !GET(is_released)) sleep_us(1000);
+    if (hangs) return 0; /* an interrupted query may well report no rows and no error */
+    if (has_key(read, "repeats a row")) add_row(page, (body){.sequence = read->first});
+    if (has_key(read, "adds NULL")) FAILS(qc_page_add(page, NULL), 0, "NULL message");
+    if (has_key(read, "destroys the pool")) {
+        qc_read_pool_destroy(pool);
+        check_last_error("its own threads");
+    }
+    for (body row = {.sequence = read->first}; add_row(page, row);) ++row.sequence;
+    return has_key(read, "fails") ? STORE_CODE : 0;
+}
+
+static void discard(void *ctx, const qc_message *message) {
+    (void)ctx;
+    free_body(message->user);
+}
+
+static const qc_read_callbacks callbacks = {sizeof callbacks, NULL, query, discard, NULL};
+
+static void start(size_t workers, int64_t timeout_ms) {
+    alarm(100);
+    queries = 0;
+    is_released = false;
+    OK(qc_usage_create(NULL, &memory));
+    loop = create_loop(memory);
+    OK(qc_read_pool_create(&callbacks, workers, timeout_ms * MILLISECOND_NS, &pool));
+    CHECK(!is_blocked(SIGTERM));
+}
+
+static void stop(void) {
+    destroy_loop(loop);
+    SET(is_released, true);
+    qc_read_pool_destroy(pool);
+    qc_usage_destroy(memory);
+    CHECK_EQUAL(live_bodies, 0);
+}
+
+/* A NULL key leaves the queue without a pool. */
+static qc_queue_id add_backlog(const char *key, uint64_t messages) {
+    qc_queue_id queue = 0;
+    OK(qc_group_add_queue(loop->group, &(qc_store){sizeof(qc_store), NULL, fetch_in_pool, discard}, NULL, &queue, NULL));
+    if (key != NULL) OK(qc_group_set_read_pool(loop->group, queue, pool, key, strlen(key)));
+    OK(qc_group_open(loop->group, queue, 1, messages));
+    return queue;
+}
+
+/* Consumes one message. Returns its sequence number, 0 if there is none, and -1 after a failed read. */
+static long consume(qc_queue_id queue) {
+    qc_message message = {0};
+    size_t count = 0;
+    const qc_status status = qc_group_pull(loop->group, queue, 1, &message, &count);
+    if (status == QC_ERR_STORE) return -1;
+    OK(status);
+    if (count == 0) return 0;
+    OK(qc_group_ack(loop->group, queue, message.sequence));
+    free_body(message.user);
+    return (long)message.sequence;
+}
+
+static qc_queue_id start_read(const char *key, uint64_t messages) {
+    const qc_queue_id queue = add_backlog(key, messages);
+    CHECK_EQUAL(consume(queue), 0);
+    return queue;
+}
+
+static qc_queue_id next_ready(void) {
+    qc_queue_id queue = 0;
+    OK(qc_group_next_ready(loop->group, &queue, NULL));
+    return queue;
+}
+
+/* It does not tick, so a lost wake-up fails the test. */
+static qc_queue_id wait_until_ready(void) {
+    for (;;) {
+        const qc_queue_id queue = next_ready();
+        if (queue != 0) return queue;
+        CHECK(wait_for_wake_up(loop, HANG_MS));
+    }
+}
+
+/* For pools with a short timeout, in which a healthy query can time out on a busy machine. */
+static long wait_for_message(void) {
+    for (;;) {
+        const qc_queue_id queue = wait_until_ready();
+        const long sequence = consume(queue);
+        if (sequence > 0) return sequence;
+        if (sequence < 0) CHECK_EQUAL(consume(queue), 0);
+    }
+}
+
+/* Returns once a pool's only worker has handed over all pages so far, which it does before it runs a later query. */
+static void wait_for_pages(void) {
+    event_loop *tested = loop;
+    loop = create_loop(memory);
+    start_read("", 1);
+    wait_until_ready();
+    destroy_loop(loop);
+    loop = tested;
+}
+
+static void bad_arguments_create_no_pool(void) {
+    qc_read_pool *created = NULL;
+    FAILS(qc_read_pool_create(NULL, 2, MILLISECOND_NS, &created), QC_ERR_MISUSE, "callbacks is NULL");
+    FAILS(qc_read_pool_create(&callbacks, 2, MILLISECOND_NS, NULL), QC_ERR_MISUSE, "out is NULL");
+    FAILS(qc_read_pool_create(&callbacks, 0, MILLISECOND_NS, &created), QC_ERR_INVALID, "workers is 0");
+    FAILS(qc_read_pool_create(&callbacks, SIZE_MAX, MILLISECOND_NS, &created), QC_ERR_INVALID, "workers");
+    FAILS(qc_read_pool_create(&callbacks, 2, 5000, &created), QC_ERR_INVALID, "timeout_ns is 5000");
+    FAILS(qc_read_pool_create(&callbacks, 2, -1, &created), QC_ERR_INVALID, "timeout_ns is -1");
+    qc_read_callbacks wrong = {.query = query};
+    FAILS(qc_read_pool_create(&wrong, 2, MILLISECOND_NS, &created), QC_ERR_INVALID, "struct_size");
+    wrong.struct_size = sizeof wrong;
+    FAILS(qc_read_pool_create(&wrong, 2, MILLISECOND_NS, &created), QC_ERR_MISUSE, "discard");
+    CHECK(created == NULL);
+    qc_read_pool_destroy(NULL);
+}
+
+static void bad_arguments_leave_the_queue_usable(void) {
+    start(2, NO_TIMEOUT_MS);
+    const qc_queue_id queue = add_backlog(NULL, 1);
+    FAILS(qc_group_set_read_pool(NULL, queue, pool, NULL, 0), QC_ERR_MISUSE, "group is NULL");
+    FAILS(qc_group_set_read_pool(loop->group, 0, pool, NULL, 0), QC_ERR_MISUSE, "queue");
+    FAILS(qc_group_set_read_pool(loop->group, queue, NULL, NULL, 0), QC_ERR_MISUSE, "pool is NULL");
+    FAILS(qc_group_set_read_pool(loop->group, queue, pool, NULL, 1), QC_ERR_MISUSE, "key is NULL");
+    FAILS(qc_group_set_read_pool(loop->group, queue, pool, "key", SIZE_MAX), QC_ERR_INVALID, "key_size");
+    FAILS(qc_read_pool_get_stats(pool, NULL), QC_ERR_MISUSE, "out is NULL");
+    FAILS(qc_page_add(NULL, NULL), 0, "page is NULL");
+    FAILS(consume(queue), -1, "qc_group_set_read_pool");
+    OK(qc_group_set_read_pool(loop->group, queue, pool, NULL, 0));
+    FAILS(qc_group_set_read_pool(loop->group, queue, pool, "fails", 5), QC_ERR_MISUSE, "already has");
+    CHECK_EQUAL(consume(queue), 0);
+    FAILS(qc_group_fetched(loop->group, queue, 0, NULL, 0), QC_ERR_MISUSE, "in its pool");
+    CHECK_EQUAL(consume(wait_until_ready()), 1);
+    stop();
+}
+
+static void a_bad_page_delivers_nothing_and_names_its_cause(const char *key, const char *cause) {
+    start(2, NO_TIMEOUT_MS);
+    start_read(key, 5);
+    FAILS(consume(wait_until_ready()), -1, cause);
+    CHECK_EQUAL(stats_of(pool).failures, 1);
+    stop();
+}
+
+static void a_late_empty_page_skips_no_message(void) {
+    start(1, 20);
+    const qc_queue_id queue = start_read("hangs", 5);
+    FAILS(consume(wait_until_ready()), -1, "timeout");
+    CHECK_EQUAL(consume(queue), 0);
+    CHECK_EQUAL(stats_of(pool).timeouts, 1);
+    CHECK_EQUAL(stats_of(pool).running, 1);
+    CHECK_EQUAL(stats_of(pool).waiting, 1);
+    SET(is_released, true);
+    CHECK_EQUAL(wait_for_message(), 1);
+    stop();
+}
+
+static void two_hung_queries_do_not_stop_healthy_queues(void) {
+    start(4, 20);
+    for (int i = 0; i < 2; ++i) start_read("hangs", 1);
+    for (int timeouts = 0; timeouts < 3; ++timeouts) {
+        const qc_queue_id queue = wait_until_ready();
+        FAILS(consume(queue), -1, "timeout");
+        CHECK_EQUAL(consume(queue), 0);
+    }
+    for (int i = 0; i < 200; ++i) start_read("", 1);
+    for (int i = 0; i < 200; ++i) CHECK_EQUAL(wait_for_message(), 1);
+    stop();
+}
+
+static void a_removed_queue_neither_waits_for_its_query_nor_starts_one(void) {
+    start(1, NO_TIMEOUT_MS);
+    const qc_queue_id running = start_read("hangs", 1);
+    while (GET(queries) == 0) sleep_us(1000);
+    OK(qc_group_remove_queue(loop->group, start_read("", 1)));
+    OK(qc_group_remove_queue(loop->group, running));
+    CHECK_EQUAL(stats_of(pool).waiting, 0);
+    stop();
+}
+
+static void a_destroyed_pool_keeps_its_completed_pages_and_fails_later_reads(void) {
+    start(1, NO_TIMEOUT_MS);
+    const qc_queue_id later = add_backlog("", 1);
+    start_read("", 1);
+    wait_for_pages();
+    qc_read_pool_destroy(pool);
+    pool = NULL;
+    CHECK_EQUAL(consume(next_ready()), 1);
+    CHECK_EQUAL(consume(later), 0);
+    FAILS(consume(wait_until_ready()), -1, "destroyed");
+    stop();
+}
+
+static void a_query_that_destroys_its_pool_does_not_deadlock(void) {
+    start(1, NO_TIMEOUT_MS);
+    start_read("destroys the pool", 1);
+    CHECK_EQUAL(consume(wait_until_ready()), 1);
+    stop();
+}
+
+static void a_fast_store_does_not_keep_the_loop_from_its_sockets(void) {
+    start(1, NO_TIMEOUT_MS);
+    OK(qc_group_set_max_reads(loop->group, 8));
+    for (int i = 0; i < 80; ++i) start_read("", 1);
+    wait_for_pages();
+    for (int drain = 0; drain < 10; ++drain) {
+        if (drain > 0) CHECK(wait_for_wake_up(loop, HANG_MS));
+        long delivered = 0;
+        for (qc_queue_id queue = next_ready(); queue != 0; queue = next_ready()) {
+            delivered += consume(queue);
+            wait_for_pages();
+        }
+        CHECK_EQUAL(delivered, 8);
+    }
+    stop();
+}
+
+static void a_queue_that_is_always_ready_does_not_hold_up_other_pages(bool ticks) {
+    start(1, NO_TIMEOUT_MS);
+    const qc_queue_id busy = start_read("", 200);
+    CHECK_EQUAL(consume(wait_until_ready()), 1);
+    start_read("", 1);
+    wait_for_pages();
+    if (ticks) OK(qc_group_tick(loop->group));
+    for (int turns = 1; wait_until_ready() == busy; ++turns) {
+        CHECK(consume(busy) > 0);
+        CHECK_AT_MOST(turns, ticks ? 1 : 64);
+    }
+    stop();
+}
+
+int main(void) {
+    bad_arguments_create_no_pool();
+    bad_arguments_leave_the_queue_usable();
+    a_bad_page_delivers_nothing_and_names_its_cause("fails", "42");
+    a_bad_page_delivers_nothing_and_names_its_cause("repeats a row", "out of order");
+    a_bad_page_delivers_nothing_and_names_its_cause("adds NULL", "NULL message");
+    a_late_empty_page_skips_no_message();
+    two_hung_queries_do_not_stop_healthy_queues();
+    a_removed_queue_neither_waits_for_its_query_nor_starts_one();
+    a_destroyed_pool_keeps_its_completed_pages_and_fails_later_reads();
+    a_query_that_destroys_its_pool_does_not_deadlock();
+    a_fast_store_does_not_keep_the_loop_from_its_sockets();
+    a_queue_that_is_always_ready_does_not_hold_up_other_pages(false);
+    a_queue_that_is_always_ready_does_not_hold_up_other_pages(true);
+    return 0;
+}
