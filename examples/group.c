@@ -1,387 +1,479 @@
-// 1,000 queues in SQLite share 16 MiB, with a group. Link it with -lsqlite3.
-// Another connection locks the database for a while, so reads, writes and deletes fail. No message is lost.
-// One more consumer receives twice the memory limit and then hangs, without holding up the others.
+// The model for a C broker: 1,000 queues in an SQLite file share 16 MiB, on one event loop with a read pool.
+// Link it with -lsqlite3. Simulated clients take it through a restart, a store outage, a frozen socket, and a consumer
+// that receives twice the memory limit and then hangs. No confirmed message is lost.
+#define _POSIX_C_SOURCE 200809L
 #include <queuecore.h>
+
+#include <errno.h>
+#include <poll.h>
 #include <sqlite3.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
 
-enum { QUEUES = 1000, WINDOW = 20 };
-
-typedef struct {
-    qc_queue_id id;
-    uint64_t last;          // the sequence of its newest message
-    size_t credit;          // of its consumer
-    size_t pending_deletes; // its entries in stale_rows
-    int number;
-} queue;
-
-// The address of a body is in qc_message.user.
-typedef struct {
-    size_t length;
-    char bytes[];
-} body;
-
-static long failed_reads, failed_writes, failed_deletes; // a broker also logs them
+enum { MEMORY_LIMIT = 16 << 20, WRITE_BUDGET = 2 << 20, DISK_QUOTA = 256 << 20, MAX_BODY_BYTES = 16 << 10 };
+enum { QUEUES = 1000, WORKERS = 4, MAX_PULL = 64, MAX_TURNS = 64, TICK_MS = 10, SEND_TIMEOUT_MS = 30000 };
+enum { MAX_UNSENT_BYTES = 8 << 10 }; // small, because many connections share little memory
 
 static void die(const char *why) {
     fprintf(stderr, "%s\n", why);
     exit(1);
 }
-static void *allocate(size_t size) {
-    void *block = malloc(size);
-    if (block == NULL) die("out of memory");
-    return block;
+static void check(qc_status status) { // for calls that fail only through a bug, or for lack of memory
+    if (status != QC_OK) die(qc_last_error());
 }
+
+// ---- Bodies. The group and each pending write hold a reference. Only the loop shares a body, so no atomics are needed.
+
+typedef struct {
+    size_t references, length;
+    char bytes[];
+} body;
 
 static body *body_at(uint64_t user) { return (body *)(uintptr_t)user; }
-static uint32_t size_in_memory(size_t length) { return (uint32_t)(sizeof(body) + length + QC_MESSAGE_OVERHEAD_BYTES); }
+static uint32_t size_of(size_t length) { return (uint32_t)(sizeof(body) + length + QC_MESSAGE_OVERHEAD_BYTES); }
 static qc_message new_message(uint64_t sequence, const void *bytes, size_t length) {
-    body *copy = allocate(sizeof(body) + length);
-    copy->length = length;
+    body *copy = malloc(sizeof(body) + length);
+    if (copy == NULL) die("out of memory");
+    *copy = (body){.references = 1, .length = length};
     if (length > 0) memcpy(copy->bytes, bytes, length);
-    return (qc_message){.sequence = sequence, .user = (uintptr_t)copy, .size_bytes = size_in_memory(length)};
+    return (qc_message){.sequence = sequence, .user = (uintptr_t)copy, .size_bytes = size_of(length)};
+}
+static void release(body *b) {
+    if (b != NULL && --b->references == 0) free(b);
+}
+static void discard(void *ctx, const qc_message *message) {
+    (void)ctx;
+    release(body_at(message->user));
 }
 
-// ---- The store
+// ---- The store. Each worker reads on its own connection, and the loop commits its writes in batches.
 
-static sqlite3 *database;
-static sqlite3_stmt *select_page, *insert_message, *delete_message;
+static sqlite3 *writer, *readers[WORKERS];
+static sqlite3_stmt *insert_row, *delete_row, *select_page[WORKERS];
 
-// In a broker: a file. This database is in memory, and its connections lock each other out too.
-static sqlite3 *open_connection(void) {
-    const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI;
-    sqlite3 *connection = NULL;
-    if (sqlite3_open_v2("file:/queues?vfs=memdb", &connection, flags, NULL) != SQLITE_OK) die(sqlite3_errmsg(connection));
-    sqlite3_busy_timeout(connection, 5000); // otherwise even a brief lock of another connection fails a statement
-    return connection;
-}
 static void execute(sqlite3 *connection, const char *sql) {
     if (sqlite3_exec(connection, sql, NULL, NULL, NULL) != SQLITE_OK) die(sqlite3_errmsg(connection));
 }
-static sqlite3_stmt *prepare(const char *sql) {
+static sqlite3_stmt *prepare(sqlite3 *connection, const char *sql) {
     sqlite3_stmt *statement = NULL;
-    if (sqlite3_prepare_v2(database, sql, -1, &statement, NULL) != SQLITE_OK) die(sqlite3_errmsg(database));
+    if (sqlite3_prepare_v2(connection, sql, -1, &statement, NULL) != SQLITE_OK) die(sqlite3_errmsg(connection));
     return statement;
 }
-static void open_database(void) {
-    database = open_connection();
-    execute(database, "CREATE TABLE messages (queue, sequence, body, PRIMARY KEY (queue, sequence)) WITHOUT ROWID");
-    select_page = prepare("SELECT sequence, body FROM messages WHERE queue = ? AND sequence BETWEEN ? AND ? ORDER BY sequence");
-    insert_message = prepare("INSERT INTO messages VALUES (?, ?, ?)");
-    delete_message = prepare("DELETE FROM messages WHERE queue = ? AND sequence = ?");
+static sqlite3 *open_connection(const char *path) {
+    sqlite3 *connection = NULL;
+    if (sqlite3_open(path, &connection) != SQLITE_OK) die(sqlite3_errmsg(connection));
+    sqlite3_busy_timeout(connection, 1000);
+    return connection;
 }
-static void close_database(void) {
-    sqlite3_finalize(select_page);
-    sqlite3_finalize(insert_message);
-    sqlite3_finalize(delete_message);
-    sqlite3_close(database);
+static void open_store(const char *path) {
+    writer = open_connection(path);
+    // The triggers save each queue's size and last sequence number, so that a restart scans nothing and reuses no number.
+    execute(writer, "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;"
+                    "CREATE TABLE IF NOT EXISTS messages (queue, sequence, size, body, PRIMARY KEY (queue, sequence));"
+                    "CREATE TABLE IF NOT EXISTS queues (queue INTEGER PRIMARY KEY, last, size);"
+                    "CREATE TRIGGER IF NOT EXISTS added AFTER INSERT ON messages BEGIN"
+                    "  INSERT INTO queues VALUES (new.queue, new.sequence, new.size)"
+                    "  ON CONFLICT (queue) DO UPDATE SET last = new.sequence, size = size + new.size; END;"
+                    "CREATE TRIGGER IF NOT EXISTS deleted AFTER DELETE ON messages BEGIN"
+                    "  UPDATE queues SET size = size - old.size WHERE queue = old.queue; END");
+    // Both statements are safe to repeat, because a commit that reports an error may have been applied.
+    insert_row = prepare(writer, "INSERT INTO messages VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING");
+    delete_row = prepare(writer, "DELETE FROM messages WHERE queue = ? AND sequence = ?");
+    for (int i = 0; i < WORKERS; ++i) {
+        readers[i] = open_connection(path);
+        select_page[i] = prepare(readers[i], "SELECT sequence, body FROM messages WHERE queue = ? AND sequence BETWEEN ? AND ? ORDER BY 1");
+    }
+    sqlite3_busy_timeout(writer, 0); // the loop retries on its next tick instead of waiting for a lock
 }
-
-// Runs an insert or a delete, and returns whether it has succeeded.
-static bool change_row(sqlite3_stmt *statement, int queue_number, uint64_t sequence) {
-    sqlite3_bind_int(statement, 1, queue_number);
-    sqlite3_bind_int64(statement, 2, (sqlite3_int64)sequence);
-    const int status = sqlite3_step(statement);
-    sqlite3_reset(statement); // also after a failure
-    sqlite3_clear_bindings(statement);
-    return status == SQLITE_DONE;
-}
-static bool insert_row(int queue_number, uint64_t sequence, const void *bytes, size_t length) {
-    if (sqlite3_bind_blob64(insert_message, 3, bytes, length, SQLITE_STATIC) != SQLITE_OK) return false;
-    return change_row(insert_message, queue_number, sequence);
-}
-
-// The row of an acknowledged message whose delete has failed. The timer tries again. Only a restart before that would deliver
-// the message once more. Each row counts against its queue's credit, even after a reconnect, which bounds the list.
-typedef struct stale_row {
-    struct stale_row *next;
-    uint64_t sequence;
-    queue *owner;
-} stale_row;
-static stale_row *stale_rows;
-
-static void delete_row(queue *q, uint64_t sequence) {
-    if (change_row(delete_message, q->number, sequence)) return;
-    failed_deletes += 1;
-    q->pending_deletes += 1;
-    stale_row *row = allocate(sizeof *row);
-    *row = (stale_row){.next = stale_rows, .sequence = sequence, .owner = q};
-    stale_rows = row;
+static void close_connection(sqlite3 *connection) {
+    while (sqlite3_next_stmt(connection, NULL) != NULL) sqlite3_finalize(sqlite3_next_stmt(connection, NULL));
+    sqlite3_close(connection);
 }
 
-static void discard(void *ctx, const qc_message *message) {
-    (void)ctx;
-    free(body_at(message->user));
+// [query]
+// Runs on a worker of the read pool. The key is the queue's number.
+static int query(void *ctx, const qc_read *read, qc_page *page) {
+    sqlite3_stmt *rows = ((sqlite3_stmt **)ctx)[read->worker];
+    sqlite3_bind_int(rows, 1, *(const int *)read->key);
+    sqlite3_bind_int64(rows, 2, (sqlite3_int64)read->first);
+    sqlite3_bind_int64(rows, 3, (sqlite3_int64)read->last);
+    int status = sqlite3_step(rows);
+    for (; status == SQLITE_ROW; status = sqlite3_step(rows)) {
+        const void *bytes = sqlite3_column_blob(rows, 1);
+        if (sqlite3_errcode(sqlite3_db_handle(rows)) == SQLITE_NOMEM) die("out of memory");
+        const qc_message message = new_message(sqlite3_column_int64(rows, 0), bytes, sqlite3_column_bytes(rows, 1));
+        if (!qc_page_add(page, &message)) break; // takes the body, even if it does not fit
+    }
+    sqlite3_reset(rows);
+    return status == SQLITE_ROW || status == SQLITE_DONE ? 0 : status; // hiding an error would skip messages
 }
+// [query]
+static void cancel(void *ctx, size_t worker) { sqlite3_interrupt(sqlite3_db_handle(((sqlite3_stmt **)ctx)[worker])); }
 static int fetch(void *ctx, uint64_t first, uint64_t last, size_t max_messages, uint64_t max_bytes, qc_message *out, size_t *count) {
-    const queue *q = ctx;
-    uint64_t page_bytes = 0;
-    sqlite3_bind_int(select_page, 1, q->number);
-    sqlite3_bind_int64(select_page, 2, (sqlite3_int64)first);
-    sqlite3_bind_int64(select_page, 3, (sqlite3_int64)last);
-    while (*count < max_messages && sqlite3_step(select_page) == SQLITE_ROW) {
-        const void *bytes = sqlite3_column_blob(select_page, 1);
-        const size_t length = sqlite3_column_bytes(select_page, 1);
-        page_bytes += size_in_memory(length);
-        if (*count > 0 && page_bytes > max_bytes) break;
-        out[(*count)++] = new_message(sqlite3_column_int64(select_page, 0), bytes, length);
-    }
-    // Return the error of the last step. An empty page without one would say that the range has no messages.
-    const int status = sqlite3_reset(select_page);
-    while (status != SQLITE_OK && *count > 0) discard(ctx, &out[--*count]);
-    return status;
+    (void)ctx, (void)first, (void)last, (void)max_messages, (void)max_bytes, (void)out;
+    *count = 0;
+    return QC_FETCH_IN_POOL;
 }
 
-// ---- The broker
+typedef struct {
+    int queue;
+    uint32_t size;
+    uint64_t sequence;
+    body *inserted; // NULL for a delete
+} change;
+typedef struct {
+    change *changes;
+    size_t count, capacity;
+    bool waits_for_retry;
+    long failures; // a broker also logs them
+} batch;
 
-static qc_usage *memory;
+static void append(batch *b, change next) {
+    if (b->count == b->capacity) {
+        b->capacity = (2 * b->capacity) + 64;
+        change *larger = realloc(b->changes, b->capacity * sizeof next);
+        if (larger == NULL) die("out of memory");
+        b->changes = larger;
+    }
+    b->changes[b->count++] = next;
+}
+static int apply(const change *c) {
+    sqlite3_stmt *statement = c->inserted != NULL ? insert_row : delete_row;
+    sqlite3_bind_int(statement, 1, c->queue);
+    sqlite3_bind_int64(statement, 2, (sqlite3_int64)c->sequence);
+    if (c->inserted != NULL) {
+        sqlite3_bind_int64(statement, 3, c->size);
+        sqlite3_bind_blob64(statement, 4, c->inserted->bytes, c->inserted->length, SQLITE_STATIC);
+    }
+    const int status = sqlite3_step(statement);
+    sqlite3_reset(statement);
+    return status == SQLITE_DONE ? SQLITE_OK : status;
+}
+// A failed batch is kept for a retry, which preserves the order of its messages. The loop waits for the disk's flush here;
+// store/ shows how to move that to a thread, and how to survive a power loss after a crash or a failed flush.
+static void commit(batch *b, void (*on_committed)(const change *)) {
+    if (b->count == 0 || b->waits_for_retry) return;
+    int status = sqlite3_exec(writer, "BEGIN IMMEDIATE", NULL, NULL, NULL);
+    for (size_t i = 0; i < b->count && status == SQLITE_OK; ++i) status = apply(&b->changes[i]);
+    if (status == SQLITE_OK) status = sqlite3_exec(writer, "COMMIT", NULL, NULL, NULL);
+    if (status == SQLITE_OK) {
+        for (size_t i = 0; i < b->count; ++i) on_committed(&b->changes[i]);
+        b->count = 0;
+        return;
+    }
+    if (status != SQLITE_BUSY && status != SQLITE_FULL && status != SQLITE_IOERR) die(sqlite3_errmsg(writer));
+    if (!sqlite3_get_autocommit(writer)) execute(writer, "ROLLBACK");
+    b->waits_for_retry = true;
+    b->failures += 1;
+}
+
+// ---- The broker. Each queue has at most one consumer, with a connection of its own.
+
+typedef struct {
+    qc_queue_id id;
+    int number;
+    uint64_t last_sequence;
+    size_t prefetch, in_flight, pending_deletes, unsent_bytes, last_size;
+    long stalled_ms; // how long a write has been pending without any completing
+} queue;
+
+static queue queues[QUEUES];
+static qc_usage *memory, *write_budget, *disk_quota;
 static qc_group *group;
+static qc_read_pool *pool;
+static batch inserts, deletes; // separate, so that failing inserts cannot keep deletes from freeing a full disk
+static int wake_fd, timer_fd;
+static long failed_reads; // a broker also logs qc_last_error()
 
-// Has written the whole message when it returns. It only borrows the body, and must not call the broker:
-// acknowledgements and a closed socket are later events.
-static void send_to_consumer(const queue *q, const qc_message *message);
+// Your network code. Only handle_sockets() may call the broker's on_* functions, and never for a closed connection.
+static int sockets_fd;
+static void handle_sockets(void);
+static void start_send(const queue *q, const qc_message *message); // copies the body; on_sent() follows
+static void send_confirm(const queue *q, uint64_t sequence);
+static void close_socket(const queue *q);
 
-// For calls that fail only through a bug, or for lack of memory.
-static void check(qc_status status) {
-    if (status != QC_OK) die(qc_last_error());
-}
-static void start(uint64_t limit) {
-    check(qc_usage_create(&(qc_usage_options){.struct_size = sizeof(qc_usage_options), .limit_bytes = limit}, &memory));
-    check(qc_group_create(memory, NULL, &group));
-    check(qc_group_set_policy(group, QC_POLICY_WEIGHTED_QUOTAS));
-    check(qc_group_set_reclaim_percent(group, 50)); // from half of the limit, the group frees the bodies of sent messages
-}
-static void add_queue(queue *q) { // after a restart, qc_group_open() follows
-    check(qc_group_add_queue(group, &(qc_store){sizeof(qc_store), q, fetch, discard}, NULL, &q->id, NULL));
-}
-
-// Returns whether the message is stored. If it is not, the group never hears of it, and the producer may send it again.
-static bool on_publish(queue *q, const void *bytes, size_t length) {
-    if (!insert_row(q->number, q->last + 1, bytes, length)) {
-        failed_writes += 1;
-        return false;
-    }
-    const qc_message message = new_message(++q->last, bytes, length);
-    int kept = 0;
-    check(qc_group_push(group, q->id, &message, /*open=*/0, &kept));
-    if (!kept) discard(q, &message);
-    return true;
-}
-
-// The body now belongs to the group, unless qc_group_settle() returns it. If your socket writes complete later, call
-// this at each completion, give each write its own copy of the body, and limit each consumer's unsent bytes.
-static void on_sent(const queue *q, uint64_t sequence) {
-    const qc_status status = qc_group_sent(group, q->id, sequence);
-    if (status != QC_ERR_NOT_FOUND) check(status); // a late completion finds the message acknowledged or requeued
+// Pending deletes count against the prefetch, which bounds them while the store is down.
+static size_t credit_of(const queue *q) {
+    if (q->in_flight + q->pending_deletes >= q->prefetch || q->unsent_bytes >= MAX_UNSENT_BYTES) return 0;
+    if (q->unsent_bytes > 0 && qc_usage_is_under_pressure(memory, 70)) return 0; // paces a slow network
+    const size_t window = q->prefetch - q->in_flight - q->pending_deletes;
+    const size_t room = 1 + ((MAX_UNSENT_BYTES - q->unsent_bytes) / q->last_size);
+    return window < room ? window : room;
 }
 static void dispatch(queue *q) {
-    if (q->credit <= q->pending_deletes) return;
-    const size_t credit = q->credit - q->pending_deletes;
-    qc_message messages[WINDOW];
+    const size_t credit = credit_of(q);
+    qc_message messages[MAX_PULL];
     size_t count = 0;
-    const qc_status status = qc_group_pull(group, q->id, credit < WINDOW ? credit : WINDOW, messages, &count);
-    if (status == QC_ERR_STORE) { // no message is lost, and a later tick makes the queue ready again
-        failed_reads += 1;
-        return;
+    const qc_status status = qc_group_pull(group, q->id, credit < MAX_PULL ? credit : MAX_PULL, messages, &count);
+    if (status == QC_ERR_STORE) failed_reads += 1; // no message is lost, and a later tick makes the queue ready again
+    else check(status);
+    size_t sent = 0;
+    for (; sent < count && q->unsent_bytes < MAX_UNSENT_BYTES; ++sent) {
+        q->in_flight += 1;
+        q->last_size = messages[sent].size_bytes;
+        q->unsent_bytes += q->last_size;
+        start_send(q, &messages[sent]);
     }
-    check(status);
-    q->credit -= count;
-    for (size_t i = 0; i < count; ++i) {
-        send_to_consumer(q, &messages[i]);
-        on_sent(q, messages[i].sequence);
-    }
-}
-static void on_credit(queue *q, size_t more) {
-    q->credit += more;
-    dispatch(q);
-}
-// The connection has checked that it has sent this message.
-static void on_ack(queue *q, uint64_t sequence) {
-    uint64_t user = 0;
-    delete_row(q, sequence);
-    const qc_status status = qc_group_settle(group, q->id, sequence, &user);
-    if (status == QC_ERR_NOT_FOUND) { // it may have been requeued, and must not come again
-        check(qc_group_remove_message(group, q->id, sequence));
-        return;
-    }
-    check(status);
-    free(body_at(user)); // NULL if the group has released the body
-}
-// The bodies in flight become the group's again, so do not free them.
-static void on_last_consumer_gone(queue *q) {
-    q->credit = 0;
-    check(qc_group_consumers_left(group, q->id));
+    while (count > sent) check(qc_group_put_back(group, q->id, messages[--count].sequence)); // larger than estimated
 }
 
-static void retry_deletes(void) {
-    for (int i = 0; i < 1000 && stale_rows != NULL; ++i) { // not all at once, which would stall the loop
-        stale_row *row = stale_rows;
-        if (!change_row(delete_message, row->owner->number, row->sequence)) return;
-        stale_rows = row->next;
-        row->owner->pending_deletes -= 1;
-        dispatch(row->owner);
-        free(row);
+// After PAUSED, stop reading the producer's messages, and offer this one again in the loop's next iteration.
+typedef enum { ACCEPTED, PAUSED, TOO_LARGE } admission;
+static admission on_publish(queue *q, const void *bytes, size_t length) {
+    if (length > MAX_BODY_BYTES) return TOO_LARGE;
+    if (qc_usage_try_admit(disk_quota, size_of(length)) != QC_OK) return PAUSED;
+    if (qc_usage_try_admit(write_budget, size_of(length)) != QC_OK) {
+        check(qc_usage_decrease(disk_quota, size_of(length)));
+        return PAUSED;
+    }
+    const qc_message message = new_message(++q->last_sequence, bytes, length);
+    int kept = 0;
+    check(qc_group_push(group, q->id, &message, /*open=*/1, &kept));
+    if (kept) body_at(message.user)->references += 1;
+    append(&inserts, (change){q->number, message.size_bytes, message.sequence, body_at(message.user)});
+    return ACCEPTED;
+}
+static void finish_insert(const change *c) {
+    check(qc_group_committed(group, queues[c->queue].id, c->sequence));
+    check(qc_usage_decrease(write_budget, c->size));
+    release(c->inserted);
+    send_confirm(&queues[c->queue], c->sequence);
+}
+
+static void on_subscribe(queue *q, size_t prefetch) {
+    q->prefetch = prefetch;
+    dispatch(q);
+}
+// Here and in on_ack(), size is the message's size_bytes, which the connection has kept from start_send().
+static void on_sent(queue *q, uint64_t sequence, uint32_t size) {
+    const qc_status status = qc_group_sent(group, q->id, sequence); // the group may now release the body
+    if (status != QC_ERR_NOT_FOUND) check(status);                  // the acknowledgement can arrive first
+    q->unsent_bytes -= size;
+    q->stalled_ms = 0;
+    if (q->unsent_bytes == 0) dispatch(q);
+}
+static void on_ack(queue *q, uint64_t sequence, uint32_t size) {
+    uint64_t user = 0;
+    const qc_status status = qc_group_settle(group, q->id, sequence, &user);
+    if (status == QC_ERR_NOT_FOUND) return; // a repeated acknowledgement
+    check(status);
+    release(body_at(user)); // NULL if the group has released the body
+    q->in_flight -= 1;
+    q->pending_deletes += 1;
+    append(&deletes, (change){q->number, size, sequence, NULL});
+}
+static void finish_delete(const change *c) {
+    check(qc_usage_decrease(disk_quota, c->size));
+    if (--queues[c->queue].pending_deletes == 0) dispatch(&queues[c->queue]);
+}
+static void on_disconnect(queue *q) {
+    close_socket(q);
+    q->prefetch = q->in_flight = q->unsent_bytes = 0;
+    q->stalled_ms = 0;
+    check(qc_group_consumers_left(group, q->id)); // requeues the messages in flight, and takes over their bodies
+}
+
+static void tick(long elapsed_ms) {
+    check(qc_group_tick(group));
+    inserts.waits_for_retry = deletes.waits_for_retry = false;
+    for (queue *q = queues; q < queues + QUEUES; ++q) {
+        if (q->unsent_bytes > 0) q->stalled_ms += elapsed_ms;
+        if (q->stalled_ms >= SEND_TIMEOUT_MS && qc_usage_is_under_pressure(memory, 50)) on_disconnect(q);
     }
 }
-static void on_timer(void) { // every 10 to 100 ms
-    check(qc_group_tick(group));
-    retry_deletes();
-}
-static void before_sleep(void) {
-    for (;;) {
+
+// [loop]
+static void wake_loop(void *fd) { eventfd_write(*(const int *)fd, 1); } // the wake-up callback, on any thread
+
+static void serve_ready_queues(void) {
+    for (int turn = 0; turn < MAX_TURNS; ++turn) {
         qc_queue_id id = 0;
         void *q = NULL;
         check(qc_group_next_ready(group, &id, &q));
-        if (id == 0) return;
+        if (id == 0) return; // the wake-up callback is now armed, so the loop may sleep
         dispatch(q);
     }
+    wake_loop(&wake_fd); // more may be ready, so check the sockets without sleeping
+}
+// [loop]
+static void run_loop_once(void) {
+    serve_ready_queues();
+    struct pollfd events[] = {{wake_fd, POLLIN, 0}, {timer_fd, POLLIN, 0}, {sockets_fd, POLLIN, 0}};
+    if (poll(events, 3, -1) < 0 && errno != EINTR) die(strerror(errno));
+    uint64_t count = 0;
+    if (events[0].revents != 0) eventfd_read(wake_fd, &count);
+    if (events[1].revents != 0 && read(timer_fd, &count, sizeof count) > 0) tick(TICK_MS);
+    handle_sockets();
+    commit(&deletes, finish_delete);
+    commit(&inserts, finish_insert);
 }
 
-// ---- The clients, with a simulated clock. Each queue has a producer and a consumer.
+static qc_usage *create_tracker(uint64_t limit) {
+    qc_usage *tracker = NULL;
+    check(qc_usage_create(&(qc_usage_options){.struct_size = sizeof(qc_usage_options), .limit_bytes = limit}, &tracker));
+    return tracker;
+}
+static void recover_queues(void) {
+    sqlite3_stmt *saved =
+        prepare(readers[0], "SELECT (SELECT min(sequence) FROM messages WHERE queue = ?1), last, size FROM queues WHERE queue = ?1");
+    for (queue *q = queues; q < queues + QUEUES; ++q) {
+        *q = (queue){.number = (int)(q - queues), .last_size = 1};
+        check(qc_group_add_queue(group, &(qc_store){sizeof(qc_store), q, fetch, discard}, NULL, &q->id, NULL));
+        check(qc_group_set_read_pool(group, q->id, pool, &q->number, sizeof q->number));
+        sqlite3_bind_int(saved, 1, q->number);
+        if (sqlite3_step(saved) == SQLITE_ROW) {
+            const uint64_t first = sqlite3_column_int64(saved, 0); // 0 if the queue is empty
+            q->last_sequence = sqlite3_column_int64(saved, 1);
+            if (first != 0) check(qc_group_open(group, q->id, first, q->last_sequence));
+            check(qc_usage_increase(disk_quota, sqlite3_column_int64(saved, 2)));
+        }
+        if (sqlite3_reset(saved) != SQLITE_OK) die(sqlite3_errmsg(readers[0]));
+    }
+    sqlite3_finalize(saved);
+}
+static void start(const char *path) {
+    const struct timespec period = {.tv_nsec = TICK_MS * 1000000L};
+    wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    if (wake_fd < 0 || timer_fd < 0 || timerfd_settime(timer_fd, 0, &(struct itimerspec){period, period}, NULL) < 0) die(strerror(errno));
+    open_store(path);
+    memory = create_tracker(MEMORY_LIMIT);
+    write_budget = create_tracker(WRITE_BUDGET);
+    disk_quota = create_tracker(DISK_QUOTA);
+    const qc_read_callbacks callbacks = {sizeof callbacks, (void *)select_page, query, discard, cancel};
+    check(qc_read_pool_create(&callbacks, WORKERS, /*timeout_ns=*/5000000000, &pool));
+    check(qc_group_create(memory, NULL, &group));
+    check(qc_group_set_policy(group, QC_POLICY_WEIGHTED_QUOTAS));
+    check(qc_group_set_max_reads(group, (uint64_t)2 * WORKERS)); // from 64 MiB, use four per worker
+    check(qc_group_set_reclaim_percent(group, 50));
+    check(qc_group_on_signal(group, wake_loop, &wake_fd));
+    recover_queues();
+}
+// If the store is still down, producers resend their unconfirmed messages, and undeleted ones are redelivered.
+static void finish_batch(batch *b, void (*on_committed)(const change *)) {
+    b->waits_for_retry = false;
+    commit(b, on_committed);
+    for (size_t i = 0; i < b->count; ++i) release(b->changes[i].inserted);
+    free(b->changes);
+    *b = (batch){0};
+}
+static void stop(void) {
+    for (int i = 0; i < QUEUES; ++i) on_disconnect(&queues[i]); // qc_group_destroy() frees no unsent body in flight
+    finish_batch(&deletes, finish_delete);
+    finish_batch(&inserts, finish_insert);
+    qc_read_pool_destroy(pool); // before its connections close
+    qc_group_destroy(group);    // before wake_fd closes
+    qc_usage_destroy(memory);
+    qc_usage_destroy(write_budget);
+    qc_usage_destroy(disk_quota);
+    for (int i = 0; i < WORKERS; ++i) close_connection(readers[i]);
+    close_connection(writer);
+    close(wake_fd);
+    close(timer_fd);
+}
 
-enum { BACKLOG = 180, MESSAGES = 200, BODY_BYTES = 300 }; // for each queue
-enum { HUNG_MESSAGES = 2048, HUNG_BODY_BYTES = 16 << 10 };
-enum { DISCONNECT_AT = 1, LOCK_AT = 3, UNLOCK_AT = 8, WRITABLE_AT = 14, END_AT = 1000 };
+// ---- Simulated clients: a producer and a consumer for each queue. The last queue's consumer never acknowledges.
+
+enum { BACKLOG = 50, MESSAGES = 60, BODY_BYTES = 500, PREFETCH = 20, HUNG = QUEUES - 1, HUNG_MESSAGES = 2048 };
 
 typedef struct {
-    int published, acknowledged, in_flight;
-    uint64_t sequences[WINDOW]; // of the messages in flight
+    uint64_t to_publish, published, acknowledged, received, sent;
+    bool is_frozen;
 } client;
 
-static queue queues[QUEUES];
 static client clients[QUEUES];
-static queue hung_queue = {.number = QUEUES};
-static long acknowledged, redelivered;
+static int confirmed, acknowledged, redelivered;
 
-static void expect(bool is_true, const char *what) {
-    if (is_true) return;
-    fprintf(stderr, "expected: %s\n", what);
-    exit(1);
+static void expect(bool is_true, const char *otherwise) {
+    if (!is_true) die(otherwise);
 }
-static void expect_equal(long actual, long expected, const char *what) {
-    if (actual == expected) return;
-    fprintf(stderr, "%s: %ld, expected %ld\n", what, actual, expected);
-    exit(1);
+static size_t length_of(const queue *q) { return q->number == HUNG ? MAX_BODY_BYTES : BODY_BYTES; }
+static const char *order(const queue *q, uint64_t number) {
+    static char text[MAX_BODY_BYTES];
+    snprintf(text, sizeof text, "order %9d of queue %9d", (int)number, q->number);
+    return text;
 }
-
-static void write_order(char text[BODY_BYTES], const queue *q, int number) {
-    memset(text, '.', BODY_BYTES);
-    snprintf(text, BODY_BYTES, "order %d of queue %d", number, q->number);
-}
-// Sends the next order. One that is refused comes again at the next call.
-static void produce(queue *q) {
-    client *c = &clients[q->number];
-    char text[BODY_BYTES];
-    if (c->published == MESSAGES) return;
-    write_order(text, q, c->published);
-    if (on_publish(q, text, sizeof text)) c->published += 1;
-}
-static void send_to_consumer(const queue *q, const qc_message *message) {
-    if (q == &hung_queue) return; // its consumer never answers
-    client *c = &clients[q->number];
-    const body *received = body_at(message->user);
-    char text[BODY_BYTES];
-    write_order(text, q, c->acknowledged + c->in_flight);
-    expect(received->length == sizeof text && memcmp(received->bytes, text, sizeof text) == 0, "the next order, intact");
-    c->sequences[c->in_flight++] = message->sequence;
+static void start_send(const queue *q, const qc_message *message) {
+    const body *b = body_at(message->user);
+    expect(message->sequence == ++clients[q->number].received, "a message was skipped or repeated");
+    expect(b->length == length_of(q) && memcmp(b->bytes, order(q, message->sequence), b->length) == 0, "a body is wrong");
     if (message->redeliveries > 0) redelivered += 1;
+    wake_loop(&sockets_fd);
 }
-// Acknowledges all that has arrived, and asks for as much again.
-static void consume(queue *q) {
+static void send_confirm(const queue *q, uint64_t sequence) {
+    confirmed += 1;
+    if (sequence == q->last_sequence) wake_loop(&sockets_fd);
+}
+static void close_socket(const queue *q) {
     client *c = &clients[q->number];
-    const int count = c->in_flight;
-    for (int i = 0; i < count; ++i) on_ack(q, c->sequences[i]);
-    c->in_flight = 0;
-    c->acknowledged += count;
-    acknowledged += count;
-    if (count > 0) on_credit(q, count);
+    c->received = c->sent = c->acknowledged;
+    c->is_frozen = false;
 }
-// The consumer disconnects with messages in flight, and another one takes its place. One acknowledgement arrives in between.
-static void replace_consumer(queue *q) {
-    client *c = &clients[q->number];
-    c->in_flight = 0;
-    on_last_consumer_gone(q);
-    on_ack(q, c->sequences[0]);
-    c->acknowledged += 1;
-    acknowledged += 1;
-    on_credit(q, WINDOW);
-}
-
-static void start_hung_consumer(void) {
-    static const char text[HUNG_BODY_BYTES] = "report";
-    add_queue(&hung_queue);
-    on_credit(&hung_queue, HUNG_MESSAGES);
-    for (int i = 0; i < HUNG_MESSAGES; ++i) {
-        expect(on_publish(&hung_queue, text, sizeof text), "a stored message");
-        before_sleep();
+static void handle_sockets(void) {
+    eventfd_read(sockets_fd, &(eventfd_t){0});
+    for (queue *q = queues; q < queues + QUEUES; ++q) {
+        client *c = &clients[q->number];
+        const uint32_t size = size_of(length_of(q));
+        while (c->published < c->to_publish && on_publish(q, order(q, c->published + 1), length_of(q)) == ACCEPTED) c->published += 1;
+        while (!c->is_frozen && c->sent < c->received) on_sent(q, ++c->sent, size);
+        for (; q->number != HUNG && c->acknowledged < c->sent; ++acknowledged) on_ack(q, ++c->acknowledged, size);
     }
-    expect_equal((long)hung_queue.credit, 0, "messages that the hung consumer has not received");
 }
 
-static long select_number(const char *sql) {
-    sqlite3_stmt *statement = prepare(sql);
-    if (sqlite3_step(statement) != SQLITE_ROW) die(sqlite3_errmsg(database));
-    const long number = sqlite3_column_int(statement, 0);
-    sqlite3_finalize(statement);
-    return number;
+static void build_backlogs(void) {
+    for (int i = 0; i < QUEUES; ++i) clients[i].to_publish = i == HUNG ? HUNG_MESSAGES : BACKLOG;
+    while (confirmed < (HUNG * BACKLOG) + HUNG_MESSAGES) run_loop_once();
+    clients[0].is_frozen = true;
+    on_subscribe(&queues[0], PREFETCH);
+    while (clients[0].received == 0) run_loop_once();
+    tick(SEND_TIMEOUT_MS);
+    expect(!clients[0].is_frozen, "the frozen socket was not closed");
+    on_subscribe(&queues[0], PREFETCH); // this queue is empty at the restart
+    while (acknowledged < BACKLOG) run_loop_once();
+}
+// A migration holds the write lock and has renamed the table, so reads fail too. Then only writes fail for a while.
+static void run_outage(const char *path) {
+    sqlite3 *migration = open_connection(path);
+    execute(migration, "ALTER TABLE messages RENAME TO migrating; BEGIN IMMEDIATE");
+    for (int i = 0; i < HUNG; ++i) {
+        clients[i].to_publish = MESSAGES;
+        on_subscribe(&queues[i], PREFETCH);
+    }
+    while (failed_reads < 20 || inserts.failures == 0) run_loop_once();
+    execute(migration, "ALTER TABLE migrating RENAME TO messages; COMMIT; BEGIN IMMEDIATE");
+    while (deletes.failures < 20) run_loop_once();
+    expect(qc_usage_is_full(write_budget), "the producers were not paused");
+    for (int i = 0; i < HUNG; ++i) expect(queues[i].pending_deletes <= PREFETCH, "the pending deletes are unbounded");
+    close_connection(migration);
 }
 
 int main(void) {
-    open_database();
-    start(16 << 20);
-    start_hung_consumer();
-    for (int i = 0; i < QUEUES; ++i) {
-        queues[i].number = i;
-        add_queue(&queues[i]);
-        for (int sent = 0; sent < BACKLOG; ++sent) produce(&queues[i]);
-    }
-    for (int i = 0; i < QUEUES / 2; ++i) on_credit(&queues[i], WINDOW);
+    char path[] = "/tmp/queuecore-group-XXXXXX";
+    sockets_fd = eventfd(0, EFD_NONBLOCK);
+    if (sockets_fd < 0 || close(mkstemp(path)) < 0) die(strerror(errno));
+    start(path);
+    build_backlogs();
+    stop();
 
-    expect(select_number("PRAGMA busy_timeout") > 0, "a busy timeout");
-    sqlite3_busy_timeout(database, 0); // simulates a lock that outlasts the timeout, without the wait
-    sqlite3 *maintenance = open_connection();
-    for (int tick = 0; tick < END_AT; ++tick) {
-        if (tick == DISCONNECT_AT) replace_consumer(&queues[0]);
-        if (tick == LOCK_AT) {
-            execute(maintenance, "BEGIN EXCLUSIVE");                                 // the broker's statements get SQLITE_BUSY
-            for (int i = QUEUES / 2; i < QUEUES; ++i) on_credit(&queues[i], WINDOW); // the other consumers connect
-        }
-        if (tick == UNLOCK_AT) {
-            execute(maintenance, "COMMIT");
-            execute(database, "PRAGMA query_only = ON"); // reads succeed again, but deletes still fail
-        }
-        if (tick == WRITABLE_AT) execute(database, "PRAGMA query_only = OFF");
-        for (int i = 0; i < QUEUES; ++i) {
-            produce(&queues[i]);
-            consume(&queues[i]);
-        }
-        on_timer();
-        before_sleep();
-    }
-    sqlite3_close(maintenance);
+    start(path);
+    on_subscribe(&queues[HUNG], HUNG_MESSAGES);
+    while (clients[HUNG].sent < HUNG_MESSAGES) run_loop_once();
+    run_outage(path);
+    while (acknowledged < HUNG * MESSAGES || deletes.count > 0) run_loop_once();
 
-    qc_cursor_stats stats = {.struct_size = sizeof stats};
-    check(qc_group_get_queue_stats(group, queues[QUEUES - 1].id, &stats));
-    expect(stats.loaded > 0, "messages from the backlog");
-    expect(stats.loaded >= 10 * (stats.fetches - stats.failed_fetches), "large pages beside the hung consumer");
-    expect(failed_reads > 0, "a failed read");
-    expect(failed_writes > 0, "a failed write");
-    expect(failed_deletes > 0, "a failed delete");
-    expect(failed_deletes <= QUEUES * WINDOW, "at most a window of failed deletes per queue");
-    expect_equal(redelivered, WINDOW - 1, "redelivered messages");
-    expect_equal(acknowledged, (long)QUEUES * MESSAGES, "acknowledged messages");
-    expect_equal(select_number("SELECT count(*) FROM messages"), HUNG_MESSAGES, "rows left");
-    check(qc_group_remove_queue(group, hung_queue.id)); // discards the sent bodies that it still has
-    expect_equal(qc_usage_bytes(memory), 0, "bytes in use");
-    printf("%ld messages, %ld redelivered\n", acknowledged, redelivered);
-
-    for (int i = 0; i < QUEUES; ++i) on_last_consumer_gone(&queues[i]); // qc_group_destroy() frees no unsent body in flight
-    qc_group_destroy(group);
-    qc_usage_destroy(memory);
-    close_database();
-    return 0;
+    qc_group_stats stats = {.struct_size = sizeof stats};
+    uint64_t missing = 0;
+    check(qc_group_get_stats(group, &stats));
+    check(qc_group_get_missing_messages(group, &missing));
+    expect(stats.loaded >= 10 * (stats.fetches - stats.failed_fetches), "the hung consumer has shortened the pages");
+    expect(qc_usage_bytes(disk_quota) == (int64_t)HUNG_MESSAGES * size_of(MAX_BODY_BYTES), "the disk quota has drifted");
+    printf("%d messages, %d redelivered, %d missing\n", acknowledged, redelivered, (int)missing);
+    stop();
+    return unlink(path);
 }
-// prints: 200000 messages, 19 redelivered
+// prints: 59940 messages, 15 redelivered, 0 missing
