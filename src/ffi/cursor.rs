@@ -430,6 +430,10 @@ pub unsafe extern "C" fn qc_cursor_pull(
 /// - code = 0: these are its messages, by the rules of fetch. The cursor takes over their bodies.
 /// - Any other code: the read has failed, and messages is ignored.
 ///
+/// Complete each read exactly once. To time one out, pass an error code, and mark your request as finished. If its
+/// result still arrives, free it instead of passing it to this call: the queue would mistake it for the result of its
+/// next read, and could skip messages without an error.
+///
 /// If the read has failed or the page is wrong, the next pull that needs it returns the error. This call returns QC_ERR_MISUSE
 /// if no read is in progress.
 #[unsafe(no_mangle)]

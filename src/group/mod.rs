@@ -13,8 +13,8 @@
 //! 3. When a consumer subscribes or gains credit, [`pull`](Group::pull). Report each completed socket write with
 //!    [`sent`](Group::sent). Later, [`ack`](Group::ack) or [`requeue`](Group::requeue) each message. When the last
 //!    consumer leaves, call [`Group::consumers_left`].
-//! 4. Call [`tick`](Group::tick) every 10 to 100 ms. Before the loop sleeps, pull from each queue that
-//!    [`next_ready`](Group::next_ready) returns, until it returns `None`.
+//! 4. Call [`tick`](Group::tick) every 10 to 100 ms. Pull from the queues that [`next_ready`](Group::next_ready)
+//!    returns, a limited number in each iteration of your loop, and sleep only once it has returned `None`.
 //!
 //! [`Group`] has an example, and the rules for threads, callbacks and message bodies.
 //!
@@ -164,8 +164,8 @@ use weights::Weight;
 ///
 /// Each queue has messages *in flight* (delivered, but not yet acknowledged or returned), a *cache* of messages that
 /// wait in memory, and a *backlog* that is only in the store. The group has no thread or clock of its own: your event
-/// loop calls [`tick`](Group::tick) from a timer, and [`next_ready`](Group::next_ready) until it returns `None` before
-/// sleeping.
+/// loop calls [`tick`](Group::tick) from a timer, serves the queues from [`next_ready`](Group::next_ready) between its
+/// other events, and sleeps only once that has returned `None`.
 ///
 /// # Message bodies
 /// The group knows a body only as the number in [`Message::user`]. It owns the bodies of cached messages, and frees
@@ -527,6 +527,10 @@ impl<S: Store> Group<S> {
     /// `None` arms the [wake-up callback](Group::on_signal), so the thread may then sleep until that runs or
     /// [`ready`](Group::ready) completes. The next call can have work although no wake-up was sent: if backlogs in
     /// another group lower this group's quotas, the resulting eviction is late by at most one tick.
+    ///
+    /// Serve a limited number of queues, such as 64, in each iteration of your loop. With a fast store, queues can keep
+    /// becoming ready until every backlog is delivered, which would keep the loop from its sockets and timers. If you stop
+    /// before this call returns `None`, no wake-up will come, so handle your other events without sleeping and continue.
     ///
     /// This call also evicts cached messages whose memory is needed elsewhere, and starts the reads that were waiting
     /// for the [read limit](Group::set_max_reads). It may therefore run [`Store::discard`] and [`Store::fetch`] of any

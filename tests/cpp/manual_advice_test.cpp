@@ -2,6 +2,7 @@
 #include "manual_advice/deadlocks.hpp"
 #include "manual_advice/deduplication.hpp"
 #include "manual_advice/delivery.hpp"
+#include "manual_advice/reads.hpp"
 #include "manual_advice/store.hpp"
 #include "manual_advice/writes.hpp"
 
@@ -94,6 +95,10 @@ void a_stuck_consumer_does_not_block_other_keys() {
 
 int main() {
     store_test::only_a_correct_store_passes();
+    reads::periodic_commits_skip_no_message();
+    reads::a_late_page_causes_no_silent_loss(Advice::ignored);
+    reads::a_late_page_causes_no_silent_loss(Advice::followed);
+    reads::a_fast_store_does_not_monopolize_a_shared_group();
     a_confirmed_duplicate_is_not_lost_with_its_original();
     backpressure_does_not_let_retries_through();
     dropped_messages_do_not_leak_their_ids();

@@ -30,6 +30,14 @@ RECLAIM_TESTS = {
     " && LD_LIBRARY_PATH=target/debug timeout 60 target/reclaim",
     "reclaim.rs": "timeout 600 cargo test --locked --quiet --test group reclaim::",
 }
+READ_POOL_TESTS = {
+    "loom": "RUSTFLAGS='--cfg loom' timeout 600 cargo test --locked --quiet --target-dir target/loom --lib read_pool::raw",
+    **{
+        name: f"gcc -Iinclude tests/c/{name} target/debug/libqueuecore.so -pthread -o target/read-pool"
+        " && LD_LIBRARY_PATH=target/debug timeout 60 target/read-pool"
+        for name in ("read_pool_random_test.c", "read_pool_test.c")
+    },
+}
 TESTS_OF_FILE = {
     "mutants.txt": QUICK_TESTS,
     "rules.txt": LOADS,
@@ -38,6 +46,7 @@ TESTS_OF_FILE = {
     "reclaim.txt": RECLAIM_TESTS,
     "read_causes.txt": {"read_causes.rs": "timeout 600 cargo test --locked --quiet --test group read_causes::"},
     "missing.txt": {"missing.rs": "timeout 600 cargo test --locked --quiet --test group missing"},
+    "read_pool.txt": READ_POOL_TESTS,
 }
 
 
