@@ -15,6 +15,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+// Keep the disk quota well below the free space, so that a full batch of inserts always fits.
 enum { MEMORY_LIMIT = 16 << 20, WRITE_BUDGET = 2 << 20, DISK_QUOTA = 256 << 20, MAX_BODY_BYTES = 16 << 10 };
 enum { QUEUES = 1000, WORKERS = 4, MAX_PULL = 64, MAX_TURNS = 64, TICK_MS = 10, SEND_TIMEOUT_MS = 30000 };
 enum { MAX_UNSENT_BYTES = 8 << 10 }; // small, because many connections share little memory

@@ -38,6 +38,7 @@ static int query(void *ctx, const qc_read *read, qc_page *page) {
     while (hangs && !GET(is_released)) sleep_us(1000);
     if (hangs) return 0; /* an interrupted query may well report no rows and no error */
     if (has_key(read, "repeats a row")) add_row(page, (body){.sequence = read->first});
+    if (has_key(read, "starts at the end")) add_row(page, (body){.sequence = read->last});
     if (has_key(read, "adds NULL")) FAILS(qc_page_add(page, NULL), 0, "NULL message");
     if (has_key(read, "destroys the pool")) {
         qc_read_pool_destroy(pool);
@@ -270,6 +271,7 @@ int main(void) {
     bad_arguments_leave_the_queue_usable();
     a_bad_page_delivers_nothing_and_names_its_cause("fails", "42");
     a_bad_page_delivers_nothing_and_names_its_cause("repeats a row", "out of order");
+    a_bad_page_delivers_nothing_and_names_its_cause("starts at the end", "out of order");
     a_bad_page_delivers_nothing_and_names_its_cause("adds NULL", "NULL message");
     a_late_empty_page_skips_no_message();
     two_hung_queries_do_not_stop_healthy_queues();

@@ -16,6 +16,12 @@ template <typename Function>
 Function* original(const char* name) {
     return reinterpret_cast<Function*>(dlsym(RTLD_NEXT, name));
 }
+
+pthread_key_t create_key() {
+    pthread_key_t key{};
+    CHECK_EQUAL(pthread_key_create(&key, nullptr), 0);
+    return key;
+}
 } // namespace
 
 // NOLINTBEGIN(readability-inconsistent-declaration-parameter-name): glibc's parameter names are reserved
@@ -36,6 +42,7 @@ int main() {
     const qc_read_callbacks callbacks{sizeof callbacks, nullptr, [](void*, const qc_read*, qc_page*) { return 1; },
                                       [](void*, const qc_message*) {}, nullptr};
     qc_read_pool* pool = nullptr;
+    const pthread_key_t last_key = create_key();
     for (; max_threads <= workers; ++max_threads) {
         CHECK_EQUAL(qc_read_pool_create(&callbacks, workers, INT64_MAX, &pool), QC_ERR_NO_MEMORY);
         CHECK(std::strstr(qc_last_error(), "could not start a thread") != nullptr);
@@ -49,4 +56,5 @@ int main() {
     CHECK_EQUAL(threads, workers + 1);
     qc_read_pool_destroy(pool);
     CHECK_EQUAL(threads, 0);
+    CHECK_EQUAL(create_key(), last_key + 1); // or a broker that keeps reloading the library would run out of keys
 }
