@@ -15,7 +15,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-// Keep the disk quota well below the free space, so that a full batch of inserts always fits.
+// Keep the disk quota well below the free space, so that SQLite's log and a full batch of inserts always fit.
 enum { MEMORY_LIMIT = 16 << 20, WRITE_BUDGET = 2 << 20, DISK_QUOTA = 256 << 20, MAX_BODY_BYTES = 16 << 10 };
 enum { QUEUES = 1000, WORKERS = 4, MAX_PULL = 64, MAX_TURNS = 64, TICK_MS = 10, SEND_TIMEOUT_MS = 30000 };
 enum { MAX_UNSENT_BYTES = 8 << 10 }; // small, because many connections share little memory
@@ -71,6 +71,20 @@ static sqlite3 *open_connection(const char *path) {
     sqlite3_busy_timeout(connection, 1000);
     return connection;
 }
+// SQLite reuses its log only at a moment when no read is using it, and slow reads always overlap. So once the log has
+// 64 MiB, wait up to a second for the current reads. If a backup has the log, try again at twice the size.
+static int checkpoint(void *ctx, sqlite3 *connection, const char *name, int log_pages) {
+    static int waited_at_pages;
+    (void)ctx;
+    if (log_pages < waited_at_pages) waited_at_pages = 0;
+    const bool waits = log_pages >= 16384 && log_pages / 2 >= waited_at_pages;
+    if (waits) waited_at_pages = log_pages;
+    for (int attempt = 0; log_pages >= 1000 && attempt < 200; ++attempt) {
+        if (sqlite3_wal_checkpoint_v2(connection, name, SQLITE_CHECKPOINT_RESTART, NULL, NULL) != SQLITE_BUSY || !waits) break;
+        poll(NULL, 0, 5);
+    }
+    return SQLITE_OK; // the commit itself has succeeded
+}
 static void open_store(const char *path) {
     writer = open_connection(path);
     // The triggers save each queue's size and last sequence number, so that a restart scans nothing and reuses no number.
@@ -90,6 +104,7 @@ static void open_store(const char *path) {
         select_page[i] = prepare(readers[i], "SELECT sequence, body FROM messages WHERE queue = ? AND sequence BETWEEN ? AND ? ORDER BY 1");
     }
     sqlite3_busy_timeout(writer, 0); // the loop retries on its next tick instead of waiting for a lock
+    sqlite3_wal_hook(writer, checkpoint, NULL);
 }
 static void close_connection(sqlite3 *connection) {
     while (sqlite3_next_stmt(connection, NULL) != NULL) sqlite3_finalize(sqlite3_next_stmt(connection, NULL));
@@ -169,6 +184,7 @@ static void commit(batch *b, void (*on_committed)(const change *)) {
     }
     if (status != SQLITE_BUSY && status != SQLITE_FULL && status != SQLITE_IOERR) die(sqlite3_errmsg(writer));
     if (!sqlite3_get_autocommit(writer)) execute(writer, "ROLLBACK");
+    sqlite3_wal_checkpoint_v2(writer, NULL, SQLITE_CHECKPOINT_RESTART, NULL, NULL); // the log may have filled the disk
     b->waits_for_retry = true;
     b->failures += 1;
 }
@@ -223,7 +239,8 @@ static void dispatch(queue *q) {
     while (count > sent) check(qc_group_put_back(group, q->id, messages[--count].sequence)); // larger than estimated
 }
 
-// After PAUSED, stop reading the producer's messages, and offer this one again in the loop's next iteration.
+// After PAUSED, hold back the producer's messages, and offer this one again in the loop's next iteration. Keep reading its
+// acknowledgements, because they free the disk quota.
 typedef enum { ACCEPTED, PAUSED, TOO_LARGE } admission;
 static admission on_publish(queue *q, const void *bytes, size_t length) {
     if (length > MAX_BODY_BYTES) return TOO_LARGE;
@@ -308,6 +325,7 @@ static void run_loop_once(void) {
     if (poll(events, 3, -1) < 0 && errno != EINTR) die(strerror(errno));
     uint64_t count = 0;
     if (events[0].revents != 0) eventfd_read(wake_fd, &count);
+    // Missed ticks are dropped, so that a pause of the loop itself does not count against any socket's send timeout.
     if (events[1].revents != 0 && read(timer_fd, &count, sizeof count) > 0) tick(TICK_MS);
     handle_sockets();
     commit(&deletes, finish_delete);
@@ -364,11 +382,11 @@ static void finish_batch(batch *b, void (*on_committed)(const change *)) {
     *b = (batch){0};
 }
 static void stop(void) {
-    for (int i = 0; i < QUEUES; ++i) on_disconnect(&queues[i]); // qc_group_destroy() frees no unsent body in flight
     finish_batch(&deletes, finish_delete);
     finish_batch(&inserts, finish_insert);
-    qc_read_pool_destroy(pool); // before its connections close
-    qc_group_destroy(group);    // before wake_fd closes
+    for (int i = 0; i < QUEUES; ++i) on_disconnect(&queues[i]); // qc_group_destroy() frees no unsent body in flight
+    qc_read_pool_destroy(pool);                                 // before its connections close
+    qc_group_destroy(group);                                    // before wake_fd closes
     qc_usage_destroy(memory);
     qc_usage_destroy(write_budget);
     qc_usage_destroy(disk_quota);

@@ -90,8 +90,8 @@ class Cursor {
     // Finishes a read that the store has started. The cursor takes over the bodies. If the page is wrong or the read has
     // failed, the next pull() that needs it throws an Error with QC_ERR_STORE.
     // Complete each read exactly once. To time one out, call fetch_failed(), and mark your request as finished. If its
-    // result still arrives, free it instead of passing it to this call: the queue would mistake it for the result of its
-    // next read, and could skip messages without an error.
+    // result still arrives, free it instead of passing it to this call: the queue would mistake it for the result of
+    // its next read, and could skip messages without an error.
     void fetched(const qc_message* messages, std::size_t count) { detail::check(qc_cursor_fetched(c_ptr(), 0, messages, count)); }
     void fetch_failed(int code = -1) { detail::check(qc_cursor_fetched(c_ptr(), code != 0 ? code : -1, nullptr, 0)); }
 

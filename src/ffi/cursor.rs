@@ -117,8 +117,9 @@ pub struct qc_store {
     /// Return 0. If the store cannot be read, free the bodies that you have loaded, and return an error code of yours.
     ///
     /// To read without blocking, give a group's queue a qc_read_pool, and return QC_FETCH_IN_POOL. With an asynchronous
-    /// database client, you can instead start the read and return QC_FETCH_STARTED, or 0 with that in *count. Pass its result to
-    /// qc_cursor_fetched() or qc_group_fetched(), since out is valid only during this call. A queue has one read at a time.
+    /// database client, you can instead start the read and return QC_FETCH_STARTED, or 0 with that in *count. Pass its
+    /// result to qc_cursor_fetched() or qc_group_fetched(), since out is valid only during this call. A queue has one
+    /// read at a time.
     pub fetch: Option<
         unsafe extern "C" fn(
             ctx: *mut c_void,

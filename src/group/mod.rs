@@ -179,8 +179,9 @@ use weights::Weight;
 ///
 /// # Threads and callbacks
 /// Any thread may use a group, but only one at a time may change it, which `&mut self` enforces. To share it, put it
-/// behind a mutex, and drain `next_ready` before you unlock. Other threads need no access to the group to reserve
-/// memory on [a queue's tracker](Group::usage), or to read the statistics through a [`Monitor`].
+/// behind a mutex, serve a few ready queues before you unlock, and wake the loop yourself unless `next_ready` has
+/// returned `None`. Other threads need no access to the group to reserve memory on [a queue's tracker](Group::usage),
+/// or to read the statistics through a [`Monitor`].
 ///
 /// Callbacks run synchronously, on the thread that calls the group. Besides the queues' [`Store`] methods, a call that
 /// counts or releases bytes can run *tracker callbacks*: those of waiting reservations, low-watermark notifications and
@@ -529,8 +530,9 @@ impl<S: Store> Group<S> {
     /// another group lower this group's quotas, the resulting eviction is late by at most one tick.
     ///
     /// Serve a limited number of queues, such as 64, in each iteration of your loop. With a fast store, queues can keep
-    /// becoming ready until every backlog is delivered, which would keep the loop from its sockets and timers. If you stop
-    /// before this call returns `None`, no wake-up will come, so handle your other events without sleeping and continue.
+    /// becoming ready until every backlog is delivered, which would keep the loop from its sockets and timers. If you
+    /// stop before this call returns `None`, no wake-up will come, so handle your other events without sleeping and
+    /// continue.
     ///
     /// This call also evicts cached messages whose memory is needed elsewhere, and starts the reads that were waiting
     /// for the [read limit](Group::set_max_reads). It may therefore run [`Store::discard`] and [`Store::fetch`] of any
@@ -595,7 +597,7 @@ impl<S: Store> Group<S> {
     /// Advances the group's clock by one tick, and does the periodic work that retries failed reads and reclaims
     /// memory.
     ///
-    /// Call it every 10 to 100 ms, and drain [`next_ready`](Group::next_ready) afterwards. Without ticks, producers and
+    /// Call it every 10 to 100 ms, and call [`next_ready`](Group::next_ready) afterwards. Without ticks, producers and
     /// consumers can block indefinitely. A tick does the following:
     /// - It ticks the parent tracker and its ancestors, and the trackers of queues at whose own limit a reservation is
     ///   waiting.

@@ -52,8 +52,8 @@ impl<T> Mailbox<T> {
         self.push(state, result);
     }
 
-    /// Posts a result without `expect_result`, and so ends the process if it cannot allocate room. A mailbox uses either
-    /// this or `post`.
+    /// Posts a result without `expect_result`, and so ends the process if it cannot allocate room. A mailbox uses
+    /// either this or `post`.
     #[cfg(all(feature = "capi", any(test, not(loom))))]
     pub fn post_unreserved(&self, result: T) {
         self.push(lock(&self.state), result);

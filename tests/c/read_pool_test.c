@@ -12,7 +12,7 @@ static qc_usage *memory;
 static event_loop *loop;
 static qc_read_pool *pool;
 static long queries;
-static bool is_released;
+static bool is_released, is_in_cancel;
 
 static void check_last_error(const char *text) {
     if (strstr(qc_last_error(), text) != NULL) return;
@@ -53,7 +53,13 @@ static void discard(void *ctx, const qc_message *message) {
     free_body(message->user);
 }
 
-static const qc_read_callbacks callbacks = {sizeof callbacks, NULL, query, discard, NULL};
+static void cancel(void *ctx, size_t worker) {
+    (void)ctx, (void)worker;
+    SET(is_in_cancel, true);
+    while (!GET(is_released)) sleep_us(1000);
+}
+
+static qc_read_callbacks callbacks = {sizeof callbacks, NULL, query, discard, NULL};
 
 static void start(size_t workers, int64_t timeout_ms) {
     alarm(100);
@@ -235,8 +241,7 @@ static void a_query_that_destroys_its_pool_does_not_deadlock(void) {
     stop();
 }
 
-static void a_fast_store_does_not_keep_the_loop_from_its_sockets(void) {
-    start(1, NO_TIMEOUT_MS);
+static void drain_backlogs_in_batches(void) {
     OK(qc_group_set_max_reads(loop->group, 8));
     for (int i = 0; i < 80; ++i) start_read("", 1);
     wait_for_pages();
@@ -249,6 +254,38 @@ static void a_fast_store_does_not_keep_the_loop_from_its_sockets(void) {
         }
         CHECK_EQUAL(delivered, 8);
     }
+}
+
+static void a_fast_store_does_not_keep_the_loop_from_its_sockets(void) {
+    start(1, NO_TIMEOUT_MS);
+    drain_backlogs_in_batches();
+    stop();
+}
+
+static void a_slow_cancel_hook_does_not_hold_up_completed_pages(void) {
+    callbacks.cancel = cancel;
+    start(2, 1);
+    callbacks.cancel = NULL;
+    const qc_queue_id hung = start_read("hangs", 1);
+    while (!GET(is_in_cancel)) sleep_us(1000);
+    OK(qc_group_remove_queue(loop->group, hung));
+    drain_backlogs_in_batches();
+    stop();
+}
+
+static int fetch_with_count(void *ctx, uint64_t first, uint64_t last, size_t max, uint64_t bytes, qc_message *out, size_t *count) {
+    *count = fetch_in_pool(ctx, first, last, max, bytes, out, count);
+    return 0;
+}
+
+static void a_fetch_that_answers_in_its_count_does_not_fail(void) {
+    start(1, NO_TIMEOUT_MS);
+    qc_queue_id queue = 0;
+    OK(qc_group_add_queue(loop->group, &(qc_store){sizeof(qc_store), NULL, fetch_with_count, discard}, NULL, &queue, NULL));
+    OK(qc_group_set_read_pool(loop->group, queue, pool, NULL, 0));
+    OK(qc_group_open(loop->group, queue, 1, 1));
+    CHECK_EQUAL(consume(queue), 0);
+    CHECK_EQUAL(consume(wait_until_ready()), 1);
     stop();
 }
 
@@ -279,6 +316,8 @@ int main(void) {
     a_destroyed_pool_keeps_its_completed_pages_and_fails_later_reads();
     a_query_that_destroys_its_pool_does_not_deadlock();
     a_fast_store_does_not_keep_the_loop_from_its_sockets();
+    a_slow_cancel_hook_does_not_hold_up_completed_pages();
+    a_fetch_that_answers_in_its_count_does_not_fail();
     a_queue_that_is_always_ready_does_not_hold_up_other_pages(false);
     a_queue_that_is_always_ready_does_not_hold_up_other_pages(true);
     return 0;

@@ -7,6 +7,8 @@ use crate::memory::Shared;
 use crate::owning::read_pool::raw::Slot;
 use std::ffi::{c_int, c_void};
 
+const IN_POOL_AS_COUNT: usize = QC_FETCH_IN_POOL as usize;
+
 /// Bare cursors must not use this type too. If they shared the cursor's code with groups, it would be inlined less, and
 /// each message would cost a tenth more instructions.
 pub(in crate::ffi) struct QueueStore {
@@ -44,7 +46,7 @@ impl QueueStore {
 impl Store for QueueStore {
     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
         match self.callbacks().fetch(fetch, page) {
-            Err(QC_FETCH_IN_POOL) => self.fetch_in_pool(*fetch, page.len()),
+            Err(QC_FETCH_IN_POOL) | Ok(IN_POOL_AS_COUNT) => self.fetch_in_pool(*fetch, page.len()),
             result => result,
         }
     }

@@ -23,7 +23,8 @@ impl Broker {
 
     /// Serves some of the due queues. The future completes when the group has more to do.
     pub fn serve_queues(&mut self) -> Result<impl Future<Output = ()> + use<>> {
-        while let Some(queue) = self.queues.group.next_ready() {
+        for _ in 0..MAX_TURNS {
+            let Some(queue) = self.queues.group.next_ready() else { break };
             self.queues.make_due(queue)?;
         }
         for queue in self.queues.take_due(MAX_TURNS)? {

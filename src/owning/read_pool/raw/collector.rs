@@ -9,8 +9,8 @@
 //! `CALLS_PER_PAGE` calls for each page of the batch.
 //!
 //! # Invariant
-//! When `next_ready` returns `None`, either the mailbox was empty after the wake-up callback had been armed, or a pool's
-//! timer thread is about to invoke that callback. The group cannot invoke it, because the broker may hold a lock that
+//! When `next_ready` returns `None`, either the mailbox was empty after the wake-up callback had been armed, or a
+//! pool's thread is about to invoke that callback. The group cannot invoke it, because the broker may hold a lock that
 //! the callback takes.
 
 use super::{Query, ReaderId, Slot, State, Workers};
@@ -30,7 +30,7 @@ pub struct Collector {
     mailbox: Shared<Mailbox<QueueId>>,
     /// The calls of `next_ready` that remain until it may collect again.
     calls_left: usize,
-    /// The pool of the last page, whose timer thread wakes the group for the next batch.
+    /// The pool of the last page, which wakes the group for the next batch.
     last_pool: Option<Shared<Workers<usize>>>,
 }
 
@@ -68,7 +68,7 @@ impl Collector {
             }
             let has_had_batch = self.calls_left > 0;
             self.allow_next_batch();
-            let wake_later = |pool: &Shared<Workers<usize>>| pool.wake_from_timer(group.inbox());
+            let wake_later = |pool: &Shared<Workers<usize>>| pool.wake_later(group.inbox());
             if !self.mailbox.has_results()
                 || (has_had_batch && self.last_pool.as_ref().is_some_and(wake_later))
             {

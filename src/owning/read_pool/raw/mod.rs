@@ -1,12 +1,12 @@
 //! Connects the read pool to a raw group, for the C API.
 //!
-//! An owning group can drop a body on any thread, at any time. A raw group's bodies are freed by the broker's callbacks,
-//! whose context is valid only while the queue or the pool exists. So each queue has a `Slot`, in which a page changes
-//! its owner. This file has the slot, and `collector.rs` passes the pages on to the group.
+//! An owning group can drop a body on any thread, at any time. A raw group's bodies are freed by the broker's
+//! callbacks, whose context is valid only while the queue or the pool exists. So each queue has a `Slot`, in which a
+//! page changes its owner. This file has the slot, and `collector.rs` passes the pages on to the group.
 //!
 //! # Invariants
-//! 1. The pool answers each read once, and nothing else may end that read. A result in the slot therefore always belongs
-//!    to the queue's current read.
+//! 1. The pool answers each read once, and nothing else may end that read. A result in the slot therefore always
+//!    belongs to the queue's current read.
 //! 2. Bodies pass from the worker to the queue under the slot's lock, and only while the queue exists. Until then, the
 //!    worker frees them, and afterwards the queue does. Neither needs the other to stay alive.
 //! 3. A result is in the slot before the queue's ID is in the mailbox, whose invariants then rule out a lost wake-up.
