@@ -15,7 +15,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-// Keep the disk quota well below the free space, so that SQLite's log and a full batch of inserts always fit.
+// Keep the disk quota well below the free space, because SQLite also needs room for its index and 64 MiB of log.
 enum { MEMORY_LIMIT = 16 << 20, WRITE_BUDGET = 2 << 20, DISK_QUOTA = 256 << 20, MAX_BODY_BYTES = 16 << 10 };
 enum { QUEUES = 1000, WORKERS = 4, MAX_PULL = 64, MAX_TURNS = 64, TICK_MS = 10, SEND_TIMEOUT_MS = 30000 };
 enum { MAX_UNSENT_BYTES = 8 << 10 }; // small, because many connections share little memory
@@ -71,20 +71,16 @@ static sqlite3 *open_connection(const char *path) {
     sqlite3_busy_timeout(connection, 1000);
     return connection;
 }
-// SQLite reuses its log only at a moment when no read is using it, and slow reads always overlap. So once the log has
-// 64 MiB, wait up to a second for the current reads. If a backup has the log, try again at twice the size.
-static int checkpoint(void *ctx, sqlite3 *connection, const char *name, int log_pages) {
-    static int waited_at_pages;
+// SQLite reuses its log only at a moment when no read is using it, and slow reads always overlap. So once the log reaches
+// 64 MiB, commits pause until the older reads have ended, including that of a backup.
+static bool is_log_full;
+static int after_commit(void *ctx, sqlite3 *connection, const char *name, int log_pages) {
     (void)ctx;
-    if (log_pages < waited_at_pages) waited_at_pages = 0;
-    const bool waits = log_pages >= 16384 && log_pages / 2 >= waited_at_pages;
-    if (waits) waited_at_pages = log_pages;
-    for (int attempt = 0; log_pages >= 1000 && attempt < 200; ++attempt) {
-        if (sqlite3_wal_checkpoint_v2(connection, name, SQLITE_CHECKPOINT_RESTART, NULL, NULL) != SQLITE_BUSY || !waits) break;
-        poll(NULL, 0, 5);
-    }
-    return SQLITE_OK; // the commit itself has succeeded
+    if (log_pages >= 1000) sqlite3_wal_checkpoint(connection, name); // as SQLite does without this hook
+    is_log_full = log_pages >= 16384;
+    return SQLITE_OK;
 }
+static int restart_log(void) { return sqlite3_wal_checkpoint_v2(writer, NULL, SQLITE_CHECKPOINT_RESTART, NULL, NULL); }
 static void open_store(const char *path) {
     writer = open_connection(path);
     // The triggers save each queue's size and last sequence number, so that a restart scans nothing and reuses no number.
@@ -104,7 +100,7 @@ static void open_store(const char *path) {
         select_page[i] = prepare(readers[i], "SELECT sequence, body FROM messages WHERE queue = ? AND sequence BETWEEN ? AND ? ORDER BY 1");
     }
     sqlite3_busy_timeout(writer, 0); // the loop retries on its next tick instead of waiting for a lock
-    sqlite3_wal_hook(writer, checkpoint, NULL);
+    sqlite3_wal_hook(writer, after_commit, NULL);
 }
 static void close_connection(sqlite3 *connection) {
     while (sqlite3_next_stmt(connection, NULL) != NULL) sqlite3_finalize(sqlite3_next_stmt(connection, NULL));
@@ -174,7 +170,8 @@ static int apply(const change *c) {
 // store/ shows how to move that to a thread, and how to survive a power loss after a crash or a failed flush.
 static void commit(batch *b, void (*on_committed)(const change *)) {
     if (b->count == 0 || b->waits_for_retry) return;
-    int status = sqlite3_exec(writer, "BEGIN IMMEDIATE", NULL, NULL, NULL);
+    int status = is_log_full ? restart_log() : SQLITE_OK;
+    if (status == SQLITE_OK) status = sqlite3_exec(writer, "BEGIN IMMEDIATE", NULL, NULL, NULL);
     for (size_t i = 0; i < b->count && status == SQLITE_OK; ++i) status = apply(&b->changes[i]);
     if (status == SQLITE_OK) status = sqlite3_exec(writer, "COMMIT", NULL, NULL, NULL);
     if (status == SQLITE_OK) {
@@ -184,7 +181,7 @@ static void commit(batch *b, void (*on_committed)(const change *)) {
     }
     if (status != SQLITE_BUSY && status != SQLITE_FULL && status != SQLITE_IOERR) die(sqlite3_errmsg(writer));
     if (!sqlite3_get_autocommit(writer)) execute(writer, "ROLLBACK");
-    sqlite3_wal_checkpoint_v2(writer, NULL, SQLITE_CHECKPOINT_RESTART, NULL, NULL); // the log may have filled the disk
+    if (status != SQLITE_BUSY) restart_log(); // on a full disk, deletes may still fit into the existing log
     b->waits_for_retry = true;
     b->failures += 1;
 }
@@ -375,7 +372,7 @@ static void start(const char *path) {
 }
 // If the store is still down, producers resend their unconfirmed messages, and undeleted ones are redelivered.
 static void finish_batch(batch *b, void (*on_committed)(const change *)) {
-    b->waits_for_retry = false;
+    b->waits_for_retry = is_log_full = false;
     commit(b, on_committed);
     for (size_t i = 0; i < b->count; ++i) release(b->changes[i].inserted);
     free(b->changes);
