@@ -236,8 +236,8 @@ static void dispatch(queue *q) {
     while (count > sent) check(qc_group_put_back(group, q->id, messages[--count].sequence)); // larger than estimated
 }
 
-// After PAUSED, hold back the producer's messages, and offer this one again in the loop's next iteration. Keep reading its
-// acknowledgements, because they free the disk quota.
+// After PAUSED, hold back the producer's messages, and offer this one again in the loop's next iteration. Retry the
+// longest-paused producer first, or it could starve. Keep reading its acknowledgements, because they free the disk quota.
 typedef enum { ACCEPTED, PAUSED, TOO_LARGE } admission;
 static admission on_publish(queue *q, const void *bytes, size_t length) {
     if (length > MAX_BODY_BYTES) return TOO_LARGE;
@@ -379,6 +379,7 @@ static void finish_batch(batch *b, void (*on_committed)(const change *)) {
     *b = (batch){0};
 }
 static void stop(void) {
+    for (int i = 0; i < QUEUES; ++i) queues[i].prefetch = 0; // the last commits send confirms, but start no deliveries
     finish_batch(&deletes, finish_delete);
     finish_batch(&inserts, finish_insert);
     for (int i = 0; i < QUEUES; ++i) on_disconnect(&queues[i]); // qc_group_destroy() frees no unsent body in flight
