@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares today's library with that of a commit, or a group with a bare cursor.
+# Compares today's library with that of a commit, or a group with a bare cursor or a hand-written queue.
 set -euo pipefail
 shopt -s inherit_errexit
 cd "$(dirname "$0")/.."
@@ -10,6 +10,8 @@ usage() {
 usage: benches/compare.sh WHAT [COMMIT] [--quick]
 COMMIT is the latest release by default. Counts of instructions need valgrind.
 
+  checklist      instructions of all calls that the paging checklist prescribes for a message; COMMIT from 0.2.10 on.
+                 Without COMMIT: against a hand-written queue
   cursor         instructions of the steps of bare cursors and trackers
   group          instructions of a cached message in a group. Without COMMIT: against a bare cursor
   weighted       the same with weighted quotas, against the equal quotas of COMMIT
@@ -34,7 +36,7 @@ for word in "$@"; do
     if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
 done
 what=${words[0]:-}
-[[ $what =~ ^(cursor|group|weighted|paged|full-broker|broker|reclaim|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+[[ $what =~ ^(checklist|cursor|group|weighted|paged|full-broker|broker|reclaim|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
 commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
 if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
     echo "$commit is no commit of this clone." >&2
@@ -74,10 +76,10 @@ count_instructions() {
     awk -F ': |\t' '/Client Request/ { row = $(NF - 1); steps = $NF }
                     /^summary/ && row { print row "\t" $2 / steps; row = "" }' "$program.out"
 }
-count_without_bare_rows() { count_instructions | sed -n 'n;p'; }
+count_without_baselines() { count_instructions | sed -n 'n;p'; }
 count_weighted_today() (
     [[ $LD_LIBRARY_PATH != "$target/release" ]] || export WEIGHTED=1
-    count_without_bare_rows
+    count_without_baselines
 )
 count_at_full_broker() {
     local mib kind messages
@@ -116,6 +118,15 @@ compare() {
     paste "$program"-{before,today}.txt | print_ratios "$commit" today
 }
 
+# compare_with_commit_or TITLE: for a program that counts a baseline with that title before each of its rows.
+compare_with_commit_or() {
+    if ((${#words[@]} == 2)); then
+        compare count_without_baselines
+    else
+        LD_LIBRARY_PATH=$target/release count_instructions | paste - - | print_ratios "$1" group
+    fi
+}
+
 # The count depends on how the compilers arrange the code, so no test would notice if it rose. The budget is for GCC on x86-64.
 check_tracker_budget() {
     local budget=240
@@ -144,19 +155,24 @@ compare_tracker_times() {
 if [[ $what == full-broker || $what == reclaim ]] && ! git cat-file -e "$commit:examples/broker/window.hpp" 2>/dev/null; then
     echo "$what requires a commit from 0.2.9 on." >&2 && exit 2
 fi
+if [[ $what == checklist && ${#words[@]} == 2 ]] && ! git grep --quiet qc_group_sent "$commit" -- include; then
+    echo "$what requires a commit from 0.2.10 on." >&2 && exit 2
+fi
 old='' unit='instructions per step'
 case $what in
+    checklist)
+        unit='instructions per message'
+        if ((${#words[@]} == 2)); then builder=build_both; else builder=build; fi
+        $builder benches/instructions/checklist.cpp -DNDEBUG -DQUEUECORE_NO_PLT
+        compare_with_commit_or 'by hand'
+        ;;
     cursor)
         build benches/instructions/rows.cpp
         compare count_instructions
         ;;
     group)
         build benches/instructions/group_rows.cpp
-        if ((${#words[@]} == 2)); then
-            compare count_without_bare_rows
-        else
-            LD_LIBRARY_PATH=$target/release count_instructions | paste - - | print_ratios bare group
-        fi
+        compare_with_commit_or bare
         ;;
     weighted)
         build benches/instructions/group_rows.cpp
