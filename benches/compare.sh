@@ -21,6 +21,8 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
   broker         instructions per durable message in the C++ reference broker, including SQLite; COMMIT from 0.2.8 on
   reclaim        instructions per sent message, and store reads of the seeded workloads, each with the commit's own way
                  of releasing bodies; COMMIT from 0.2.9 on. With --quick, only the instructions
+  rejections     store reads of seeded brokers and restarts whose consumers reject messages; COMMIT from 0.2.10 on.
+                 FIRST_SEED and LOADS choose the seeds
   history        instructions for each message of a history
   history-times  nanoseconds of messages and of the slowest inserts, in three alternating rounds,
                  with 20 million keys; with --quick, 1 million
@@ -36,7 +38,7 @@ for word in "$@"; do
     if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
 done
 what=${words[0]:-}
-[[ $what =~ ^(checklist|cursor|group|weighted|paged|full-broker|broker|reclaim|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+[[ $what =~ ^(checklist|cursor|group|weighted|paged|full-broker|broker|reclaim|rejections|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
 commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
 if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
     echo "$commit is no commit of this clone." >&2
@@ -127,6 +129,18 @@ compare_with_commit_or() {
     fi
 }
 
+# Reads the output of `compare` for rows named "SET seed NUMBER", and prints the totals and the worst seed of each set.
+sum_seeds() {
+    awk 'NR == 1 { print $0 "  worst"; next }
+         { set = $0; sub(/ seed .*/, "", set)
+           if (!(set in worst)) sets[++count] = set
+           before[set] += $(NF - 2); today[set] += $(NF - 1)
+           if ($NF > worst[set]) { worst[set] = $NF; seed[set] = $(NF - 3) } }
+         END { for (at = 1; at <= count; ++at) {
+                   set = sets[at]
+                   printf "%-34s %10d %10d %6.3f %6.3f in seed %s\n", set, before[set], today[set], today[set] / before[set], worst[set], seed[set] } }'
+}
+
 # The count depends on how the compilers arrange the code, so no test would notice if it rose. The budget is for GCC on x86-64.
 check_tracker_budget() {
     local budget=240
@@ -155,7 +169,7 @@ compare_tracker_times() {
 if [[ $what == full-broker || $what == reclaim ]] && ! git cat-file -e "$commit:examples/broker/window.hpp" 2>/dev/null; then
     echo "$what requires a commit from 0.2.9 on." >&2 && exit 2
 fi
-if [[ $what == checklist && ${#words[@]} == 2 ]] && ! git grep --quiet qc_group_sent "$commit" -- include; then
+if [[ $what =~ ^(checklist|rejections)$ && ${#words[@]} == 2 ]] && ! git grep --quiet qc_group_sent "$commit" -- include; then
     echo "$what requires a commit from 0.2.10 on." >&2 && exit 2
 fi
 old='' unit='instructions per step'
@@ -203,6 +217,11 @@ case $what in
         cp tests/loads/restarts.hpp "$(sources_of "$commit")/tests/loads"
         build_in_both_trees benches/cursor/reclaim_reads.cpp
         compare count_reads
+        ;;
+    rejections)
+        unit='store reads'
+        build benches/cursor/rejection_reads.cpp
+        compare count_reads | sum_seeds
         ;;
     history)
         # Its shortest row would otherwise include the loader's work.

@@ -136,6 +136,8 @@ impl<S: Store> Group<S> {
                 reclaim.will_sweep(slot) || queue.cursor.first_kept().is_none(),
                 "a kept body is forgotten"
             );
+            // The first invariant of `requeues.rs`
+            assert!(reclaim.will_sweep(slot) || !queue.has_recent_requeue(), "a requeue never expires");
         }
     }
 }

@@ -94,6 +94,7 @@
 // | `read_line.rs`            | The read limit                                               |
 // | `read_ahead.rs`           | Reads that no pull waits for                                 |
 // | `reclaim.rs`              | Releasing sent bodies, and the expiry of unused credit       |
+// | `requeues.rs`             | Postponing those releases in a queue that requeues           |
 // | `eviction/`               | Which caches are evicted, and for whom                       |
 // | `queue/`, `slots.rs`      | The state of one queue, and its lookup by ID                 |
 // | `parent.rs`               | The group's state for one parent                             |
@@ -122,6 +123,7 @@ mod queue;
 mod read_ahead;
 mod read_line;
 mod reclaim;
+mod requeues;
 mod rules;
 mod slots;
 mod stats;

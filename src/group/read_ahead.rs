@@ -50,7 +50,7 @@ fn max_cache_bytes(level: &Usage, policy: PagingPolicy, weight: Weight) -> u64 {
 
 /// Whether a reservation or a low-watermark notification lacks bytes at a tracker. A cache that never runs empty could
 /// keep it waiting indefinitely. Requests at another queue's limit would gain nothing, and do not count.
-fn is_awaited(level: &Watch) -> bool {
+pub fn is_awaited(level: &Watch) -> bool {
     level.has_refusal_or_shortage() || level.usage().low_watermark().is_some()
 }
 
@@ -97,6 +97,11 @@ impl<S: Store> Group<S> {
         if self.inbox.take_refusal() || self.parents.iter().any(|parent| parent.was_short) {
             self.read_ahead_pause = Pause::starting_at(self.timer.now());
         }
+    }
+
+    /// Whether a parent has refused a reservation, or kept one waiting, in the last `IDLE_TICKS`.
+    pub(super) fn has_recent_shortage(&self) -> bool {
+        self.timer.now() < self.read_ahead_pause.end
     }
 
     /// Follows each pull at a queue that has the option.

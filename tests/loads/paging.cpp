@@ -70,6 +70,7 @@ int main() {
         const Row row = compare(load);
         print(load.name, row);
         named += row;
+        if (load.name == "nacks_beside_idle") CHECK_AT_MOST(std::max(row.pagers[equal].reads, row.pagers[weighted].reads), 400);
     }
     // A change to the harness or to the competitors must not make the group look better by weakening them.
     CHECK_AT_MOST(named.pagers[lru].reads, 710'000);

@@ -47,6 +47,7 @@ TESTS_OF_FILE = {
     "read_causes.txt": {"read_causes.rs": "timeout 600 cargo test --locked --quiet --test group read_causes::"},
     "missing.txt": {"missing.rs": "timeout 600 cargo test --locked --quiet --test group missing"},
     "read_pool.txt": READ_POOL_TESTS,
+    "requeues.txt": {"requeues.rs": "timeout 600 cargo test --locked --quiet --test group requeues::"},
 }
 
 

@@ -1,0 +1,264 @@
+//! When `sent` postpones a release in a queue that has recently requeued. `tests/loads/rejections.cpp` has the workloads
+//! that depend on it.
+
+use crate::broker::{Host, KIB, MIB, Producer, filled, tracker};
+use crate::reclaim::{reclaiming, released, send};
+use queuecore::group::{QueueId, QueueOptions};
+use queuecore::usage::Usage;
+use queuecore::{Shared, cursor};
+
+/// One percent of it is 100 messages.
+const LIMIT: u64 = 10_000 * KIB;
+const PERCENT: u64 = LIMIT / 100;
+
+fn group_below(parent: &Shared<Usage>, percent: u32) -> Host {
+    let mut host = Host::new(parent);
+    host.group.set_reclaim_percent(percent).unwrap();
+    host
+}
+
+/// Returns a broker whose other memory is above the reclaim percentage.
+fn under_pressure() -> (Shared<Usage>, Host) {
+    let (broker, host) = reclaiming(LIMIT);
+    broker.increase(55 * PERCENT).unwrap();
+    (broker, host)
+}
+
+/// The consumer rejects a new message, and acknowledges its redelivery.
+fn reject_one(host: &mut Host, queue: QueueId) {
+    host.push(queue, 1);
+    let sequence = host.hold(queue, 1)[0];
+    host.group.requeue(queue, sequence).unwrap();
+    host.consume(queue, 1);
+}
+
+fn add_worker_with(host: &mut Host, options: QueueOptions) -> QueueId {
+    let queue = host.add_with(KIB, options);
+    reject_one(host, queue);
+    queue
+}
+
+fn add_worker(host: &mut Host) -> QueueId {
+    add_worker_with(host, QueueOptions::default())
+}
+
+/// Publishes and sends messages one at a time, and returns how many of them keep their bodies.
+fn kept_of(host: &mut Host, queue: QueueId, messages: u64) -> u64 {
+    let released_before = released(host, queue);
+    for _ in 0..messages {
+        assert_eq!(host.push(queue, 1), 1);
+        send(host, queue, 1);
+    }
+    messages - (released(host, queue) - released_before)
+}
+
+#[test]
+fn a_worker_keeps_its_bodies_for_ten_sweeps_after_its_last_rejection() {
+    for (ticks, kept) in [(999, 1), (1000, 0)] {
+        let (_broker, mut host) = under_pressure();
+        let queue = add_worker(&mut host);
+        host.tick(500);
+        reject_one(&mut host, queue);
+        host.tick(ticks);
+        assert_eq!(kept_of(&mut host, queue, 1), kept, "after {ticks} ticks");
+    }
+}
+
+#[test]
+fn calls_that_requeue_nothing_do_not_delay_releases() {
+    let (_broker, mut host) = under_pressure();
+    let queue = host.add(KIB);
+    host.group.requeue_all(queue).unwrap();
+    host.group.requeue(queue, 1).unwrap_err();
+    assert_eq!(kept_of(&mut host, queue, 1), 0);
+    host.group.requeue_all(queue).unwrap();
+    host.consume(queue, 1);
+    assert_eq!(kept_of(&mut host, queue, 1), 1);
+}
+
+#[test]
+fn a_worker_that_hangs_after_a_rejection_loses_its_bodies_at_the_next_sweep() {
+    let (_broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, queue, 5), 5);
+    host.tick(99);
+    assert_eq!(released(&host, queue), 0);
+    host.tick(1);
+    assert_eq!(released(&host, queue), 5);
+}
+
+#[test]
+fn a_reclaim_percentage_of_0_still_releases_every_body_at_once() {
+    for (percent, kept) in [(0, 0), (1, 1)] {
+        let mut host = group_below(&filled(LIMIT, 55), percent);
+        let queue = add_worker(&mut host);
+        assert_eq!(kept_of(&mut host, queue, 1), kept, "with {percent} %");
+    }
+}
+
+#[test]
+fn postponed_bodies_do_not_add_to_a_usage_above_the_eviction_threshold() {
+    for (used_percent, kept) in [(84, 1), (85, 0)] {
+        let mut host = group_below(&tracker(0, Some(&filled(LIMIT, used_percent))), 50);
+        let queue = add_worker(&mut host);
+        assert_eq!(kept_of(&mut host, queue, 1), kept, "at {used_percent} %");
+    }
+}
+
+#[test]
+fn the_workers_of_all_groups_together_keep_only_a_tenth_of_the_limit() {
+    let broker = filled(LIMIT, 55);
+    let mut hosts = [(); 4].map(|()| group_below(&tracker(LIMIT, Some(&broker)), 50));
+    let queues = hosts.each_mut().map(add_worker);
+    for (host, queue) in hosts.iter_mut().zip(queues) {
+        assert_eq!(kept_of(host, queue, 300), 250);
+    }
+}
+
+#[test]
+fn queues_without_a_recent_requeue_do_not_dilute_the_allowance() {
+    let (broker, mut host) = under_pressure();
+    add_worker(&mut host);
+    host.tick(1000);
+    let removed = add_worker(&mut host);
+    host.group.remove_queue(removed).unwrap();
+    add_worker(&mut group_below(&broker, 50)); // this group is dropped at once
+    let mut without_reclaiming = Host::new(&broker);
+    add_worker(&mut without_reclaiming);
+
+    let queue = add_worker(&mut host);
+    reject_one(&mut host, queue);
+    assert_eq!(kept_of(&mut host, queue, 1100), 1000);
+}
+
+/// Nine backlogs have quotas of 278 KiB, so a page of 1 MiB takes four quotas.
+#[test]
+fn postponed_bodies_give_way_to_backlogs_that_compete_for_pages() {
+    let (_broker, mut host) = under_pressure();
+    for _ in 0..9 {
+        let backlog = host.add_backlog(64);
+        host.pull(backlog, 1);
+    }
+    let queue = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, queue, 300), 250);
+}
+
+#[test]
+fn postponed_bodies_do_not_stop_a_queue_at_a_low_high_water_mark() {
+    let (_broker, mut host) = under_pressure();
+    let low_mark = cursor::Options { high_percent: 5, ..Default::default() };
+    let options = QueueOptions::default().with_limit(2000 * KIB).with_cursor_options(low_mark);
+    let queue = add_worker_with(&mut host, options);
+    assert_eq!(kept_of(&mut host, queue, 500), 10);
+}
+
+#[test]
+fn a_queue_that_waits_for_memory_releases_its_bodies_at_once() {
+    let (_broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    host.push(queue, 1);
+    assert_eq!(host.hold(queue, 1), [2]);
+    host.journal(queue).message_bytes = LIMIT;
+    host.push(queue, 1);
+    (0..2).for_each(|_| assert_eq!(host.pull(queue, 1), []));
+    assert!(host.group.waits_for_memory(queue).unwrap());
+    host.group.sent(queue, 2).unwrap();
+    assert_eq!(host.group.ack(queue, 2).unwrap().user, 0);
+}
+
+/// Each of these requires the tracker to be almost empty.
+const PRODUCERS: [fn(&Shared<Usage>) -> Producer; 2] = [
+    |usage| Producer::waits(usage, usage.limit() / 100 * 98),
+    |usage| Producer::pauses_until_below(usage, 2),
+];
+
+/// Without the offline queue's cache, the usage is far below the reclaim percentage.
+#[test]
+fn postponed_bodies_do_not_block_a_producer_once_the_shortage_is_over() {
+    for start_producer in PRODUCERS {
+        let (broker, mut host) = reclaiming(LIMIT);
+        let offline = host.add_cached(6000);
+        let queue = add_worker(&mut host);
+        assert_eq!(kept_of(&mut host, queue, 500), 500);
+        host.group.clear(offline).unwrap();
+        host.tick(2000);
+        assert_eq!(released(&host, queue), 0, "nobody needs the memory yet");
+        assert_eq!(kept_of(&mut host, queue, 5), 5);
+
+        let producer = start_producer(&broker);
+        host.tick(2);
+        assert_eq!(producer.result(), Some(Ok(())));
+        assert_eq!(released(&host, queue), 500, "the last five were not sent during a shortage");
+    }
+}
+
+#[test]
+fn postponed_bodies_do_not_block_a_producer_at_the_queue_limit() {
+    for start_producer in PRODUCERS {
+        let (broker, mut host) = under_pressure();
+        let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
+        host.push(queue, 50);
+        for sequence in host.hold(queue, 50).into_iter().rev() {
+            host.group.sent(queue, sequence).unwrap();
+        }
+        broker.decrease(55 * PERCENT).unwrap();
+        let producer = start_producer(host.group.usage(queue).unwrap());
+        host.tick(100);
+        assert_eq!(producer.result(), Some(Ok(())));
+    }
+}
+
+#[test]
+fn a_busy_worker_does_not_refill_its_allowance_while_a_producer_waits() {
+    for start_producer in PRODUCERS {
+        for is_at_queue_limit in [false, true] {
+            let (broker, mut host) = under_pressure();
+            let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
+            host.push(queue, 50);
+            let sequence = host.hold(queue, 50)[0];
+            start_producer(if is_at_queue_limit { host.group.usage(queue).unwrap() } else { &broker });
+            host.tick(2);
+            host.group.sent(queue, sequence).unwrap();
+            assert_eq!(released(&host, queue), 1);
+        }
+    }
+}
+
+#[test]
+fn a_producer_that_retries_within_100_ticks_finds_no_postponed_bodies() {
+    let (broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, queue, 900), 900);
+    assert!(broker.try_acquire(40 * PERCENT).is_err());
+    host.tick(99);
+    assert_eq!(kept_of(&mut host, queue, 900), 0);
+    assert!(broker.try_acquire(40 * PERCENT).is_ok());
+    host.tick(5);
+    assert_eq!(kept_of(&mut host, queue, 1), 1);
+}
+
+#[test]
+fn a_producer_does_not_take_bodies_that_were_redelivered_after_the_shortage() {
+    let (broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, queue, 500), 500);
+    host.tick(100);
+    broker.decrease(55 * PERCENT).unwrap();
+    host.group.requeue_all(queue).unwrap();
+    send(&mut host, queue, 500);
+    Producer::pauses_until_below(&broker, 2);
+    host.tick(100);
+    assert_eq!(released(&host, queue), 0);
+}
+
+#[test]
+fn a_waiting_producer_does_not_cause_a_sweep_in_every_tick() {
+    let (broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, queue, 1), 1);
+    Producer::pauses_until_below(&broker, 54);
+    host.tick(50);
+    broker.decrease(2 * PERCENT).unwrap();
+    host.tick(1);
+    assert_eq!(kept_of(&mut host, queue, 1), 1, "ten sweeps have passed");
+}
