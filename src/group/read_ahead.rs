@@ -65,6 +65,10 @@ impl Pause {
     pub fn starting_at(now: u64) -> Pause {
         Pause { end: now + IDLE_TICKS }
     }
+
+    pub fn is_active(self, now: u64) -> bool {
+        now < self.end
+    }
 }
 
 impl<S: Store> Queue<S> {
@@ -97,11 +101,6 @@ impl<S: Store> Group<S> {
         if self.inbox.take_refusal() || self.parents.iter().any(|parent| parent.was_short) {
             self.read_ahead_pause = Pause::starting_at(self.timer.now());
         }
-    }
-
-    /// Whether a parent has refused a reservation, or kept one waiting, in the last `IDLE_TICKS`.
-    pub(super) fn has_recent_shortage(&self) -> bool {
-        self.timer.now() < self.read_ahead_pause.end
     }
 
     /// Follows each pull at a queue that has the option.

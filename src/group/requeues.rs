@@ -4,13 +4,13 @@
 //! at 85 %. If `sent` then released every body, each rejection would stop its queue for a store read. A queue that has
 //! requeued will probably do so again, so `sent` leaves its bodies to the sweep (`reclaim.rs`), up to an *allowance*.
 //!
-//! A postponed release must not block anybody whom an immediate one would have served:
+//! Two rules keep those bodies from blocking anybody who waits for memory:
 //!
-//! - The sweep makes no exception for these queues, which preserves the guarantee of progress for consumers.
-//! - Nothing is postponed while a reservation or a low-watermark notification waits. Sweeps alone would not serve it,
-//!   because a busy queue refills its allowance at once, and the sweeps of different groups do not coincide.
-//! - For such a request, the sweep makes the postponed releases even below the reclaim percentage. Evictions for the
-//!   request may have lowered the usage, and a hung consumer would then keep those bodies indefinitely.
+//! - The next sweep releases them even if the shortage is over. Otherwise, a consumer that hangs in the meantime would
+//!   keep them indefinitely. It also releases the queue's earlier sent bodies, which that shortage already permitted.
+//! - A waiting or refused reservation, or a low-watermark notification, releases them early and suspends the allowance.
+//!   Sweeps alone would not serve it, because a busy queue refills its allowance at once, and the sweeps of different
+//!   groups do not coincide. At parents, the suspension is the pause of `read_ahead.rs`, which has the same purpose.
 //!
 //! # Invariants
 //! 1. A queue whose `requeue_sweeps_left` is above 0 is in the sweep's list, so that this number reaches 0. Debug builds
@@ -20,7 +20,7 @@
 
 use super::queue::Queue;
 use super::read_ahead::is_awaited;
-use super::rules::EVICTION_PERCENT;
+use super::rules::{EVICTION_PERCENT, MAX_STEPS_PER_CALL};
 use super::weights::base_quota;
 use super::{Group, PagingPolicy, QueueId};
 use crate::cursor::Store;
@@ -31,9 +31,17 @@ use crate::usage::Usage;
 /// would still cause a read for each.
 const RECENT_SWEEPS: u8 = 10;
 
-/// All allowances together are at most a limit divided by this number. Larger ones displace pages, and can cost more
-/// reads than they save.
+/// A request at the queue's own limit suspends its allowance for this many sweeps. The first may be about to start, so
+/// it takes two to give a producer a whole interval for its retry.
+const SUSPENDED_SWEEPS: u8 = 2;
+
+/// The queues that requeue share a limit divided by this number. More would displace pages, and can cost more reads than
+/// it saves. When further queues join, the earlier ones can exceed their new allowances until the next sweep.
 const ALLOWANCE_DIVISOR: u64 = 10;
+
+/// One queue gets at most a parent's limit divided by this number. Otherwise, one rare rejection in a queue with a large
+/// prefetch window could take the room below 70 % in which all other queues cache their bursts.
+const ONE_QUEUE_DIVISOR: u64 = 100;
 
 /// Returns one queue's allowance at a parent that has a limit.
 ///
@@ -43,7 +51,7 @@ fn allowance_at(parent: &Usage, page_bytes: u64) -> u64 {
     let queues = u64::from(parent.cursors.requeuing.load(Relaxed).max(1));
     let quota = base_quota(PagingPolicy::EqualQuotas, parent).max(1);
     let quotas_per_page = page_bytes.div_ceil(quota).max(1);
-    parent.limit() / ALLOWANCE_DIVISOR / queues / quotas_per_page
+    (parent.limit() / ALLOWANCE_DIVISOR / queues / quotas_per_page).min(parent.limit() / ONE_QUEUE_DIVISOR)
 }
 
 impl<S: Store> Group<S> {
@@ -62,7 +70,7 @@ impl<S: Store> Group<S> {
     /// Whether a low-watermark notification waits at any parent, or a reservation has recently lacked memory there. It
     /// takes locks that all groups share, so each tick calls it once, and `sent` uses that result.
     pub(super) fn is_parent_awaited(&self) -> bool {
-        self.has_recent_shortage()
+        self.read_ahead_pause.is_active(self.timer.now())
             || self.parents.iter().any(|parent| parent.usage().low_watermark().is_some())
     }
 }
@@ -73,9 +81,14 @@ impl<S: Store> Queue<S> {
         self.requeue_sweeps_left > 0
     }
 
-    /// Call it once per sweep.
+    /// Call it once per sweep, after the postponed releases.
+    #[inline(always)]
     pub(super) fn age_last_requeue(&mut self) {
-        self.set_requeue_sweeps_left(self.requeue_sweeps_left.saturating_sub(1));
+        if self.has_recent_requeue() {
+            self.last_postponed = 0;
+            self.suspended_sweeps_left = self.suspended_sweeps_left.saturating_sub(1);
+            self.set_requeue_sweeps_left(self.requeue_sweeps_left - 1);
+        }
     }
 
     fn set_requeue_sweeps_left(&mut self, sweeps: u8) {
@@ -88,13 +101,15 @@ impl<S: Store> Queue<S> {
         self.requeue_sweeps_left = sweeps;
     }
 
-    /// Whether a queue with a recent requeue can afford to keep a body. From the eviction threshold, that body would
-    /// displace a cached message, which is certain to need a read.
+    /// Whether a queue with a recent requeue can afford to keep a body. A shortage at its own limit is not the fault of
+    /// other queues, and from the eviction threshold, that body would displace a message that is certain to need a read.
     #[inline(never)]
-    pub(super) fn can_postpone_release(&self, now: u64) -> bool {
+    pub(super) fn can_postpone_release(&self, reclaim_percent: u32, now: u64) -> bool {
         self.cursor.in_flight_bytes() <= self.allowance()
+            && self.cursor.usage().is_below(reclaim_percent)
             && !self.cursor.usage().is_under_pressure(EVICTION_PERCENT)
             && !self.waits_for_memory(now)
+            && self.suspended_sweeps_left == 0
             && !self.is_own_limit_awaited()
     }
 
@@ -106,8 +121,17 @@ impl<S: Store> Queue<S> {
         at_parents.fold(self.cursor.high_water_bytes() / ALLOWANCE_DIVISOR, u64::min)
     }
 
+    /// Call it when a request waits or was refused at the queue's own tracker. Returns whether it has released a body.
+    pub(super) fn give_up_allowance_if_awaited(&mut self) -> bool {
+        if !(self.has_recent_requeue() && self.is_own_limit_awaited()) {
+            return false;
+        }
+        self.suspended_sweeps_left = SUSPENDED_SWEEPS;
+        self.release_kept(self.last_postponed, MAX_STEPS_PER_CALL) > 0
+    }
+
     /// Whether a reservation or a low-watermark notification lacks memory at the queue's own limit.
-    pub(super) fn is_own_limit_awaited(&self) -> bool {
+    fn is_own_limit_awaited(&self) -> bool {
         self.cursor.usage().limit() > 0 && is_awaited(self.watch())
     }
 }

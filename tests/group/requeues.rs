@@ -106,13 +106,22 @@ fn postponed_bodies_do_not_add_to_a_usage_above_the_eviction_threshold() {
 }
 
 #[test]
-fn the_workers_of_all_groups_together_keep_only_a_tenth_of_the_limit() {
+fn the_workers_of_all_groups_share_a_tenth_of_the_limit() {
     let broker = filled(LIMIT, 55);
-    let mut hosts = [(); 4].map(|()| group_below(&tracker(LIMIT, Some(&broker)), 50));
+    let mut hosts = [(); 20].map(|()| group_below(&tracker(LIMIT, Some(&broker)), 50));
     let queues = hosts.each_mut().map(add_worker);
     for (host, queue) in hosts.iter_mut().zip(queues) {
-        assert_eq!(kept_of(host, queue, 300), 250);
+        assert_eq!(kept_of(host, queue, 100), 50);
     }
+}
+
+#[test]
+fn one_worker_with_a_large_window_leaves_room_to_cache_the_bursts_of_others() {
+    let (_broker, mut host) = under_pressure();
+    let worker = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, worker, 900), 100);
+    let neighbour = host.add(KIB);
+    assert_eq!(host.push(neighbour, 1200), 1200);
 }
 
 #[test]
@@ -126,9 +135,9 @@ fn queues_without_a_recent_requeue_do_not_dilute_the_allowance() {
     let mut without_reclaiming = Host::new(&broker);
     add_worker(&mut without_reclaiming);
 
-    let queue = add_worker(&mut host);
+    let [queue, ..] = [(); 10].map(|()| add_worker(&mut host));
     reject_one(&mut host, queue);
-    assert_eq!(kept_of(&mut host, queue, 1100), 1000);
+    assert_eq!(kept_of(&mut host, queue, 110), 100);
 }
 
 /// Nine backlogs have quotas of 278 KiB, so a page of 1 MiB takes four quotas.
@@ -139,8 +148,8 @@ fn postponed_bodies_give_way_to_backlogs_that_compete_for_pages() {
         let backlog = host.add_backlog(64);
         host.pull(backlog, 1);
     }
-    let queue = add_worker(&mut host);
-    assert_eq!(kept_of(&mut host, queue, 300), 250);
+    let [queue, ..] = [(); 10].map(|()| add_worker(&mut host));
+    assert_eq!(kept_of(&mut host, queue, 100), 25);
 }
 
 #[test]
@@ -153,12 +162,23 @@ fn postponed_bodies_do_not_stop_a_queue_at_a_low_high_water_mark() {
 }
 
 #[test]
+fn postponed_bodies_do_not_add_to_a_shortage_at_the_queue_limit() {
+    for (used_percent, kept) in [(49, 1), (50, 0)] {
+        let (_broker, mut host) = under_pressure();
+        let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(1000 * KIB));
+        let usage = host.group.usage(queue).unwrap().clone();
+        let _used = usage.try_acquire(used_percent * 10 * KIB).unwrap();
+        assert_eq!(kept_of(&mut host, queue, 1), kept, "at {used_percent} %");
+    }
+}
+
+#[test]
 fn a_queue_that_waits_for_memory_releases_its_bodies_at_once() {
     let (_broker, mut host) = under_pressure();
-    let queue = add_worker(&mut host);
+    let queue = add_worker_with(&mut host, QueueOptions::default().with_hard_limit(true));
     host.push(queue, 1);
     assert_eq!(host.hold(queue, 1), [2]);
-    host.journal(queue).message_bytes = LIMIT;
+    host.journal(queue).message_bytes = 90 * PERCENT;
     host.push(queue, 1);
     (0..2).for_each(|_| assert_eq!(host.pull(queue, 1), []));
     assert!(host.group.waits_for_memory(queue).unwrap());
@@ -172,23 +192,34 @@ const PRODUCERS: [fn(&Shared<Usage>) -> Producer; 2] = [
     |usage| Producer::pauses_until_below(usage, 2),
 ];
 
-/// Without the offline queue's cache, the usage is far below the reclaim percentage.
 #[test]
-fn postponed_bodies_do_not_block_a_producer_once_the_shortage_is_over() {
+fn a_hung_worker_does_not_keep_postponed_bodies_once_the_shortage_is_over() {
+    let (broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, queue, 50), 50);
+    broker.decrease(55 * PERCENT).unwrap();
+    assert_eq!(kept_of(&mut host, queue, 5), 5);
+    host.tick(100);
+    assert_eq!(released(&host, queue), 50, "the last five were not sent during a shortage");
+
+    host.group.requeue_all(queue).unwrap();
+    send(&mut host, queue, 55);
+    host.tick(100);
+    assert_eq!(released(&host, queue), 0, "the redeliveries were not sent during a shortage");
+}
+
+/// Evicting the offline queue's cache takes the usage far below the reclaim percentage.
+#[test]
+fn a_producer_does_not_wait_for_the_next_sweep() {
     for start_producer in PRODUCERS {
         let (broker, mut host) = reclaiming(LIMIT);
-        let offline = host.add_cached(6000);
-        let queue = add_worker(&mut host);
-        assert_eq!(kept_of(&mut host, queue, 500), 500);
-        host.group.clear(offline).unwrap();
-        host.tick(2000);
-        assert_eq!(released(&host, queue), 0, "nobody needs the memory yet");
-        assert_eq!(kept_of(&mut host, queue, 5), 5);
-
+        host.add_cached(6000);
+        for queue in [(); 5].map(|()| add_worker(&mut host)) {
+            assert_eq!(kept_of(&mut host, queue, 100), 100);
+        }
         let producer = start_producer(&broker);
         host.tick(2);
         assert_eq!(producer.result(), Some(Ok(())));
-        assert_eq!(released(&host, queue), 500, "the last five were not sent during a shortage");
     }
 }
 
@@ -203,7 +234,7 @@ fn postponed_bodies_do_not_block_a_producer_at_the_queue_limit() {
         }
         broker.decrease(55 * PERCENT).unwrap();
         let producer = start_producer(host.group.usage(queue).unwrap());
-        host.tick(100);
+        host.ready();
         assert_eq!(producer.result(), Some(Ok(())));
     }
 }
@@ -217,7 +248,7 @@ fn a_busy_worker_does_not_refill_its_allowance_while_a_producer_waits() {
             host.push(queue, 50);
             let sequence = host.hold(queue, 50)[0];
             start_producer(if is_at_queue_limit { host.group.usage(queue).unwrap() } else { &broker });
-            host.tick(2);
+            host.tick(if is_at_queue_limit { 0 } else { 2 });
             host.group.sent(queue, sequence).unwrap();
             assert_eq!(released(&host, queue), 1);
         }
@@ -226,29 +257,19 @@ fn a_busy_worker_does_not_refill_its_allowance_while_a_producer_waits() {
 
 #[test]
 fn a_producer_that_retries_within_100_ticks_finds_no_postponed_bodies() {
-    let (broker, mut host) = under_pressure();
-    let queue = add_worker(&mut host);
-    assert_eq!(kept_of(&mut host, queue, 900), 900);
-    assert!(broker.try_acquire(40 * PERCENT).is_err());
-    host.tick(99);
-    assert_eq!(kept_of(&mut host, queue, 900), 0);
-    assert!(broker.try_acquire(40 * PERCENT).is_ok());
-    host.tick(5);
-    assert_eq!(kept_of(&mut host, queue, 1), 1);
-}
-
-#[test]
-fn a_producer_does_not_take_bodies_that_were_redelivered_after_the_shortage() {
-    let (broker, mut host) = under_pressure();
-    let queue = add_worker(&mut host);
-    assert_eq!(kept_of(&mut host, queue, 500), 500);
-    host.tick(100);
-    broker.decrease(55 * PERCENT).unwrap();
-    host.group.requeue_all(queue).unwrap();
-    send(&mut host, queue, 500);
-    Producer::pauses_until_below(&broker, 2);
-    host.tick(100);
-    assert_eq!(released(&host, queue), 0);
+    for is_at_queue_limit in [false, true] {
+        let (broker, mut host) = under_pressure();
+        let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
+        let usage = if is_at_queue_limit { host.group.usage(queue).unwrap().clone() } else { broker };
+        let bytes = if is_at_queue_limit { MIB } else { 45 * PERCENT } - 10 * KIB;
+        assert_eq!(kept_of(&mut host, queue, 50), 50);
+        assert!(usage.try_acquire(bytes).is_err());
+        host.tick(99);
+        assert_eq!(kept_of(&mut host, queue, 50), 0);
+        assert!(usage.try_acquire(bytes).is_ok());
+        host.tick(101);
+        assert_eq!(kept_of(&mut host, queue, 1), 1);
+    }
 }
 
 #[test]
@@ -260,5 +281,17 @@ fn a_waiting_producer_does_not_cause_a_sweep_in_every_tick() {
     host.tick(50);
     broker.decrease(2 * PERCENT).unwrap();
     host.tick(1);
-    assert_eq!(kept_of(&mut host, queue, 1), 1, "ten sweeps have passed");
+    assert_eq!(kept_of(&mut host, queue, 1), 1, "the requeue should still count as recent");
+}
+
+#[test]
+fn one_refusal_does_not_suspend_the_allowance_of_a_polling_worker_indefinitely() {
+    let (_broker, mut host) = under_pressure();
+    let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
+    assert_eq!(kept_of(&mut host, queue, 50), 50);
+    assert!(host.group.usage(queue).unwrap().try_acquire(MIB - 10 * KIB).is_err());
+    for kept in [0, 1] {
+        host.tick(150);
+        assert_eq!(kept_of(&mut host, queue, 1), kept);
+    }
 }

@@ -86,6 +86,9 @@ Result wait_beside_endless_rejections(Call call, std::uint64_t amount) {
     RejectingForever broker;
     broker.memory.increase(limit * 55 / 100);
     broker.run(2'300 * millisecond);
+    const auto reads_before = broker.first_group().stats().fetches;
+    broker.run(100 * millisecond);
+    CHECK_EQUAL(broker.first_group().stats().fetches, reads_before); // the workers keep their bodies
     return wait_of(broker, broker.memory, call, amount, 200 * millisecond);
 }
 TEST_CASE("reservation_beside_endless_rejections") { expect(wait_beside_endless_rejections(Call::reserve, limit * 42 / 100)); }
@@ -163,7 +166,9 @@ Count reads_of_large_windows(int percent) {
     return counts.reads;
 }
 TEST_CASE("lower_percentage_costs_reads_for_rejections") {
-    expect({100 * reads_of_large_windows(25) / reads_of_large_windows(50), 300, "% of the reads"});
+    const Count percent = 100 * reads_of_large_windows(25) / reads_of_large_windows(50);
+    CHECK(percent > 100);
+    expect({percent, 300, "% of the reads"});
 }
 
 } // namespace

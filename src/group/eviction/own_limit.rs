@@ -21,6 +21,10 @@ impl<S: Store> Group<S> {
         if queue.reads_ahead && queue.watch().has_refusal_or_shortage() {
             queue.read_ahead_pause = Pause::starting_at(self.timer.now());
         }
+        // Postponed bodies go before cached messages. A new low-watermark notification passes through here too.
+        if queue.give_up_allowance_if_awaited() {
+            self.index.update(queue);
+        }
         while let Some(shortage) = queue.watch().shortage_within(queue.cursor.evictable_bytes()) {
             let limit = queue.cursor.usage().limit();
             let evicted = if scope == EvictionScope::InactiveQueuesToo && queue.is_inactive(self.timer.now())
