@@ -6,11 +6,12 @@
 //!
 //! Two rules keep those bodies from blocking anybody who waits for memory:
 //!
-//! - The next sweep releases them even if the shortage is over. Otherwise, a consumer that hangs in the meantime would
-//!   keep them indefinitely. It also releases the queue's earlier sent bodies, which that shortage already permitted.
+//! - The next sweep releases them if the shortage lasts. If it ends first, they are released when the last requeue
+//!   expires, because a hung consumer would otherwise keep them indefinitely. Only the highest postponed sequence is
+//!   stored, so that release includes all sent bodies below it.
 //! - A waiting or refused reservation, or a low-watermark notification, releases them early and suspends the allowance.
 //!   Sweeps alone would not serve it, because a busy queue refills its allowance at once, and the sweeps of different
-//!   groups do not coincide. At parents, the suspension is the pause of `read_ahead.rs`, which has the same purpose.
+//!   groups do not coincide. After a reservation at a parent, it stays suspended for as long as read-ahead pauses.
 //!
 //! # Invariants
 //! 1. A queue whose `requeue_sweeps_left` is above 0 is in the sweep's list, so that this number reaches 0. Debug builds
@@ -32,7 +33,7 @@ use crate::usage::Usage;
 const RECENT_SWEEPS: u8 = 10;
 
 /// A request at the queue's own limit suspends its allowance for this many sweeps. The first may be about to start, so
-/// it takes two to give a producer a whole interval for its retry.
+/// it takes two to give a producer the time between two sweeps for its retry.
 const SUSPENDED_SWEEPS: u8 = 2;
 
 /// The queues that requeue share a limit divided by this number. More would displace pages, and can cost more reads than
@@ -63,6 +64,7 @@ impl<S: Store> Group<S> {
             && let Some(queue) = self.queues.at(queue.slot())
         {
             queue.set_requeue_sweeps_left(RECENT_SWEEPS);
+            queue.is_listed_without_bodies |= !reclaim.will_sweep(queue.id.slot());
             reclaim.add_to_sweep(queue.id.slot());
         }
     }
@@ -81,11 +83,18 @@ impl<S: Store> Queue<S> {
         self.requeue_sweeps_left > 0
     }
 
+    /// Whether a sweep has to make the postponed releases although the shortage is over. Until the last requeue expires,
+    /// that would only cost reads, unless a producer needs the memory.
+    #[inline(always)]
+    pub(super) fn are_postponed_releases_due(&self, is_parent_awaited: bool) -> bool {
+        self.last_postponed > 0
+            && (self.requeue_sweeps_left == 1 || is_parent_awaited || self.suspended_sweeps_left > 0)
+    }
+
     /// Call it once per sweep, after the postponed releases.
     #[inline(always)]
     pub(super) fn age_last_requeue(&mut self) {
         if self.has_recent_requeue() {
-            self.last_postponed = 0;
             self.suspended_sweeps_left = self.suspended_sweeps_left.saturating_sub(1);
             self.set_requeue_sweeps_left(self.requeue_sweeps_left - 1);
         }
@@ -126,7 +135,7 @@ impl<S: Store> Queue<S> {
         if !(self.has_recent_requeue() && self.is_own_limit_awaited()) {
             return false;
         }
-        self.suspended_sweeps_left = SUSPENDED_SWEEPS;
+        self.suspended_sweeps_left = SUSPENDED_SWEEPS.min(self.requeue_sweeps_left);
         self.release_kept(self.last_postponed, MAX_STEPS_PER_CALL) > 0
     }
 

@@ -2,7 +2,7 @@
 //! that depend on it.
 
 use crate::broker::{Host, KIB, MIB, Producer, filled, tracker};
-use crate::reclaim::{reclaiming, released, send};
+use crate::reclaim::{OVERHEAD, reclaiming, released, send};
 use queuecore::group::{QueueId, QueueOptions};
 use queuecore::usage::Usage;
 use queuecore::{Shared, cursor};
@@ -134,6 +134,8 @@ fn queues_without_a_recent_requeue_do_not_dilute_the_allowance() {
     add_worker(&mut group_below(&broker, 50)); // this group is dropped at once
     let mut without_reclaiming = Host::new(&broker);
     add_worker(&mut without_reclaiming);
+    let mut always_releasing = group_below(&broker, 0);
+    add_worker(&mut always_releasing);
 
     let [queue, ..] = [(); 10].map(|()| add_worker(&mut host));
     reject_one(&mut host, queue);
@@ -175,15 +177,17 @@ fn postponed_bodies_do_not_add_to_a_shortage_at_the_queue_limit() {
 #[test]
 fn a_queue_that_waits_for_memory_releases_its_bodies_at_once() {
     let (_broker, mut host) = under_pressure();
-    let queue = add_worker_with(&mut host, QueueOptions::default().with_hard_limit(true));
+    let low_mark = cursor::Options { high_percent: 20, ..Default::default() };
+    let queue =
+        add_worker_with(&mut host, QueueOptions::default().with_limit(MIB).with_cursor_options(low_mark));
     host.push(queue, 1);
     assert_eq!(host.hold(queue, 1), [2]);
-    host.journal(queue).message_bytes = 90 * PERCENT;
+    host.group.usage(queue).unwrap().increase(300 * KIB).unwrap();
     host.push(queue, 1);
-    (0..2).for_each(|_| assert_eq!(host.pull(queue, 1), []));
+    assert_eq!(host.pull(queue, 1), []);
     assert!(host.group.waits_for_memory(queue).unwrap());
     host.group.sent(queue, 2).unwrap();
-    assert_eq!(host.group.ack(queue, 2).unwrap().user, 0);
+    assert_eq!(u64::from(host.group.ack(queue, 2).unwrap().size_bytes), OVERHEAD);
 }
 
 /// Each of these requires the tracker to be almost empty.
@@ -199,12 +203,14 @@ fn a_hung_worker_does_not_keep_postponed_bodies_once_the_shortage_is_over() {
     assert_eq!(kept_of(&mut host, queue, 50), 50);
     broker.decrease(55 * PERCENT).unwrap();
     assert_eq!(kept_of(&mut host, queue, 5), 5);
-    host.tick(100);
+    host.tick(999);
+    assert_eq!(released(&host, queue), 0, "the worker may still reject them");
+    host.tick(1);
     assert_eq!(released(&host, queue), 50, "the last five were not sent during a shortage");
 
     host.group.requeue_all(queue).unwrap();
     send(&mut host, queue, 55);
-    host.tick(100);
+    host.tick(1000);
     assert_eq!(released(&host, queue), 0, "the redeliveries were not sent during a shortage");
 }
 
@@ -237,6 +243,18 @@ fn postponed_bodies_do_not_block_a_producer_at_the_queue_limit() {
         host.ready();
         assert_eq!(producer.result(), Some(Ok(())));
     }
+}
+
+#[test]
+fn more_postponed_bodies_than_one_call_releases_do_not_block_a_notification_at_the_queue_limit() {
+    let broker = filled(1024 * MIB, 55);
+    let mut host = group_below(&broker, 50);
+    let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(64 * MIB));
+    assert_eq!(kept_of(&mut host, queue, 4000), 4000);
+    broker.decrease(512 * MIB).unwrap();
+    let producer = Producer::pauses_until_below(host.group.usage(queue).unwrap(), 1);
+    host.tick(100);
+    assert_eq!(producer.result(), Some(Ok(())));
 }
 
 #[test]
@@ -293,5 +311,19 @@ fn one_refusal_does_not_suspend_the_allowance_of_a_polling_worker_indefinitely()
     for kept in [0, 1] {
         host.tick(150);
         assert_eq!(kept_of(&mut host, queue, 1), kept);
+    }
+}
+
+#[test]
+fn a_requeue_does_not_make_a_worker_lose_its_bodies_before_a_hung_consumer() {
+    for ticks in [0, 100] {
+        let (broker, mut host) = reclaiming(LIMIT);
+        let [worker, hung] = [add_worker(&mut host), host.add(KIB)];
+        assert_eq!(kept_of(&mut host, hung, 500), 500);
+        host.tick(ticks);
+        assert_eq!(kept_of(&mut host, worker, 500), 500);
+        broker.increase(42 * PERCENT).unwrap();
+        host.tick(100);
+        assert_eq!([worker, hung].map(|queue| released(&host, queue)), [0, 500]);
     }
 }

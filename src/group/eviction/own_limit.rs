@@ -21,7 +21,7 @@ impl<S: Store> Group<S> {
         if queue.reads_ahead && queue.watch().has_refusal_or_shortage() {
             queue.read_ahead_pause = Pause::starting_at(self.timer.now());
         }
-        // Postponed bodies go before cached messages. A new low-watermark notification passes through here too.
+        // This also serves a new low-watermark notification. It releases one batch, and leaves any more to the sweep.
         if queue.give_up_allowance_if_awaited() {
             self.index.update(queue);
         }
