@@ -87,7 +87,7 @@ run_suites() {
             *+ahead) READ_AHEAD=1 run_suites "${name%+ahead}" ;;
             all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers,seeded_read_causes}+ahead ;;
             both_policies) run_suites {without_ahead,all_ahead}{,+weighted} ;;
-            sample) run_suites without_ahead {two_groups,cases,release_body,shared_sockets}+weighted weighted_quotas restarts ;;
+            sample) run_suites without_ahead {two_groups,cases,release_body,rejections,shared_sockets}+weighted weighted_quotas restarts ;;
             without_ahead) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers "${single_loads[@]}" fan_out ;;
             producers) run_suites cases beside_caches standing_notices reservations admissions stalls slow_disk idle_queues ;;
             *) run_suite "$name" ;;

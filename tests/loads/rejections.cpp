@@ -21,8 +21,8 @@ struct Reclaiming : Broker {
         return queue;
     }
 
-    Counts run_worker(Count jobs_per_ms, Count prefetch, Count reject_percent) {
-        Queue& jobs = add({KiB});
+    Counts run_worker(Count jobs_per_ms, Count prefetch, Count reject_percent, Count backlog = 0) {
+        Queue& jobs = add({KiB}, backlog);
         jobs.compete(0, prefetch, millisecond, reject_percent);
         world.schedule.every(millisecond, [&jobs, jobs_per_ms] { jobs.push_committed(jobs_per_ms); });
         const Counts counts = measure({&jobs}, 3 * second);
@@ -50,17 +50,28 @@ TEST_CASE("rejections_beside_slow_consumer") {
     expect(broker.unfinished_jobs());
 }
 
-TEST_CASE("rejections_beside_1000_active_queues") {
-    for (const Count backlog : {0, 1'000}) {
-        Reclaiming broker;
-        broker.add_offline();
-        for (Queue* queue : broker.add_many(1'000, {KiB}, backlog)) {
+struct BesideActiveQueues : Reclaiming {
+    explicit BesideActiveQueues(Count backlog) {
+        add_offline();
+        for (Queue* queue : add_many(1'000, {KiB}, backlog)) {
             queue->consume(1, 300 * millisecond);
             queue->produce(2, false);
         }
-        broker.run(second);
-        expect(broker.unfinished_jobs());
+        run(second);
     }
+};
+TEST_CASE("rejections_beside_1000_active_queues") { expect(BesideActiveQueues(0).unfinished_jobs()); }
+
+TEST_CASE("rejections_beside_1000_backlogs") {
+    Result result = BesideActiveQueues(1'000).unfinished_jobs();
+    if (policy_under_test() == PagingPolicy::equal_quotas) {
+        // The first reread starts a backlog. An equal quota holds fewer jobs than arrive during a read, so even a worker
+        // that never rejects cannot catch up. The rejections may cost 5 % of that worker's throughput.
+        const Count without_rejections = BesideActiveQueues(1'000).run_worker(10, 20, 0, 200).acknowledged;
+        std::cout << "    a worker with a backlog and no rejections finishes " << without_rejections << " jobs\n";
+        result.max = 30'000 - without_rejections * 95 / 100;
+    }
+    expect(result);
 }
 
 // QueuecoreShortPages requires more than ten reads per second.
