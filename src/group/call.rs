@@ -137,7 +137,7 @@ impl<S: Store> Group<S> {
                 "a kept body is forgotten"
             );
             // The first invariant of `requeues.rs`
-            assert!(reclaim.will_sweep(slot) || !queue.has_recent_requeue(), "a requeue never expires");
+            assert!(reclaim.will_sweep(slot) || !queue.is_counting_sweeps(), "a requeue never expires");
         }
     }
 }

@@ -6,18 +6,18 @@
 //!
 //! Two rules keep those bodies from blocking anybody who waits for memory:
 //!
-//! - The next sweep releases them if the shortage lasts. If it ends first, they are released when the last requeue
-//!   expires, because a hung consumer would otherwise keep them indefinitely. Only the highest postponed sequence is
-//!   stored, so that release includes all sent bodies below it.
+//! - The next sweep releases them if the shortage lasts. If it ends first, they are released within `RECENT_SWEEPS`,
+//!   even if the queue requeues again, because a hung consumer would otherwise keep them indefinitely. Only the highest
+//!   postponed sequence is stored, so that release includes all sent bodies below it.
 //! - A waiting or refused reservation, or a low-watermark notification, releases them early and suspends the allowance.
 //!   Sweeps alone would not serve it, because a busy queue refills its allowance at once, and the sweeps of different
 //!   groups do not coincide. After a reservation at a parent, it stays suspended for as long as read-ahead pauses.
 //!
 //! # Invariants
-//! 1. A queue whose `requeue_sweeps_left` is above 0 is in the sweep's list, so that this number reaches 0. Debug builds
-//!    check this in `call.rs`.
-//! 2. Each tracker's `requeuing` counts exactly those queues below it, in all groups. The count guards no data, so
-//!    relaxed ordering is enough: a stale value only gives a queue the allowance of a moment ago.
+//! 1. A queue with a recent requeue or a suspension is in the sweep's list, so that both expire. Debug builds check this
+//!    in `call.rs`.
+//! 2. Each tracker's `requeuing` counts exactly the queues below it that have a recent requeue, in all groups. The count
+//!    guards no data, so relaxed ordering is enough: a stale value only gives a queue the allowance of a moment ago.
 
 use super::queue::Queue;
 use super::read_ahead::is_awaited;
@@ -37,7 +37,7 @@ const RECENT_SWEEPS: u8 = 10;
 const SUSPENDED_SWEEPS: u8 = 2;
 
 /// The queues that requeue share a limit divided by this number. More would displace pages, and can cost more reads than
-/// it saves. When further queues join, the earlier ones can exceed their new allowances until the next sweep.
+/// it saves. When further queues join, the earlier ones can exceed their new allowances until their release.
 const ALLOWANCE_DIVISOR: u64 = 10;
 
 /// One queue gets at most a parent's limit divided by this number. Otherwise, one rare rejection in a queue with a large
@@ -83,20 +83,30 @@ impl<S: Store> Queue<S> {
         self.requeue_sweeps_left > 0
     }
 
-    /// Whether a sweep has to make the postponed releases although the shortage is over. Until the last requeue expires,
-    /// that would only cost reads, unless a producer needs the memory.
+    /// Whether a requeue or a suspension has yet to expire.
+    #[inline(always)]
+    pub(super) fn is_counting_sweeps(&self) -> bool {
+        self.has_recent_requeue() || self.suspended_sweeps_left != 0
+    }
+
+    /// Whether a sweep has to make the postponed releases although the shortage is over. Unless a producer needs the
+    /// memory, it waits as long as it may, because the consumer could still reject those messages.
     #[inline(always)]
     pub(super) fn are_postponed_releases_due(&self, is_parent_awaited: bool) -> bool {
         self.last_postponed > 0
-            && (self.requeue_sweeps_left == 1 || is_parent_awaited || self.suspended_sweeps_left > 0)
+            && (self.requeue_sweeps_left == 1
+                || self.postponed_sweeps + 1 == RECENT_SWEEPS
+                || is_parent_awaited
+                || self.suspended_sweeps_left > 0)
     }
 
     /// Call it once per sweep, after the postponed releases.
     #[inline(always)]
-    pub(super) fn age_last_requeue(&mut self) {
-        if self.has_recent_requeue() {
+    pub(super) fn count_sweep(&mut self) {
+        if self.is_counting_sweeps() {
+            self.postponed_sweeps = if self.last_postponed > 0 { self.postponed_sweeps + 1 } else { 0 };
             self.suspended_sweeps_left = self.suspended_sweeps_left.saturating_sub(1);
-            self.set_requeue_sweeps_left(self.requeue_sweeps_left - 1);
+            self.set_requeue_sweeps_left(self.requeue_sweeps_left.saturating_sub(1));
         }
     }
 
@@ -135,7 +145,7 @@ impl<S: Store> Queue<S> {
         if !(self.has_recent_requeue() && self.is_own_limit_awaited()) {
             return false;
         }
-        self.suspended_sweeps_left = SUSPENDED_SWEEPS.min(self.requeue_sweeps_left);
+        self.suspended_sweeps_left = SUSPENDED_SWEEPS;
         self.release_kept(self.last_postponed, MAX_STEPS_PER_CALL) > 0
     }
 

@@ -327,3 +327,76 @@ fn a_requeue_does_not_make_a_worker_lose_its_bodies_before_a_hung_consumer() {
         assert_eq!([worker, hung].map(|queue| released(&host, queue)), [0, 500]);
     }
 }
+
+#[test]
+fn further_rejections_do_not_let_a_hung_worker_keep_postponed_bodies() {
+    let (broker, mut host) = reclaiming(LIMIT);
+    let queue = add_worker(&mut host);
+    for released_before in [0, 20] {
+        host.tick(200);
+        let shortage = broker.try_acquire(55 * PERCENT).unwrap();
+        assert_eq!(kept_of(&mut host, queue, 20), 20);
+        drop(shortage);
+        for _ in 0..10 {
+            assert_eq!(released(&host, queue), released_before);
+            reject_one(&mut host, queue);
+            host.tick(100);
+        }
+        assert_eq!(released(&host, queue), released_before + 20);
+    }
+}
+
+#[test]
+fn postponed_bodies_do_not_outlast_the_last_requeue() {
+    let (broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    host.tick(900);
+    assert_eq!(kept_of(&mut host, queue, 20), 20);
+    broker.decrease(55 * PERCENT).unwrap();
+    host.tick(100);
+    assert_eq!(released(&host, queue), 20);
+}
+
+#[test]
+fn a_suspension_lasts_two_sweeps_even_if_the_requeue_expires_first() {
+    for (ticks, kept) in [(1, 0), (50, 0), (150, 1)] {
+        let (_broker, mut host) = under_pressure();
+        let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
+        host.tick(995);
+        assert_eq!(kept_of(&mut host, queue, 50), 50);
+        assert!(host.group.usage(queue).unwrap().try_acquire(MIB - 10 * KIB).is_err());
+        host.tick(ticks);
+        reject_one(&mut host, queue);
+        host.tick(10);
+        assert_eq!(kept_of(&mut host, queue, 1), kept, "after {ticks} ticks");
+    }
+}
+
+/// The first tick of the sweep satisfies the first producer, so its other ticks release nothing.
+#[test]
+fn a_second_producer_gets_the_postponed_bodies_that_the_first_did_not_need() {
+    let (broker, mut host) = reclaiming(10 * LIMIT);
+    let shortage = broker.try_acquire(6 * LIMIT).unwrap();
+    for _ in 0..2000 {
+        let queue = add_worker(&mut host);
+        assert_eq!(kept_of(&mut host, queue, 2), 2);
+    }
+    drop(shortage);
+    for percent in [3, 1] {
+        let producer = Producer::pauses_until_below(&broker, percent);
+        assert_eq!(producer.result(), None);
+        host.tick(5);
+        assert_eq!(producer.result(), Some(Ok(())), "below {percent} %");
+    }
+}
+
+#[test]
+fn a_worker_that_sends_between_two_ticks_of_a_sweep_is_not_skipped() {
+    let (broker, mut host) = reclaiming(LIMIT);
+    let [.., last] = [(); 1025].map(|()| add_worker(&mut host));
+    host.tick(100);
+    assert_eq!(kept_of(&mut host, last, 1), 1);
+    broker.increase(55 * PERCENT).unwrap();
+    host.tick(1);
+    assert_eq!(released(&host, last), 1);
+}
