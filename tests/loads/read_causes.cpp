@@ -165,7 +165,8 @@ TEST_CASE("rereads") {
         broker.set_reclaim_percent(50);
         broker.memory.increase(36 * MiB);
         if (is_fixed) broker.memory.set_limit(128 * MiB);
-        drain(broker, 10, KiB, 2'000, 50);
+        // Each prefetch window is about twice what a queue that requeues may keep.
+        for (Queue* queue : broker.add_many(5, {4 * KiB}, 4'000)) queue->consume(300, millisecond, 50);
     });
     check(ReadCause::reread, "push transactions when they commit", [](Broker& broker, bool is_fixed) {
         Queue& queue = broker.add({KiB});
