@@ -77,11 +77,13 @@ for part in "$@"; do
         command -v x86_64-linux-gnu-ld >/dev/null || missing+=(binutils-x86-64-linux-gnu)
         command -v aarch64-linux-gnu-ld >/dev/null || missing+=(binutils-aarch64-linux-gnu)
         ;;
+    aarch64)
+        command -v aarch64-linux-gnu-g++ >/dev/null || missing+=(g++-aarch64-linux-gnu)
+        command -v qemu-aarch64-static >/dev/null || missing+=(qemu-user-static)
+        ;;
     test-dist)
         command -v debootstrap >/dev/null || missing+=(debootstrap)
-        command -v aarch64-linux-gnu-g++ >/dev/null || missing+=(g++-aarch64-linux-gnu)
         command -v llvm-objdump >/dev/null || missing+=(llvm)
-        command -v qemu-aarch64-static >/dev/null || missing+=(qemu-user-static)
         ;;
     esac
 done

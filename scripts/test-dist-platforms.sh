@@ -7,7 +7,7 @@ source scripts/common.sh
 dist=$PWD/dist
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
-scripts/install-deps.sh java dist test-dist
+scripts/install-deps.sh java dist test-dist aarch64
 use_zig
 
 jar_of() { echo "$dist/maven/org/queuecore/$1/$version/$1-$version.jar"; }

@@ -11,7 +11,7 @@ dist=$PWD/dist
 scratch=$(mktemp -d)
 trap 'rm -rf --one-file-system "$scratch"' EXIT
 
-scripts/install-deps.sh cpp java install test-dist
+scripts/install-deps.sh cpp java install test-dist aarch64
 export PATH=$PATH:$target/tools/bin
 if ! command -v conan >/dev/null; then
     python3 -m venv "$target/tools"

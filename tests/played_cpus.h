@@ -8,6 +8,13 @@
 #include <string.h>
 #include <unistd.h>
 
+/* On aarch64, each thread reuses its CPU number for a while, so the library does not see every simulated move. */
+#ifdef __aarch64__
+#define CACHES_CPU_NUMBER 1
+#else
+#define CACHES_CPU_NUMBER 0
+#endif
+
 static int (*played_cpu)(void);
 
 /* Replaces the function of the C library. */

@@ -18,13 +18,39 @@ thread_local! {
 /// The number of the processor that runs this thread. The thread may move at any moment.
 #[inline(always)]
 pub(crate) fn processor() -> usize {
-    let system = rseq::processor().unwrap_or_else(super::system::current_processor);
+    let system = rseq::processor().unwrap_or_else(ask_system);
     #[cfg(test)]
     let system = PLAYED.get().unwrap_or(system);
     number_of(system).unwrap_or_else(|| give_number(system))
 }
 
-/// The same, if that needs no call of a function.
+#[cfg(not(all(not(portable), target_arch = "aarch64", not(miri))))]
+use super::system::current_processor as ask_system;
+
+/// On aarch64, `sched_getcpu` makes a system call unless the C library uses rseq, because the vDSO lacks `getcpu`. Each
+/// thread then reuses the answer for a while. An outdated number only makes two CPUs share a shard, or hides contention,
+/// until the next refresh.
+#[cfg(all(not(portable), target_arch = "aarch64", not(miri)))]
+#[inline]
+fn ask_system() -> usize {
+    /// An operation can need several lookups, most of all at a limit or in a deep tree.
+    const LOOKUPS_PER_SYSTEM_CALL: u32 = 512;
+    thread_local! {
+        /// The CPU's number, and how many more lookups may use it.
+        static CACHED: std::cell::Cell<(usize, u32)> = const { std::cell::Cell::new((0, 0)) };
+    }
+    if rseq::is_registered() {
+        return super::system::current_processor();
+    }
+    let (number, lookups_left) = match CACHED.get() {
+        (_, 0) => (super::system::current_processor(), LOOKUPS_PER_SYSTEM_CALL),
+        cached => cached,
+    };
+    CACHED.set((number, lookups_left - 1));
+    number
+}
+
+/// The same as `processor`, if that needs no call of a function.
 #[inline(always)]
 pub(crate) fn known_processor() -> Option<usize> {
     if cfg!(test) { Some(processor()) } else { number_of(rseq::processor()?) }
@@ -61,7 +87,7 @@ pub(crate) use rseq::prepare as prepare_processor;
 
 /// Since glibc 2.35, the kernel keeps the number of the processor in thread-local memory (`struct rseq`). A call of the
 /// C library costs as much as an atomic operation.
-#[cfg(all(not(portable), target_arch = "x86_64", not(miri)))]
+#[cfg(all(not(portable), any(target_arch = "x86_64", target_arch = "aarch64"), not(miri)))]
 mod rseq {
     use crate::sync::{AtomicBool, AtomicI64, Ordering::Relaxed};
     use std::ffi::CStr;
@@ -69,6 +95,19 @@ mod rseq {
     /// Where `struct rseq` is, relative to the thread pointer; 0 if it is not known, or does not exist.
     static OFFSET: AtomicI64 = AtomicI64::new(0);
 
+    #[cfg(target_arch = "aarch64")]
+    #[inline(always)]
+    pub(super) fn is_registered() -> bool {
+        OFFSET.load(Relaxed) != 0
+    }
+
+    /// On aarch64, the C library reads the field for us.
+    #[cfg(target_arch = "aarch64")]
+    pub(super) fn processor() -> Option<usize> {
+        None
+    }
+
+    #[cfg(target_arch = "x86_64")]
     #[inline(always)]
     pub(super) fn processor() -> Option<usize> {
         let offset = OFFSET.load(Relaxed);
@@ -103,7 +142,7 @@ mod rseq {
     }
 }
 
-#[cfg(not(all(not(portable), target_arch = "x86_64", not(miri))))]
+#[cfg(not(all(not(portable), any(target_arch = "x86_64", target_arch = "aarch64"), not(miri))))]
 mod rseq {
     pub(super) fn processor() -> Option<usize> {
         None

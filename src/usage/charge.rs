@@ -324,6 +324,9 @@ impl Usage {
     /// the wake-ups run after every refusal anyway.
     #[cold]
     fn roll_back(&self, bytes: i64, levels: usize) {
-        self.counters().take(levels).for_each(|counter| _ = counter.add(-bytes, sync::processor()));
+        let mut processor = None;
+        for counter in self.counters().take(levels) {
+            _ = counter.add(-bytes, *processor.get_or_insert_with(sync::processor));
+        }
     }
 }

@@ -125,7 +125,8 @@ int main(int count, char **arguments) {
     (void)count;
     play_cpus(arguments, restless_cpu);
     for (int round = 0; round < 20; round++) {
-        CHECK(race(first_contention) > TRACKERS / 2);
+        const int sharded = race(first_contention);
+        CHECK(sharded > TRACKERS / 2 || CACHES_CPU_NUMBER);
         race(first_waiter);
         race(first_listener);
         race(destroy_from_callback);

@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Builds the library for aarch64, and counts in an emulator how often the tracker makes a system call to find its CPU.
+# The emulator has no rseq, like musl and glibc before 2.35. LIBRARY can name another build for aarch64.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/common.sh
+triple=aarch64-unknown-linux-gnu
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+
+if [[ ! -v LIBRARY ]]; then
+    add_rust_target $triple
+    CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc RUSTFLAGS="-D warnings" \
+        cargo build --release --locked --quiet --target $triple --target-dir "$target/aarch64"
+    LIBRARY=$target/aarch64/$triple/release/libqueuecore.so
+fi
+cp "$LIBRARY" "$scratch/$(soname "$LIBRARY")"
+aarch64-linux-gnu-gcc -std=gnu99 -O1 -Wall -Wextra -Werror -Iinclude tests/dist/cpu_lookups.c "$LIBRARY" -pthread -o "$scratch/program"
+
+for workload in reserve admit refused contended; do
+    for levels in 1 3 30; do
+        operations=$("$with_timeout" qemu-aarch64-static -L /usr/aarch64-linux-gnu -E LD_LIBRARY_PATH="$scratch" \
+            -strace -D "$scratch/trace" "$scratch/program" $workload $levels)
+        calls=$(grep -oF 'getcpu(' "$scratch/trace" | wc -l)
+        result="$workload, $levels levels: $calls system calls in $operations operations"
+        ((calls * 50 <= operations)) || { echo "$result, which is more than one in 50" >&2 && exit 1; }
+        pass "$result"
+    done
+done
+echo "$passed passed, 0 failed"
