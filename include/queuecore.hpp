@@ -1,4 +1,4 @@
-// queuecore for C++17: header-only, over queuecore.h, whose rules for threads, time and callbacks hold here too.
+// queuecore for C++17: header-only, over queuecore.h, whose rules for threads, fibers, time and callbacks hold here too.
 //
 // Errors are exceptions of type queuecore::Error. What a caller must expect (full, not found, timeout, stopped) is a return
 // value instead. Objects can be moved, not copied. Options are those of queuecore.h; struct_size is set here.

@@ -5,9 +5,12 @@
 #![allow(clippy::disallowed_types, reason = "all other files take them from here")]
 #![allow(dead_code, reason = "each build uses a part")]
 
+pub(crate) use address_set::AddressSet;
 pub(crate) use std::sync::atomic::Ordering;
 pub(crate) use std::time::Instant;
 
+mod address_set;
+pub(crate) mod cursor_call;
 #[cfg(not(loom))]
 mod processor;
 #[cfg(not(loom))]

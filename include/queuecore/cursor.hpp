@@ -24,7 +24,8 @@ class Store {
 };
 
 // While it exists, this thread calls the on_ready function of no cursor. The calls are made when the thread's last guard is
-// destroyed. Create it before you take a lock that such a function takes too, and do not sleep while you have it.
+// destroyed. Create it before you take a lock that such a function takes too, and do not sleep or switch to another fiber while
+// you have it. Cursor::on_ready() holds one too.
 class DeferReady {
   public:
     DeferReady() noexcept { qc_cursor_defer_ready(); }

@@ -23,6 +23,9 @@ namespace queuecore::owning {
 /// an Error with QC_ERR_MISUSE, and change nothing. Use the Group that you were given instead, and let tracker
 /// callbacks post a task. The methods that return statistics take no lock, and are exempt.
 ///
+/// Nothing that runs inside these calls may switch to another fiber, because the lock belongs to the thread. With a
+/// database client that yields its fiber, defer the page and fill it on another fiber, or use a Group per fiber.
+///
 /// A shared group cannot be copied or moved. Destroy it only when no thread calls it any more. That removes all queues
 /// as Group::remove_queue() does, and waits for a `wake` that another thread is running. No `wake` follows, but you
 /// must discard any poll() that an earlier one has scheduled.

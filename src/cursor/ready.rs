@@ -4,13 +4,14 @@
 //! meanwhile, it leaves that to the first one instead of waiting: hosts take locks in callbacks.
 //!
 //! A thread that has a [`DeferReady`] puts the notifier on a list of its own instead. A notifier is on one list at most,
-//! and the call stays due until some thread makes it.
+//! and the call stays due until some thread makes it. The calls of C cursors use the same list, as
+//! `sync/cursor_call.rs` explains.
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{
-    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, ThreadNumber, lock, next_number, thread_local,
-    thread_number, wait,
+    AtomicBool, Condvar, Mutex, MutexGuard, Ordering::*, ThreadNumber, cursor_call, lock, next_number,
+    thread_local, thread_number, wait,
 };
 use crate::usage::call_host;
 use allocator_api2::boxed::Box;
@@ -108,7 +109,8 @@ thread_local! {
 }
 
 /// While it exists, this thread calls the `on_ready` of no cursor. The calls are made when the thread's last guard is
-/// dropped. Create it before you take a lock that `on_ready` takes too, and do not sleep while you have it.
+/// dropped. Create it before you take a lock that `on_ready` takes too, and do not sleep or switch to another fiber
+/// while you have it.
 ///
 /// ```
 /// # let queues = std::sync::Mutex::new(());
@@ -131,13 +133,7 @@ impl DeferReady {
         let guards =
             DEFERRED.with(|deferred| deferred.guards.replace(deferred.guards.get().saturating_sub(1)));
         if guards == 1 {
-            let mut next = DEFERRED.with(|deferred| ManuallyDrop::into_inner(deferred.first.take()));
-            while let Some(notifier) = next {
-                let mut calls = lock(&notifier.calls);
-                calls.is_deferred = false;
-                next = calls.next.take();
-                notifier.call(calls);
-            }
+            call_deferred();
         }
         guards > 0
     }
@@ -146,6 +142,42 @@ impl DeferReady {
 impl Drop for DeferReady {
     fn drop(&mut self) {
         DeferReady::end();
+    }
+}
+
+/// While it exists, a call of a waiting C cursor is in progress. Dropping it runs the callbacks that became due.
+#[cfg(all(feature = "capi", not(loom)))]
+pub(crate) struct CursorCall(());
+
+#[cfg(all(feature = "capi", not(loom)))]
+impl CursorCall {
+    #[inline]
+    pub(super) fn begin(notifier: &Notifier) -> CursorCall {
+        cursor_call::begin(notifier.address());
+        CursorCall(())
+    }
+}
+
+#[cfg(all(feature = "capi", not(loom)))]
+impl Drop for CursorCall {
+    #[inline]
+    fn drop(&mut self) {
+        cursor_call::end();
+        if DEFERRED.with(|deferred| deferred.guards.get()) == 0 {
+            call_deferred();
+        }
+    }
+}
+
+/// Runs the callbacks on this thread's list. Those of cursors whose calls are still in progress return to the list.
+#[inline]
+fn call_deferred() {
+    let mut next = DEFERRED.with(|deferred| ManuallyDrop::into_inner(deferred.first.take()));
+    while let Some(notifier) = next {
+        let mut calls = lock(&notifier.calls);
+        calls.is_deferred = false;
+        next = calls.next.take();
+        notifier.call_or_defer(calls);
     }
 }
 
@@ -171,7 +203,11 @@ impl Shared<Notifier> {
             return;
         }
         calls.must_call = true;
-        if DEFERRED.with(|deferred| deferred.guards.get()) == 0 {
+        self.call_or_defer(calls);
+    }
+
+    fn call_or_defer<'a>(&'a self, mut calls: MutexGuard<'a, Calls>) {
+        if DEFERRED.with(|deferred| deferred.guards.get()) == 0 && !cursor_call::postpones(self.address()) {
             self.call(calls);
         } else if !replace(&mut calls.is_deferred, true) {
             let first = ManuallyDrop::new(Some(self.clone()));
@@ -181,6 +217,10 @@ impl Shared<Notifier> {
 }
 
 impl Notifier {
+    fn address(&self) -> usize {
+        std::ptr::from_ref(self).addr()
+    }
+
     #[inline]
     pub fn is_waiting(&self) -> bool {
         self.is_waiting.load(Relaxed)

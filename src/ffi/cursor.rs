@@ -1,14 +1,15 @@
 //! The C functions of `cursor`.
 
 use super::arguments::{Growing, GrowingOutput, Output, array, closure, end_of, input, options};
-use super::common::{qc_allocator, qc_status};
+use super::common::{keep_last_error, qc_allocator, qc_status};
 use super::cursor_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, shared};
 use super::usage::qc_usage;
 use crate::cursor::{
-    Cursor, DeferReady, DetailedStats, FETCH_STARTED, Fetch, Message, Options, Pull, Store, Wait,
+    Cursor, CursorCall, DeferReady, DetailedStats, FETCH_STARTED, Fetch, Message, Options, Pull, Store, Wait,
 };
 use crate::error::{Error, Result};
+use crate::sync::cursor_call;
 use std::ffi::{c_int, c_void};
 
 /// Decides which messages of a stored queue are in memory. Prefer a qc_group, which owns the cursors of many queues.
@@ -45,13 +46,23 @@ unsafe fn change(
     cursor: *mut qc_cursor,
     body: impl FnOnce(&mut Cursor<qc_store>) -> Result<()>,
 ) -> qc_status {
-    let mut _later = None;
+    let mut call = None;
     let body = |cursor: &mut Cursor<qc_store>| {
-        _later = cursor.is_waiting().then(DeferReady::begin);
+        call = cursor.begin_c_call();
         body(cursor)
     };
     // SAFETY: as the caller promises.
-    unsafe { call_alone("cursor", cursor, body) }
+    let status = unsafe { call_alone("cursor", cursor, body) };
+    call.map_or(status, |call| end_call(call, status))
+}
+
+/// Runs the callbacks that are due. Their own calls may fail, which must not replace this call's error.
+#[inline(never)]
+fn end_call(call: CursorCall, status: qc_status) -> qc_status {
+    if status != qc_status::QC_OK {
+        keep_last_error(|| drop(call));
+    }
+    status
 }
 
 /// From qc_store.fetch, as its result or in *count: the read goes on in the background.
@@ -149,6 +160,14 @@ impl qc_store {
         }
         Ok(())
     }
+
+    #[inline(always)]
+    pub(super) fn call_discard(&self, message: &Message) {
+        if let Some(function) = self.discard {
+            // SAFETY: as the host promises.
+            unsafe { function(self.ctx, (&raw const *message).cast()) };
+        }
+    }
 }
 
 impl Store for qc_store {
@@ -168,10 +187,7 @@ impl Store for qc_store {
     }
 
     fn discard(&mut self, message: &Message) {
-        if let Some(function) = self.discard {
-            // SAFETY: as the host promises.
-            unsafe { function(self.ctx, (&raw const *message).cast()) };
-        }
+        cursor_call::interrupt(|| self.call_discard(message));
     }
 }
 
@@ -475,7 +491,8 @@ pub unsafe extern "C" fn qc_cursor_on_ready(
 }
 
 /// From now on this thread calls the on_ready of no cursor, until qc_cursor_resume_ready(). Call it before you take a lock
-/// that on_ready takes too, and do not sleep before you resume. Pairs may be nested. Any thread.
+/// that on_ready takes too, and do not sleep before you resume. Pairs may be nested. Any thread; for fibers and
+/// goroutines, see "Runtimes" at the top of this file.
 #[unsafe(no_mangle)]
 pub extern "C" fn qc_cursor_defer_ready() {
     std::mem::forget(DeferReady::begin());

@@ -14,7 +14,7 @@ pub(crate) use shared::Keeper;
 pub use shared::Shared;
 
 use crate::error::{Error, Result};
-use crate::sync::{Mutex, Ordering::*, Tally, lock};
+use crate::sync::{Mutex, Ordering::*, Tally, cursor_call::interrupt, lock};
 use allocator_api2::alloc::{AllocError, Allocator, Global};
 use allocator_api2::vec::Vec;
 use regions::{BLOCK_ALIGN, Regions};
@@ -224,7 +224,7 @@ impl Source {
             Backend::Host(host) => {
                 crate::sync::assert_locks(0);
                 // SAFETY: the host promises that `alloc` can be called with any size and alignment.
-                let block = unsafe { (host.alloc)(host.ctx, layout.size(), layout.align()) };
+                let block = interrupt(|| unsafe { (host.alloc)(host.ctx, layout.size(), layout.align()) });
                 NonNull::new(block.cast())
             }
             Backend::System(regions)
@@ -245,7 +245,7 @@ impl Source {
             // SAFETY: as the caller promises.
             Backend::Host(host) => unsafe {
                 crate::sync::assert_locks(0);
-                (host.free)(host.ctx, block.as_ptr().cast(), layout.size(), layout.align())
+                interrupt(|| (host.free)(host.ctx, block.as_ptr().cast(), layout.size(), layout.align()))
             },
             // SAFETY: as the caller promises.
             Backend::System(regions) if may_be_mapped(layout) && unsafe { lock(regions).free(block) } => {}

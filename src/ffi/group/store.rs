@@ -52,7 +52,7 @@ impl Store for QueueStore {
     }
 
     fn discard(&mut self, message: &Message) {
-        self.callbacks().discard(message);
+        self.callbacks().call_discard(message);
     }
 }
 

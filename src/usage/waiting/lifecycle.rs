@@ -173,12 +173,14 @@ impl Shared<Usage> {
 }
 
 sync::thread_local! {
-    static IS_ENDING_ALL: Cell<bool> = Cell::default();
+    /// This thread's unfinished calls of `end_all`. On fibers, they can finish in any order.
+    static END_ALL_CALLS: Cell<usize> = Cell::default();
 }
 
-/// Whether this thread is already inside `end_all`, which means that the current call comes from a callback.
+/// Whether this thread is already inside `end_all`, which means that the current call comes from a callback, or from
+/// another fiber while a callback is suspended.
 fn is_ending_all() -> bool {
-    IS_ENDING_ALL.with(Cell::get)
+    END_ALL_CALLS.with(Cell::get) > 0
 }
 
 /// The methods behind `stop`, `set_limit` and `close`, each of which can end many waiting requests at once.
@@ -238,7 +240,7 @@ impl Shared<Usage> {
         if !has_doomed && is_ending_all() {
             return;
         }
-        let was_ending = IS_ENDING_ALL.with(|it| it.replace(true));
+        END_ALL_CALLS.with(|calls| calls.update(|calls| calls + 1));
         let (mut next, mut wakeups) = (0, Wakeups::NotNeeded);
         loop {
             let locked = self.lock();
@@ -250,7 +252,7 @@ impl Shared<Usage> {
             next = request.ticket + 1;
             wakeups |= self.with_origin_pinned(locked, request, |request| request.end(outcome)).1;
         }
-        IS_ENDING_ALL.with(|it| it.set(was_ending));
+        END_ALL_CALLS.with(|calls| calls.update(|calls| calls - 1));
         self.run_wakeups(wakeups);
     }
 

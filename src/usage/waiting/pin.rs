@@ -27,12 +27,10 @@
 use super::request::Request;
 use crate::error::Result;
 use crate::memory::Shared;
-use crate::sync::{self, MutexGuard, Ordering::*, thread_local};
+use crate::sync::{self, AddressSet, MutexGuard, Ordering::*, thread_local};
 use crate::usage::counter::Wakeups;
 use crate::usage::tracker::{Locked, Usage};
-use std::cell::Cell;
 use std::ops::Deref;
-use std::ptr;
 
 /// A request that this thread may grant or end, because its tracker cannot be destroyed meanwhile.
 #[derive(Clone, Copy)]
@@ -76,20 +74,25 @@ impl Deref for OwnRequest {
     }
 }
 
-/// Records a pin of the current thread, so that a callback that closes the tracker does not wait for its own thread.
-/// Callbacks can take further pins, so the frames form a linked list on the stack.
-struct PinFrame {
-    tracker: Cell<*const Usage>,
-    outer: *const PinFrame,
-}
-
 thread_local! {
-    static INNERMOST: Cell<*const PinFrame> = Cell::default();
+    /// The trackers that this thread has pinned, so that closing one does not wait for its own thread. The caller may be
+    /// a callback that runs under the pin, or another fiber while that callback is suspended.
+    static OWN_PINS: AddressSet = AddressSet::default();
 }
 
-impl Drop for PinFrame {
+/// Keeps a tracker in `OWN_PINS` while it exists.
+struct OwnPin(usize);
+
+impl OwnPin {
+    fn record(tracker: &Shared<Usage>) -> OwnPin {
+        OWN_PINS.with(|pins| pins.insert(tracker.address()));
+        OwnPin(tracker.address())
+    }
+}
+
+impl Drop for OwnPin {
     fn drop(&mut self) {
-        INNERMOST.with(|innermost| innermost.set(self.outer));
+        OWN_PINS.with(|pins| pins.remove(self.0));
     }
 }
 
@@ -121,14 +124,12 @@ impl Shared<Usage> {
         run_wakeups: impl Fn(&Shared<Usage>) -> Wakeups,
     ) -> (T, Wakeups) {
         let mut next = pinned;
-        let address = |level: &Option<Shared<Usage>>| level.as_deref().map_or(ptr::null(), ptr::from_ref);
-        let frame = PinFrame { tracker: Cell::new(address(&next)), outer: INNERMOST.with(Cell::get) };
-        INNERMOST.with(|innermost| innermost.set(&raw const frame));
+        let mut _own = next.as_ref().map(OwnPin::record);
         let (result, mut wakeups) = work();
         while let Some(level) = next {
             wakeups |= run_wakeups(&level);
             next = self.pin(level.parent.as_ref());
-            frame.tracker.set(address(&next));
+            _own = next.as_ref().map(OwnPin::record);
             self.unpin(level);
         }
         (result, wakeups)
@@ -173,12 +174,7 @@ impl Shared<Usage> {
         }
         drop(locked);
         for tracker in [self].into_iter().chain(self.cursors.pool_trackers()) {
-            // SAFETY: each pointer in the list is null or refers to a live `PinFrame` on this thread's stack, because a
-            // frame is never moved and unlinks itself when it is dropped.
-            let resolve = |frame: *const PinFrame| unsafe { frame.as_ref() };
-            let frames =
-                std::iter::successors(resolve(INNERMOST.with(Cell::get)), |frame| resolve(frame.outer));
-            let own = frames.filter(|frame| ptr::eq(frame.tracker.get(), &**tracker)).count();
+            let own = OWN_PINS.with(|pins| pins.count(tracker.address()));
             tracker.root().wait_while(|_| tracker.pins.load(Relaxed) as usize > own);
         }
     }
