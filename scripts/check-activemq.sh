@@ -2,6 +2,8 @@
 # check-activemq.sh [PATTERN...]: the long checks of the agent, in both modes of paging. About an hour. PARTS selects among them:
 #   published   ActiveMQ's own tests from Maven Central, or only the patterns. java/check-activemq/tests.txt runs in the first
 #               mode of PAGING, and cursor-tests.txt in each. Some of them listen on all interfaces, and one needs multicast.
+#   checksums   whether the agent knows the classes of all releases that Maven can download, or of VERSIONS.
+#               It prints their entries for known-classes.properties
 #   versions    our tests of paging, with brokers of other VERSIONS. 6.4.0+6.3.3 is the broker of 6.4.0 with the KahaDB of 6.3.3
 #   newest      the same tests with the newest ActiveMQ, on the newest installed JDK or the one in the directory JDK
 #   compare     the same scenarios with and without the agent, on 5.x and 6.x, beside idle queues at each of FILLS percent
@@ -12,6 +14,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 scripts/require-jdk.sh 17 mvn
+own_version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 module=$PWD/java/check-activemq
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
@@ -69,10 +72,33 @@ with_versions() {
     done
 }
 
+# All releases that the agent accepts.
+releases=(5.17.{0..7} 5.18.{0..7} 5.19.{0..12} 6.0.{0,1} 6.1.{0..8} 6.2.{0..10} 6.3.{0..3} 6.4.{0,1})
+
+checksums() {
+    local artifact version jar jars=() agent=java/queuecore-activemq/target
+    scripts/build-java.sh
+    for version in ${VERSIONS:-${releases[*]}}; do
+        for artifact in activemq-client activemq-broker; do
+            jar=$module/target/releases/$artifact-${version%+*}.jar
+            if [[ -e $jar ]] || "${maven[@]}" -f "$module/broker-jars.xml" dependency:copy "-DoutputDirectory=${jar%/*}" \
+                "-Dartifact=org.apache.activemq:$artifact:${version%+*}" >/dev/null 2>&1; then
+                jars+=("$jar")
+            else
+                echo "SKIPPED: ${jar##*/}, which Maven cannot download"
+            fi
+        done
+    done
+    java -cp "$agent/test-classes:$agent/queuecore-activemq-$own_version.jar" org.queuecore.activemq.KnownClasses "${jars[@]}"
+    echo "The agent knows the classes in all ${#jars[@]} jars"
+    ((${#jars[@]} > 0))
+}
+
 (($# == 0)) || PARTS=published
-for part in ${PARTS:-published versions newest compare random}; do
+for part in ${PARTS:-published checksums versions newest compare random}; do
     case $part in
     published) published "$@" ;;
+    checksums) checksums ;;
     # Together they have each version of the classes in known-classes.properties.
     versions) with_versions '5.18.3 5.19.2 6.1.6 6.3.3 6.4.0+6.3.3' 'Paging*IT,DeliveryIT' ;;
     newest)
@@ -83,7 +109,7 @@ for part in ${PARTS:-published versions newest compare random}; do
     compare) with_versions '5.18.3 6.3.3' 'ComparisonIT#pagingIsNoWorse' "-Dfills=${FILLS:-75,92,98,98.5,100}" ;;
     random) own_tests DeliveryIT "-Dseeds=${SEEDS:-2}" ;;
     *)
-        echo "PARTS has \"$part\"; there are published, versions, newest, compare and random" >&2
+        echo "PARTS has \"$part\"; there are published, checksums, versions, newest, compare and random" >&2
         exit 2
         ;;
     esac

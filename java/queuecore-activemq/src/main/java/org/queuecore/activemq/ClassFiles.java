@@ -2,22 +2,11 @@ package org.queuecore.activemq;
 
 import java.io.IOException;
 import java.io.InputStream;
-import java.nio.charset.StandardCharsets;
-import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.Properties;
-import java.util.zip.CRC32;
 import org.objectweb.asm.ClassReader;
-import org.objectweb.asm.tree.AbstractInsnNode;
 import org.objectweb.asm.tree.ClassNode;
-import org.objectweb.asm.tree.FieldInsnNode;
-import org.objectweb.asm.tree.IntInsnNode;
-import org.objectweb.asm.tree.LdcInsnNode;
-import org.objectweb.asm.tree.MethodInsnNode;
-import org.objectweb.asm.tree.MethodNode;
-import org.objectweb.asm.tree.VarInsnNode;
 
 /**
  * Inspects a class loader's class files, so that the agent can check whether its templates fit this version of
@@ -89,57 +78,18 @@ final class ClassFiles {
         try (InputStream file = ClassFiles.class.getResourceAsStream("known-classes.properties")) {
             known.load(file);
         }
-        String simpleName = name.substring(name.lastIndexOf('/') + 1);
+        String key = keyOf(name);
+        if (!known.containsKey(key)) {
+            int dot = key.lastIndexOf('.');
+            throw new IncompatibleClassChangeError("the agent does not know this version of ActiveMQ's "
+                    + key.substring(0, dot) + " (checksum " + key.substring(dot + 1) + ")");
+        }
+    }
+
+    /** Returns the key in {@code known-classes.properties} for this version of the code that {@link #requireKnown} checks. */
+    String keyOf(String name) throws IOException {
         String[] parts = name.split("\\.");
-        String checksum = checksum(parse(parts[0]), parts.length > 1 ? parts[1] : null);
-        if (!known.containsKey(simpleName + "." + checksum)) {
-            throw new IncompatibleClassChangeError(
-                    "the agent does not know this version of ActiveMQ's " + simpleName + " (checksum " + checksum + ")");
-        }
-    }
-
-    /**
-     * Computes a checksum of a class's fields and bytecode. If {@code onlyMethod} is not null, the checksum covers only
-     * the methods with that name. Member order, line numbers and string constants are ignored, so that cosmetic changes
-     * still match.
-     */
-    private static String checksum(ClassNode node, String onlyMethod) {
-        List<String> members = new ArrayList<>();
-        if (onlyMethod == null) {
-            node.fields.forEach(field -> members.add(field.access + field.name + field.desc));
-        }
-        for (MethodNode method : node.methods) {
-            // Skip toString, because the bytecode for its string concatenation depends on the compiler's version.
-            if (onlyMethod == null ? !method.name.equals("toString") : method.name.equals(onlyMethod)) {
-                StringBuilder code = new StringBuilder(method.access + method.name + method.desc);
-                method.instructions.forEach(instruction -> code.append(describe(instruction)));
-                members.add(code.toString());
-            }
-        }
-        members.sort(null);
-        CRC32 checksum = new CRC32();
-        checksum.update(members.toString().getBytes(StandardCharsets.UTF_8));
-        return Long.toHexString(checksum.getValue());
-    }
-
-    private static String describe(AbstractInsnNode instruction) {
-        Object operand = "";
-        if (instruction instanceof MethodInsnNode) {
-            MethodInsnNode call = (MethodInsnNode) instruction;
-            if (call.owner.equals("java/lang/String") && call.name.equals("valueOf")) {
-                // Ignore String.valueOf calls, which only newer compilers insert into string concatenations.
-                return "";
-            }
-            operand = call.name + call.desc;
-        } else if (instruction instanceof FieldInsnNode) {
-            operand = ((FieldInsnNode) instruction).name;
-        } else if (instruction instanceof VarInsnNode) {
-            operand = ((VarInsnNode) instruction).var;
-        } else if (instruction instanceof IntInsnNode) {
-            operand = ((IntInsnNode) instruction).operand;
-        } else if (instruction instanceof LdcInsnNode && ((LdcInsnNode) instruction).cst instanceof Number) {
-            operand = ((LdcInsnNode) instruction).cst;
-        }
-        return " " + instruction.getOpcode() + ":" + operand;
+        String simpleName = name.substring(name.lastIndexOf('/') + 1);
+        return simpleName + "." + Checksum.of(parse(parts[0]), parts.length > 1 ? parts[1] : null);
     }
 }

@@ -27,10 +27,17 @@ final class ClassPatch {
     private final Map<String, String> templates = new HashMap<>();
     /** The methods that came from templates. */
     private final Set<MethodNode> addedMethods = new HashSet<>();
+    /** The names of ActiveMQ's methods that a template has replaced, and that no template calls. */
+    private final Set<String> discardedMethods = new HashSet<>();
 
     ClassPatch(byte[] classFile, ClassFiles classFiles) {
         this.classFiles = classFiles;
         new ClassReader(classFile).accept(target, 0);
+    }
+
+    /** Returns the names of the methods whose code would no longer run, so that a fix in them would be lost. */
+    Set<String> discardedMethods() {
+        return discardedMethods;
     }
 
     byte[] toBytes() {
@@ -71,6 +78,7 @@ final class ClassPatch {
                 if (instruction instanceof MethodInsnNode) {
                     MethodInsnNode call = (MethodInsnNode) instruction;
                     redirectSuperCall(call);
+                    discardedMethods.removeIf(replaced -> prefixed("original", replaced).equals(call.name));
                     requireMember(call.owner, call.name, call.desc);
                 } else if (instruction instanceof FieldInsnNode) {
                     FieldInsnNode access = (FieldInsnNode) instruction;
@@ -83,6 +91,9 @@ final class ClassPatch {
     private void addMethod(MethodNode method) {
         for (MethodNode old : target.methods) {
             if (old.name.equals(method.name) && old.desc.equals(method.desc)) {
+                if (!addedMethods.contains(old)) {
+                    discardedMethods.add(old.name);
+                }
                 old.name = prefixed(addedMethods.contains(old) ? "overridden" : "original", old.name);
                 old.access = old.access & ~(Opcodes.ACC_PUBLIC | Opcodes.ACC_PROTECTED) | Opcodes.ACC_PRIVATE;
             }

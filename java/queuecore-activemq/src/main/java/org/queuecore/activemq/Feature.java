@@ -25,7 +25,7 @@ enum Feature {
     /**
      * Lets a send check the store and temporary storage limits without a lock while the usage percentage is unchanged.
      */
-    STORE_LIMITS(List.of("usage/Usage"), List.of()),
+    STORE_LIMITS(List.of("usage/Usage"), List.of("usage/Usage")),
     /** Lets cursors compare the memory usage with a threshold without computing the exact percentage. */
     CURSOR_THRESHOLDS(List.of("broker/region/cursors/AbstractPendingMessageCursor"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor")),
@@ -39,7 +39,7 @@ enum Feature {
      */
     CONSUMER_PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
-                    "broker/region/cursors/QueueStorePrefetch")),
+                    "broker/region/cursors/QueueStorePrefetch", "broker/region/Queue.registerCallbackForNotFullNotification")),
     /**
      * {@code paging=true}: extends {@link #CONSUMER_PAGING} with the {@code FooHeadroomMethods} templates, which keep
      * memory free for producers, and with read-ahead for durable subscribers.
@@ -47,7 +47,8 @@ enum Feature {
     FULL_PAGING(List.of("broker/region/Queue", "broker/region/cursors/QueueStorePrefetch",
                     "broker/region/cursors/TopicStorePrefetch"),
             List.of("broker/region/cursors/AbstractPendingMessageCursor", "broker/region/cursors/AbstractStoreCursor",
-                    "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch"));
+                    "broker/region/cursors/QueueStorePrefetch", "broker/region/cursors/TopicStorePrefetch",
+                    "broker/region/Queue.registerCallbackForNotFullNotification"));
 
     static final String PAGING_SWITCH = "queuecore.paging";
     /** The paging mode selected for this JVM. {@link #prepare} decides separately whether paging is enabled at all. */
@@ -56,9 +57,10 @@ enum Feature {
 
     private final List<String> changedClasses;
     /**
-     * The classes and methods whose behaviour the templates rely on, and whose checksums must therefore be known. For
-     * other classes, such as {@code Queue}, the agent only checks that the members it uses exist. Both checks read the
-     * original class files, so they do not see changes made by other agents.
+     * The classes and methods whose behaviour the templates rely on, and whose checksums must therefore be known. They
+     * must include every method that a template replaces without calling it. For other code, the agent only checks that
+     * the members it uses exist. Both checks read the original class files, so they do not see changes made by other
+     * agents.
      */
     private final List<String> checkedCode;
     /** The reason why the feature is disabled in the whole JVM, or null if it is not. */
@@ -82,6 +84,10 @@ enum Feature {
         return null;
     }
 
+    List<String> checkedCode() {
+        return checkedCode;
+    }
+
     private boolean changes(String name) {
         return name.startsWith(ClassFiles.ACTIVEMQ) && changedClasses.contains(name.substring(ClassFiles.ACTIVEMQ.length()));
     }
@@ -89,7 +95,8 @@ enum Feature {
     /**
      * Applies this feature's templates to a class file, and returns the patched file.
      *
-     * @throws IncompatibleClassChangeError if a template uses a member that this version of ActiveMQ lacks
+     * @throws IncompatibleClassChangeError if a template uses a member that this version of ActiveMQ lacks, or would
+     *         discard a method that has no checksum
      */
     byte[] change(String name, byte[] file, ClassFiles classFiles) throws IOException {
         ClassPatch patch = new ClassPatch(file, classFiles);
@@ -104,6 +111,12 @@ enum Feature {
             patch.callLast("<init>", "createPagingFields");
         } else if (name.endsWith("/QueueStorePrefetch")) {
             patch.callLast("<init>", "forgetCachedMessages");
+        }
+        String shortName = name.substring(ClassFiles.ACTIVEMQ.length());
+        for (String method : patch.discardedMethods()) {
+            if (!checkedCode.contains(shortName) && !checkedCode.contains(shortName + "." + method)) {
+                throw new IncompatibleClassChangeError("the agent does not know ActiveMQ's " + simpleName + "." + method);
+            }
         }
         return patch.toBytes();
     }

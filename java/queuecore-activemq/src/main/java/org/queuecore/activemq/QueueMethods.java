@@ -31,6 +31,8 @@ abstract class QueueMethods implements PagedQueue {
      * browser left open after its last message as a consumer.
      */
     private Set<Subscription> realConsumers;
+    /** ActiveMQ's own callback, which wakes the queue. */
+    private Runnable sendMessagesWaitingForSpaceTask;
 
     abstract boolean isDisposed();
 
@@ -102,7 +104,7 @@ abstract class QueueMethods implements PagedQueue {
         // Clear the flag before the wake-up, so that the dispatch thread can register a new callback if memory is full
         // again.
         hasNotFullCallback.set(false);
-        asyncWakeup();
+        sendMessagesWaitingForSpaceTask.run();
     }
 
     @Override
