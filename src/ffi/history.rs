@@ -524,6 +524,9 @@ pub unsafe extern "C" fn qc_history_clear(history: *mut qc_history) -> qc_status
 }
 
 /// Changes the window, for the stored keys too. Keys that have been removed do not come back.
+///
+/// A key that was added with a time before its window may have been stored with a later one. A longer window can
+/// make such a key recent again, so set the window before you recover old messages.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_set_window(history: *mut qc_history, window_ns: i64) -> qc_status {
     // SAFETY: as the top of the header says.

@@ -254,6 +254,9 @@ impl History {
 
     /// Changes the window, for the stored keys too. Keys that were removed already do not come back.
     ///
+    /// A key that was added with a time before its window may have been stored with a later one. A longer window can
+    /// make such a key recent again, so set the window before you recover old messages.
+    ///
     /// # Errors
     /// [`Error::Invalid`] if the window is negative.
     pub fn set_window(&mut self, window_ns: i64) -> Result<()> {

@@ -180,3 +180,15 @@ fn a_hundred_keys_take_little_memory() {
     let bytes = mean_bytes(100);
     assert!(bytes <= 6500, "{bytes} bytes");
 }
+
+#[test]
+fn a_clock_at_its_maximum_does_not_cost_a_chunk_per_key() {
+    let [usual, at_maximum] = [0, i64::MAX].map(|now| {
+        let heap = Heap::system().unwrap();
+        let mut history = History::new(300 * SECOND, &Options::default(), &heap).unwrap();
+        remember(&mut history, 0..10_000, now);
+        assert!(remembers(&history, 0..10_000, now));
+        heap.bytes()
+    });
+    assert!(at_maximum <= usual + usual / 10, "{at_maximum} bytes instead of {usual}");
+}

@@ -125,7 +125,8 @@ impl Dense {
         let span = i64::from(u32::MAX) << self.tick_log2;
         // Centre the representable times on `now`, but keep them all below `NEVER`, which means "no record".
         self.base = now.saturating_sub(2 * quarter_span).min(LATEST - span);
-        (now.saturating_sub(quarter_span), self.base + span)
+        // The range must include `now`, even if that is after `LATEST`, or every push would open another chunk.
+        (now.saturating_sub(quarter_span), (self.base + span).max(now))
     }
 
     /// Returns how many records can be pushed between two resets. Removing a record does not free its place.
