@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# test-stores.sh [UNITTEST ARGUMENT...]: runs tests/examples/stores against the stores of both reference brokers. It needs
+# test-stores.sh [UNITTEST ARGUMENT...]: runs tests/examples/stores against the stores of the example brokers. It needs
 # `make build build-stomp-broker`. The arguments go to unittest, for example `-v test_salvage` or `-k checkpoint`.
-# SEEDS sets the number of simulated power losses per broker, and FIRST_SEED where they start. CPP_BROKER and
-# STOMP_BROKER can name other executables.
+# SEEDS sets the number of simulated power losses per broker, and FIRST_SEED where they start. CPP_BROKER,
+# STOMP_BROKER and TOPIC_BROKER can name other executables.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -20,6 +20,12 @@ if [[ ! -v CPP_BROKER ]]; then
     export CPP_BROKER=$programs/cpp-broker
     if is_outdated "$CPP_BROKER" $sources/stomp_adapter.cpp examples/{broker,store,prometheus,event_loop.hpp} include; then
         compile_example $sources/stomp_adapter.cpp "$CPP_BROKER" -Werror
+    fi
+fi
+if [[ ! -v TOPIC_BROKER ]]; then
+    export TOPIC_BROKER=$programs/topic-broker
+    if is_outdated "$TOPIC_BROKER" $sources/topic_broker.cpp examples/{fan_out,store,event_loop.hpp} include; then
+        compile_example $sources/topic_broker.cpp "$TOPIC_BROKER" -Werror
     fi
 fi
 

@@ -40,7 +40,7 @@ class ReadWorkers final : public LogStore {
 
   private:
     struct Worker {
-        explicit Worker(const std::string& path) : connection(path) {}
+        explicit Worker(const std::string& path) : connection(path, corruption_advice) {}
         example::Sqlite connection;
         example::EventLoop thread;
     };

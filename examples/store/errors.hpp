@@ -23,7 +23,7 @@ struct Unstorable : DatabaseError {
     using DatabaseError::DatabaseError;
 };
 
-/// Follows each error that means that the file is corrupt.
+/// Follows each error that means that the file of a reference broker is corrupt.
 inline constexpr const char* salvage_advice =
     "; stop the broker, and copy its readable messages to a new file with salvage.py (see \"A corrupt store\" in "
     "examples/store/README.md)";

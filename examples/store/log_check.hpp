@@ -4,6 +4,9 @@
 // A crash or a failed commit leaves invalid frames too, even with intact ones behind them. But each frame's checksum
 // continues from its predecessor's, and nothing is appended to a commit before its flush has succeeded. So an intact
 // commit frame with an intact successor proves that everything before it was once on disk.
+//
+// It also refuses a log whose database is missing or empty, because SQLite would delete that log. A crash cannot cause
+// this state, since the store flushes a new database and its directory before the first commit (recovery.hpp).
 #ifndef EXAMPLE_STORE_LOG_CHECK_HPP
 #define EXAMPLE_STORE_LOG_CHECK_HPP
 
@@ -24,15 +27,21 @@ namespace example {
 /// Create it before the first connection. SQLite has no locks on the log, so a second descriptor does no harm here.
 class LogCheck {
   public:
-    explicit LogCheck(const std::string& database) {
+    explicit LogCheck(const std::string& database, const char* advice = salvage_advice) {
         const std::string path = database + "-wal";
         std::ifstream log(path, std::ios::binary);
         if (!log && errno == ENOENT) return;
         std::string header(32, 0);
         const bool is_empty = !read(log, header), is_repaired = !is_empty && repair_counter(header);
-        const State state = is_empty ? State::intact : examine(header, log);
+        const State state = is_empty ? State::without_commits : examine(header, log);
         if (!log.is_open() || log.bad()) throw TemporaryError("cannot read " + path + ": " + std::strerror(errno));
-        if (state == State::corrupt) throw DatabaseError(path + " is corrupt, and starting would lose confirmed messages" + salvage_advice);
+        if (state != State::without_commits && is_missing_or_empty(database)) {
+            throw DatabaseError(path +
+                                " has commits, but its database is missing or empty. Put the database back if it was moved, or delete"
+                                " this log to start afresh without its messages. Otherwise, treat the store as corrupt" +
+                                advice);
+        }
+        if (state == State::corrupt) throw DatabaseError(path + " is corrupt, and starting would lose confirmed messages" + advice);
         if (is_repaired) write_header(path, header);
         is_log_torn = state == State::torn;
         if (!is_log_torn) return;
@@ -45,8 +54,14 @@ class LogCheck {
     bool is_log_torn = false;
 
   private:
-    enum class State { intact, torn, corrupt };
+    enum class State { without_commits, intact, torn, corrupt };
     using Checksum = std::array<std::uint32_t, 2>;
+
+    // SQLite also takes a file of one byte for an empty one. It reports any other error itself.
+    static bool is_missing_or_empty(const std::string& database) {
+        std::error_code error;
+        return std::filesystem::file_size(database, error) <= 1 || error == std::errc::no_such_file_or_directory;
+    }
 
     static bool is_valid_header(const std::string& header) {
         return field(header, 0) >> 1 == 0x377f0682 >> 1 && extend({}, header, 0, 24) == stored_checksum(header, 24);
@@ -73,7 +88,7 @@ class LogCheck {
         const bool has_header = is_valid_header(header);
         std::string salt = has_header ? header.substr(16, 8) : ""; // frames with another one are left from an earlier log
         std::string frame(24 + (has_header ? field(header, 8) : 16384), 0);
-        State state = State::intact;
+        State state = State::without_commits;
         for (bool is_valid = has_header, follows_lost_commit = false; read(log, frame);) {
             const Checksum stored = stored_checksum(frame, 16);
             const bool has_salt = salt.empty() || frame.compare(8, 8, salt) == 0;
@@ -83,8 +98,8 @@ class LogCheck {
             if (is_intact) salt = frame.substr(8, 8);
             if (is_intact && follows_lost_commit) return State::corrupt;
             is_valid = is_valid && is_intact;
-            const bool is_lost_commit = !is_valid && is_current && field(frame, 4) != 0;
-            if (is_lost_commit) state = State::torn;
+            const bool is_commit = is_current && field(frame, 4) != 0, is_lost_commit = is_commit && !is_valid;
+            if (is_commit) state = is_valid ? State::intact : State::torn;
             follows_lost_commit = is_lost_commit && is_intact;
             previous = stored;
         }

@@ -28,6 +28,7 @@ from typing import Any, NamedTuple
 
 PAGE, BLOCK = 16384, 4096  # the stores' page size, and the unit in which file systems lose data
 MAGIC, ZEROS = b"SQLite format 3\0", bytes(BLOCK)
+TOPIC_STORE = b"qcLg"  # the application ID of examples/fan_out
 INTERIOR, LEAF = b"\x05", b"\x0d"  # the first byte of a table's pages
 EMPTY_LEAF = LEAF + bytes(4) + PAGE.to_bytes(2, "big")
 SEQUENCE_BITS = 45  # a message's row ID is its queue's number followed by its sequence number
@@ -423,6 +424,18 @@ def identify(source: Source) -> dict[str, Table]:
     raise Refusal("the schema is unreadable, or is not exactly that of either reference broker")
 
 
+def choose_tables(source: Source, store: str | None) -> tuple[dict[str, Table], bool]:
+    """Returns the tables, and whether they were recognized instead of being taken from --store."""
+    if source.page(1)[68:72] == TOPIC_STORE:
+        raise Refusal('cannot read a topic store. Keep its files, and see "A corrupt store" in examples/fan_out/README.md')
+    try:
+        return identify(source), True
+    except Refusal as refusal:
+        if not store:
+            raise Refusal(f"{refusal}. If that is due to corruption, name the broker with --store") from None
+        return STORES[store], False
+
+
 def is_whole_frame(content: bytes) -> bool:
     """The STOMP broker sends these bytes as they are, so a malformed message would break the consumer's connection."""
     headers, _, rest = content.partition(b"\n\n")
@@ -561,7 +574,8 @@ def salvage(damaged: Path, new: Path, skip_zeros: bool, store: str | None) -> li
         if os.path.lexists(taken):
             raise Refusal(f"{taken} already exists")
     with contextlib.ExitStack() as stack:
-        file, log = stack.enter_context(path.open("rb")), Path(f"{path.resolve()}-wal")
+        log = Path(f"{path.resolve()}-wal")
+        file = stack.enter_context(open(os.devnull if log.exists() and not path.exists() else path, "rb"))
         names = path, path.resolve()
         locks = [Path(f"{name}.lock") for name in names]
         locks += [name.with_name("lock") for name in names if name.name == "queues.db"]
@@ -574,18 +588,16 @@ def salvage(damaged: Path, new: Path, skip_zeros: bool, store: str | None) -> li
         frames = [] if log_file is None else list(read_frames(log_file))
         commits = list(commits_of(frames))
         recovered = Source(file.fileno(), log_file, list(itertools.takewhile(is_intact, commits)), skip_zeros)
-        try:
-            tables = identify(Source(file.fileno(), log_file, commits, skip_zeros))
-        except Refusal as refusal:
-            if not store:
-                raise Refusal(f"{refusal}. If that is due to corruption, name the broker with --store") from None
-            tables = STORES[store]
+        tables, is_recognized = choose_tables(Source(file.fileno(), log_file, commits, skip_zeros), store)
         sources = choose_sources(recovered, commits, tables)
         # An unfinished commit at the end may have lost its last frame to damage.
         has_unused_frames = any(frame.page for frame in frames[sum(map(len, recovered.commits)) :])
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=f"{new.name}.partial-", dir=new.parent)))
         with contextlib.closing(sqlite3.connect(work / "partial", isolation_level=None)) as database:
             report = rebuild(sources, has_unused_frames or sources != [recovered], tables, database)
+            # An empty result would suggest that nothing is left, when the file may only be of another kind.
+            if not is_recognized and not database.execute("SELECT 1 FROM messages").fetchone():
+                raise Refusal(f"found no message of a {store} store. Keep the files, which may be of another kind")
         flush(work / "partial")
         if is_directory:
             (work / "partial").rename(work / "queues.db")

@@ -35,7 +35,8 @@ class Sqlite {
     /// Returns whether it wants another row.
     using OnRow = std::function<bool(const Row&)>;
 
-    explicit Sqlite(const std::string& path) {
+    /// `advice` follows each error that means that the file is corrupt.
+    explicit Sqlite(const std::string& path, const char* advice = salvage_advice) : advice_(advice) {
         sqlite3* connection = nullptr;
         const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
         const int status = sqlite3_open_v2(path.c_str(), &connection, flags, nullptr);
@@ -90,7 +91,7 @@ class Sqlite {
         if (status == SQLITE_BUSY || status == SQLITE_FULL || status == SQLITE_IOERR) throw TemporaryError(reason);
         if (status != SQLITE_CORRUPT && status != SQLITE_NOTADB) throw DatabaseError(reason);
         has_met_corruption_ = true;
-        throw DatabaseError(reason + salvage_advice);
+        throw DatabaseError(reason + advice_);
     }
 
     bool has_met_corruption() const { return has_met_corruption_; }
@@ -114,6 +115,7 @@ class Sqlite {
         return sqlite3_bind_blob64(statement, place, bytes.data(), bytes.size(), SQLITE_STATIC);
     }
 
+    const char* advice_;
     std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, sqlite3_close};
     std::map<std::string, Statement, std::less<>> statements_;
     bool has_met_corruption_ = false;

@@ -2,7 +2,7 @@
 
 use super::allocation::{PAGE_BYTES, allocate_new_pages, allocate_recovered_pages, used_bytes};
 use super::checkpoints::Checkpoints;
-use super::files::{lock_database, with_suffix};
+use super::files::{create_private, lock_database, with_suffix};
 use super::log_check::check_log;
 use super::recovery::make_durable;
 use crate::Result;
@@ -31,7 +31,10 @@ impl Database {
         DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
         let (path, locks) = lock_database(&directory)?;
         let log_path = with_suffix(&path, "-wal");
-        let is_log_torn = check_log(&log_path)?;
+        let is_log_torn = check_log(&log_path, &path)?;
+        if !path.exists() {
+            create_private(&path)?; // SQLite gives the log and its index the same permissions
+        }
         let mut connection = connect(&path)?;
         connection.busy_timeout(Duration::from_secs(1))?;
         connection.pragma_update(None, "page_size", PAGE_BYTES)?;

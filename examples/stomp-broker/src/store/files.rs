@@ -8,20 +8,33 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// Creates the database if necessary. Returns its real path, beside which SQLite keeps the log, and the locks.
+/// Returns the real path of the database, beside which SQLite keeps the log, and the locks. The database need not exist.
 pub fn lock_database(directory: &Path) -> Result<(PathBuf, Vec<File>)> {
     let (path, own_lock) = (directory.join("queues.db"), directory.join("lock"));
     let mut locks = vec![lock(&own_lock, "this directory")?];
-    if !path.exists() {
-        create_private(&path)?; // SQLite gives the log and its index the same permissions
-    }
-    let path = path.canonicalize()?;
+    let path = follow_links(path)?;
     let real_lock =
         if path.ends_with("queues.db") { path.with_file_name("lock") } else { with_suffix(&path, ".lock") };
     if real_lock.canonicalize().ok() != Some(own_lock.canonicalize()?) {
         locks.push(lock(&real_lock, &path.to_string_lossy())?);
     }
     Ok((path, locks))
+}
+
+/// Unlike `canonicalize`, this accepts a link whose target is missing.
+fn follow_links(mut path: PathBuf) -> io::Result<PathBuf> {
+    loop {
+        let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
+            return path.canonicalize();
+        };
+        match path.canonicalize() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => match path.read_link() {
+                Ok(target) => path = directory.join(target),
+                Err(_) => return Ok(directory.canonicalize()?.join(name)),
+            },
+            result => return result, // including the error for a loop of links
+        }
+    }
 }
 
 pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
@@ -37,6 +50,6 @@ fn lock(path: &Path, subject: &str) -> Result<File> {
 }
 
 /// Opens a file for writing. If it is new, only its owner can read it.
-fn create_private(path: &Path) -> io::Result<File> {
+pub fn create_private(path: &Path) -> io::Result<File> {
     File::options().append(true).create(true).mode(0o600).open(path)
 }

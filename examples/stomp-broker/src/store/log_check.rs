@@ -4,6 +4,9 @@
 //! A crash or a failed commit leaves invalid frames too, even with intact ones behind them. But each frame's checksum
 //! continues from its predecessor's, and nothing is appended to a commit before its flush has succeeded. So an intact
 //! commit frame with an intact successor proves that everything before it was once on disk.
+//!
+//! It also refuses a log whose database is missing or empty, because SQLite would delete that log. A crash cannot cause
+//! this state, since the store flushes a new database and its directory before the first commit (`recovery`).
 
 use super::allocation::PAGE_BYTES;
 use super::errors::SALVAGE_ADVICE;
@@ -16,7 +19,9 @@ use std::mem::MaybeUninit;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
+#[derive(PartialEq)]
 enum State {
+    WithoutCommits,
     Intact,
     Torn,
     Corrupt,
@@ -25,32 +30,50 @@ enum State {
 /// Returns whether the log has a torn end.
 ///
 /// Call it before the first connection. SQLite has no locks on the log, so a second descriptor does no harm here.
-pub fn check_log(path: &Path) -> Result<bool> {
+pub fn check_log(path: &Path, database: &Path) -> Result<bool> {
     let name = path.display();
-    match File::options().read(true).write(true).open(path).and_then(examine) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(format!("cannot check {name}: {error}"))?,
-        Ok(State::Corrupt) => {
-            Err(format!("{name} is corrupt, and starting would lose confirmed messages; {SALVAGE_ADVICE}"))?
-        }
-        Ok(State::Torn) => log::write(format_args!(
+    let failure = |error| format!("cannot check {name}: {error}");
+    let log = match File::options().read(true).write(true).open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+        log => log.map_err(failure)?,
+    };
+    let (state, repaired_header) = examine(&log).map_err(failure)?;
+    if state != State::WithoutCommits && is_missing_or_empty(database) {
+        Err(format!(
+            "{name} has commits, but its database is missing or empty. Put the database back if it was moved, or delete \
+             this log to start afresh without its messages. Otherwise, treat the store as corrupt; {SALVAGE_ADVICE}"
+        ))?;
+    }
+    if state == State::Corrupt {
+        Err(format!("{name} is corrupt, and starting would lose confirmed messages; {SALVAGE_ADVICE}"))?;
+    }
+    if let Some(header) = repaired_header {
+        log.write_all_at(&header, 0).map_err(failure)?; // the recovery flushes it
+    }
+    if state == State::Torn {
+        log::write(format_args!(
             "warning: {name} ends with an unreadable commit. A power loss or a failed write can leave an unconfirmed \
              one; otherwise, confirmed messages may be lost; {}",
             keep_copy(path)
-        )),
-        Ok(State::Intact) | Err(_) => return Ok(false),
+        ));
     }
-    Ok(true)
+    Ok(state == State::Torn)
 }
 
-/// Writes to the log only to repair its header, and only if it is not corrupt otherwise.
-fn examine(mut log: File) -> io::Result<State> {
+/// SQLite also takes a file of one byte for an empty one. It reports any other error itself.
+fn is_missing_or_empty(database: &Path) -> bool {
+    database.metadata().map_or_else(|error| error.kind() == ErrorKind::NotFound, |file| file.len() <= 1)
+}
+
+/// Also returns the repaired header, if the log needs one.
+fn examine(mut log: &File) -> io::Result<(State, Option<[u8; 32]>)> {
     let mut read = |bytes: &mut [u8]| match log.read_exact(bytes) {
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(false),
         result => result.map(|()| true),
     };
-    let (mut header, mut state) = ([0; 32], State::Intact);
+    let (mut header, mut state) = ([0; 32], State::WithoutCommits);
     if !read(&mut header)? {
-        return Ok(state);
+        return Ok((state, None));
     }
     let mut previous = numbers(&header[24..]);
     let repaired = repair_counter(header);
@@ -67,19 +90,16 @@ fn examine(mut log: File) -> io::Result<State> {
         let is_current = has_salt || is_valid && has_checksum(); // the checksum does not cover the salt
         salt = salt.or(is_intact.then_some(own_salt));
         if is_intact && follows_lost_commit {
-            return Ok(State::Corrupt);
+            return Ok((State::Corrupt, None));
         }
         is_valid &= is_intact;
-        let is_lost_commit = !is_valid && is_current && pages_after_commit != 0;
-        if is_lost_commit {
-            state = State::Torn;
+        let is_commit = is_current && pages_after_commit != 0;
+        if is_commit {
+            state = if is_valid { State::Intact } else { State::Torn };
         }
-        (follows_lost_commit, previous) = (is_lost_commit && is_intact, stored);
+        (follows_lost_commit, previous) = (is_commit && !is_valid && is_intact, stored);
     }
-    if let Some(repaired) = repaired.filter(|repaired| *repaired != header) {
-        log.write_all_at(&repaired, 0)?; // the recovery flushes it
-    }
-    Ok(state)
+    Ok((state, repaired.filter(|repaired| *repaired != header)))
 }
 
 /// Returns the valid header, or `None` if anything other than its checkpoint counter is wrong.
