@@ -36,8 +36,8 @@ class LogCheck {
         const State state = is_empty ? State::without_commits : examine(header, log);
         if (!log.is_open() || log.bad()) throw TemporaryError("cannot read " + path + ": " + std::strerror(errno));
         if (state != State::without_commits && is_missing_or_empty(database)) {
-            throw DatabaseError(path +
-                                " has commits, but its database is missing or empty. Put the database back if it was moved, or delete"
+            throw DatabaseError(path + (state == State::corrupt ? " is corrupt, and" : " has commits, but") +
+                                " its database is missing or empty. Put the database back if it was moved, or delete"
                                 " this log to start afresh without its messages. Otherwise, treat the store as corrupt" +
                                 advice);
         }

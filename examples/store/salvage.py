@@ -195,7 +195,6 @@ class Source:
     def __init__(self, file: int, log: int | None, commits: list[list[Frame]], skip_zeros: bool) -> None:
         self.file, self.log, self.commits, self.skip_zeros = file, log, commits, skip_zeros
         self.in_log = {frame.page: frame.offset for commit in commits for frame in commit if frame.is_intact}
-        self.page_count = os.fstat(file).st_size // PAGE + sum(map(len, commits))  # an upper bound
         self.damaged: set[str] = set()  # the tables with unreadable pages or rows
         self.zeroed: set[tuple[str, int]] = set()  # the rows with a block of zeros, which may or may not be damage
         self.large_rows: dict[tuple[str, int], int] = {}  # a hash of each one with overflow pages
@@ -248,7 +247,7 @@ class Source:
         free, last = self.free_pages()
         orphans: dict[str, list[tuple[int, int, int, int]]] = {name: [] for name in tables}
         names = {table.shape: name for name, table in tables.items()}
-        for number in range(2, self.page_count + 1):
+        for number in sorted({*range(os.fstat(self.file).st_size // PAGE + 1), *self.in_log} - {0, 1}):
             cells = [] if number in reached or number in free else sample_cells(self.page(number))
             if cells and (cell := cells[len(cells) // 2]).shape in names:
                 ranges = [ALL_KEYS] if number <= last else gaps[names[cell.shape]]

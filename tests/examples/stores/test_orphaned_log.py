@@ -12,11 +12,11 @@ from collections.abc import Iterator
 from brokers import KINDS, StoreBroker, StoreTest
 from client import KIB, TIMEOUT
 from disk import Call, Target
-from test_corrupt_log import FRAME, HEADER, QUEUE, Crash, crash_of, flip, log_of
+from test_corrupt_log import FRAME, HEADER, QUEUE, Crash, bodies_in, crash_of, flip, log_of
 from test_power_loss import simulate
 from test_salvage import TOOL, snapshot
 
-REFUSAL = "-wal has commits, but its database is missing or empty"
+REFUSAL = "-wal (has commits, but|is corrupt, and) its database is missing or empty"
 # The database's contents, or None if it is missing. SQLite also takes one byte for an empty file.
 REMAINS = None, b"", b"S"
 
@@ -72,25 +72,27 @@ class OrphanedLog(StoreTest):
             log_of(broker).unlink()
             self.assert_has(broker, range(0))
 
-    def test_salvage_reports_the_messages_that_only_the_database_had(self) -> None:
-        for kind in KINDS:
+    def test_salvage_saves_the_new_messages_and_reports_the_loss_of_older_ones(self) -> None:
+        """With few new messages, the log lacks the table's root, and has only pages with high numbers."""
+        for kind, count in itertools.product(KINDS, (1, 3, 50)):
             broker = self.new_store_broker(kind)
             broker.start()
-            broker.connect().publish(QUEUE, range(100), KIB)
+            broker.connect().publish(QUEUE, range(1000, 1500), KIB)
             broker.stop()
             broker.start()
-            broker.connect().publish(QUEUE, range(100, 120), KIB)
+            broker.connect().publish(QUEUE, range(2000, 2000 + count), KIB)
             broker.kill()
             broker.database.unlink()
             self.assert_refused(broker)
             saved, report = self.salvage(broker)
             self.assertRegex(report, "Missing: [1-9]")
-            self.assertEqual(len(re.findall(rb"1[01]\d xxx", saved.database.read_bytes())), 20)
+            self.assertEqual(len([body for body in bodies_in(saved.database) if body.startswith(b"2")]), count, report)
 
     def test_a_damaged_log_is_neither_repaired_nor_copied(self) -> None:
         for crash in (crash_of(kind, 200) for kind in KINDS):
             for at in 3, 15, len(crash.log) // 2, len(crash.log) - 1:
-                self.assert_refused(self.orphan(crash, None, flip(crash.log, at)))
+                self.assert_refused(broker := self.orphan(crash, None, flip(crash.log, at)))
+                self.assertEqual("-wal is corrupt" in broker.stderr, at in (3, len(crash.log) // 2))
 
     def test_the_log_is_found_behind_a_dangling_link(self) -> None:
         for crash in (crash_of(kind, 200) for kind in KINDS):
@@ -98,7 +100,7 @@ class OrphanedLog(StoreTest):
             linked.database.symlink_to(target.database)
             before = snapshot(target.data)
             self.assertFalse(linked.try_start())
-            self.assertIn(f"{target.database}{REFUSAL}", linked.stderr)
+            self.assertRegex(linked.stderr, re.escape(str(target.database)) + REFUSAL)
             self.assertEqual(snapshot(target.data), before)
 
     def test_a_log_without_commits_does_not_prevent_a_start(self) -> None:

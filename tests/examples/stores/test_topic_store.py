@@ -79,7 +79,7 @@ class TopicStore(unittest.TestCase):
         self.crash()
         self.log.write_bytes(flip(self.log.read_bytes(), self.log.stat().st_size // 2))
         self.assert_start_fails("-wal is corrupt")
-        for options in [], ["--store", "cpp"], ["--store", "stomp"]:
+        for options in (), ("--store", "cpp"), ("--store", "stomp"):
             self.assert_salvage_is_refused(ADVICE, *options)
 
     def test_salvage_does_not_report_success_for_a_store_that_it_cannot_recognize(self) -> None:

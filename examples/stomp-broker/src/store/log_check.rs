@@ -39,8 +39,9 @@ pub fn check_log(path: &Path, database: &Path) -> Result<bool> {
     };
     let (state, repaired_header) = examine(&log).map_err(failure)?;
     if state != State::WithoutCommits && is_missing_or_empty(database) {
+        let condition = if state == State::Corrupt { "is corrupt, and" } else { "has commits, but" };
         Err(format!(
-            "{name} has commits, but its database is missing or empty. Put the database back if it was moved, or delete \
+            "{name} {condition} its database is missing or empty. Put the database back if it was moved, or delete \
              this log to start afresh without its messages. Otherwise, treat the store as corrupt; {SALVAGE_ADVICE}"
         ))?;
     }
