@@ -4,7 +4,8 @@ package org.queuecore;
  * The processor on which each thread was last seen. Java does not know it; native calls return it.
  *
  * <p>An old entry costs time, but does no harm: two processors then use the same word of a tracker. When they collide on it, a native
- * call follows, and corrects the entry. Threads whose numbers differ by a multiple of {@link #THREADS} share an entry.
+ * call follows, and corrects the entry. On aarch64 without rseq, that can take several hundred calls. Threads whose numbers
+ * differ by a multiple of {@link #THREADS} share an entry.
  */
 final class Processors {
     private static final int THREADS = 1 << 16;

@@ -1,6 +1,7 @@
 package org.queuecore.activemq;
 
 import java.io.IOException;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
@@ -27,8 +28,8 @@ final class ClassPatch {
     private final Map<String, String> templates = new HashMap<>();
     /** The methods that came from templates. */
     private final Set<MethodNode> addedMethods = new HashSet<>();
-    /** The names of ActiveMQ's methods that a template has replaced, and that no template calls. */
-    private final Set<String> discardedMethods = new HashSet<>();
+    /** ActiveMQ's methods that a template has replaced, and that no template calls, each with its former name. */
+    private final Map<MethodNode, String> discardedMethods = new HashMap<>();
 
     ClassPatch(byte[] classFile, ClassFiles classFiles) {
         this.classFiles = classFiles;
@@ -36,8 +37,8 @@ final class ClassPatch {
     }
 
     /** Returns the names of the methods whose code would no longer run, so that a fix in them would be lost. */
-    Set<String> discardedMethods() {
-        return discardedMethods;
+    Collection<String> discardedMethods() {
+        return discardedMethods.values();
     }
 
     byte[] toBytes() {
@@ -78,7 +79,7 @@ final class ClassPatch {
                 if (instruction instanceof MethodInsnNode) {
                     MethodInsnNode call = (MethodInsnNode) instruction;
                     redirectSuperCall(call);
-                    discardedMethods.removeIf(replaced -> prefixed("original", replaced).equals(call.name));
+                    discardedMethods.keySet().removeIf(old -> old.name.equals(call.name) && old.desc.equals(call.desc));
                     requireMember(call.owner, call.name, call.desc);
                 } else if (instruction instanceof FieldInsnNode) {
                     FieldInsnNode access = (FieldInsnNode) instruction;
@@ -92,7 +93,7 @@ final class ClassPatch {
         for (MethodNode old : target.methods) {
             if (old.name.equals(method.name) && old.desc.equals(method.desc)) {
                 if (!addedMethods.contains(old)) {
-                    discardedMethods.add(old.name);
+                    discardedMethods.put(old, old.name);
                 }
                 old.name = prefixed(addedMethods.contains(old) ? "overridden" : "original", old.name);
                 old.access = old.access & ~(Opcodes.ACC_PUBLIC | Opcodes.ACC_PROTECTED) | Opcodes.ACC_PRIVATE;
