@@ -25,7 +25,7 @@ class Store {
 
 // While it exists, this thread calls the on_ready function of no cursor. The calls are made when the thread's last guard is
 // destroyed. Create it before you take a lock that such a function takes too, and do not sleep or switch to another fiber while
-// you have it. Cursor::on_ready() holds one too.
+// you have it.
 class DeferReady {
   public:
     DeferReady() noexcept { qc_cursor_defer_ready(); }
@@ -98,6 +98,7 @@ class Cursor {
 
     // Any thread that frees memory may call `ready`. It must not use the cursor, only schedule a pull. It runs inside the call
     // that ends the wait, such as push() or ack(): if it takes a lock that the caller may hold, the caller needs a DeferReady.
+    // This method defers wake-ups itself, so an allocator, callback or destructor that it runs must not switch fibers.
     void on_ready(std::function<void()> ready) {
         const DeferReady later; // `ready` may be due already, and may destroy this cursor
         detail::Callback<> next(std::move(ready));

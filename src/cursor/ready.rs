@@ -4,7 +4,7 @@
 //! meanwhile, it leaves that to the first one instead of waiting: hosts take locks in callbacks.
 //!
 //! A thread that has a [`DeferReady`] puts the notifier on a list of its own instead. A notifier is on one list at most,
-//! and the call stays due until some thread makes it. The calls of C cursors use the same list, as
+//! and the call stays due until some thread makes it. The call of a waiting C cursor has such a list too, as
 //! `sync/cursor_call.rs` explains.
 
 use crate::error::{Error, Result};
@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, replace, swap, take};
 use std::pin::Pin;
+use std::ptr::NonNull;
 use std::task::{Context, Poll, Waker};
 
 pub(crate) type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
@@ -162,8 +163,9 @@ impl CursorCall {
 impl Drop for CursorCall {
     #[inline]
     fn drop(&mut self) {
-        cursor_call::end();
-        if DEFERRED.with(|deferred| deferred.guards.get()) == 0 {
+        call_all(from_due(cursor_call::end()));
+        // The cursor's own notifier is on the thread's list if it became due while this call was interrupted.
+        if !is_deferring() {
             call_deferred();
         }
     }
@@ -172,7 +174,24 @@ impl Drop for CursorCall {
 /// Runs the callbacks on this thread's list. Those of cursors whose calls are still in progress return to the list.
 #[inline]
 fn call_deferred() {
-    let mut next = DEFERRED.with(|deferred| ManuallyDrop::into_inner(deferred.first.take()));
+    call_all(DEFERRED.with(|deferred| ManuallyDrop::into_inner(deferred.first.take())));
+}
+
+#[inline]
+fn is_deferring() -> bool {
+    DEFERRED.with(|deferred| deferred.guards.get()) > 0
+}
+
+/// Takes over a list that `cursor_call` has handed out.
+#[inline]
+fn from_due(due: cursor_call::Due) -> Option<Shared<Notifier>> {
+    // SAFETY: only `call_or_defer` stores such a pointer, which it gets from `into_raw`. `cursor_call` returns each one
+    // once, when it is replaced or the call ends.
+    due.map(|first| unsafe { Shared::from_raw(first.cast::<Notifier>().as_ptr()) })
+}
+
+#[inline]
+fn call_all(mut next: Option<Shared<Notifier>>) {
     while let Some(notifier) = next {
         let mut calls = lock(&notifier.calls);
         calls.is_deferred = false;
@@ -207,12 +226,19 @@ impl Shared<Notifier> {
     }
 
     fn call_or_defer<'a>(&'a self, mut calls: MutexGuard<'a, Calls>) {
-        if DEFERRED.with(|deferred| deferred.guards.get()) == 0 && !cursor_call::postpones(self.address()) {
-            self.call(calls);
-        } else if !replace(&mut calls.is_deferred, true) {
-            let first = ManuallyDrop::new(Some(self.clone()));
-            calls.next = ManuallyDrop::into_inner(DEFERRED.with(|deferred| deferred.first.replace(first)));
+        let is_for_thread = is_deferring() || cursor_call::is_interrupted(self.address());
+        if !is_for_thread && !cursor_call::is_running() {
+            return self.call(calls);
         }
+        if replace(&mut calls.is_deferred, true) {
+            return;
+        }
+        calls.next = if is_for_thread {
+            let first = ManuallyDrop::new(Some(self.clone()));
+            ManuallyDrop::into_inner(DEFERRED.with(|deferred| deferred.first.replace(first)))
+        } else {
+            from_due(cursor_call::replace_due(NonNull::new(self.clone().into_raw().cast_mut().cast())))
+        };
     }
 }
 

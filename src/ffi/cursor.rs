@@ -1,12 +1,12 @@
 //! The C functions of `cursor`.
 
 use super::arguments::{Growing, GrowingOutput, Output, array, closure, end_of, input, options};
-use super::common::{keep_last_error, qc_allocator, qc_status};
+use super::common::{qc_allocator, qc_status};
 use super::cursor_stats::Published;
 use super::object::{Opaque, call, call_alone, create, destroy, published, shared};
 use super::usage::qc_usage;
 use crate::cursor::{
-    Cursor, CursorCall, DeferReady, DetailedStats, FETCH_STARTED, Fetch, Message, Options, Pull, Store, Wait,
+    Cursor, DeferReady, DetailedStats, FETCH_STARTED, Fetch, Message, Options, Pull, Store, Wait,
 };
 use crate::error::{Error, Result};
 use crate::sync::cursor_call;
@@ -46,23 +46,13 @@ unsafe fn change(
     cursor: *mut qc_cursor,
     body: impl FnOnce(&mut Cursor<qc_store>) -> Result<()>,
 ) -> qc_status {
-    let mut call = None;
+    let mut _call = None;
     let body = |cursor: &mut Cursor<qc_store>| {
-        call = cursor.begin_c_call();
+        _call = cursor.begin_c_call();
         body(cursor)
     };
     // SAFETY: as the caller promises.
-    let status = unsafe { call_alone("cursor", cursor, body) };
-    call.map_or(status, |call| end_call(call, status))
-}
-
-/// Runs the callbacks that are due. Their own calls may fail, which must not replace this call's error.
-#[inline(never)]
-fn end_call(call: CursorCall, status: qc_status) -> qc_status {
-    if status != qc_status::QC_OK {
-        keep_last_error(|| drop(call));
-    }
-    status
+    unsafe { call_alone("cursor", cursor, body) }
 }
 
 /// From qc_store.fetch, as its result or in *count: the read goes on in the background.

@@ -1,52 +1,70 @@
 //! Records which calls of C cursors are in progress on this thread, so that wake-up callbacks can wait for them.
 //!
-//! A C broker may destroy a cursor from its `on_ready`, so a call that ends the cursor's wait postpones the wake-up
-//! callbacks until the cursor is free again (`cursor/ready.rs`). Such a call can also run the broker's allocator,
-//! `discard` or a tracker callback, which may switch to another fiber for any length of time. The call is therefore
-//! *interrupted* around the broker's code, and then postpones only the callback of its own cursor.
-//!
-//! A call is identified by the address of its cursor's notifier, which is never dereferenced.
+//! A C broker may destroy a cursor from its `on_ready`, so the call of a waiting cursor collects the wake-ups that it
+//! causes, and runs them when the cursor is free again (`cursor/ready.rs`). Such a call can also run the broker's
+//! allocator, `discard` or a tracker callback, which may switch to another fiber for any length of time. The call is
+//! therefore *interrupted* around the broker's code. It keeps the wake-ups that it has collected so far, but of those
+//! that other calls cause meanwhile, only the one for its own cursor has to wait.
 //!
 //! # Invariant
-//! `RUNNING` is 0 whenever the broker's code runs. So no fiber finds it set by another one.
+//! No call is `RUNNING` while the broker's code runs. So no fiber finds another one's call there, and `interrupt` can
+//! restore its own, in whatever order the fibers resume.
 
 use super::{AddressSet, thread_local};
 use std::cell::Cell;
+use std::ptr::NonNull;
 
-thread_local! {
-    static RUNNING: Cell<usize> = Cell::default();
+/// The head of a list of notifiers. Only `cursor/ready.rs` knows their type, because the allocator depends on this file.
+pub(crate) type Due = Option<NonNull<()>>;
+
+#[derive(Clone, Copy)]
+struct Call {
+    /// The address of the cursor's notifier.
+    notifier: usize,
+    due: Due,
 }
 
 thread_local! {
+    static RUNNING: Cell<Option<Call>> = Cell::default();
+}
+
+thread_local! {
+    /// The notifiers of the interrupted calls.
     static INTERRUPTED: AddressSet = AddressSet::default();
 }
 
 #[inline]
 pub(crate) fn begin(notifier: usize) {
-    let outer = RUNNING.with(|running| running.replace(notifier));
-    debug_assert_eq!(outer, 0, "the broker's code has run outside `interrupt`");
+    let outer = RUNNING.with(|running| running.replace(Some(Call { notifier, due: None })));
+    debug_assert!(outer.is_none(), "the broker's code has run outside `interrupt`");
 }
 
+/// Ends the running call, and returns the wake-ups that it has collected.
 #[inline]
-pub(crate) fn end() {
-    RUNNING.with(|running| running.set(0));
+pub(crate) fn end() -> Due {
+    RUNNING.with(Cell::take)?.due
 }
 
-/// Returns whether this thread must not run the notifier's callback yet.
-pub(crate) fn postpones(notifier: usize) -> bool {
-    RUNNING.with(Cell::get) != 0 || INTERRUPTED.with(|interrupted| interrupted.count(notifier)) > 0
+pub(crate) fn is_running() -> bool {
+    RUNNING.with(Cell::get).is_some()
+}
+
+/// Replaces the head of the running call's list, and returns the old one.
+pub(crate) fn replace_due(due: Due) -> Due {
+    RUNNING.with(|running| running.replace(running.get().map(|call| Call { due, ..call })))?.due
+}
+
+pub(crate) fn is_interrupted(notifier: usize) -> bool {
+    INTERRUPTED.with(|interrupted| interrupted.count(notifier)) > 0
 }
 
 /// Runs a C function of the broker, which cannot unwind.
 #[inline]
 pub(crate) fn interrupt<T>(function: impl FnOnce() -> T) -> T {
-    let notifier = RUNNING.with(Cell::take);
-    if notifier == 0 {
-        return function();
-    }
-    INTERRUPTED.with(|interrupted| interrupted.insert(notifier));
+    let Some(call) = RUNNING.with(Cell::take) else { return function() };
+    INTERRUPTED.with(|interrupted| interrupted.insert(call.notifier));
     let result = function();
-    INTERRUPTED.with(|interrupted| interrupted.remove(notifier));
-    begin(notifier);
+    INTERRUPTED.with(|interrupted| interrupted.remove(call.notifier));
+    RUNNING.with(|running| running.set(Some(call)));
     result
 }

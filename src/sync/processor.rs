@@ -28,8 +28,8 @@ pub(crate) fn processor() -> usize {
 use super::system::current_processor as ask_system;
 
 /// On aarch64, `sched_getcpu` makes a system call unless the C library uses rseq, because the vDSO lacks `getcpu`. Each
-/// thread then reuses the answer for a while. An outdated number only makes two CPUs share a shard, or hides contention,
-/// until the next refresh.
+/// thread then reuses the answer for a while. Until the next refresh, an outdated number can make two CPUs share a
+/// shard, or mislead the detection of contention. Neither affects the count.
 #[cfg(all(not(portable), target_arch = "aarch64", not(miri)))]
 #[inline]
 fn ask_system() -> usize {

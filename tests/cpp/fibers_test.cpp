@@ -207,6 +207,28 @@ void on_ready_waits_until_its_cursor_is_free() {
     }
 }
 
+// The same holds for the other cursors that a call wakes, even if one of its callbacks uses them and defers wake-ups.
+void a_nested_call_does_not_run_the_wake_ups_of_the_outer_one() {
+    Usage broker(1000);
+    Backlog store;
+    qc_message out;
+    queuecore::Cursor outer(Usage(0, &broker), store), woken(Usage(0, &broker), store);
+    outer.push({1, 0, 600, 0});
+    while (outer.pull(&out, 1) > 0) {}
+    broker.increase(400);
+    woken.open(1, 100);
+    while (woken.pull(&out, 1) > 0) {}
+    int wake_ups = 0, wake_ups_in_callback = -1;
+    woken.on_ready([&] { ++wake_ups; });
+    broker.admit_async(1, [&](qc_status /*status*/) {
+        { const queuecore::DeferReady later; }
+        wake_ups_in_callback = wake_ups;
+    });
+    outer.ack(1);
+    CHECK_EQUAL(wake_ups_in_callback, 0);
+    CHECK_EQUAL(wake_ups, 1);
+}
+
 struct Journal {
     void read(queuecore::owning::Page<int>& page) {
         Fiber::yield();
@@ -292,5 +314,6 @@ int main() {
     interleaved_stops_do_not_disable_later_ones();
     a_suspended_cursor_call_does_not_delay_the_wake_ups_of_other_fibers();
     on_ready_waits_until_its_cursor_is_free();
+    a_nested_call_does_not_run_the_wake_ups_of_the_outer_one();
     randomly_scheduled_fibers_deliver_everything_and_leak_nothing();
 }

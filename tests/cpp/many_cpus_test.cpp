@@ -118,6 +118,7 @@ void taking_turns_is_no_contention() {
 } // namespace
 
 int main(int /*count*/, char** arguments) {
+    if (CACHES_CPU_NUMBER) return std::puts("SKIPPED: one thread cannot simulate many CPUs on aarch64") < 0;
     play_cpus(arguments, [] { return cpu; });
     std::puts("SIMULATION: cache-line transfers per 1,000 calls; one atomic number has 985 on 64 CPUs");
     std::puts(" CPUs  limit MiB  message KiB  messages/CPU  increase  reserve  is_below  percent  from a timer");
