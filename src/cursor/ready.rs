@@ -163,11 +163,13 @@ impl CursorCall {
 impl Drop for CursorCall {
     #[inline]
     fn drop(&mut self) {
-        call_all(from_due(cursor_call::end()));
-        // The cursor's own notifier is on the thread's list if it became due while this call was interrupted.
+        let due = from_due(cursor_call::end());
+        // The cursor's own notifier is on the thread's list if it became due while this call was interrupted. Run it
+        // first. Otherwise, another callback could call this cursor, and a `DeferReady` in there would run it.
         if !is_deferring() {
             call_deferred();
         }
+        call_all(due);
     }
 }
 

@@ -197,7 +197,9 @@ void on_ready_waits_until_its_cursor_is_free() {
         };
         allocator.on_call = is_on_fiber ? std::function<void()>(Fiber::yield) : end_the_wait;
         Fiber fiber([&] {
-            for (std::uint64_t sequence = 11; !has_released; ++sequence) cursor->push({sequence, 0, 1, 0}, true);
+            // One of these pushes has to allocate.
+            std::uint64_t sequence = 10;
+            while (!has_released) cursor->push({++sequence, 0, 1, 0}, true);
         });
         CHECK_EQUAL(has_released, !is_on_fiber);
         end_the_wait();
@@ -226,6 +228,34 @@ void a_nested_call_does_not_run_the_wake_ups_of_the_outer_one() {
     });
     outer.ack(1);
     CHECK_EQUAL(wake_ups_in_callback, 0);
+    CHECK_EQUAL(wake_ups, 1);
+}
+
+// The cursor becomes due while its call is interrupted. A callback that runs after the call must not find that wake-up
+// still pending, or it could trigger it from inside another call of the cursor.
+void a_finished_call_leaves_no_wake_up_for_nested_calls() {
+    Usage broker(10'000), own(5000, &broker);
+    Backlog store;
+    qc_message out;
+    queuecore::Cursor outer(own, store), woken(Usage(0, &broker), store);
+    outer.push({1, 0, 2000, 0});
+    outer.pull(&out, 1);
+    own.increase(4000);
+    outer.push({2, 0, 100, 0});
+    CHECK_EQUAL(outer.pull(&out, 1), 0);
+    broker.increase(4000);
+    woken.open(1, 1000);
+    while (woken.pull(&out, 1) > 0) {}
+    int wake_ups = 0, nested_wake_ups = -1;
+    outer.on_ready([&] { ++wake_ups; });
+    woken.on_ready([&] {
+        const int before = wake_ups;
+        { const queuecore::DeferReady later; }
+        nested_wake_ups = wake_ups - before;
+    });
+    broker.admit_async(1, [&](qc_status /*status*/) { own.decrease(4000); });
+    outer.ack(1);
+    CHECK_EQUAL(nested_wake_ups, 0);
     CHECK_EQUAL(wake_ups, 1);
 }
 
@@ -315,5 +345,6 @@ int main() {
     a_suspended_cursor_call_does_not_delay_the_wake_ups_of_other_fibers();
     on_ready_waits_until_its_cursor_is_free();
     a_nested_call_does_not_run_the_wake_ups_of_the_outer_one();
+    a_finished_call_leaves_no_wake_up_for_nested_calls();
     randomly_scheduled_fibers_deliver_everything_and_leak_nothing();
 }
