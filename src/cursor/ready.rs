@@ -152,7 +152,7 @@ pub(crate) struct CursorCall(());
 
 #[cfg(all(feature = "capi", not(loom)))]
 impl CursorCall {
-    #[inline]
+    #[inline(never)]
     pub(super) fn begin(notifier: &Notifier) -> CursorCall {
         cursor_call::begin(notifier.address());
         CursorCall(())
@@ -161,7 +161,7 @@ impl CursorCall {
 
 #[cfg(all(feature = "capi", not(loom)))]
 impl Drop for CursorCall {
-    #[inline]
+    #[inline(never)] // Inlining would also slow down the calls of cursors that are not waiting.
     fn drop(&mut self) {
         let due = from_due(cursor_call::end());
         // The cursor's own notifier is on the thread's list if it became due while this call was interrupted. Run it
