@@ -38,7 +38,7 @@ class DeferReady {
 // each call.
 //
 // A cursor that was moved from can be assigned to or destroyed; other calls throw. Its own on_ready function may destroy a
-// cursor, if no other thread can be using it. No other callback may while a call of that cursor is running.
+// cursor, if no other thread or fiber can be using it. No other callback may while a call of that cursor is running.
 class Cursor {
   public:
     // `usage` counts the memory of this queue. It may be destroyed first. Throws if the library is older than 0.2.1.

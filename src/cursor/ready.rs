@@ -4,8 +4,8 @@
 //! meanwhile, it leaves that to the first one instead of waiting: hosts take locks in callbacks.
 //!
 //! A thread that has a [`DeferReady`] puts the notifier on a list of its own instead. A notifier is on one list at most,
-//! and the call stays due until some thread makes it. The call of a waiting C cursor has such a list too, as
-//! `sync/cursor_call.rs` explains.
+//! and the call stays due until some thread makes it. The call of a waiting C cursor has such a list too, and while
+//! that call is interrupted, its own notifier goes on the thread's list. `sync/cursor_call.rs` explains why.
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
@@ -173,10 +173,37 @@ impl Drop for CursorCall {
     }
 }
 
-/// Runs the callbacks on this thread's list. Those of cursors whose calls are still in progress return to the list.
+/// Runs the callbacks on this thread's list, except those of cursors whose calls are interrupted.
 #[inline]
 fn call_deferred() {
-    call_all(DEFERRED.with(|deferred| ManuallyDrop::into_inner(deferred.first.take())));
+    let mut list = replace_deferred(None);
+    if list.is_some() && cursor_call::has_interrupted() {
+        list = put_back_interrupted(list);
+    }
+    call_all(list);
+}
+
+/// Moves the notifiers of interrupted calls from `next` to the thread's list, and returns the others. This has to
+/// happen before any callback runs, because it may yield to one of those calls, which then looks for its notifier there.
+#[cold]
+fn put_back_interrupted(mut next: Option<Shared<Notifier>>) -> Option<Shared<Notifier>> {
+    let mut others = None;
+    while let Some(notifier) = next {
+        let mut calls = lock(&notifier.calls);
+        next = calls.next.take();
+        calls.next = if cursor_call::is_interrupted(notifier.address()) {
+            replace_deferred(Some(notifier.clone()))
+        } else {
+            others.replace(notifier.clone())
+        };
+    }
+    others
+}
+
+/// Replaces the head of this thread's list, and returns the old one.
+#[inline]
+fn replace_deferred(first: Option<Shared<Notifier>>) -> Option<Shared<Notifier>> {
+    ManuallyDrop::into_inner(DEFERRED.with(|deferred| deferred.first.replace(ManuallyDrop::new(first))))
 }
 
 #[inline]
@@ -236,8 +263,7 @@ impl Shared<Notifier> {
             return;
         }
         calls.next = if is_for_thread {
-            let first = ManuallyDrop::new(Some(self.clone()));
-            ManuallyDrop::into_inner(DEFERRED.with(|deferred| deferred.first.replace(first)))
+            replace_deferred(Some(self.clone()))
         } else {
             from_due(cursor_call::replace_due(NonNull::new(self.clone().into_raw().cast_mut().cast())))
         };

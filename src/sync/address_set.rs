@@ -41,6 +41,10 @@ impl AddressSet {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.inline.iter().all(|slot| slot.get() == 0) && self.overflow.borrow().is_empty()
+    }
+
     pub(crate) fn count(&self, address: usize) -> usize {
         let overflow = self.overflow.borrow();
         self.inline

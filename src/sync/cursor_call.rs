@@ -3,8 +3,8 @@
 //! A C broker may destroy a cursor from its `on_ready`, so the call of a waiting cursor collects the wake-ups that it
 //! causes, and runs them when the cursor is free again (`cursor/ready.rs`). Such a call can also run the broker's
 //! allocator, `discard` or a tracker callback, which may switch to another fiber for any length of time. The call is
-//! therefore *interrupted* around the broker's code. It keeps the wake-ups that it has collected so far, but of those
-//! that other calls cause meanwhile, only the one for its own cursor has to wait.
+//! therefore *interrupted* around the broker's code. Meanwhile, other calls run their wake-ups as usual, except for
+//! the interrupted call's own cursor and the cursors whose wake-ups it has already collected.
 //!
 //! # Invariant
 //! No call is `RUNNING` while the broker's code runs. So no fiber finds another one's call there, and `interrupt` can
@@ -56,6 +56,10 @@ pub(crate) fn replace_due(due: Due) -> Due {
 
 pub(crate) fn is_interrupted(notifier: usize) -> bool {
     INTERRUPTED.with(|interrupted| interrupted.count(notifier)) > 0
+}
+
+pub(crate) fn has_interrupted() -> bool {
+    !INTERRUPTED.with(AddressSet::is_empty)
 }
 
 /// Runs a C function of the broker, which cannot unwind.

@@ -4,6 +4,8 @@
 #include "../harness/sample.hpp"
 #include <queuecore/owning.hpp>
 
+#include <algorithm>
+#include <array>
 #include <deque>
 #include <future>
 
@@ -259,6 +261,46 @@ void a_finished_call_leaves_no_wake_up_for_nested_calls() {
     CHECK_EQUAL(wake_ups, 1);
 }
 
+// A cursor that waits for memory in its own tracker, and whose ack is suspended in a callback of the parent.
+struct SuspendedAck {
+    SuspendedAck() {
+        qc_message out;
+        cursor.push({1, 0, 2000, 0});
+        cursor.pull(&out, 1);
+        own.increase(4000);
+        cursor.push({2, 0, 100, 0});
+        CHECK_EQUAL(cursor.pull(&out, 1), 0);
+        cursor.on_ready([this] {
+            ++wake_ups;
+            Fiber::yield();
+        });
+        broker.increase(4000);
+        broker.admit_async(1, [](qc_status /*status*/) { Fiber::yield(); });
+        fiber.emplace([this] { cursor.ack(1); });
+    }
+
+    Backlog store;
+    Usage broker{10'000}, own{5000, &broker};
+    queuecore::Cursor cursor{own, store};
+    int wake_ups = 0;
+    std::optional<Fiber> fiber;
+};
+
+// The wake-ups of all suspended calls wait on one list. Each call must find its own there, whatever the others do.
+void a_yielding_on_ready_does_not_hold_the_wake_ups_of_suspended_calls() {
+    std::array<std::size_t, 3> order{0, 1, 2};
+    do {
+        std::array<SuspendedAck, 3> acks;
+        for (SuspendedAck& ack : acks) ack.own.decrease(4000);
+        for (const std::size_t index : order) {
+            CHECK_EQUAL(acks[index].wake_ups, 0);
+            acks[index].fiber->resume();
+            CHECK_EQUAL(acks[index].wake_ups, 1);
+        }
+        for (SuspendedAck& ack : acks) ack.fiber->finish();
+    } while (std::next_permutation(order.begin(), order.end()));
+}
+
 struct Journal {
     void read(queuecore::owning::Page<int>& page) {
         Fiber::yield();
@@ -346,5 +388,6 @@ int main() {
     on_ready_waits_until_its_cursor_is_free();
     a_nested_call_does_not_run_the_wake_ups_of_the_outer_one();
     a_finished_call_leaves_no_wake_up_for_nested_calls();
+    a_yielding_on_ready_does_not_hold_the_wake_ups_of_suspended_calls();
     randomly_scheduled_fibers_deliver_everything_and_leak_nothing();
 }
