@@ -183,8 +183,8 @@ fn call_deferred() {
     call_all(list);
 }
 
-/// Moves the notifiers of interrupted calls from `next` to the thread's list, and returns the others. This has to
-/// happen before any callback runs, because it may yield to one of those calls, which then looks for its notifier there.
+/// Moves the notifiers of interrupted calls from `next` to the thread's list, and returns the others in reverse order.
+/// It must precede the callbacks, because one may yield to an interrupted call, which then looks for its notifier there.
 #[cold]
 fn put_back_interrupted(mut next: Option<Shared<Notifier>>) -> Option<Shared<Notifier>> {
     let mut others = None;

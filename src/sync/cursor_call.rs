@@ -3,8 +3,8 @@
 //! A C broker may destroy a cursor from its `on_ready`, so the call of a waiting cursor collects the wake-ups that it
 //! causes, and runs them when the cursor is free again (`cursor/ready.rs`). Such a call can also run the broker's
 //! allocator, `discard` or a tracker callback, which may switch to another fiber for any length of time. The call is
-//! therefore *interrupted* around the broker's code. Meanwhile, other calls run their wake-ups as usual, except for
-//! the interrupted call's own cursor and the cursors whose wake-ups it has already collected.
+//! therefore *interrupted* around the broker's code. Meanwhile, other calls on this thread postpone the wake-up of
+//! the interrupted call's own cursor. The wake-ups that it has already collected may also wait until it ends.
 //!
 //! # Invariant
 //! No call is `RUNNING` while the broker's code runs. So no fiber finds another one's call there, and `interrupt` can
