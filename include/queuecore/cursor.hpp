@@ -37,8 +37,8 @@ class DeferReady {
 // Decides which messages of a stored queue are in memory. One thread at a time. queuecore.h has the words, and more about
 // each call.
 //
-// A cursor that was moved from can be assigned to or destroyed; other calls throw. Its own on_ready function may destroy a
-// cursor, if no other thread or fiber can be using it. No other callback may while a call of that cursor is running.
+// A cursor that was moved from can be assigned to or destroyed; other calls throw. A cursor's on_ready may destroy that
+// cursor, if no other thread or fiber can be using it. No other callback may destroy it during a call on the cursor.
 class Cursor {
   public:
     // `usage` counts the memory of this queue. It may be destroyed first. Throws if the library is older than 0.2.1.

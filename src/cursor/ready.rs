@@ -183,21 +183,24 @@ fn call_deferred() {
     call_all(list);
 }
 
-/// Moves the notifiers of interrupted calls from `next` to the thread's list, and returns the others in reverse order.
-/// It must precede the callbacks, because one may yield to an interrupted call, which then looks for its notifier there.
+/// Moves the notifiers of interrupted calls back to the thread's list, and returns the others in their original order.
+///
+/// This must happen before any callback runs. A callback may yield, and an interrupted call that ends meanwhile has to
+/// find its notifier on the thread's list.
 #[cold]
 fn put_back_interrupted(mut next: Option<Shared<Notifier>>) -> Option<Shared<Notifier>> {
-    let mut others = None;
+    let (mut first, mut last) = (None, None);
     while let Some(notifier) = next {
-        let mut calls = lock(&notifier.calls);
-        next = calls.next.take();
-        calls.next = if cursor_call::is_interrupted(notifier.address()) {
-            replace_deferred(Some(notifier.clone()))
+        next = lock(&notifier.calls).next.take();
+        if cursor_call::is_interrupted(notifier.address()) {
+            lock(&notifier.calls).next = replace_deferred(Some(notifier.clone()));
+        } else if let Some(previous) = last.replace(notifier.clone()) {
+            lock(&previous.calls).next = Some(notifier);
         } else {
-            others.replace(notifier.clone())
-        };
+            first = Some(notifier);
+        }
     }
-    others
+    first
 }
 
 /// Replaces the head of this thread's list, and returns the old one.

@@ -37,8 +37,8 @@ impl Opaque for qc_cursor {
     }
 }
 
-/// Runs a call on a cursor. The call runs the cursor's `on_ready` only when the cursor is free again, because that
-/// callback may destroy it.
+/// Runs `body` on a cursor. It postpones the cursor's `on_ready` until `body` has returned, because that callback may
+/// destroy the cursor.
 ///
 /// # Safety
 /// See `call_alone`.
@@ -251,8 +251,8 @@ pub unsafe extern "C" fn qc_cursor_create(
 /// Destroys a cursor, and discards its cached messages. The bodies of messages in flight are yours, and so is the result of a
 /// read in progress.
 ///
-/// Its own on_ready may destroy a cursor, if no other thread or fiber can be using it. No other callback may do so while a call
-/// of this cursor is running.
+/// A cursor's on_ready may destroy that cursor, if no other thread or fiber can be using it. No other callback may destroy it
+/// during a call on the cursor.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_destroy(cursor: *mut qc_cursor) {
     // SAFETY: as the caller promises.

@@ -4,6 +4,7 @@
 //! and some runtimes move the stack of a suspended fiber. This set does not depend on either.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::mem::ManuallyDrop;
 
 /// Only deeply nested callbacks, or many suspended fibers, exceed this number and make the set allocate.
@@ -14,8 +15,8 @@ const INLINE: usize = 16;
 pub(crate) struct AddressSet {
     /// 0 marks a free slot.
     inline: [Cell<usize>; INLINE],
-    /// It is freed whenever it becomes empty.
-    overflow: RefCell<ManuallyDrop<Vec<usize>>>,
+    /// The number of further occurrences of each address. The map is freed whenever it becomes empty.
+    overflow: RefCell<ManuallyDrop<BTreeMap<usize, usize>>>,
 }
 
 impl AddressSet {
@@ -23,7 +24,7 @@ impl AddressSet {
     pub(crate) fn insert(&self, address: usize) {
         match self.inline.iter().find(|slot| slot.get() == 0) {
             Some(slot) => slot.set(address),
-            None => self.overflow.borrow_mut().push(address),
+            None => *self.overflow.borrow_mut().entry(address).or_default() += 1,
         }
     }
 
@@ -33,11 +34,11 @@ impl AddressSet {
             return slot.set(0);
         }
         let mut overflow = self.overflow.borrow_mut();
-        if let Some(index) = overflow.iter().rposition(|other| *other == address) {
-            overflow.swap_remove(index);
+        if let Some(count @ 2..) = overflow.remove(&address) {
+            overflow.insert(address, count - 1);
         }
         if overflow.is_empty() {
-            **overflow = Vec::new();
+            **overflow = BTreeMap::new();
         }
     }
 
@@ -46,12 +47,31 @@ impl AddressSet {
     }
 
     pub(crate) fn count(&self, address: usize) -> usize {
-        let overflow = self.overflow.borrow();
-        self.inline
-            .iter()
-            .map(Cell::get)
-            .chain(overflow.iter().copied())
-            .filter(|other| *other == address)
-            .count()
+        let inline = self.inline.iter().filter(|slot| slot.get() == address).count();
+        inline + self.overflow.borrow().get(&address).unwrap_or(&0)
+    }
+}
+
+#[cfg(all(test, not(loom)))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_addresses_are_counted_beyond_the_inline_slots() {
+        let set = AddressSet::default();
+        let addresses = || (0..10 * INLINE).map(|index| 1 + index % 5);
+        let mut expected = [0; 6];
+        for address in addresses() {
+            set.insert(address);
+            expected[address] += 1;
+            assert_eq!(set.count(address), expected[address]);
+        }
+        for address in addresses() {
+            assert!(!set.is_empty());
+            set.remove(address);
+            expected[address] -= 1;
+            assert_eq!(set.count(address), expected[address]);
+        }
+        assert!(set.is_empty());
     }
 }

@@ -8,6 +8,7 @@
 #include <array>
 #include <deque>
 #include <future>
+#include <vector>
 
 namespace {
 
@@ -301,6 +302,26 @@ void a_yielding_on_ready_does_not_hold_the_wake_ups_of_suspended_calls() {
     } while (std::next_permutation(order.begin(), order.end()));
 }
 
+void a_suspended_call_does_not_change_the_order_of_deferred_wake_ups() {
+    const auto order_of_wake_ups = [] {
+        std::array<WaitingCursor, 3> queues;
+        std::vector<std::size_t> order;
+        {
+            const queuecore::DeferReady later;
+            for (std::size_t index = 0; index < queues.size(); ++index) {
+                queues[index].on_ready = [&order, index] { order.push_back(index); };
+                queues[index].cursor->committed(2);
+            }
+        }
+        CHECK_EQUAL(order.size(), queues.size());
+        return order;
+    };
+    const std::vector<std::size_t> usual_order = order_of_wake_ups();
+    SuspendedAck unrelated;
+    CHECK(order_of_wake_ups() == usual_order);
+    unrelated.fiber->finish();
+}
+
 struct Journal {
     void read(queuecore::owning::Page<int>& page) {
         Fiber::yield();
@@ -389,5 +410,6 @@ int main() {
     a_nested_call_does_not_run_the_wake_ups_of_the_outer_one();
     a_finished_call_leaves_no_wake_up_for_nested_calls();
     a_yielding_on_ready_does_not_hold_the_wake_ups_of_suspended_calls();
+    a_suspended_call_does_not_change_the_order_of_deferred_wake_ups();
     randomly_scheduled_fibers_deliver_everything_and_leak_nothing();
 }
