@@ -20,7 +20,7 @@
 
 namespace queuecore {
 
-// A call failed. what() has the sentence of qc_last_error().
+// A call failed. what() has the text of qc_last_error().
 class Error : public std::runtime_error {
   public:
     explicit Error(qc_status status)
@@ -52,7 +52,8 @@ inline void require_library(std::uint32_t major, std::uint32_t minor, std::uint3
     const auto text_of = [](std::uint32_t version) {
         return std::to_string(version >> 16) + '.' + std::to_string(version >> 8 & 0xff) + '.' + std::to_string(version & 0xff);
     };
-    throw Error(QC_ERR_MISUSE, "this program requires libqueuecore " + text_of(required) + " or later, but has loaded " + text_of(found));
+    throw Error(QC_ERR_MISUSE, "this program requires libqueuecore " + text_of(required) + " or later, but has loaded " + text_of(found) +
+                                   "; upgrade the library, and check with ldd which file the program finds");
 }
 
 // Returns false for the one error that the caller expects.

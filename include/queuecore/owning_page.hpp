@@ -129,10 +129,14 @@ class Page {
 
     bool is_open() const noexcept { return mailbox_ != nullptr; }
     void require_open() const {
-        if (!is_open()) detail::throw_error(QC_ERR_MISUSE, "the page was deferred, or has ended");
+        if (!is_open())
+            detail::throw_error(QC_ERR_MISUSE, "the page was already deferred, submitted, finished, failed or moved from; fill the "
+                                               "page that defer() returns or that the pool's query receives, and finish it once");
     }
     [[noreturn]] static void throw_out_of_order(std::uint64_t sequence, std::uint64_t lowest) {
-        throw Error(QC_ERR_STORE, "the page got sequence " + std::to_string(sequence) + "; it must be at least " + std::to_string(lowest));
+        throw Error(QC_ERR_STORE,
+                    "the page got sequence " + std::to_string(sequence) + "; it must be at least " + std::to_string(lowest) +
+                        ", because read() must start at first() and add messages in strictly ascending order, as with ORDER BY");
     }
     template <typename From>
     bool append(std::uint64_t sequence, std::uint64_t size_bytes, From&& body) {
@@ -216,7 +220,8 @@ class DeferredPage : public Page<Body> {
   private:
     static std::exception_ptr dropped() noexcept {
         try {
-            throw Error(QC_ERR_STORE, "a deferred page has ended without finish()");
+            throw Error(QC_ERR_STORE, "a deferred page was destroyed without finish(), or failed without an exception; "
+                                      "keep it until the read completes, and then call finish() or fail(error)");
         } catch (...) {
             return std::current_exception();
         }

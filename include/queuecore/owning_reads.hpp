@@ -27,7 +27,8 @@ std::unique_ptr<Body> make_body(From&& from) {
 
 template <typename Body>
 qc_message message_for(std::uint64_t sequence, std::uint64_t size_bytes, const std::unique_ptr<Body>& body) {
-    if (size_bytes > UINT32_MAX) throw_error(QC_ERR_INVALID, "size_bytes must be below 2^32");
+    if (size_bytes > UINT32_MAX)
+        throw_error(QC_ERR_INVALID, "size_bytes must be below 2^32; reject larger messages, and check for a negative size");
     return {sequence, reinterpret_cast<std::uintptr_t>(body.get()), static_cast<std::uint32_t>(size_bytes), 0};
 }
 

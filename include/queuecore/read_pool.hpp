@@ -69,7 +69,7 @@ class ReadPool {
         void submit(Page<Body>& page, Query query) {
             static_assert(std::is_void_v<std::invoke_result_t<Query&, Page<Body>&, std::size_t>>,
                           "the query must return void, and throw if it fails");
-            if (!workers_) detail::throw_error(QC_ERR_MISUSE, "the reader was moved from");
+            if (!workers_) detail::throw_error(QC_ERR_MISUSE, "the reader was moved from; give each queue its own Reader");
             workers_->submit(queue_, std::make_shared<pool_detail::PageRead<Body, Query>>(page, std::move(query)));
         }
 

@@ -34,7 +34,9 @@ class Workers {
     void discard_waiting(const QueueState& queue) noexcept {
         Lock lock(mutex_);
         while (auto read = schedule_.take_waiting(queue)) {
-            fail(lock, std::move(read), QC_ERR_STOPPED, "the read was discarded before it started");
+            fail(lock, std::move(read), QC_ERR_STOPPED,
+                 "the read was discarded before it started; keep the queue's Reader alive, and call "
+                 "discard_waiting() only after remove_queue()");
         }
     }
 
@@ -90,7 +92,7 @@ class Workers {
     static constexpr std::chrono::hours longest_timeout{24 * 365}; // so that a deadline cannot overflow
     // A cancellation can miss its query: sqlite3_interrupt does nothing between two statements.
     static constexpr Milliseconds cancel_interval{100};
-    static constexpr const char* stopped_message = "the read pool has stopped";
+    static constexpr const char* stopped_message = "the read pool has stopped; keep it running for as long as you pull from its queues";
 
     struct Alarm {
         Clock::time_point deadline{}, next_cancel{};
@@ -133,7 +135,9 @@ class Workers {
         if (!schedule_.is_running(worker) || Clock::now() < alarms_[worker].deadline) return;
         if (auto read = schedule_.time_out(worker)) {
             wake_worker();
-            fail(lock, std::move(read), QC_ERR_TIMEOUT, "the read from the store has timed out");
+            fail(lock, std::move(read), QC_ERR_TIMEOUT,
+                 "the read from the store has timed out, and a later pull will retry it; "
+                 "if this persists, check the store or raise the read pool's timeout");
         }
     }
 

@@ -72,7 +72,7 @@ class SharedGroup {
     /// throws std::bad_alloc or an Error with QC_ERR_NO_MEMORY.
     SharedGroup(const Usage& parent, Serve serve, Wake wake, qc_group_options options = {})
         : serve_(std::move(serve)), wake_(std::move(wake)), group_(parent, options) {
-        if (!serve_ || !wake_) detail::throw_error(QC_ERR_MISUSE, "serve or wake is empty");
+        if (!serve_ || !wake_) detail::throw_error(QC_ERR_MISUSE, "serve or wake is empty; a SharedGroup requires both functions");
         group_.on_signal([this] { request_poll(); });
     }
 

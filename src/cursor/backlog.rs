@@ -9,7 +9,7 @@
 //! between cached messages.
 
 use super::store::END;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, messages};
 use crate::memory::{Heap, reserve_one};
 use allocator_api2::vec::Vec;
 
@@ -137,8 +137,7 @@ impl Backlog {
         if sequence > self.newest && sequence < END {
             return Ok(());
         }
-        let expected = "above the sequence of the message before, and below 2^64 - 1";
-        Err(Error::Invalid { argument, value: sequence.into(), expected })
+        Err(Error::Invalid { argument, value: sequence.into(), expected: messages::NEW_SEQUENCE })
     }
 
     /// Adds what the store has from before a restart.

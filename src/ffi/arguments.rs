@@ -128,7 +128,8 @@ pub(super) unsafe fn options<T: Growing>(pointer: *const T) -> Result<T> {
     if unknown.iter().any(|byte| *byte != 0) {
         return Err(Error::Misuse(
             "options",
-            "sets an option that this version of the library does not have",
+            "sets an option that this version of the library does not have; zero-initialise the struct and set \
+             struct_size to its sizeof, or upgrade the library",
         ));
     }
     Ok(options)
@@ -175,6 +176,7 @@ fn struct_size<T: Growing>(pointer: *const T) -> Result<usize> {
     if (size_of::<usize>() * 2..4096).contains(&size) {
         Ok(size)
     } else {
-        Err(Error::Invalid { argument: "struct_size", value: size as i128, expected: "sizeof the struct" })
+        let expected = "sizeof the struct, so set it before the call, even in a struct that receives results";
+        Err(Error::Invalid { argument: "struct_size", value: size as i128, expected })
     }
 }

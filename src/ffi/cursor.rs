@@ -147,7 +147,8 @@ const _: () = qc_store::HAS_NO_PADDING_AT_END;
 impl qc_store {
     pub(super) fn check(&self) -> Result<()> {
         if self.fetch.is_none() {
-            return Err(Error::Misuse("store", "must have a function fetch"));
+            let problem = "is NULL; pass a qc_store whose fetch reads a page of messages";
+            return Err(Error::Misuse("store.fetch", problem));
         }
         Ok(())
     }
@@ -492,7 +493,12 @@ pub extern "C" fn qc_cursor_defer_ready() {
 /// Ends this thread's last qc_cursor_defer_ready(). The outermost one makes the calls that are due.
 #[unsafe(no_mangle)]
 pub extern "C" fn qc_cursor_resume_ready() -> qc_status {
-    call(|| DeferReady::end().then_some(()).ok_or(Error::Misuse("this thread", "has not deferred on_ready")))
+    call(|| {
+        DeferReady::end().then_some(()).ok_or(Error::Misuse(
+            "this thread",
+            "has not deferred on_ready; resume once for each qc_cursor_defer_ready(), on the same thread",
+        ))
+    })
 }
 
 /// A consumer is done with a message in flight: releases its bytes. Free the body, and delete the message from the store.

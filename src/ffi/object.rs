@@ -41,7 +41,8 @@ const BUSY: u32 = 1;
 /// A call has panicked.
 const BROKEN: u32 = 2;
 
-const IN_USE: &str = "is in use by another thread, or by the caller of this callback";
+const IN_USE: &str = "is in use by another thread, or by the caller of this callback; use it from one thread at a \
+                      time, and from a callback, post a task instead";
 
 /// Creates an object, and returns the pointer for the caller.
 #[inline(always)]
@@ -68,17 +69,26 @@ pub(super) fn create<O: Opaque>(value: O::Value, heap: &Heap) -> Result<*mut O> 
 #[inline(always)]
 unsafe fn find<'a, O: Opaque>(argument: &'static str, pointer: *const O) -> Result<&'a Object<O>> {
     if pointer.is_null() {
-        return Err(misuse(argument, "is NULL"));
+        return Err(misuse(
+            argument,
+            "is NULL; create it first, and in C++, do not use an object that was moved from",
+        ));
     }
     if !pointer.addr().is_multiple_of(align_of::<Object<O>>()) {
-        return Err(misuse(argument, "is not a pointer from this library"));
+        return Err(misuse(
+            argument,
+            "is not a pointer from this library; pass the one that its create function wrote",
+        ));
     }
     // SAFETY: as the caller promises. If the promise is broken, the tag most often shows it.
     let object = unsafe { &*pointer.cast::<Object<O>>() };
     if object.tag.load(Relaxed) == O::TAG {
         Ok(object)
     } else {
-        Err(misuse(argument, "was destroyed, or is an object of another type"))
+        Err(misuse(
+            argument,
+            "was destroyed, or is an object of another type; check its lifetime and any casts",
+        ))
     }
 }
 

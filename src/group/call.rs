@@ -41,7 +41,10 @@ impl<S: Store> Group<S> {
         self.checks.unfinished_calls += 1;
         let result = work(self);
         self.checks.unfinished_calls -= 1;
-        assert!(evictions == Evictions::Allowed || self.stats().evicted == evicted_before, "invariant 4");
+        assert!(
+            evictions == Evictions::Allowed || self.stats().evicted == evicted_before,
+            "a group may evict only before a read, and in next_ready, tick and consumers_left"
+        );
         if self.checks.unfinished_calls == 0 {
             self.check_invariants();
         }

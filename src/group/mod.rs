@@ -145,6 +145,7 @@ pub use stats::{DetailedGroupStats, Monitor, ReadCauses, Stats};
 pub use crate::cursor::ReadCause;
 
 use crate::cursor::{self, Message, Store};
+use crate::error::messages::LAZY_READ_AHEAD;
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared, reserve};
 use crate::usage::{Usage, Watch};
@@ -366,8 +367,7 @@ impl<S: Store> Group<S> {
     pub fn set_read_ahead(&mut self, queue: QueueId, is_on: bool) -> Result<()> {
         let queue = self.queues.get_mut(queue)?;
         if is_on && queue.cursor.has_lazy_dispatch() {
-            let expected = "0 at a queue with lazy_dispatch";
-            return Err(Error::Invalid { argument: "read-ahead", value: 1, expected });
+            return Err(LAZY_READ_AHEAD);
         }
         queue.reads_ahead = is_on;
         Ok(())

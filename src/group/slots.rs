@@ -5,7 +5,7 @@
 //! compares both.
 
 use super::lists::Slot;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, messages};
 use crate::memory::{Heap, reserve};
 use crate::sync;
 use allocator_api2::boxed::Box;
@@ -139,5 +139,5 @@ impl<T> Slots<T> {
 /// This is not `NotFound`, because callers expect that error from `ack`, and would overlook the mistake.
 #[cold]
 pub(crate) fn unknown_queue() -> Error {
-    Error::Misuse("queue", "was removed, or is not of this group")
+    messages::UNKNOWN_QUEUE
 }

@@ -187,7 +187,10 @@ impl<B, E> Page<B, E> {
 
     /// Moves the messages added so far to a draft: a page with the same bounds that reports nothing to the group.
     pub(super) fn draft(&mut self) -> Page<B, E> {
-        assert!(self.is_open, "the page has already been deferred or submitted");
+        assert!(
+            self.is_open,
+            "the page has already been deferred or submitted; do only one of those, once per read"
+        );
         Page { rows: self.take_rows(), mailbox: None, ..*self }
     }
 

@@ -6,7 +6,7 @@
 
 use super::amount;
 use super::tracker::Usage;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, messages};
 use crate::memory::Shared;
 use std::borrow::Cow;
 use std::fmt;
@@ -30,7 +30,7 @@ use std::time::Duration;
 /// # Ok(())
 /// # }
 /// ```
-#[must_use = "the bytes are given back at once otherwise"]
+#[must_use = "dropping the reservation releases its bytes"]
 pub struct Reservation<'a> {
     usage: Cow<'a, Shared<Usage>>,
     bytes: u64,
@@ -107,7 +107,7 @@ impl<'a> Reservation<'a> {
     /// - [`Error::Invalid`] if the sum exceeds 2^56 bytes.
     pub fn merge(&mut self, other: &mut Reservation<'_>) -> Result<()> {
         if !self.usage.is_same(&other.usage) {
-            return Err(Error::Misuse("the reservation to merge", "belongs to a different tracker"));
+            return Err(messages::FOREIGN_MERGE);
         }
         amount(self.bytes + other.bytes)?;
         self.bytes += std::mem::take(&mut other.bytes);
@@ -232,9 +232,17 @@ impl From<AcquireError> for Error {
 impl fmt::Display for AcquireError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            AcquireError::Full { limit } => write!(f, "too little of the limit of {limit} bytes is free now"),
+            AcquireError::Full { limit } => write!(
+                f,
+                "too much of the limit of {limit} bytes is in use or set aside for a waiting reservation; retry later, \
+                 or use a call that waits"
+            ),
             AcquireError::TooLarge { limit } => {
-                write!(f, "the request is larger than the limit of {limit} bytes")
+                write!(
+                    f,
+                    "the request is larger than the limit of {limit} bytes, so waiting cannot help; raise the limit or \
+                 reject the message"
+                )
             }
             AcquireError::Other(error) => error.fmt(f),
         }

@@ -4,6 +4,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod error_messages;
 mod host;
 mod panicking_bodies;
 mod promises;

@@ -88,7 +88,7 @@ impl<S: Store> Group<S> {
         self.index.count_eviction(queue, evicted);
         debug_assert!(
             evicted.messages > 0 || !rules::exceeds_quota(queue.entry.rank, base_quota),
-            "invariant 3"
+            "each step must evict a message or leave the queue within its quota, so that evictions terminate"
         );
         Some(evicted)
     }

@@ -310,14 +310,23 @@ impl Counter {
 
 #[cfg(test)]
 impl Counter {
-    /// Asserts the counter's invariants, whose numbers are the failure messages. No other thread may use the tracker.
+    /// Asserts the counter's invariants. No other thread may use the tracker.
     pub(super) fn check(&self, usage: i64) {
         let state = sync::lock(&self.state);
         let [total, high, unit] = [&self.total, &self.high, &self.unit].map(|number| number.load(Relaxed));
         let precharge: i64 = self.shards.iter().map(|shard| shard.load(Relaxed)).sum();
-        assert_eq!(total - precharge, usage, "1");
-        assert!(self.shards.iter().all(|shard| (0..=unit * CAPACITY).contains(&shard.load(Relaxed))), "2");
-        assert!(state.usage_range.contains(&usage) && (unit == 0 || self.is_in_bounds(total)), "3 and 4");
-        assert!(unit == 0 || high <= self.reservable.load(Relaxed), "6");
+        assert_eq!(total - precharge, usage, "the total must be the usage plus the precharge");
+        assert!(
+            self.shards.iter().all(|shard| (0..=unit * CAPACITY).contains(&shard.load(Relaxed))),
+            "each shard must stay within its capacity"
+        );
+        assert!(
+            state.usage_range.contains(&usage) && (unit == 0 || self.is_in_bounds(total)),
+            "the bounds must contain the usage once the wake-ups have run"
+        );
+        assert!(
+            unit == 0 || high <= self.reservable.load(Relaxed),
+            "precharge must not exceed the reservable bytes"
+        );
     }
 }

@@ -86,7 +86,10 @@ impl Counter {
             return;
         }
 
-        debug_assert!(high <= self.reservable.load(Relaxed) && self.unit.load(Relaxed) == 0, "invariant 6");
+        debug_assert!(
+            high <= self.reservable.load(Relaxed) && self.unit.load(Relaxed) == 0,
+            "sharded mode must start from exact mode, with bounds within the reservable bytes"
+        );
         self.low.store(low + unit * all_units, Release);
         self.high.store(high, Release);
         // Another thread may have changed `total` and checked it against the old, wider bounds. This read-modify-write

@@ -27,7 +27,7 @@ use super::request::{Asker, Doom, Outcome, Request, Stage};
 use super::timer;
 use super::treap::{Node, Removed};
 use super::waiters::Waiters;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, messages};
 use crate::memory::{Heap, OnDemand, Shared};
 use crate::sync::{self, Ordering::*};
 use crate::usage::charge::Charge;
@@ -306,7 +306,7 @@ impl Usage {
         // Reject a blocking call from a callback that this tracker's notifier is running. Only the notifier retries the
         // requests that are queued here, so the thread would wait for itself and deadlock.
         if request.is_sleeper() && locked.notifier == Some(sync::thread_number()) {
-            return Err(Error::Misuse("usage", "cannot serve a wait inside its own callback"));
+            return Err(messages::WAIT_IN_CALLBACK);
         }
         let waiters = locked.waiters.get_mut().ok_or(Error::Internal)?;
         waiters.waiting += u64::from(request.is_for_space_at(self));

@@ -107,7 +107,10 @@ impl Shared<Usage> {
         request: Shared<Request>,
         work: impl FnOnce(Access<'_>) -> (T, Wakeups),
     ) -> (T, Wakeups) {
-        debug_assert!(locked.waiters.get(request.ticket).is_some(), "invariant 1");
+        debug_assert!(
+            locked.waiters.get(request.ticket).is_some(),
+            "a request must be registered here while its origin is being pinned"
+        );
         let pinned = self.pin(Some(&request.origin));
         drop(locked);
         self.run_pinned(pinned, move || work(Access(&request)), Shared::run_wakeups_here)

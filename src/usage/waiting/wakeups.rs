@@ -102,7 +102,10 @@ impl Shared<Usage> {
                 (locked, wakeups) = self.retry(locked, ticket);
                 for_parents |= wakeups;
             }
-            debug_assert!(locked.notifier == Some(sync::thread_number()), "invariant 2");
+            debug_assert!(
+                locked.notifier == Some(sync::thread_number()),
+                "only the notifier itself may give up that role"
+            );
             locked.notifier = None;
             if locked.is_closed {
                 self.changed.notify_all();

@@ -102,7 +102,7 @@ public final class UsageTracker implements AutoCloseable {
         // run out of heap or stack, and so could an attempt to detach the child again.
         if (parent != null && !parent.lifetime.addChild(lifetime)) {
             cleanable.clean();
-            throw new IllegalStateException("the parent is closed");
+            throw new IllegalStateException("the parent is closed; create the tracker under one that is still open");
         }
         Reference.reachabilityFence(this);
     }

@@ -1,0 +1,168 @@
+//! The text of each [`Error`], which says what happened and what to do.
+//!
+//! Rust programs compare errors, including their strings, so a released value never changes. Where its strings do not
+//! explain enough, this file extends or replaces them for display. A new error needs no case here if its own strings
+//! give the advice. One value can have several causes, and its message then lists them, because recording the actual
+//! one would slow down calls that routinely fail, such as `try_reserve`.
+//!
+//! C and C++ show the same text, except where `qc_last_error` can be more specific.
+
+use super::Error;
+use std::fmt;
+
+pub(crate) const UNKNOWN_QUEUE: Error = Error::Misuse("queue", "was removed, or is not of this group");
+pub(crate) const NO_READ_IN_PROGRESS: Error = Error::Misuse("the queue", "has no read in progress");
+pub(crate) const WAIT_IN_CALLBACK: Error =
+    Error::Misuse("usage", "cannot serve a wait inside its own callback");
+pub(crate) const EMPTY_RESERVATION: Error = Error::Misuse("the reservation", "is empty");
+pub(crate) const FOREIGN_RESERVATION: Error =
+    Error::Misuse("the reservation", "is not from the queue's own tracker");
+pub(crate) const FOREIGN_MERGE: Error =
+    Error::Misuse("the reservation to merge", "belongs to a different tracker");
+pub(crate) const LAZY_READ_AHEAD: Error =
+    Error::Invalid { argument: "read-ahead", value: 1, expected: "0 at a queue with lazy_dispatch" };
+
+/// The `expected` field for a sequence number that cannot be added to its queue.
+pub(crate) const NEW_SEQUENCE: &str = "above the sequence of the message before, and below 2^64 - 1";
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_cause(f)?;
+        self.advice().map_or(Ok(()), |advice| write!(f, "; {advice}"))
+    }
+}
+
+impl Error {
+    fn write_cause(self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            UNKNOWN_QUEUE => f.write_str("queue was removed, or belongs to another group"),
+            WAIT_IN_CALLBACK => f.write_str("a tracker's callback must not block at that tracker or below it, because it would deadlock"),
+            Error::Misuse(argument, problem) => write!(f, "{argument} {problem}"),
+            LAZY_READ_AHEAD => f.write_str("read-ahead cannot be combined with the queue's lazy_dispatch"),
+            Error::Invalid { argument, value, expected } => {
+                let rule = if expected == NEW_SEQUENCE { sequence_rule(argument, value) } else { expected };
+                write!(f, "{argument} is {value}; it must be {rule}")
+            }
+            Error::NoMemory => f.write_str("the allocator returned no memory"),
+            Error::Full { limit: "limit_bytes", value } => {
+                write!(f, "the tracker or one of its parents has no room under its limit_bytes, which is {value}")
+            }
+            Error::Full { limit: "the queues of a group", value } => {
+                write!(f, "the group has reached the maximum number of queues, which is {value}")
+            }
+            Error::Full { limit: "the largest number of chunks", value } => {
+                write!(f, "the history has reached its built-in maximum of {value} blocks of IDs")
+            }
+            Error::Full { limit, value } => write!(f, "this would exceed {limit}, which is {value}"),
+            Error::NotFound { argument: "sequence", value } => {
+                write!(f, "sequence {value} is not in the state that this call requires")
+            }
+            Error::NotFound { argument: "entry", value } => write!(f, "entry {value} is not live"),
+            Error::NotFound { argument: "ticket", value } => write!(f, "ticket {value} is not waiting at this tracker"),
+            Error::NotFound { argument, value } => write!(f, "{argument} {value} does not exist"),
+            Error::Timeout => f.write_str("the timeout has expired"),
+            Error::Stopped => f.write_str(
+                "the tracker or one of its parents is stopped, the tracker was closed, its queue was removed, or a \
+                 pull's read pool has stopped",
+            ),
+            Error::Store(code) => write!(f, "the store failed with code {code}"),
+            Error::BadPage(reason) => write!(f, "the store returned an invalid page: {reason}"),
+            Error::Internal => f.write_str("a bug in queuecore: the object accepts no more calls except destroy"),
+        }
+    }
+
+    /// Returns what the caller should do, unless the cause already says that.
+    fn advice(self) -> Option<&'static str> {
+        Some(match self {
+            UNKNOWN_QUEUE => {
+                "pass the ID that this group's add_queue returned, and drop any events that arrive after remove_queue"
+            }
+            NO_READ_IN_PROGRESS => {
+                "complete a read exactly once, and only after the store's fetch has returned FETCH_STARTED \
+                 (QC_FETCH_STARTED in C and C++)"
+            }
+            WAIT_IN_CALLBACK => "post a task instead, or use admit_async or reserve_async",
+            EMPTY_RESERVATION => "reserve each message's size at the queue's tracker first, or use push",
+            FOREIGN_RESERVATION => {
+                "reserve at the tracker from the group's usage(queue) or qc_group_add_queue, or at the bare cursor's. \
+                 With a separate write budget, use push instead"
+            }
+            FOREIGN_MERGE => "keep one reservation per tracker",
+            LAZY_READ_AHEAD => "leave it off, or add the queue without lazy_dispatch",
+            Error::Invalid { argument: "last", expected: "at least first", .. } => {
+                "pass 0 if the store is empty"
+            }
+            Error::Invalid { argument: "the reservation", .. } => "reserve exactly the message's size_bytes",
+            Error::Invalid { argument: "limit_bytes", .. } => "pass 0 for no limit",
+            Error::Invalid { argument: "bytes" | "size_bytes", value: 0x8000_0000_0000_0000.., .. } => {
+                "check for a negative size that was converted to an unsigned type"
+            }
+            Error::NoMemory => {
+                "this is not a tracker's limit, so check the process's memory and any custom allocator"
+            }
+            Error::Full { limit: "limit_bytes", .. } => {
+                "if the request, or the next message of a queue with hard_limit, is larger than that, raise the limit \
+                 or reject the message. Otherwise, the memory is in use or set aside for a waiting reservation, so \
+                 retry later or use a call that waits"
+            }
+            Error::Full { limit: "max_live", .. } => {
+                "live IDs never expire, so erase each one once its message is stored. If you already do, retry later \
+                 or raise max_live"
+            }
+            Error::Full { limit: "the queues of a group", .. } => {
+                "remove unused queues, or create another group"
+            }
+            Error::Full { limit: "the largest number of chunks", .. } => {
+                "each jump of the clock can start a block, so pass times from one monotonic clock, erase every ID and \
+                 call gc regularly"
+            }
+            Error::NotFound { argument: "sequence", .. } => {
+                "committed and aborted apply once, to a message that was pushed as uncommitted. The other calls apply \
+                 to a message in flight: one that pull has delivered, and that you have not acknowledged, returned or \
+                 removed since. You can ignore a late sent or release_body, also after the queue was removed"
+            }
+            Error::NotFound { argument: "entry", value: 0 } => {
+                "a lookup returns 0 for a remembered duplicate or an absent key, so use an insert's entry only if the \
+                 key was new"
+            }
+            Error::NotFound { argument: "entry", .. } => {
+                "it was already erased, forgotten, purged or cleared, or belongs to another history. Erase each entry \
+                 once, and never the result of a duplicate insert, which is the original's entry"
+            }
+            Error::NotFound { argument: "ticket", .. } => {
+                "the request has completed, was already cancelled, or was made at another tracker. If it has \
+                 completed, release any bytes that it was granted"
+            }
+            Error::Timeout => {
+                "no memory became available in time or, in a pull, the store's query was too slow. Retry, or allow \
+                 more time"
+            }
+            Error::Stopped => "give up the request, or call start on a tracker that you have stopped",
+            Error::Store(_) => "no message is lost, so fix the store's error and pull again",
+            Error::BadPage(_) => {
+                "a read must return messages from first to last in strictly ascending order, as with ORDER BY. It must \
+                 stop at the requested number of messages, and within max_bytes unless the first message is larger"
+            }
+            Error::Internal => "restart the broker, and report the bug with any panic message from stderr",
+            _ => return None,
+        })
+    }
+}
+
+/// Returns the part of [`NEW_SEQUENCE`] that an argument of `push` or `open` has violated.
+fn sequence_rule(argument: &str, value: i128) -> &'static str {
+    match argument {
+        _ if value == 0 => "at least 1, so add 1 to every offset if your store counts from 0",
+        _ if value == u64::MAX.into() => {
+            "the sequence number of an actual message, because 2^64 - 1 is reserved"
+        }
+        "first" => {
+            "above every sequence number that the queue has had, so call open once, before the first push"
+        }
+        "last" => "at least first",
+        _ => {
+            "above every sequence number passed to push or open for this queue, including acknowledged and aborted \
+             ones. Push in ascending order, and after a restart, continue above the stored range"
+        }
+    }
+}

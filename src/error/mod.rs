@@ -1,0 +1,53 @@
+//! The error type of all parts.
+
+pub(crate) mod messages;
+
+/// The result of a call that can fail.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// Why a call failed. Unless it says otherwise, it has left the host's messages and bytes as they were.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Error {
+    /// The call violates the API's contract, for example by passing a removed queue, a reservation from another tracker
+    /// or, in C, a null pointer. The fields name what was misused and describe the problem.
+    Misuse(&'static str, &'static str),
+    /// An argument is out of range.
+    Invalid {
+        /// Its name.
+        argument: &'static str,
+        /// What the caller passed.
+        value: i128,
+        /// What it must be, to complete the sentence "it must be ...".
+        expected: &'static str,
+    },
+    /// The allocator returned no memory.
+    NoMemory,
+    /// The call would exceed a limit, either your own or a built-in one. A tracker also refuses a reservation if its
+    /// free bytes are set aside for a waiting one.
+    Full {
+        /// The name of the limit.
+        limit: &'static str,
+        /// Its value.
+        value: u64,
+    },
+    /// There is no such message or request, or there is none any more.
+    NotFound {
+        /// The name of the argument.
+        argument: &'static str,
+        /// What the caller passed.
+        value: u64,
+    },
+    /// The time for a wait is over.
+    Timeout,
+    /// The tracker or a parent is stopped, the tracker was closed, or its queue was removed. From a pull, it can also
+    /// mean that the read pool has stopped.
+    Stopped,
+    /// The store returned this error code.
+    Store(i32),
+    /// The store returned a page that cannot be right, for this reason.
+    BadPage(&'static str),
+    /// A bug in this library.
+    Internal,
+}
+
+impl std::error::Error for Error {}
