@@ -1,61 +1,60 @@
 //! The messages that are only in the store, as ranges of sequence numbers.
 //!
-//! An entry per message would make memory grow with the backlog, which is what paging has to avoid. A range takes the
-//! same space at any length. The price is that **the number of messages is unknown:** sequence numbers may have gaps,
-//! and the broker deletes messages without changing the ranges, so each has only an upper bound. Evicted messages that
-//! still have an entry in `Cache` are in no range.
+//! An entry per message would make memory grow with the backlog, which paging has to avoid, whereas a range has a fixed
+//! size. The price is that **only an upper bound on the number of messages is known:** sequence numbers may have gaps,
+//! and the broker deletes messages without changing the ranges. Evicted messages that still have an entry in `Cache`
+//! are in no range.
 //!
-//! There is usually one range, at the end of the queue. While writes or a read are in progress, there can be others
-//! between cached messages.
+//! The backlog is usually one range at the end of the queue. While writes or a read are in progress, new messages may
+//! be cached behind the backlog, so there can be several ranges with cached messages between them.
 
 use super::store::END;
 use crate::error::{Error, Result, messages};
 use crate::memory::{Heap, reserve_one};
 use allocator_api2::vec::Vec;
 
-/// All messages that the store has from the first to the last sequence.
+/// The stored messages with sequence numbers from `first` to `last`, inclusive.
 #[derive(Clone, Copy)]
 pub(super) struct Range {
     pub first: u64,
     pub last: u64,
-    /// An upper bound. The range may be empty.
+    /// An upper bound on the number of messages in the range, which may have none at all.
     pub max_messages: u64,
 }
 
 impl Range {
-    /// A range of which nothing else is known.
+    /// Creates a range that may have a message for every sequence number from `first` to `last`.
     pub fn spanning(first: u64, last: u64) -> Range {
         Range { first, last, max_messages: last - first + 1 }
     }
 
-    /// Returns how many sequences it spans.
     pub fn sequences(&self) -> u64 {
         self.last - self.first + 1
     }
 }
 
-/// A place between two messages of the queue. Sequences alone tell neither which message comes before it, nor how many
-/// follow.
+/// A point between two consecutive messages of the queue. Sequence numbers may have gaps, so a single number would
+/// identify neither the preceding message nor how many messages have joined the backlog since.
 #[derive(Clone, Copy)]
 pub(super) struct Position {
-    /// The sequence of the message before it.
+    /// The sequence number of the last message before this position.
     pub previous: u64,
-    /// The lower bits of `Backlog::not_cached` after the push of that message.
+    /// The low 32 bits of the counter `Backlog::not_cached` just after the message `previous` was pushed.
     pub not_cached: u32,
 }
 
 pub(super) struct Backlog {
-    /// In order, and without overlaps.
+    /// The ranges in ascending order, without overlaps.
     ranges: Vec<Range, Heap>,
-    /// The last sequence of the queue, wherever its message is now; 0: none.
+    /// The highest sequence number that was pushed or recovered, whether or not it is in the backlog. Initially 0.
     newest: u64,
-    /// New messages that did not stay in memory.
+    /// The total number of pushed messages that went to the backlog instead of the cache.
     not_cached: u64,
-    /// The last change of the ranges was a read that brought all committed messages.
+    /// Whether the ranges were last changed by a read that fetched everything that was committed when it began.
     has_read_all_committed: bool,
-    /// The backlog exists only because a parent had no memory to cache new messages: see `read_diagnosis.rs`.
+    /// Whether the backlog exists only because a parent had no memory to cache new messages (`read_diagnosis.rs`).
     pub lacked_memory_to_cache: bool,
-    /// See `Cursor::paging_revision`. Only `ranges_mut` changes the ranges, and it counts. It may wrap around.
+    /// A wrapping count of changes for `Cursor::paging_revision`. Every change of the ranges must use `ranges_mut`.
     revision: u32,
 }
 
@@ -76,7 +75,7 @@ impl Backlog {
         self.ranges.first().copied()
     }
 
-    /// [`END`] if there is no backlog.
+    /// Returns the first sequence number of the backlog, or [`END`] if there is no backlog.
     #[inline]
     pub fn first_sequence(&self) -> u64 {
         self.ranges.first().map_or(END, |range| range.first)
@@ -97,7 +96,7 @@ impl Backlog {
         self.ranges.len()
     }
 
-    /// An upper bound, not a count: see the top of this file.
+    /// Returns an upper bound on the number of messages in the backlog, which may have gaps and deleted messages.
     pub fn max_messages(&self) -> u64 {
         self.ranges.iter().map(|range| range.max_messages).sum()
     }
@@ -106,13 +105,13 @@ impl Backlog {
         self.not_cached
     }
 
-    /// The position after the newest message of the queue.
+    /// Returns the position after the newest message of the queue.
     #[inline]
     pub fn end(&self) -> Position {
         Position { previous: self.newest, not_cached: self.not_cached as u32 }
     }
 
-    /// How many new messages have joined the backlog after a position.
+    /// Returns how many of the messages pushed after `position` went to the backlog instead of the cache.
     pub fn pushed_since(&self, position: Position) -> u64 {
         (self.not_cached as u32).wrapping_sub(position.not_cached).into()
     }
@@ -131,7 +130,7 @@ impl Backlog {
         self.revision.into()
     }
 
-    /// The sequence of a new message must be above all others.
+    /// Checks that a new message's sequence number is above all earlier ones, and below [`END`].
     #[inline]
     pub fn check_new(&self, argument: &'static str, sequence: u64) -> Result<()> {
         if sequence > self.newest && sequence < END {
@@ -140,7 +139,7 @@ impl Backlog {
         Err(Error::Invalid { argument, value: sequence.into(), expected: messages::NEW_SEQUENCE })
     }
 
-    /// Adds what the store has from before a restart.
+    /// Adds the range of messages that the broker has recovered from its store after a restart.
     pub fn open(&mut self, first: u64, last: u64) -> Result<()> {
         self.check_new("first", first)?;
         self.check_new("last", last)?;
@@ -175,14 +174,14 @@ impl Backlog {
         self.newest = sequence;
     }
 
-    /// Joins the end of the queue into one range: the evicted `messages` from `first` on, and the ranges that begin
-    /// after `last_entry`, which is the last sequence that the cache has to keep. Returns the first sequence of that
-    /// range.
+    /// Merges the tail of the queue into one range, and returns its first sequence number. The tail consists of
+    /// `messages` evicted messages starting at `first`, and all ranges after `last_entry`, which is the highest
+    /// sequence number whose entry the cache has to keep.
     pub fn take_over_end(&mut self, first: u64, messages: u64, last_entry: u64) -> Result<u64> {
         let mut joined = Range { first, last: self.newest, max_messages: messages };
         let ranges = self.ranges_mut();
         let staying = ranges.partition_point(|range| range.first <= last_entry);
-        // If any range is joined, its place is free for the result.
+        // The push below needs more capacity only if no existing range is removed by the merge.
         if staying == ranges.len() {
             reserve_one(ranges)?;
         }
@@ -195,7 +194,7 @@ impl Backlog {
         Ok(joined.first)
     }
 
-    /// Advances the first range to `end`, after a read that has cached this many `messages`.
+    /// Moves the start of the first range to `end`, after a read has cached `messages` messages from that range.
     pub fn remove_loaded(&mut self, end: u64, messages: usize) {
         let ranges = self.ranges_mut();
         let Some(range) = ranges.first_mut() else { return };
@@ -206,7 +205,7 @@ impl Backlog {
         }
     }
 
-    /// Removes everything before `end`. A range that remains in part keeps its upper bound.
+    /// Removes all sequence numbers below `end`. A range that is only shortened keeps its `max_messages`.
     pub fn remove_before(&mut self, end: u64) {
         if self.ranges.is_empty() {
             return;
@@ -229,11 +228,11 @@ impl Backlog {
         for range in &self.ranges {
             assert!(
                 previous < range.first && range.first <= range.last,
-                "ranges are in order, and not empty"
+                "backlog ranges must be ascending, disjoint and not empty"
             );
             previous = range.last;
         }
-        assert!(previous <= self.newest, "no range goes beyond the newest message");
+        assert!(previous <= self.newest, "the backlog must not extend beyond the newest message");
     }
 
     fn append(&mut self, range: Range) -> Result<()> {

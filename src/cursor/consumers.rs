@@ -1,18 +1,18 @@
 //! What a cursor knows about its consumers.
 //!
 //! Caching is worthwhile only if somebody will take the messages soon, but the broker does not register its consumers.
-//! The cursor therefore infers their state from pulls and evictions. A group refines that with its clock
-//! (`group/queue/consumers.rs`).
+//! The cursor therefore infers their state from pulls and evictions, and a group adds what it learns from its ticks
+//! (`group/queue/consumers.rs`). The table shows the next state after each event; an empty cell means no change.
 //!
 //! | Event | `Paused` | `Active` | `Left` | `BetweenPolls` | `Returning` |
 //! |---|---|---|---|---|---|
 //! | A pull asks for messages | `Active` | | `Returning` | `Returning` | |
 //! | A pull gets a message | | | | | `Active` |
 //! | A pull of 0, with nothing in flight | `Left` | `Left` | | `Left` | `Left` |
-//! | A pull of 0, with messages in flight | | `Paused` | `Paused` | | `Paused` |
+//! | A pull of 0, with messages in flight | | `Paused` | `Paused` | `Paused` | `Paused` |
 //! | `evict` frees bytes | | `Paused` | | `Left` | `Left` |
 //! | The group expects another poll | | | `BetweenPolls` | | |
-//! | The group no longer does | | | | `Left` | |
+//! | The group stops expecting a poll | | | | `Left` | |
 
 #[derive(Clone, Copy, PartialEq)]
 enum State {
@@ -21,18 +21,18 @@ enum State {
     /// leads to `Left`.
     Paused,
     Active,
-    /// Like `Paused`, and the queue keeps few borrowed bytes, also of a page that arrives later.
+    /// The consumers have left. Unlike in `Paused`, the queue keeps few borrowed bytes, even if a page arrives later.
     Left,
-    /// Like `Left`, but new messages are cached as for consumers that are pulling.
+    /// Like `Left`, but the group expects another poll, so new messages are cached as in `Active`.
     BetweenPolls,
-    /// Like `Active`, but its borrowed page is small: these consumers may take one message and leave again.
+    /// Consumers that had left are pulling again. Borrowed pages stay small, as they may leave after one message.
     Returning,
 }
 
 pub(super) struct Consumers {
     state: State,
-    /// Messages up to this sequence were in memory when consumers left. No later departure evicts them, or a consumer
-    /// that comes and goes would cause endless rereads.
+    /// The highest sequence number that was cached when consumers left. When they leave again, messages up to this
+    /// number are not evicted, because a consumer that comes and goes would otherwise cause endless rereads.
     protected_through: u64,
 }
 
@@ -41,14 +41,14 @@ impl Consumers {
         Consumers { state: State::Paused, protected_through: 0 }
     }
 
-    /// Whether consumers have asked for messages since the last pause, departure or eviction.
+    /// Whether consumers have asked for messages since the last pull of 0 messages or external eviction.
     #[inline]
     pub fn are_pulling(&self) -> bool {
         matches!(self.state, State::Active | State::Returning)
     }
 
-    /// This is what "has consumers" means in the cursor's rules. An eviction by the group also makes it false until the
-    /// next pull, although the group itself still counts the consumers.
+    /// Whether the queue has consumers for the purposes of `cursor/policy`. After an eviction by the group, the result
+    /// is false until the next pull, although the group itself still counts the consumers.
     #[inline]
     pub fn are_pulling_or_between_polls(&self) -> bool {
         matches!(self.state, State::Active | State::BetweenPolls | State::Returning)
@@ -58,7 +58,8 @@ impl Consumers {
         matches!(self.state, State::Left | State::BetweenPolls)
     }
 
-    /// Whether they have left before, and have got no message since. A queued read can start while they are away.
+    /// Whether the consumers have left and received no message since. That includes consumers that are still away,
+    /// because a read that has waited at the read limit can start without a pull.
     pub fn may_leave_soon(&self) -> bool {
         self.state == State::Returning || self.have_left()
     }
@@ -84,7 +85,7 @@ impl Consumers {
         self.state = if in_flight_bytes == 0 { State::Left } else { State::Paused };
     }
 
-    /// The broker or the group has evicted, so new messages must not refill the cache before the next pull.
+    /// Records an eviction by the broker or the group, so that pushes do not refill the cache before the next pull.
     pub fn note_external_eviction(&mut self) {
         self.state = match self.state {
             State::Paused | State::Active => State::Paused,
@@ -92,9 +93,9 @@ impl Consumers {
         };
     }
 
-    /// The group says whether the consumers that have left will poll again.
+    /// Records whether the group expects the consumers that have left to poll again.
     pub fn expect_poll(&mut self, is_expected: bool) {
-        debug_assert!(self.have_left(), "only consumers that have left can be between polls");
+        debug_assert!(self.have_left(), "the consumers must have left before `expect_poll` is called");
         self.state = if is_expected { State::BetweenPolls } else { State::Left };
     }
 

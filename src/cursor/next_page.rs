@@ -1,8 +1,8 @@
 //! The cursor's side of read-ahead, **needed only by brokers that turn it on.** `group/read_ahead.rs` decides when to
 //! read.
 //!
-//! No pull waits for such a page, so it uses only free bytes, unless it holds the next message by the time it arrives.
-//! If it borrowed or waited, it would compete with pages that consumers need now.
+//! No pull is waiting for a page that is read ahead, so the page uses only free bytes, unless consumers need its first
+//! message by the time it arrives. If it borrowed or waited for memory, it would compete with more urgent pages.
 
 use super::backlog::Range;
 use super::end_of_call::Notify;
@@ -12,24 +12,24 @@ use super::pull::NextRange;
 use super::{Cursor, Message, ReadCause, Store};
 use crate::usage::Source;
 
-/// What the next read would ask for, if memory were no concern. It holds until the cursor changes.
+/// The page that the next read would request if memory were unlimited. Any change of the cursor invalidates it.
 pub(crate) struct NextPage {
-    /// The option `page_messages`.
+    /// The number of messages in a whole page, which is the option `page_messages`.
     pub messages: u64,
-    /// The likely size of a whole page. It has at least one message.
+    /// The estimated size of a whole page, which is at least the size of one message.
     pub bytes: u64,
-    /// The likely size of all that the read could reach, if the broker has deleted none of it.
+    /// The estimated size of all messages in the range to be read, assuming that the broker has deleted none.
     pub max_range_bytes: u64,
-    /// The last read has brought all that its range had.
+    /// Whether the previous read of the backlog reached the end of its range, so few messages are likely to follow.
     pub follows_end: bool,
-    /// A recent read has failed, or has returned a message that did not fit.
+    /// Whether a recent read has failed, or has returned a message that did not fit into memory.
     pub follows_setback: bool,
     range: Range,
     max_bytes: u64,
 }
 
 impl<S: Store> Cursor<S> {
-    /// Returns `None` if no read can start, or the size of the messages is unknown.
+    /// Returns the page that a read-ahead would fetch, or `None` if no read can start or no message size is known.
     pub(crate) fn next_page(&self) -> Option<NextPage> {
         let NextRange::Readable(range) = self.next_range() else { return None };
         let message_bytes = self.reader.largest_bytes()?.max(1);
@@ -48,10 +48,12 @@ impl<S: Store> Cursor<S> {
         })
     }
 
-    /// Reads the page if the queue is not full, and all its bytes are free now. An error waits for the next pull
-    /// that has to read. Call it only after a pull that has delivered: the cursor has no requests then.
+    /// Reads `page` ahead if the queue is below its high-water mark and the whole page fits into free bytes. If the
+    /// read fails, the next pull that has to read returns the error. Call this only after a pull that has delivered
+    /// messages, because a read must not start while the cursor has requests for memory.
     ///
-    /// A store returns its first message at any size. One above `spare_bytes` is dropped, unless it is the next.
+    /// A store returns the first message of a page whatever its size. If that message exceeds `spare_bytes`, the cursor
+    /// drops it, unless it is the next message to deliver.
     pub(crate) fn read_if_free(&mut self, page: &NextPage, spare_bytes: u64) {
         self.call(Notify::IfReady, |cursor| {
             let usage = cursor.account.usage();
@@ -65,7 +67,7 @@ impl<S: Store> Cursor<S> {
             let reads_before = cursor.reader.totals().reads;
             let read =
                 cursor.new_read(page.range, messages, Bound::full_page(page.max_bytes)).ahead(spare_bytes);
-            // If an allocation has failed before the store was asked, there was no read.
+            // Keep only the error of an actual read. An allocation failure before the store was called is ignored.
             if let Err(error) = cursor.ask_store(read, cursor.account.reserved())
                 && cursor.reader.totals().reads > reads_before
             {
@@ -74,7 +76,9 @@ impl<S: Store> Cursor<S> {
         });
     }
 
-    /// Pays for a page that nobody needs yet, or returns why it has to be dropped. It never borrows.
+    /// Reserves free bytes for the part of a fetched read-ahead page that exceeds its reserved bytes, without
+    /// borrowing. If that fails or the page exceeds `spare_bytes`, the caller must drop the page, and the error says
+    /// why.
     pub(super) fn reserve_rest_if_free(
         &mut self,
         page: &[Message],
@@ -83,7 +87,7 @@ impl<S: Store> Cursor<S> {
         let bytes: u64 = page.iter().map(|message| u64::from(message.size_bytes)).sum();
         let missing = bytes.saturating_sub(self.account.reserved().bytes());
         if bytes > spare_bytes {
-            // One message has outgrown the whole page, which can happen at any usage.
+            // A single message is larger than the whole planned page, so a lack of memory is not the cause.
             return Err(ReadCause::FullPage);
         }
         if missing > 0 && !self.account.try_reserve(Source::Free, lending::free_page_goal(missing)) {

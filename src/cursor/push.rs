@@ -1,5 +1,5 @@
-//! The steps of a push and of its commit. This file gathers the facts for `policy/caching.rs`, and carries out its
-//! decisions.
+//! Implements pushing a message and committing its write. This file gathers the inputs for `policy/caching.rs`, and
+//! carries out its decisions.
 //!
 //! A broker must be able to retry a failed push, so everything that can fail comes before the first visible change.
 
@@ -49,8 +49,8 @@ impl<S: Store> Cursor<S> {
         Ok(stays)
     }
 
-    /// Completes a write. A message that `push_reserved` has cached beyond the thresholds is evicted now, unless the
-    /// committed bytes are within them.
+    /// Marks a write as committed. If `push_reserved` may have cached the message although memory was short, the
+    /// message is now evicted, unless the usage without uncommitted writes allows caching or the consumers keep up.
     #[inline(always)]
     pub(super) fn commit(&mut self, sequence: u64) -> Result<()> {
         self.uncommitted.finish(sequence)?;
@@ -89,13 +89,13 @@ impl<S: Store> Cursor<S> {
         Space::Available
     }
 
-    /// Appends a message that is not cached, and records for the causes of reads whether a full parent is to blame.
+    /// Appends a message to the backlog, and records for the read statistics whether a full parent was the cause.
     #[inline(never)]
     fn add_to_backlog(&mut self, sequence: u64, due_bytes: u64, space: Space, fill: Fill) -> Result<()> {
         if space != Space::QueueIsNotCaching {
             self.backlog.lacked_memory_to_cache = self.lacks_only_parent_memory(due_bytes, 0);
         } else if self.backlog.lacked_memory_to_cache {
-            // A message that only has to follow the backlog shares its reason.
+            // A message that is uncached only because it follows the backlog does not change why the backlog exists.
             self.backlog.lacked_memory_to_cache = self.consumers.are_pulling_or_between_polls()
                 && self.backlog.has_newest()
                 && fill != Fill::Full
@@ -105,11 +105,11 @@ impl<S: Store> Cursor<S> {
         Ok(self.ledger.note_pushed())
     }
 
-    /// Whether only a full parent can have kept a message out of the cache: the queue has consumers that keep up, no
-    /// ordinary backlog that still waits for its read, and room for `due_bytes` within its own limit.
+    /// Whether a full parent is the only possible reason why a message was not cached. That requires consumers that
+    /// keep up, no unread backlog with another cause, and room for `due_bytes` more within the queue's own limit.
     ///
-    /// Consumers keep up if the cache has less than a page, and at most a quarter of each parent's limit, because less
-    /// than a page can fill a small one. `evicted_bytes` have left the cache, but are not released yet.
+    /// Consumers count as keeping up if the cache holds less than a page, and at most a quarter of each parent's limit,
+    /// because less than a page can fill a small parent. `evicted_bytes` have left the cache, but are still charged.
     #[cold]
     #[inline(never)]
     fn lacks_only_parent_memory(&self, due_bytes: u64, evicted_bytes: u64) -> bool {
@@ -126,7 +126,7 @@ impl<S: Store> Cursor<S> {
             && (own.limit() == 0 || own.used() + due_bytes <= own.limit())
     }
 
-    /// Returns whether the trackers count the message now.
+    /// Tries to charge a new message to the trackers in the way that `keep` allows, and returns whether it succeeded.
     #[inline(always)]
     fn try_charge(&mut self, keep: Keep, write: Write, bytes: u64) -> bool {
         match keep {

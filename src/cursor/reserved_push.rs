@@ -1,8 +1,8 @@
-//! **Needed only by brokers that call `push_reserved`.** The paging guide uses `push` with a write budget instead.
+//! Caching decisions **needed only for `push_reserved`.** The paging guide uses `push` with a write budget instead.
 //!
-//! A producer has already reserved the memory of such a message, and holds it until the write completes, so dropping
-//! the message would cost a read and free nothing. `push.rs` may therefore cache it even though a tracker is over its
-//! threshold. These functions gather the facts for that decision, and for reviewing it at the commit.
+//! With `push_reserved`, the producer has reserved the message's memory and holds it until the write completes, so not
+//! caching the message would cost a read and free nothing. `push.rs` may therefore cache it at a usage at which caching
+//! normally stops. These functions gather the inputs for that decision, and for reviewing it at the commit.
 
 use super::policy::Demand;
 use super::policy::caching::{self, Write};
@@ -10,7 +10,8 @@ use super::{Cursor, Store};
 use crate::usage::Usage;
 
 impl<S: Store> Cursor<S> {
-    /// Beyond the thresholds, a message holds memory that producers need, so it must not wait for the next poll.
+    /// Like `demand`, but ignores consumers that are between polls. A message that is cached although memory is short
+    /// holds bytes that producers need, so it must not wait for the next poll.
     fn demand_beyond_thresholds(&self) -> Demand {
         Demand { has_consumers: self.consumers.are_pulling(), ..self.demand() }
     }
@@ -36,7 +37,7 @@ impl<S: Store> Cursor<S> {
         let uncommitted_bytes = self.uncommitted.cached_bytes();
         let committed_bytes = |usage: &Usage| usage.used().saturating_sub(uncommitted_bytes);
 
-        // Consumers are not behind if this is their next message, and uncommitted messages do not count against them.
+        // `cached_bytes` measures consumer lag. It excludes uncommitted messages, and is 0 if this message is first.
         let mut queue = self.demand_beyond_thresholds();
         if self.cache.first_cached() == sequence {
             queue.cached_bytes = 0;

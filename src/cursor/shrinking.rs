@@ -1,11 +1,12 @@
-//! The steps of window shrinking. **Needed only by brokers whose producers `reserve` more than 5 % of a parent's limit
-//! at once.** `policy/large_requests.rs` explains why prefetch windows shrink for such a reservation.
+//! Shrinks prefetch windows to make room for a large reservation, as `policy/large_requests.rs` explains. **Needed only
+//! by brokers whose producers `reserve` more than 5 % of a parent's limit at once.**
 //!
-//! A shrunken window leaves the queue with debt, and its consumers with unused credit. If they stall, either would fill
-//! the FIFO half, and other queues' batches would hang long after the reservation has ended. So until its window is
-//! back in free bytes, such a queue moves its debt out of that half when it becomes idle, and does not use that room to
-//! borrow again. A later acknowledgement shows that the consumers were only slow, and moves all of the debt back.
-//! Otherwise several slow queues would keep both halves of the pool full.
+//! Shrinking a prefetch window leaves the queue with debt, and its consumers with unused credit. If the consumers
+//! stall, that debt or further borrowing would fill the FIFO half, and block other queues' batching consumers long
+//! after the reservation has completed. So until its window fits into free bytes again, the queue moves its debt out of
+//! the FIFO half when it becomes idle, and does not use that room to borrow again. A later acknowledgement shows that
+//! the consumers were only slow, and moves all of the debt back. Otherwise several slow queues would keep the whole
+//! pool full.
 
 use super::account::Account;
 use super::policy::{Demand, Parent, large_requests, lending};
@@ -14,9 +15,9 @@ use super::policy::{Demand, Parent, large_requests, lending};
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Window {
     Normal,
-    /// It has made room for a large request, and is not back in free bytes yet.
+    /// The window has released bytes for a large reservation, and does not fit into free bytes again yet.
     Shrunk,
-    /// The queue has since become idle, and has moved debt out of the FIFO half.
+    /// The queue has become idle with a shrunken window, and has moved debt out of the FIFO half.
     Stalled,
 }
 
@@ -35,7 +36,8 @@ fn may_affect_window(account: &Account) -> bool {
     account.window == Window::Stalled || account.ancestors().any(|parent| parent.first_request_bytes() > 0)
 }
 
-/// Returns how many bytes of the message it has freed.
+/// If a large reservation is stuck at a parent, releases most of an acknowledged message as free bytes instead of
+/// repaying debt. Returns the bytes released.
 #[inline(never)]
 fn free_for_large_request(account: &mut Account, message_bytes: u64) -> u64 {
     if account.window == Window::Stalled {
@@ -53,7 +55,7 @@ fn free_for_large_request(account: &mut Account, message_bytes: u64) -> u64 {
     account.release_unborrowed(large_requests::bytes_to_free_first(message_bytes, account.overdraft()))
 }
 
-/// A whole page has fitted into free bytes. The window is restored if that page satisfies the pull and no debt is left.
+/// Records that a whole page fitted into free bytes. Shrinking ends if the page satisfies the pull and no debt is left.
 #[inline]
 pub(super) fn note_free_page(account: &mut Account, queue: &Demand, page_bytes: u64) {
     if account.debt() == 0 && queue.wanted_bytes.unwrap_or(0) <= page_bytes {
@@ -61,7 +63,7 @@ pub(super) fn note_free_page(account: &mut Account, queue: &Demand, page_bytes: 
     }
 }
 
-/// Moves the debt of an idle queue out of the FIFO half, as far as `KEPT_POOL_PERCENT` allows.
+/// Moves an idle queue's debt out of the FIFO half if its window has shrunk, as far as `KEPT_POOL_PERCENT` allows.
 pub(super) fn leave_fifo_half(account: &mut Account) {
     if account.window == Window::Normal {
         return;
@@ -73,7 +75,8 @@ pub(super) fn leave_fifo_half(account: &mut Account) {
     }
 }
 
-/// Whether the queue may borrow from the FIFO half. The guarantee of progress does not cover a queue that this refuses.
+/// Whether the queue may borrow in the FIFO half. It may not if its prefetch window has shrunk and its debt alone would
+/// fill that half. The progress guarantee in `borrowing.rs` does not cover such a queue.
 #[inline]
 pub(super) fn may_ask_for_turn(account: &Account, parent: Parent) -> bool {
     account.window == Window::Normal || lending::fits_fifo_half(parent, account.debt())

@@ -1,4 +1,4 @@
-//! A real cursor takes the shortcut, or begins a new wait, while another thread answers one of its requests.
+//! Loom models in which a cursor continues or begins a wait while another thread completes one of its requests.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use crate::cursor::shrinking::Window;
@@ -14,7 +14,7 @@ const LIMIT: u64 = 1000;
 const FIFO_HALF: i64 = 50;
 const WAITING: Pull = Pull::Nothing(Wait::Parent);
 
-/// Each way in which another thread can end the wait: with a turn, with free bytes, or with a new limit.
+/// The ways in which another thread can end a cursor's wait: by granting a turn, freeing bytes or changing the limit.
 const ANSWERS: [fn(&PoolOwner); 3] = [
     |broker| broker.tracker(Source::Turn).change(-FIFO_HALF),
     |broker| broker.tracker(Source::Free).change(-500),
@@ -52,7 +52,7 @@ fn waiting_cursor() -> (Cursor<Journal>, PoolOwner) {
     let owner = PoolOwner::new(&broker).unwrap();
     owner.tracker(Source::Turn).change(FIFO_HALF);
     assert_eq!(pull(&mut cursor), WAITING);
-    assert!(cursor.unchanged_wait().is_some(), "the model must reach the shortcut");
+    assert!(cursor.unchanged_wait().is_some(), "the model must reach the fast path");
     (cursor, owner)
 }
 
@@ -63,7 +63,7 @@ fn count_wake_ups(cursor: &mut Cursor<Journal>) -> Arc<AtomicUsize> {
     wake_ups
 }
 
-/// Runs `body` with a waiting cursor, and a function that answers it, for each kind of answer.
+/// Runs `body` once per entry of `ANSWERS`, passing a waiting cursor and a function that ends its wait.
 fn model(body: fn(Cursor<Journal>, Box<dyn FnOnce()>)) {
     for answer in ANSWERS {
         let mut builder = loom::model::Builder::new();
@@ -77,7 +77,7 @@ fn model(body: fn(Cursor<Journal>, Box<dyn FnOnce()>)) {
 }
 
 #[test]
-fn an_empty_pull_is_followed_by_a_wake_up() {
+fn a_repeated_empty_pull_does_not_lose_a_wake_up() {
     model(|mut cursor, answer| {
         let wake_ups = count_wake_ups(&mut cursor);
         let other = thread::spawn(answer);
@@ -88,13 +88,13 @@ fn an_empty_pull_is_followed_by_a_wake_up() {
     });
 }
 
-/// A spurious wake-up has ended the previous wait, so the pull skips the shortcut and reaches `Waiter::try_begin`.
+/// A spurious wake-up has ended the previous wait, so the pull skips the fast path and reaches `Waiter::try_begin`.
 #[test]
-fn a_pull_that_begins_a_wait_sees_the_answer_or_is_woken() {
+fn a_pull_that_begins_a_wait_does_not_miss_a_concurrent_grant() {
     model(|mut cursor, answer| {
         let wake_ups = count_wake_ups(&mut cursor);
         cursor.waiter.notify();
-        assert!(cursor.unchanged_wait().is_none(), "the model must bypass the shortcut");
+        assert!(cursor.unchanged_wait().is_none(), "the model must bypass the fast path");
         let before = wake_ups.load(Acquire);
         let other = thread::spawn(answer);
         let pulled = pull(&mut cursor);
@@ -114,9 +114,9 @@ fn an_acknowledgement_does_not_swallow_a_wake_up() {
     });
 }
 
-/// The callback of a request that was already collected can arrive late, and end a newer wait.
+/// A request's callback can run after the cursor has collected its outcome, and then ends a newer wait spuriously.
 #[test]
-fn a_pull_after_a_spurious_wake_up_arms_a_new_wait() {
+fn a_spurious_wake_up_does_not_suppress_the_next_real_one() {
     model(|mut cursor, answer| {
         let wake_ups = count_wake_ups(&mut cursor);
         cursor.waiter.notify();
@@ -126,9 +126,9 @@ fn a_pull_after_a_spurious_wake_up_arms_a_new_wait() {
     });
 }
 
-/// Without a listener, an answer leaves the wait armed.
+/// Without a callback or future, a completed request leaves `is_waiting` set, so the pull must check for the outcome.
 #[test]
-fn a_consumer_that_polls_finds_the_answer() {
+fn a_consumer_without_a_callback_does_not_stall_after_a_grant() {
     model(|mut cursor, answer| {
         let other = thread::spawn(answer);
         let pulled = pull(&mut cursor);

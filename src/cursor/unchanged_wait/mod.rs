@@ -1,16 +1,16 @@
-//! Shortcuts for a queue whose wait has not changed. They change no decision, so you can skip this file.
+//! Fast paths for a queue whose reason to wait has not changed. They affect no decision, so you can skip this file.
 //!
-//! Without them, most acknowledgements and empty pulls of a queue that waits for a turn at a full broker would recompute
-//! the three requests that it already has. An empty queue would search for messages, and arm its wait again.
+//! Without these fast paths, a queue that waits for a turn at a full broker would recompute the same three requests on
+//! most acknowledgements and empty pulls. Each pull at an empty queue would search for messages, and restart its wait.
 //!
 //! # Invariants
-//! 1. The shortcut for a turn applies only if `Waiter::reserve_or_request` would keep every request, or if a tracker is
-//!    about to complete one. A new limit, a stop and any room in the FIFO half complete a request, and most calls of
-//!    the cursor review the requests. That leaves the bytes in flight, the number of queues, the prefetch window, and
-//!    the usage of the queue and its parents, which the shortcut checks on every call. A pull that races with an
-//!    outcome behaves as if it had come first.
-//! 2. No wake-up is lost. Each shortcut leaves the wait armed, so any outcome that it has not seen invokes the wake-up
-//!    callback. After that, it no longer applies, because the next pull must arm a new wait.
+//! 1. The fast path for a queue that waits for a turn applies only if `Waiter::reserve_or_request` would keep every
+//!    request, or if a tracker is about to complete one. A new limit, a `stop` and any room in the FIFO half complete a
+//!    request, and most cursor calls update the requests. The fast path checks the remaining inputs on every call: the
+//!    bytes in flight, the number of queues, the prefetch window, and the usage of the queue and its parents. A pull
+//!    that races with the completion of a request behaves as if the pull had come first.
+//! 2. No wake-up is lost. Each fast path leaves `is_waiting` set, so any completion that it has missed invokes the
+//!    wake-up callback. That clears the flag, so the next pull takes the slow path and begins a new wait.
 
 #[cfg(all(test, loom))]
 mod loom_models;
@@ -21,11 +21,11 @@ use super::{Cursor, Store, Wait, shrinking};
 use crate::usage::Source;
 
 impl<S: Store> Cursor<S> {
-    /// Returns what the last pull still waits for, if that is a message or a turn, and another pull would leave that
-    /// wait exactly as it is.
+    /// Returns the reason for the current wait, if the queue is waiting for a new message or a turn, and another pull
+    /// would change nothing. `None` means that the caller has to take the slow path.
     ///
-    /// The caller must have changed nothing but the messages in flight, by removing one. A queue that waits for a turn
-    /// then still has to read, and has neither a failure to report nor a message to evict.
+    /// The calling method may only have removed an in-flight message or released its body. A queue that waits for a
+    /// turn then still has to read, and has neither a failed read to report nor a message to evict.
     #[inline(always)]
     pub(super) fn unchanged_wait(&self) -> Option<Wait> {
         if !self.waiter.is_waiting() {
@@ -37,7 +37,8 @@ impl<S: Store> Cursor<S> {
         }
     }
 
-    /// Whether a pull would find nothing to deliver, read, release or trim.
+    /// Whether a pull would find no message to deliver or read, no request or reserved bytes to give up, and no record
+    /// of aborted or purged messages to free.
     #[inline(never)]
     fn is_drained(&self) -> bool {
         !self.has_cached() && !self.has_backlog() && !self.wants_memory() && self.withdrawn.is_empty()
@@ -53,7 +54,7 @@ impl<S: Store> Cursor<S> {
             && (self.usage().limit() == 0 || self.does_own_limit_allow_read())
     }
 
-    /// Producers may have filled the queue's own tracker during the wait.
+    /// Whether the queue's own limit lets a read start now. Producers can fill the queue's tracker even during a wait.
     #[inline(never)]
     pub(super) fn does_own_limit_allow_read(&self) -> bool {
         let usage = self.account.usage();
