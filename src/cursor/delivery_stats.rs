@@ -23,11 +23,13 @@ pub struct DeliveryStats {
 #[repr(u8)]
 pub(crate) enum Exit {
     Acknowledged,
-    /// The broker has deleted it, which says nothing about the progress of its consumer.
+    /// The broker has deleted the message, which says nothing about the progress of its consumer.
     Removed,
-    /// It is acknowledged by a caller that needs its body, so a group refuses this if it was released or sent.
+    /// The caller acknowledges the message and takes its body. A group refuses if the message was reported as sent, or
+    /// if its body was released.
     Taken,
-    /// It is acknowledged by a caller that is not told whether to free its body, so a group refuses this if it was sent.
+    /// The caller acknowledges the message without learning whether it has to free the body. A group refuses if the
+    /// message was reported as sent, because the group may then have released the body.
     #[cfg_attr(
         not(all(feature = "capi", not(loom))),
         allow(dead_code, reason = "only `qc_group_ack` uses it")
@@ -35,8 +37,8 @@ pub(crate) enum Exit {
     AcknowledgedBlindly,
 }
 
-/// How a queue's deliveries have ended. Each delivery is either counted here or still in flight, so a pull need not
-/// count.
+/// Counts a queue's completed deliveries by outcome. Every delivery is either counted here or still in flight, so the
+/// total can be derived, and a pull does not have to update a counter.
 #[derive(Default)]
 pub(super) struct EndedDeliveries {
     acknowledged: u64,
@@ -54,7 +56,6 @@ impl EndedDeliveries {
         }
     }
 
-    /// The messages that have left the queue while in flight.
     pub fn consumed(&self) -> u64 {
         self.acknowledged + self.removed
     }

@@ -7,7 +7,7 @@ use std::fmt;
 ///
 /// The cause is the bound that actually ended the page. For example, a read that a quota limited, but that reached the
 /// end of its backlog anyway, has the cause [`EndOfBacklog`](ReadCause::EndOfBacklog). The manual's troubleshooting
-/// page has a fix for each cause. Later versions may add causes, which then take over some reads from the existing ones.
+/// page has a fix for each cause. Later versions may add causes, and attribute some reads to them instead.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum ReadCause {
@@ -15,7 +15,7 @@ pub enum ReadCause {
     /// if its messages have outgrown the bytes that were reserved for it, based on the size of earlier messages.
     FullPage,
     /// The read reached the end of the backlog, or a message that is cached or uncommitted. A queue also assumes this
-    /// for a page with room to spare, until a later page shows another reason.
+    /// cause for a page with room to spare, until a later page shows another reason.
     EndOfBacklog,
     /// The page filled the queue's quota, which is its share of the memory for caches under memory pressure.
     Quota,
@@ -23,15 +23,15 @@ pub enum ReadCause {
     Memory,
     /// The queue's own limit had no room for a larger page.
     QueueLimit,
-    /// The read only filled gaps between other messages. They were left by messages that were requeued after their
-    /// bodies were released, or that were evicted.
+    /// The read only reloaded messages that lie between others. The reloaded messages had been evicted, or had been
+    /// requeued after their bodies were released.
     Reread,
     /// The read failed, or its page was reduced after a failure in order to isolate an unreadable message.
     ReadFailure,
     /// The store stopped before the end of the range, although the page had room for more messages.
     ///
-    /// A store does not say why it stops, so a queue reports this only after a page has begun with a row that would
-    /// have fit into the previous one. Until then, such pages usually count as the end of the backlog.
+    /// A store does not say why it stops, so a queue reports `StoreStopped` only after a page has begun with a row that
+    /// would have fit into the previous page. Until then, short pages usually count as the end of the backlog.
     StoreStopped,
     /// The read fetched new messages that were not cached, although their queue had consumers that kept up, because the
     /// group's tracker or one above it was nearly full.
@@ -83,10 +83,10 @@ impl fmt::Display for ReadCause {
     }
 }
 
-/// A number of completed reads for each cause, which may wrap around.
+/// The number of completed reads per [`ReadCause`]. The counts may wrap around.
 pub(crate) struct CauseCounts {
     counts: [u32; READ_CAUSES],
-    /// A bit for each cause that has occurred. There is usually only one, so this saves looking at the others.
+    /// A bit for each cause that has occurred. Usually only one is set, so `for_each` can skip the other counts.
     occurred: u32,
 }
 
@@ -98,7 +98,7 @@ impl CauseCounts {
         self.occurred |= 1 << cause as u32;
     }
 
-    /// Passes the index and the count of each cause that has occurred.
+    /// Calls `visit` with the index and the count of each cause that has occurred.
     #[inline]
     pub fn for_each(&self, mut visit: impl FnMut(usize, u32)) {
         let mut left = self.occurred;

@@ -5,43 +5,44 @@
 //! three the page has reached.
 //!
 //! # Pages that reach no bound
-//! A store does not say why it stops. If a page has no room for another message as large as its largest, we assume that
-//! the bound on its bytes has ended it. If it does have room, there are three [explanations](Explanation), and only the
-//! next page shows which was right. A counter can neither wait for that page nor be corrected, so the queue assumes the
-//! explanation that was right the last time. At first, it assumes that the range has no more rows, which calls for no
-//! fix. If it blamed the store without evidence, large and expired messages would send operators after a fault that
+//! A store does not say why it ends a page. If the page has no room for another message as large as its largest, we
+//! assume that the byte limit has ended it. Otherwise there are three [explanations](Explanation), and only the next
+//! page shows which was right. A metric can neither wait for that page nor be corrected later, so the queue assumes the
+//! explanation that was right the last time. Initially, it assumes that the range has no more rows, which is harmless.
+//! If it blamed the store without evidence, large and expired messages would send operators looking for a fault that
 //! does not exist.
 //!
-//! # Backlogs that only a full broker has
-//! The last page of a backlog is normally short for a harmless reason. But if a queue cannot cache new messages for
-//! consumers that keep up, every page is such a last page. The queue therefore remembers whether a lack of memory has
-//! begun its backlog, until that turns out to be an ordinary one: it needs several pages, or it grows for another reason.
+//! # Backlogs caused by a full broker
+//! The last page of a backlog is normally short, which is harmless. But if a queue has no memory to cache new messages
+//! for consumers that keep up, every page is the last of a tiny backlog. To report such reads as `NotCached`, the queue
+//! remembers that a lack of memory started its backlog, until the backlog needs several pages or grows for another
+//! reason.
 
 use super::backlog::Backlog;
 use super::policy::reading::Bound;
 use super::{Message, ReadCause};
 
-/// The bounds of a read, each with its cause.
+/// The limits on a read's range, messages and bytes, each with the cause to report if the page reaches it.
 #[derive(Clone, Copy)]
 pub(super) struct ReadBounds {
-    /// The last sequence number of the range that can have a message. If sequence numbers have gaps, a range that ends
-    /// before an uncommitted write extends beyond it.
+    /// The last sequence number in the read's range that can belong to a message. The range itself can end later, if
+    /// unused sequence numbers precede an uncommitted write.
     pub last_sequence: u64,
-    /// The range consists of evicted entries, and is not part of the backlog.
+    /// Whether the read reloads evicted messages that still have entries in `Cache`, instead of reading the backlog.
     pub is_reread: bool,
-    /// The cause if the page reaches the end of the range. It is fixed at the start, so later pushes cannot change it.
+    /// The cause to report if the page reaches the end of the range. Pushes during the read do not change it.
     pub end_of_range: ReadCause,
     pub messages: Bound,
     pub bytes: Bound,
 }
 
-/// A valid page that has arrived.
+/// The result of a successful store read.
 pub(super) struct Arrival<'a> {
-    /// All that the store has returned.
+    /// Every message that the store has returned.
     pub rows: &'a [Message],
-    /// How many of those the queue has cached.
+    /// How many of the `rows` the queue has cached.
     pub loaded: usize,
-    /// Why the queue had to drop messages that it needs, if it did.
+    /// The limit that forced the queue to drop deliverable messages from the page, if any.
     pub cut_by: Option<ReadCause>,
 }
 
@@ -62,21 +63,21 @@ enum Explanation {
     NoMoreRows,
 }
 
-/// Packed, so that it needs no padding of its own in each queue.
+/// The evidence from a queue's earlier reads about why its pages are short. It is packed to save memory per queue.
 #[derive(Default)]
 #[repr(Rust, packed(2))]
 pub(super) struct ReadDiagnosis {
-    /// The bytes that the last page of the backlog left unused, if the next page has yet to explain why; otherwise 0.
+    /// The unused bytes of the previous backlog page, if only the next page can show why it was short, and otherwise 0.
     unexplained_bytes: u32,
-    /// The end of that page's range, or the first unread message in it that the broker has deleted since. A later
-    /// message proves nothing about the store.
+    /// The highest sequence number that can show why the previous page was short: the end of that page's range, or the
+    /// first unread message in the range that the broker has deleted since.
     unexplained_through: u64,
     last_explanation: Explanation,
     pub last_cause: Option<ReadCause>,
 }
 
 impl ReadDiagnosis {
-    /// Returns the cause of a successful read.
+    /// Returns why a successful read did not load more messages.
     pub fn diagnose(&mut self, bounds: &ReadBounds, page: &Arrival<'_>, full: FullPage) -> ReadCause {
         if !bounds.is_reread {
             self.explain_previous_page(page.rows.first());
@@ -87,8 +88,8 @@ impl ReadDiagnosis {
         if page.loaded >= full.messages {
             return ReadCause::FullPage;
         }
-        // A reread discards the rows between its messages. If they make up half of the page, the gaps are the problem,
-        // whichever bound the store has reached.
+        // A reread discards the rows between the evicted messages that it reloads. If at least half of the page is
+        // discarded, those rows are the main problem, whichever bound the store has reached.
         if bounds.is_reread && 2 * page.loaded <= page.rows.len() {
             return ReadCause::Reread;
         }
@@ -101,7 +102,7 @@ impl ReadDiagnosis {
 
         let sizes = page.rows.iter().map(|row| u64::from(row.size_bytes));
         let (bytes, largest) = sizes.fold((0, 0), |(sum, largest), size| (sum + size, size.max(largest)));
-        // Large messages can fill `page_bytes` too, and then lifting a lower bound would gain nothing.
+        // If another message of average size would exceed `page_bytes`, the page is full regardless of any lower bound.
         if bytes + bytes / page.rows.len() as u64 > full.bytes {
             return ReadCause::FullPage;
         }
@@ -119,12 +120,13 @@ impl ReadDiagnosis {
         }
     }
 
-    /// Call it if the next page may repeat earlier rows, which would look like rows that the store has left out.
+    /// Keeps the next page from being used to explain why the previous page was short. Call it if the next page may
+    /// repeat earlier rows, which would look like rows that the store has left out.
     pub fn forget_previous_page(&mut self) {
         self.unexplained_bytes = 0;
     }
 
-    /// The broker has deleted a message. If it was in the backlog, it may be the one that did not fit into the last page.
+    /// Records that the broker has deleted a message, which may be the one that did not fit into the previous page.
     #[inline]
     pub fn note_deleted(&mut self, sequence: u64, backlog: &Backlog) {
         if self.unexplained_bytes == 0
@@ -134,9 +136,9 @@ impl ReadDiagnosis {
             return;
         }
         match self.last_explanation {
-            // An earlier row can still explain the page, and a later one leaves this explanation as it is.
+            // A row before the deleted message can still explain the short page. A later row keeps `NoMoreRows`.
             Explanation::NoMoreRows => self.unexplained_through = sequence,
-            // Expiry must not erase what the queue has learned.
+            // Without the deleted row, the next page could overwrite a proven explanation with a wrong one.
             Explanation::StoreStopped | Explanation::NextMessageWasLarger => self.forget_previous_page(),
         }
     }

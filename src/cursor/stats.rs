@@ -4,38 +4,38 @@ use super::store::END;
 use super::{Cursor, DeliveryStats, Store, Wait};
 use std::ops::RangeInclusive;
 
-/// What a cursor has now, and what it has done since it was created.
+/// A cursor's current contents, and its totals since it was created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Stats {
-    /// The messages in the cache.
+    /// The number of messages in the cache.
     pub in_memory: u64,
-    /// The messages in flight.
+    /// The number of messages in flight.
     pub held: u64,
-    /// The size of both, in bytes.
+    /// The total size of the cached and in-flight messages, in bytes.
     pub bytes: u64,
-    /// New messages that did not stay in memory.
+    /// The number of pushed messages that went to the backlog instead of the cache.
     pub not_kept: u64,
-    /// Messages that were loaded from the store.
+    /// The number of messages loaded from the store into the cache.
     pub loaded: u64,
-    /// Calls of the store to load them.
+    /// The number of store reads that were started.
     pub fetches: u64,
-    /// Those that failed, or returned a wrong page.
+    /// The number of store reads that failed or returned an invalid page.
     pub failed_fetches: u64,
 }
 
-/// The statistics, and what a stalled queue is waiting for.
+/// A cursor's [`Stats`], plus details that show what a stalled queue is waiting for.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct DetailedStats {
-    /// What [`Cursor::stats`] returns.
+    /// The basic statistics, as returned by [`Cursor::stats`].
     pub totals: Stats,
-    /// Messages that have left memory before their delivery, to be read again.
+    /// The number of times that a message was evicted from the cache, to be read from the store again.
     pub evicted: u64,
-    /// From the first to the last sequence that is only in the store.
+    /// The range of sequence numbers that covers all messages that are only in the store, if there are any.
     pub only_stored: Option<RangeInclusive<u64>>,
-    /// The first sequence of an asynchronous read that has not finished.
+    /// The first sequence number that the asynchronous read in progress has requested, if there is such a read.
     pub pending_read: Option<u64>,
-    /// The first message that is neither committed nor aborted.
+    /// The sequence number of the oldest uncommitted write, if there is one.
     pub oldest_open_write: Option<u64>,
     /// What the last pull waits for, if it returned nothing.
     pub last_wait: Option<Wait>,
@@ -60,7 +60,7 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Returns the statistics, and what the queue is waiting for.
-    // Inlined, so that the C functions compute only the fields that they publish.
+    // This function is inlined so that the C functions compute only the fields that they publish.
     #[inline(always)]
     pub fn detailed_stats(&self) -> DetailedStats {
         let first_stored = self.backlog.first_sequence().min(self.cache.first_evicted());
@@ -78,13 +78,13 @@ impl<S: Store> Cursor<S> {
     }
 }
 
-/// The statistics that nearly each call changes. The C functions copy them after each call, for other threads to read.
+/// The statistics that nearly every call changes. The C functions copy them after each call, for other threads to read.
 #[cfg(all(feature = "capi", not(loom)))]
 pub(crate) struct Snapshot {
     pub in_memory: u64,
     pub held: u64,
     pub bytes: u64,
-    /// `u64::MAX`: none.
+    /// The sequence number of the oldest uncommitted write, or `u64::MAX` if there is none.
     pub oldest_open_write: u64,
     pub last_wait: Option<Wait>,
 }
@@ -103,8 +103,8 @@ impl<S: Store> Cursor<S> {
         }
     }
 
-    /// Rises whenever a statistic changes that is not in the [`Snapshot`], so that the others need not be copied after
-    /// each call. Each type counts its own changes. Debug builds of the C functions check that none is missed.
+    /// Returns a number that changes whenever a paging statistic outside the [`Snapshot`] does, so that the C functions
+    /// need not copy those statistics after every call. Debug builds of the C functions check that no change is missed.
     #[inline(always)]
     pub(crate) fn paging_revision(&self) -> u64 {
         self.cache.revision() + self.backlog.revision() + self.reader.revision()

@@ -1,17 +1,18 @@
-//! Remembers the messages that were rolled back or purged, because the store may still have their rows.
+//! Remembers *withdrawn* messages, which were aborted or purged, because the store may still have their rows.
 //!
-//! A read of the backlog returns every row in a range of sequence numbers. Such a range can span withdrawn messages,
-//! even ones that were cached at the time, because an eviction extends the backlog to the newest message. Splitting
-//! the ranges around them would cost a store read per rollback, so the cursor filters each page instead.
+//! A read of the backlog returns every row in a range of sequence numbers. The range can include aborted or purged
+//! messages, even ones that were cached at the time, because an eviction extends the backlog to the newest message.
+//! Splitting the range around them would cost a store read per rollback, so the cursor filters each page instead.
 //!
-//! Consecutive withdrawn messages share one span of 16 bytes, whatever the gaps between their sequence numbers. A span
-//! is forgotten once no range can reach it. If it cannot be allocated, only the broker's delete hides its messages.
+//! Each run of consecutive aborted or purged messages is stored as one [`Span`] of 16 bytes, even if their sequence
+//! numbers have gaps. A span is forgotten once no read can reach it. If a span cannot be allocated, its messages can be
+//! delivered until the broker deletes their rows.
 //!
-//! Live messages separate the spans, so there are no more spans than messages, unless the broker removes those. A queue
-//! without consumers whose messages expire would collect spans indefinitely: the backlog does not know its individual
-//! messages, so it cannot tell when none is left between two spans. Beyond [`KEPT`] spans, each removal therefore takes
-//! one span away. That is the first, whose rows the broker has usually had the most time to delete. A message before
-//! the first span separates none, so removing it takes none away.
+//! Live messages separate the [`Span`]s, which bounds their number unless the broker removes those messages. A queue
+//! whose messages expire unread would collect spans indefinitely, because the backlog cannot tell when no message is
+//! left between two spans. So while there are more than [`KEPT`] spans, a removal that does not merge two of them drops
+//! the first span, whose rows the broker has usually had the most time to delete. Removing a message before the first
+//! span drops nothing, because that message separated no spans.
 //!
 //! # Invariants
 //! 1. The spans are in order, and neither overlap nor touch. No chunk is empty.
@@ -22,13 +23,14 @@ use crate::error::Result;
 use crate::memory::{Empty, Heap, OnDemand, reserve, reserve_one};
 use allocator_api2::vec::Vec;
 
-/// The most spans in a chunk. Spans come and go at any position, and a single list would move all later ones each time.
+/// The maximum number of spans per chunk. In a single list, each insertion or removal would shift all later spans.
 const CHUNK: usize = 256;
 
-/// Removals never make a queue forget its last spans up to this number, which take 64 KiB.
+/// Removing a message makes a queue drop its first [`Span`] of aborted or purged messages only if the queue has more
+/// than this many spans, which use 64 KiB.
 const KEPT: usize = 4096;
 
-/// The sequence numbers above `after`, up to and including `last`.
+/// A run of aborted or purged messages: the sequence numbers above `after`, up to and including `last`.
 #[derive(Clone, Copy)]
 pub(super) struct Span {
     pub after: u64,
@@ -39,7 +41,7 @@ pub(super) struct Span {
 pub(super) struct Withdrawn(OnDemand<Spans>);
 
 impl Withdrawn {
-    /// Records a span, unless that requires memory and there is none.
+    /// Records a run of aborted or purged messages. If an allocation fails, the run is not recorded.
     pub fn add(&mut self, span: Span, heap: &Heap) {
         if span.after < span.last
             && let Ok(spans) = self.0.get_or_allocate(heap)
@@ -50,11 +52,11 @@ impl Withdrawn {
         }
     }
 
-    /// The broker has deleted and removed a committed message. It joins the spans next to it, but never gets its own.
+    /// Merges a removed, committed message into any adjacent span. Its row is already deleted, so it needs no new span.
     #[inline]
     pub fn note_removed(&mut self, sequence: u64) {
         if self.contains(sequence) {
-            return; // it separated no spans
+            return; // A message inside a span separates no spans, so its removal changes nothing.
         }
         let Some(spans) = self.0.get_mut() else { return };
         let before = spans.count;
@@ -70,7 +72,7 @@ impl Withdrawn {
         !self.0.is_allocated()
     }
 
-    /// Removes the withdrawn messages from a page. Returns the end of the last one's span, or 0 if there were none.
+    /// Drops aborted and purged messages from `page`. Returns where the last dropped message's span ends, or 0 if none.
     pub fn filter(&self, page: &mut Vec<Message, Heap>) -> u64 {
         let mut end = 0;
         if !self.is_empty() {
@@ -106,7 +108,7 @@ struct Spans {
     count: usize,
 }
 
-/// The index of a chunk, and that of a span in it.
+/// The index of a chunk, and the index of a span within that chunk.
 type Place = (usize, usize);
 
 impl Empty for Spans {
@@ -122,8 +124,7 @@ impl Empty for Spans {
 }
 
 impl Spans {
-    /// Finds the first span that ends at or after a sequence number. If there is none, the place is past the last
-    /// chunk.
+    /// Returns the place of the first span that ends at or after `sequence`, or else a place past the last chunk.
     fn first_reaching(&self, sequence: u64) -> Place {
         let ends_before = |span: &Span| span.last < sequence;
         let chunk = self.chunks.partition_point(|spans| spans.last().is_some_and(ends_before));
@@ -134,7 +135,7 @@ impl Spans {
         self.chunks.get(chunk)?.get(index).copied()
     }
 
-    /// Merges a span with all those that it overlaps or touches. Returns false if there are none.
+    /// Merges `new` with every span that it overlaps or touches. Returns false, and adds nothing, if there is none.
     fn try_merge(&mut self, new: Span) -> bool {
         let Some(first) = self.get(self.first_reaching(new.after)).filter(|first| first.after <= new.last)
         else {
@@ -147,7 +148,7 @@ impl Spans {
             last = last.max(next.last);
             self.remove(next_place);
         }
-        let (chunk, index) = self.first_reaching(new.after); // removals can move it
+        let (chunk, index) = self.first_reaching(new.after); // Removing spans may have moved `first`.
         self.chunks[chunk][index] = Span { after: first.after.min(new.after), last };
         true
     }
@@ -162,7 +163,7 @@ impl Spans {
         }
     }
 
-    /// Moves the next chunk into this one if both are nearly empty, so that a few spans cannot keep many chunks.
+    /// Merges the next chunk into `chunk` if both are nearly empty, to free memory. Returns whether they were merged.
     fn try_join(&mut self, chunk: usize) -> bool {
         let [first, next, ..] = &mut self.chunks[chunk..] else { return false };
         let fits = first.len() + next.len() <= first.capacity().min(CHUNK / 2);
@@ -173,7 +174,7 @@ impl Spans {
         fits
     }
 
-    /// Inserts a span that touches no other. After a failure, the others are still there.
+    /// Inserts a span that touches no other. If an allocation fails, the existing spans are preserved.
     fn insert(&mut self, span: Span) -> Result<()> {
         let (mut chunk, mut index) = self.first_reaching(span.after);
         if chunk == self.chunks.len() {
@@ -223,20 +224,24 @@ mod tests {
             if step % 500 != 0 {
                 continue;
             }
-            // The span that contains the new beginning stays whole.
+            // `forget_before` keeps the whole span that contains `beginning`, so the model must keep it too.
             let beginning = step / 4;
             withdrawn.forget_before(beginning);
             let kept = (0..=beginning as usize).rfind(|sequence| !expected[*sequence]).unwrap_or(0);
             expected[..kept].fill(false);
 
             for (sequence, is_withdrawn) in (0..).zip(&expected) {
-                assert_eq!(withdrawn.span_of(sequence).is_some(), *is_withdrawn, "sequence {sequence}");
+                assert_eq!(
+                    withdrawn.span_of(sequence).is_some(),
+                    *is_withdrawn,
+                    "sequence {sequence} must be in a span exactly if it was withdrawn"
+                );
             }
             let runs = expected.windows(2).filter(|pair| *pair == [false, true]).count();
             assert_eq!(withdrawn.0.chunks.iter().map(Vec::len).sum::<usize>(), runs);
             assert_eq!(withdrawn.0.count, runs);
         }
-        assert!(cfg!(miri) || most_chunks > 4, "only {most_chunks} chunks");
+        assert!(cfg!(miri) || most_chunks > 4, "the test must use more than 4 chunks, not {most_chunks}");
         withdrawn.forget_before(u64::MAX);
         assert!(withdrawn.is_empty());
     }

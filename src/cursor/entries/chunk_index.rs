@@ -1,7 +1,7 @@
 //! Finds the next chunk that has an item in a given state, without visiting those in between. Otherwise a message that
 //! is requeued in front of a million in flight would cost a walk over all of them.
 //!
-//! It is a bitmap with two levels: one bit per chunk and state, and above those, one bit per nonzero word.
+//! The index is a two-level bitmap per state: one bit per chunk, and above those, one bit per nonzero 64-bit word.
 
 use crate::error::Result;
 use crate::memory::{Heap, reserve};
@@ -9,17 +9,17 @@ use allocator_api2::vec::Vec;
 use std::slice::from_ref;
 
 pub(super) const STATES: usize = 3;
-/// The index treats this as one more state: cached, and not pinned.
+/// An extra state in the index, for cached messages that evictions have not pinned as uncommitted (`pins.rs`).
 pub(super) const UNPINNED: usize = STATES;
-/// And this one too: in flight and sent, but not released.
+/// An extra state in the index, for sent messages in flight that still have their bodies (`sent.rs`).
 pub(super) const KEPT: usize = STATES + 1;
 
-/// One word for each state.
+/// One 64-bit word of the bitmap for each state, including `UNPINNED` and `KEPT`.
 type Words = [u64; STATES + 2];
 
 pub(super) struct ChunkIndex {
-    /// Stands in for `chunks[0]`, and has no bit in `words`. Most queues have no further chunks, and so allocate
-    /// nothing here.
+    /// The bits of the first 64 chunks, stored inline so that most queues allocate nothing for the index. This field
+    /// replaces `chunks[0]`, and has no summary bit in `words`.
     front: Words,
     chunks: Vec<Words, Heap>,
     words: Vec<Words, Heap>,
@@ -40,7 +40,7 @@ impl ChunkIndex {
         }
     }
 
-    /// Makes room for this many chunks in all.
+    /// Grows the index to cover a total of `chunks` chunks.
     pub fn reserve(&mut self, chunks: usize) -> Result<()> {
         if chunks <= 64 {
             return Ok(());
@@ -67,7 +67,7 @@ impl ChunkIndex {
         }
     }
 
-    /// The first chunk from `start` on that has an item in the state.
+    /// Returns the first chunk at or after `start` that has a message in `state`.
     pub fn first_from(&self, start: usize, state: usize) -> Option<usize> {
         let first = |bits: &[Words], word: usize, start: usize| {
             let found = bits.get(word)?[state] & !below(start.saturating_sub(word * 64));
@@ -81,7 +81,7 @@ impl ChunkIndex {
         )
     }
 
-    /// The last such chunk before `end`.
+    /// Returns the last chunk before `end` that has a message in `state`.
     pub fn last_before(&self, end: usize, state: usize) -> Option<usize> {
         let last = |bits: &[Words], word: usize, end: usize| {
             let found = bits.get(word)?[state] & below(end.saturating_sub(word * 64));
@@ -95,7 +95,7 @@ impl ChunkIndex {
     }
 }
 
-/// A word whose lowest `count` bits are set.
+/// Returns a mask whose lowest `count` bits are set.
 #[inline]
 pub(super) fn below(count: usize) -> u64 {
     if count < 64 { (1 << count) - 1 } else { u64::MAX }
@@ -106,9 +106,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_the_neighbours_of_every_chunk() {
+    fn searches_find_the_nearest_marked_chunk_across_word_boundaries() {
         let mut index = ChunkIndex::new(&Heap::default());
-        index.reserve(12_288).expect("memory");
+        index.reserve(12_288).expect("allocation must succeed");
         let chunks = [1, 63, 64, 700, 4_095, 8_192, 12_287];
         (0..12_288).for_each(|chunk| index.set(chunk, chunk % 2, true));
         (0..12_288).for_each(|chunk| index.set(chunk, 1, chunks.contains(&chunk)));

@@ -1,8 +1,8 @@
 //! Lets evictions skip uncommitted messages without checking them again and again, which would take quadratic time
 //! behind a large transaction.
 //!
-//! The first search that meets one *pins* it, and its commit unpins it. Each is therefore checked once, in whichever
-//! order they are committed. A queue that never evicts pins nothing.
+//! The first eviction that finds an uncommitted message *pins* it, and the commit unpins it. Each uncommitted message
+//! is therefore checked only once, whatever the order of the commits. A queue that never evicts pins nothing.
 //!
 //! # Invariant
 //! The index has the `UNPINNED` bit for the last chunk, and for every chunk with a cached item that is not pinned.
@@ -13,8 +13,8 @@ use super::chunk_index::UNPINNED;
 use super::{Chunk, END, Entries, Message};
 
 impl Entries {
-    /// The last cached item before `end` that is not pinned. On the way, this pins each item for whose sequence
-    /// `must_pin` is true.
+    /// Returns the last cached message before `end` that may be evicted. The search pins each message for whose
+    /// sequence number `must_pin` is true, so that this and later searches skip it.
     pub fn last_unpinned_before(
         &mut self,
         end: u64,
@@ -42,7 +42,7 @@ impl Entries {
         }
     }
 
-    /// Does nothing unless the item is cached and pinned.
+    /// Makes a pinned message available for eviction again. Does nothing if the message is not cached.
     #[inline(never)]
     pub fn unpin(&mut self, sequence: u64) {
         if let Some((at, place)) = self.find(sequence, Cached) {
@@ -53,7 +53,7 @@ impl Entries {
 }
 
 impl Chunk {
-    /// A bit for each cached item that is not pinned.
+    /// Returns a bit mask of the chunk's cached messages that evictions have not pinned as uncommitted.
     #[inline]
     pub(super) fn unpinned(&self) -> u64 {
         self.bits[Cached as usize] & !self.pinned
@@ -68,12 +68,12 @@ mod tests {
     use crate::random::Random;
 
     #[test]
-    fn an_uncommitted_message_is_looked_at_once_in_any_order_of_commits() {
+    fn evictions_do_not_recheck_uncommitted_messages_in_any_order_of_commits() {
         const MESSAGES: u64 = 10_000;
         let mut entries = Entries::new(&Heap::default());
         let mut uncommitted = Vec::from_iter(1..=MESSAGES);
         for &sequence in &uncommitted {
-            entries.reserve(0).expect("memory");
+            entries.reserve(0).expect("allocation must succeed");
             entries.push(Message { sequence, ..Message::default() });
         }
         let (mut random, mut skipped) = (Random::new(1), 0);
@@ -87,9 +87,12 @@ mod tests {
             assert_eq!(found.map(|message| message.sequence), Some(committed));
             entries.set_state(committed, Cached, Evicted);
         }
-        assert!((1..MESSAGES).contains(&skipped), "{skipped} were skipped");
+        assert!(
+            (1..MESSAGES).contains(&skipped),
+            "searches must skip some messages, each at most once, but skipped {skipped}"
+        );
 
-        // The searches have passed this chunk, and a read brings one of its messages back.
+        // A reloaded message must be found even though earlier searches have cleared its chunk's `UNPINNED` bit.
         entries.set_state(MESSAGES / 2, Evicted, Cached);
         assert_eq!(entries.last_unpinned_before(END, |_| false).map(|it| it.sequence), Some(MESSAGES / 2));
     }

@@ -2,17 +2,18 @@
 //! finds them like any other, at no extra cost.
 //!
 //! # Invariant
-//! The mark shares its bit with the pin of a cached message. Only uncommitted messages are pinned, and those are never
-//! delivered, so the bit is clear when a message enters the state `InFlight`. `return_to_queue` clears it again.
+//! A bit in `Chunk::pinned` means "body released" for a message in flight, and "uncommitted" for a cached message.
+//! Uncommitted messages are never delivered, so the bit is clear at delivery. `return_to_queue` clears it again.
 
 use super::State::{self, Cached, Evicted, InFlight};
 use super::{Chunk, END, Entries, Message};
 
-/// About one page. It bounds the rows that a reread fetches only to discard them.
+/// Roughly how many entries a reread may span, which is one default page. This bounds the rows that a reread discards.
 const REREAD_SPAN: usize = 200;
 
 impl Entries {
-    /// Marks an item in flight, and also as sent if `marks_sent`. Also returns whether it was released before.
+    /// Marks the body of a message as released, and the message as sent if `marks_sent`. Returns the message and
+    /// whether its body was already released, or `None` if the message is not in flight.
     #[inline(always)]
     pub fn mark_released(&mut self, sequence: u64, marks_sent: bool) -> Option<(&mut Message, bool)> {
         let (at, place) = self.find(sequence, InFlight)?;
@@ -28,16 +29,16 @@ impl Entries {
         Some((&mut self.chunks[at].items[place], was_released))
     }
 
-    /// Whether an item is in flight and marked.
+    /// Whether a message is in flight and its body has been released.
     pub fn is_released(&mut self, sequence: u64) -> bool {
         self.find(sequence, InFlight).is_some_and(|(at, place)| self.chunks[at].is_released(place))
     }
 
-    /// A reread from `first` may include items of any state before the returned sequence.
+    /// Returns the sequence number before which a reread from `first` may span messages that need no reloading.
     ///
-    /// Evictions take runs of messages, so a reread need not span others unless bodies were released. But released
-    /// messages alternate with kept ones near the broker's threshold, and with those of competing consumers. A returned
-    /// window would then take one read per message.
+    /// Evictions drop consecutive messages, so a reread has to span other messages only if bodies were released. Near
+    /// the reclaim percentage, or with competing consumers, requeued messages without bodies alternate with other
+    /// messages. If a reread stopped at each of those, a requeued prefetch window would cost one read per message.
     pub fn end_of_reread_span(&self, first: u64) -> u64 {
         if !self.has_released {
             return first;
@@ -47,13 +48,13 @@ impl Entries {
             if items >= REREAD_SPAN {
                 return chunk.first;
             }
-            // An empty chunk counts too, which bounds the search.
+            // Count an empty chunk as one entry, so that a long run of empty chunks cannot prolong the loop.
             items += chunk.items.len().max(1);
         }
         END
     }
 
-    /// Makes an item in flight cached, or evicted if it is marked. Also returns its new state.
+    /// Moves a message in flight to `Cached`, or to `Evicted` if its body was released. Returns it with its new state.
     #[inline(always)]
     pub fn return_to_queue(&mut self, sequence: u64) -> Option<(&mut Message, State)> {
         let (at, place) = self.find(sequence, InFlight)?;

@@ -1,19 +1,19 @@
 //! Marks the messages in flight that the broker has reported as sent, and finds those that have *kept* their bodies.
 //!
-//! The index has a bit for each chunk with a kept body. Without it, every search would walk over all messages that are
-//! unsent or already released, of which a hung consumer can have millions.
+//! The index has a bit for each chunk in which a sent message still has its body. Otherwise every search for a body to
+//! release would walk over all unsent and already released messages, of which a stalled consumer can have millions.
 //!
 //! # Invariants
-//! 1. Only items in flight have the mark, so it never applies to a later delivery. It outlasts the release of the body,
-//!    so that callers cannot tell the two apart.
-//! 2. The index has the `KEPT` bit for exactly the chunks with an item that is sent but not released.
+//! 1. Only messages in flight are marked as sent, so the mark never carries over to a redelivery. The mark remains when
+//!    the body is released, so that calls treat a sent message the same before and after the release.
+//! 2. The index has the `KEPT` bit for exactly those chunks in which a sent message still has its body.
 
 use super::State::InFlight;
 use super::chunk_index::KEPT;
 use super::{Chunk, Entries};
 
 impl Entries {
-    /// Marks an item as sent without releasing it. Returns `None` if it is not in flight.
+    /// Marks a message as sent without releasing its body. Returns `None` if the message is not in flight.
     #[inline(always)]
     pub fn mark_sent(&mut self, sequence: u64) -> Option<()> {
         let (at, place) = self.find(sequence, InFlight)?;
@@ -25,18 +25,18 @@ impl Entries {
         Some(())
     }
 
-    /// Whether an item is in flight and sent, with or without its body.
+    /// Whether a message is in flight and marked as sent, even if its body has been released.
     pub fn is_sent(&mut self, sequence: u64) -> bool {
         self.find(sequence, InFlight).is_some_and(|(at, place)| self.chunks[at].is_sent(place))
     }
 
-    /// The sequence of the first item that is sent but not released.
+    /// Returns the sequence number of the first sent message that still has its body.
     pub fn first_kept(&self) -> Option<u64> {
         let chunk = &self.chunks[self.index.first_from(0, KEPT)?];
         Some(chunk.items[chunk.kept().trailing_zeros() as usize].sequence)
     }
 
-    /// Call it when an item stops being in flight.
+    /// Clears a message's `sent` bit. Call it whenever a message stops being in flight.
     #[inline(always)]
     pub(super) fn clear_sent(&mut self, at: usize, place: usize) {
         if self.chunks[at].is_sent(place) {
@@ -45,7 +45,7 @@ impl Entries {
         }
     }
 
-    /// Call it when a sent item of this chunk has been released, or has lost its mark.
+    /// Clears the `KEPT` index bit of chunk `at` if none of its sent messages has a body any more.
     #[inline(always)]
     pub(super) fn unindex_if_none_kept(&mut self, at: usize) {
         if self.chunks[at].kept() == 0 {
@@ -60,7 +60,7 @@ impl Chunk {
         self.sent & 1 << place != 0
     }
 
-    /// A bit for each item that is sent but not released.
+    /// Returns a bit mask of the chunk's sent messages that still have their bodies.
     #[inline]
     pub(super) fn kept(&self) -> u64 {
         self.sent & !self.pinned

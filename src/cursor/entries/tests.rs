@@ -1,4 +1,4 @@
-//! The list against two sorted sets, and its memory.
+//! Checks `Entries` against a model made of two sorted sets, and checks that it frees sparsely used chunks.
 
 use super::*;
 use crate::random::sampled;
@@ -9,15 +9,15 @@ fn message(sequence: u64) -> Message {
 }
 
 #[test]
-fn does_what_two_sorted_sets_do() {
+fn random_operations_neither_lose_nor_reorder_cached_and_in_flight_messages() {
     let (mut entries, mut random) = (Entries::new(&Heap::default()), 7_u64);
     let (mut cached, mut held) = (BTreeSet::new(), BTreeSet::new());
-    // The last item that was pushed, and a gap before it that pages fill.
+    // `last` is the newest sequence number, and `gap` is a range before it that `insert_page` has yet to fill.
     let (mut last, mut gap) = (0, 0..0);
     for step in 0..sampled(400_000) {
         random = random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
         let number = random >> 33;
-        // An item near a random one, or 0.
+        // Picks the set's first member at or after a random sequence number, or 0 if there is none.
         let pick = |set: &BTreeSet<u64>| set.range(number % (last + 1)..).next().copied().unwrap_or(0);
         let is_growing = (step / sampled(20_000)).is_multiple_of(2);
         match (random >> 20) % 1_000 {
@@ -32,24 +32,26 @@ fn does_what_two_sorted_sets_do() {
                     held.range(..at).next_back().copied().map(message)
                 );
             }
-            // Consumers hold everything before a gap.
+            // Deliver all cached messages, and then skip a range of sequence numbers for later pages to fill.
             1..20 if gap.is_empty() => {
                 held.append(&mut cached);
                 while entries.take(u64::MAX).is_some() {}
                 gap = last + 1..last + 1 + number % 300;
                 last = gap.end;
-                entries.reserve(gap.end - 1).expect("memory");
+                entries.reserve(gap.end - 1).expect("allocation must succeed");
                 entries.push(message(last));
                 cached.insert(last);
             }
             20..40 if cached.first().is_none_or(|first| *first >= gap.end) => {
                 let page: std::vec::Vec<_> = gap.by_ref().take(100).map(message).collect();
-                entries.insert_page(&page).expect("memory");
+                entries.insert_page(&page).expect("allocation must succeed");
                 cached.extend(page.iter().map(|item| item.sequence));
             }
             40..500 if is_growing => {
                 last += 1 + number % 8 / 7;
-                entries.reserve(if gap.is_empty() { 0 } else { gap.end - 1 }).expect("memory");
+                entries
+                    .reserve(if gap.is_empty() { 0 } else { gap.end - 1 })
+                    .expect("allocation must succeed");
                 entries.push(message(last));
                 cached.insert(last);
             }
@@ -85,10 +87,10 @@ fn does_what_two_sorted_sets_do() {
 }
 
 #[test]
-fn a_few_messages_do_not_keep_many_chunks() {
+fn scattered_unacknowledged_messages_do_not_each_keep_a_chunk_allocated() {
     let mut entries = Entries::new(&Heap::default());
     for item in 1..=100_000_u64 {
-        entries.reserve(0).expect("memory");
+        entries.reserve(0).expect("allocation must succeed");
         entries.push(message(item));
         entries.take(u64::MAX);
         if item > 1_000 && item % 64 != 0 {
@@ -97,7 +99,7 @@ fn a_few_messages_do_not_keep_many_chunks() {
     }
     assert!(
         entries.chunks.len() < 2 * entries.len(InFlight) / (CHUNK / 4),
-        "{} {}",
+        "sparse chunks must be merged, but {} chunks hold {} messages",
         entries.chunks.len(),
         entries.len(InFlight)
     );

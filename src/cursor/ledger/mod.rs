@@ -1,11 +1,11 @@
 //! Finds the committed messages that store reads have skipped. It only feeds a gauge, and no decision depends on it.
 //!
-//! The backlog does not know its individual messages, and a gap in a page is normal: the broker may never have used
-//! those sequence numbers, or may have removed their messages. But the ledger can count the messages that enter the
-//! backlog, and subtract those that are loaded or removed. Whatever remains once the reads have passed them was skipped.
+//! The backlog does not track individual messages, and a gap in a page is normal: the broker may never have used those
+//! sequence numbers, or may have removed their messages. So the ledger counts the messages that enter the backlog, and
+//! subtracts those that are loaded or removed. Any that remain after their range has been read were skipped.
 //!
-//! A busy queue's backlog may never end, so the ledger checks it in *batches*. A batch consists of everything that is in
-//! the backlog when its first page arrives:
+//! A busy queue's backlog may never end, so the ledger checks it in *batches*. A batch consists of everything that is
+//! in the backlog when the batch's first page arrives:
 //!
 //! ```text
 //!              first_gap      start of the backlog      batch_last          newest
@@ -13,20 +13,21 @@
 //!      skipped     |<---------------- in_batch ------------->|<- after_batch ->|
 //! ```
 //!
-//! If the batch has a message for every sequence number, each gap in a page is a skip, and counts at once. Otherwise,
-//! the end of the batch shows how many messages were skipped, but only roughly where. Until then, the gauge counts
-//! only those for which the batch has too few unread sequence numbers left.
+//! If a batch has a message for every sequence number, each gap in a page counts as missing at once. Otherwise, the
+//! ledger learns only at the end of the batch how many messages were skipped, and only roughly where. Until then, it
+//! reports the amount by which the messages still expected exceed the batch's unread sequence numbers.
 //!
-//! # Why a correct broker ends at 0
-//! Its reads do skip messages, because it deletes an expired row before it reports the removal. Call a message
-//! *outstanding* if it has no entry in the cache, and has been neither acknowledged nor removed.
+//! # Why the gauge returns to 0 in a correct broker
+//! Even a correct broker's reads skip messages, because the broker deletes an expired row before it reports the
+//! removal. Call a message *outstanding* if it has no entry in the cache, and has been neither acknowledged nor
+//! removed.
 //!
-//! 1. `in_batch`, `after_batch` and each span of `skipped` are lower bounds on the sizes of disjoint sets of outstanding
-//!    messages, and each covers a range of sequence numbers that contains its set.
+//! 1. `in_batch`, `after_batch` and each span of `skipped` are lower bounds on the sizes of disjoint sets of
+//!    outstanding messages, and each covers a range of sequence numbers that contains its set.
 //! 2. To keep that true, a removal lowers every count whose set could contain the message.
 //!
-//! The gauge therefore never exceeds the skipped messages that are still outstanding. Whenever the ledger lacks
-//! information, as for the range given to `open` or after a failed allocation, it counts too few.
+//! The gauge of missing messages never exceeds the number of skipped messages that the broker has not removed. Whenever
+//! the ledger lacks information, as for the range given to `open` or after a failed allocation, it undercounts.
 
 mod skipped;
 
@@ -40,9 +41,9 @@ use std::ops::Range;
 pub(super) struct Ledger {
     /// The last sequence number of the current or most recent batch.
     batch_last: u64,
-    /// The lowest sequence number that reads have passed and that `in_batch` may still include, or [`END`].
+    /// The lowest sequence number that was absent from a page and that `in_batch` may still count, or [`END`] if none.
     first_gap: u64,
-    // These two can wrap around, which leaves them lower bounds.
+    // The messages still expected from the store, within and after the batch. Both stay lower bounds if they wrap.
     in_batch: u32,
     after_batch: u32,
     skipped: Skipped,
@@ -53,7 +54,7 @@ impl Ledger {
         Ledger { batch_last: 0, first_gap: END, in_batch: 0, after_batch: 0, skipped: Skipped::default() }
     }
 
-    /// The number of missing messages as of the last `publish`.
+    /// Returns the number of missing messages as of the last `publish`.
     pub fn missing(&self) -> u64 {
         self.skipped.published()
     }
@@ -67,7 +68,7 @@ impl Ledger {
         self.skipped.publish(u64::from(self.in_batch).saturating_sub(self.unread_in_batch(backlog)))
     }
 
-    /// Returns how many of the batch's sequence numbers the reads have yet to pass.
+    /// Returns how many of the batch's sequence numbers no read has covered yet.
     fn unread_in_batch(&self, backlog: &Backlog) -> u64 {
         (self.batch_last + 1).saturating_sub(backlog.first_sequence())
     }
@@ -76,33 +77,34 @@ impl Ledger {
         self.batch_last
     }
 
-    /// Makes the whole backlog one batch. After `open`, that keeps the recovered messages, whose number is unknown,
-    /// from making up for later ones that are skipped.
+    /// Extends the current batch to the whole backlog. After `open`, this gives the recovered messages their own batch.
+    /// They were never counted, so loading them would otherwise cancel out later messages that a read skips.
     #[inline]
     pub fn extend_batch(&mut self, backlog: &Backlog) {
         self.batch_last = backlog.end().previous;
         self.in_batch = self.in_batch.wrapping_add(take(&mut self.after_batch));
     }
 
-    /// A new message has joined the backlog.
+    /// Counts a new message that has joined the backlog.
     #[inline]
     pub fn note_pushed(&mut self) {
         self.after_batch = self.after_batch.wrapping_add(1);
     }
 
-    /// Evicted messages have joined the backlog, `in_batch` of them with sequence numbers up to `batch_last`.
+    /// Counts evicted messages that have joined the backlog, `in_batch` of them at or before `batch_last`.
     pub fn note_evicted(&mut self, messages: u64, in_batch: u64) {
         self.in_batch = self.in_batch.wrapping_add(in_batch as u32);
         self.after_batch = self.after_batch.wrapping_add((messages - in_batch) as u32);
     }
 
-    /// A reread has skipped a message that had an entry, so there is no doubt that it existed.
+    /// Records an evicted message that a reread did not return. Its entry in `Cache` proves that the message existed.
     #[cold]
     pub fn note_skipped(&mut self, sequence: u64, heap: &Heap) {
         self.skipped.add(Span::all_of(sequence..sequence + 1), heap);
     }
 
-    /// The broker has removed or aborted a sequence number that has no entry. It need not belong to a message.
+    /// Stops expecting a removed or aborted message that has no entry in `Cache`. The broker may also pass a sequence
+    /// number that it has never pushed.
     #[inline]
     pub fn note_removed(&mut self, sequence: u64, backlog: &Backlog) {
         let was_certainly_skipped = self.skipped.remove(sequence);
@@ -113,14 +115,14 @@ impl Ledger {
         }
     }
 
-    /// The queue was purged. The uncommitted messages that remain in its backlog become a batch of unknown size.
+    /// Resets the counts after a purge. Uncommitted messages that remain in the backlog form a batch of unknown size.
     pub fn note_purged(&mut self, backlog: &Backlog) {
         self.extend_batch(backlog);
         (self.first_gap, self.in_batch) = (END, 0);
         self.skipped.clear();
     }
 
-    /// A read has taken the `passed` sequence numbers out of the backlog, and has cached the `loaded` messages.
+    /// Checks a backlog read for skipped messages. The read has covered the range `passed`, and has cached `loaded`.
     #[inline]
     pub fn note_read(&mut self, passed: Range<u64>, loaded: &[Message], backlog: &Backlog, heap: &Heap) {
         if passed.start > self.batch_last {
@@ -137,7 +139,7 @@ impl Ledger {
 
     #[inline(never)]
     fn check_read(&mut self, passed: Range<u64>, loaded: &[Message], backlog: &Backlog, heap: &Heap) {
-        // An eviction can move the backlog back before skipped messages, which gives the store another chance.
+        // After an eviction, the backlog can cover skipped messages again, so expect them from the store once more.
         while let Some(span) = self.skipped.take_last_if_reaching(passed.start) {
             if span.last > self.batch_last {
                 self.extend_batch(backlog);
@@ -165,7 +167,7 @@ impl Ledger {
         let unread = self.unread_in_batch(backlog);
         let absent = passed.end - passed.start - loaded.len() as u64;
         if earlier_gap >= passed.start && u64::from(self.in_batch) >= absent + unread {
-            // The batch has so many messages left that every absent number must be one.
+            // The batch expects a message for every remaining sequence number, so each gap in the page was skipped.
             if absent > 0 {
                 gaps(&passed, loaded).for_each(|gap| self.skipped.add(Span::all_of(gap), heap));
                 self.in_batch -= absent as u32;

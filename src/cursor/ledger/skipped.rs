@@ -1,18 +1,18 @@
-//! Remembers where a queue's skipped messages are, so that removing another message does not hide a loss.
+//! Records the sequence ranges in which reads have skipped messages, so that a removal elsewhere cannot hide a loss.
 //!
-//! A faulty store can skip any number of messages, so the list is bounded: when it is full, its two closest spans are
-//! merged. That keeps the total, but a removal between those two spans then lowers it too. The list takes no memory
-//! while nothing is missing.
+//! A faulty store can skip any number of messages, so the list of ranges is bounded: when it is full, the two closest
+//! are merged. Merging preserves the count of missing messages, but removing a message that lay between the two ranges
+//! then lowers the count too. The list uses no memory while no message is missing.
 
 use crate::memory::{Empty, Heap, OnDemand, reserve};
 use allocator_api2::vec::Vec;
 use std::mem::replace;
 use std::ops::Range;
 
-/// With this many spans, a queue that has missing messages uses about 500 bytes for them.
+/// The maximum number of ranges of skipped messages that a queue records. The list then uses about 500 bytes.
 const MAX_SPANS: usize = 16;
 
-/// `count` of the sequence numbers from `first` to `last` belong to skipped messages.
+/// A range of sequence numbers, from `first` to `last` inclusive, that contains `count` skipped messages.
 #[derive(Clone, Copy)]
 pub(super) struct Span {
     pub first: u64,
@@ -39,19 +39,18 @@ impl Span {
 pub(super) struct Skipped(OnDemand<Spans>);
 
 impl Skipped {
-    /// Whether there is neither a span nor a count to publish.
+    /// Whether no skipped messages are recorded, and `publish` has no change to report.
     #[inline]
     pub fn is_empty(&self) -> bool {
         !self.0.is_allocated()
     }
 
-    /// The count as of the last `publish`.
     pub fn published(&self) -> u64 {
         self.0.published
     }
 
-    /// Returns how much the count has changed since the last call, and frees the list if the count is 0. The count
-    /// includes `unlocated` messages that have no span yet, provided that `allocate` has succeeded.
+    /// Returns the change in the number of missing messages since the last call, and frees the list if none is missing.
+    /// `unlocated` are skipped messages whose range is not known yet. They count only if the list is allocated.
     #[cold]
     #[inline(never)]
     pub fn publish(&mut self, unlocated: u64) -> i64 {
@@ -62,12 +61,12 @@ impl Skipped {
         count as i64 - before as i64
     }
 
-    /// Lets `publish` report skipped messages that have no span yet, unless there is no memory.
+    /// Allocates the list, so that `publish` can report skipped messages whose range is unknown. A failure is ignored.
     pub fn allocate(&mut self, heap: &Heap) {
         _ = self.0.get_or_allocate(heap);
     }
 
-    /// Records a span, unless that requires memory and there is none.
+    /// Records a range with skipped messages. If an allocation fails, the messages go uncounted.
     pub fn add(&mut self, span: Span, heap: &Heap) {
         if let Ok(spans) = self.0.get_or_allocate(heap)
             && (!spans.list.is_empty() || reserve(&mut spans.list, MAX_SPANS + 1).is_ok())
@@ -76,13 +75,14 @@ impl Skipped {
         }
     }
 
-    /// Lowers the count if this could be a skipped message, and returns whether it certainly was. It never allocates.
+    /// Counts one missing message less if `sequence` lies in a recorded range, without allocating. Returns whether that
+    /// range consisted entirely of skipped messages, so that `sequence` was certainly one of them.
     #[inline]
     pub fn remove(&mut self, sequence: u64) -> bool {
         self.0.get_mut().is_some_and(|spans| spans.remove(sequence))
     }
 
-    /// Removes and returns the last span, if it ends at or after this sequence number.
+    /// Removes and returns the last range of skipped messages, if it ends at or after `sequence`.
     pub fn take_last_if_reaching(&mut self, sequence: u64) -> Option<Span> {
         let spans = &mut self.0.get_mut()?.list;
         if spans.last()?.last >= sequence { spans.pop() } else { None }
@@ -96,19 +96,22 @@ impl Skipped {
 
     pub fn check_invariants(&self) {
         let spans = &self.0.list;
-        assert!(spans.len() <= MAX_SPANS, "the list of skipped messages is bounded");
-        assert!(spans.is_sorted_by(|one, next| one.last < next.first), "its spans do not overlap");
+        assert!(spans.len() <= MAX_SPANS, "the list of skipped messages must not exceed `MAX_SPANS`");
+        assert!(
+            spans.is_sorted_by(|one, next| one.last < next.first),
+            "the spans of skipped messages must be sorted and disjoint"
+        );
         assert!(
             spans.iter().all(|span| (1..=span.sequences()).contains(&span.count)),
-            "their counts are possible"
+            "a span must have at least one skipped message, and at most one per sequence number"
         );
     }
 }
 
 struct Spans {
-    /// In order, without overlaps, and with room for one more than [`MAX_SPANS`].
+    /// The sorted, disjoint ranges. The capacity exceeds [`MAX_SPANS`], so that `insert` never allocates.
     list: Vec<Span, Heap>,
-    /// This queue's part of its group's gauge.
+    /// The number of missing messages that this queue currently contributes to its group's gauge.
     published: u64,
 }
 

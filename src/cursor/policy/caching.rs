@@ -1,13 +1,13 @@
 //! Decides whether a new message is cached. If not, it joins the backlog, and is read from the store later.
 //!
-//! Caching saves a store read, but if every queue cached until the limit, those without consumers would leave no memory
-//! for the others' pages. So there are three questions:
+//! Caching saves a store read, but if every queue cached up to the limit, queues without consumers would leave no
+//! memory for the pages of other queues. A push therefore asks three questions:
 //!
 //! 1. Is the queue [caching at all](is_caching)? Mainly, it must be below its high-water mark, and have no backlog or
 //!    have caught up with it.
 //! 2. Is every parent below its [threshold](parent_threshold), which is higher for consumers that keep up? If not, a
 //!    queue with consumers tries to borrow, as far as `lending::may_borrow_to_cache` allows.
-//! 3. With `push_reserved` only: [may the message stay](may_exceed_thresholds) although the answer to 1 or 2 is no? If
+//! 3. With `push_reserved` only: [is the message cached](may_exceed_thresholds) although the answer to 1 or 2 is no? If
 //!    its write is uncommitted, this is decided again at the commit.
 
 use super::reading::Fill;
@@ -20,20 +20,19 @@ use super::{Demand, Options, Parent, bytes_below};
 /// Whether the trackers count a new message already.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Payment {
-    /// No: the cursor has to reserve its bytes.
+    /// The message is not counted yet, so the cursor has to reserve its bytes in order to cache it.
     Due,
-    /// Its producer has reserved them. The cursor takes them over if the message stays.
+    /// The producer has reserved the message's bytes. The cursor takes over the reservation if it caches the message.
     Reserved,
 }
 
-/// The state of a new message's write to the store.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Write {
     Uncommitted,
     Committed,
 }
 
-/// The answers to questions 1 and 2.
+/// Whether the queue's state and its parents' usage allow a new message to be cached.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Space {
     QueueIsNotCaching,
@@ -41,7 +40,7 @@ pub enum Space {
     Available,
 }
 
-/// How a new message stays. Those that need bytes stay only if the trackers grant them.
+/// Where the memory for caching a new message comes from. The trackers may still refuse free or borrowed bytes.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Keep {
     InFreeBytes,
@@ -52,7 +51,8 @@ pub enum Keep {
     No,
 }
 
-/// `may_exceed` answers question 3. It costs more than the others, so it is asked only if it matters.
+/// Decides whether and how a new message is cached. `may_exceed` evaluates [`may_exceed_thresholds`], which is
+/// relatively expensive, so it is called only if the decision depends on it.
 #[inline(always)]
 pub fn keep(space: Space, payment: Payment, has_consumers: bool, may_exceed: impl FnOnce() -> bool) -> Keep {
     match (payment, space) {
@@ -66,8 +66,9 @@ pub fn keep(space: Space, payment: Payment, has_consumers: bool, may_exceed: imp
     }
 }
 
-/// Question 1. An evicted entry stops the cache, since a read for it has to come first. `follows_backlog`: the queue's
-/// last message is in the backlog. `may_resume_caching` costs more than the rest, so it is asked only if it matters.
+/// Whether the queue's own state allows it to cache a new message. An evicted entry prevents caching, because that
+/// message has to be reread first. `follows_backlog` means that the queue's newest message is in the backlog. Only then
+/// is `may_resume_caching` called, since it is relatively expensive.
 #[inline(always)]
 pub fn is_caching(
     options: &Options,
@@ -82,8 +83,8 @@ pub fn is_caching(
     !follows_backlog || may_resume_caching()
 }
 
-/// Whether a message may be cached behind a backlog of this many ranges. The next uncached message would begin another
-/// one.
+/// Whether a new message may be cached behind a backlog that is split into this many sequence ranges. Caching the
+/// message closes the last range, so the next uncached message would add another.
 pub fn allows_another_range(ranges: usize) -> bool {
     ranges <= MAX_BACKLOG_RANGES
 }
@@ -95,13 +96,14 @@ pub fn may_resume_caching(options: &Options, max_backlog_messages: u64, is_only_
     max_backlog_messages < options.page_messages as u64 && is_only_delayed
 }
 
-/// Whether the `later_messages` that a read could not include are only the tail of a busy queue. Behind a long
-/// transaction they can be a real backlog, and caching behind that would take the memory that its pages need.
+/// Whether the `later_messages` that a read could not include are few enough for the queue to count as caught up.
+/// Behind a long transaction they can be a large backlog, and caching newer messages would use memory that its pages
+/// need.
 pub fn is_only_tail(options: &Options, later_messages: u64, uncommitted: u64) -> bool {
     later_messages < options.page_messages as u64 + TAIL_MESSAGES_PER_WRITE * uncommitted
 }
 
-/// A new message is cached while the parent is below this percentage; 0: never.
+/// Returns the percentage of the parent's limit below which a new message is cached without borrowing, or 0 for never.
 #[inline(always)]
 pub fn parent_threshold(parent: Parent, queue: &Demand, payment: Payment) -> u32 {
     match payment {
@@ -110,10 +112,11 @@ pub fn parent_threshold(parent: Parent, queue: &Demand, payment: Payment) -> u32
     }
 }
 
-/// The threshold is higher for a queue whose consumers keep up, or are less than a page or a fair share behind.
+/// Returns a parent's caching threshold in percent: `keeping_up` if the cache holds at most half of a fair share, and
+/// `little_behind` up to a fair share or a page. Larger caches and queues without consumers get [`CACHE_ANY_PERCENT`].
 #[inline]
 pub(super) fn threshold_by_lag(parent: Parent, queue: &Demand, keeping_up: u32, little_behind: u32) -> u32 {
-    // The limit at which this cache would be a fair share. This runs for each message, so it avoids a division.
+    // Compute the parent limit at which the cache would equal a fair share. Comparing limits saves a division per push.
     let limit_for_cache = queue.cached_bytes.saturating_mul(parent.queues).saturating_mul(POOL_DIVISOR);
     let threshold = if !queue.has_consumers {
         CACHE_ANY_PERCENT
@@ -125,7 +128,7 @@ pub(super) fn threshold_by_lag(parent: Parent, queue: &Demand, keeping_up: u32, 
         CACHE_ANY_PERCENT
     };
 
-    // A large message lowers the threshold by its size in whole percent, so that none overshoots it by more than 1 %.
+    // Subtract the message's size in whole percent, so that a large message overshoots the threshold by at most 1 %.
     let hundredfold_size = queue.message_bytes.saturating_mul(100);
     if hundredfold_size <= parent.limit {
         return threshold;
@@ -134,11 +137,9 @@ pub(super) fn threshold_by_lag(parent: Parent, queue: &Demand, keeping_up: u32, 
     u64::from(threshold).saturating_sub(hundredfold_size / parent.limit) as u32
 }
 
-/// This function and those below it are needed only for `push_reserved`.
-///
-/// Whether a reserved message is cached beyond the thresholds. An uncommitted one is, because dropping it would free
-/// nothing, and so is one that consumers with nothing in flight will take at once. Neither is cached behind many
-/// committed messages. `undelivered` includes the `uncommitted` ones.
+/// Whether `push_reserved` caches a message that the usual thresholds reject. It caches an uncommitted message, because
+/// dropping that would free nothing, and any message that consumers with nothing in flight will take at once. Neither
+/// is cached behind many committed messages. The count `undelivered` includes the `uncommitted` writes.
 pub fn may_exceed_thresholds(
     options: &Options,
     queue: &Demand,
@@ -153,19 +154,18 @@ pub fn may_exceed_thresholds(
     write == Write::Uncommitted || has_unoccupied_consumers
 }
 
-/// Whether such a message stays after its commit, as far as the queue's own limit (0: none) goes. `committed_bytes` is
-/// the usage without the uncommitted writes.
+/// Whether the queue's own `limit` lets a message that `push_reserved` cached beyond the thresholds stay cached after
+/// its commit. A `limit` of 0 means unlimited. `committed_bytes` is the usage without the queue's uncommitted writes.
 pub fn queue_keeps_committed(options: &Options, committed_bytes: u64, limit: u64, queue: &Demand) -> bool {
     limit == 0 || bytes_below(committed_bytes, limit, options.high_percent) > 0 || is_at_most_behind(queue, 0)
 }
 
-/// The same at a parent.
+/// Whether a parent lets a message that `push_reserved` cached beyond the thresholds stay cached after its commit.
 pub fn parent_keeps_committed(parent: Parent, committed_bytes: u64, queue: &Demand) -> bool {
     let is_below_threshold = bytes_below(committed_bytes, parent.limit, parent.cache_mark(queue)) > 0;
     is_below_threshold || is_at_most_behind(queue, parent.share() / KEEPING_UP_DIVISOR)
 }
 
-/// Whether the queue has consumers, and at most `bytes` in flight and in its cache.
 fn is_at_most_behind(queue: &Demand, bytes: u64) -> bool {
     queue.has_consumers && queue.held_bytes + queue.cached_bytes <= bytes
 }

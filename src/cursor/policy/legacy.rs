@@ -1,5 +1,5 @@
-//! Released functions for brokers that keep their own cursors. **Our cursor does not use them.** Their results are
-//! frozen, so they have their own thresholds.
+//! Public functions for brokers that implement their own cursors. **Our cursor does not use them.** Their results must
+//! not change between releases, so this file defines its own thresholds.
 
 use super::{Demand, Parent, bytes_below};
 
@@ -9,8 +9,9 @@ const LEAST_READ_DIVISOR: u64 = 8;
 const MIN_READ_CAP_DIVISOR: u64 = 100;
 
 impl Parent {
-    /// For a broker with its own cursors: how many bytes a queue may read into the free memory, if `usage` bytes are in
-    /// use; 0: none. Whole pages up to 90 %, then what consumers ask for or a share.
+    /// Returns how many bytes a queue may read into the parent's free memory when `usage` bytes are in use, or 0 if it
+    /// may not read. Whole pages may fill 90 % of the limit. Beyond that, a queue reads what its consumers ask for, or
+    /// a fair share if that is more. This method is for brokers that implement their own cursors.
     pub fn read_from_free(self, usage: u64, queue: &Demand) -> u64 {
         let free_below = |percent| bytes_below(usage, self.limit, percent);
         let worthwhile =
@@ -28,10 +29,11 @@ impl Parent {
         page.max(least).min(free_below(100))
     }
 
-    /// How many bytes a queue may read although no memory is free; 0: none. The caller keeps the sum of
-    /// what is borrowed within [`Parent::budget`]: shares shrink when queues are added, so they alone are no bound.
+    /// Returns how many bytes a queue may borrow for a read when no memory is free, or 0 if it must wait. The caller
+    /// must keep all borrowed bytes within [`Parent::budget`]. Fair shares alone do not ensure that, because they
+    /// shrink when queues are added.
     pub fn read_from_budget(self, queue: &Demand) -> u64 {
-        // Half a share at least, to avoid short pages.
+        // Wait until at least half of the fair share is unused, to avoid short pages.
         if queue.held_bytes > self.share() / 2 {
             return 0;
         }

@@ -1,8 +1,8 @@
 //! Decides whether a read may start, how large its page is, and how much of it fits when it arrives.
 //!
 //! Large pages amortize the cost of a read, but their memory is reserved before the store answers, so pages that are
-//! larger than necessary would block other queues. This file applies the queue's options and its own limit.
-//! `lending.rs` has what the parents allow.
+//! larger than necessary would block other queues. This file limits a page by the queue's options and its own memory
+//! limit. `lending.rs` limits it by the memory that the parents can provide.
 //!
 //! # Why a page has fewer messages than `page_messages`
 //! The store gets a range, a maximum number of messages and a maximum number of bytes. `Cursor::start_read` combines
@@ -11,20 +11,20 @@
 //!
 //! | Bound | Applies | Cause | Where |
 //! |---|---|---|---|
-//! | The next message that is in memory or uncommitted | Always. A queue that releases bodies may read up to a page past those in memory | `EndOfBacklog`, `NotCached` or `Reread` | `Cursor::next_range` |
-//! | A quarter of what a failed read requested, multiplied by 4 after each success | Until that reaches a whole page, or with a read limit, until [`ends_outage`] | `ReadFailure` | [`next_max_retry_messages`] |
+//! | The next message that is in memory or uncommitted | Always. A queue that releases bodies may read up to a page past messages in memory | `EndOfBacklog`, `NotCached` or `Reread` | `Cursor::next_range` |
+//! | A quarter of what a failed read requested, multiplied by 4 after each success | Until the bound reaches a whole page, or with a read limit, until [`ends_outage`] | `ReadFailure` | [`next_max_retry_messages`] |
 //! | The pull's credit | With `lazy_dispatch` | `FullPage` | [`plan_page`] |
-//! | The pull's credit | From 90 % while the message size is unknown, as after a restart | `Memory` | [`plan_page`] |
+//! | The pull's credit | From a parent usage of 90 % while the message size is unknown, as after a restart | `Memory` | [`plan_page`] |
 //! | The option `page_bytes` | Always | `FullPage` | [`plan_page`] |
-//! | The quota or four weighted quotas, but at least the prefetch window | In a group, from 70 %, and at any usage for 1,000 ticks after a queue with consumers has evicted for a low-watermark notification (`Parent::limits_pages`). The group lowers `page_bytes` to it beforehand | `Quota` | `Queue::apply_quota` |
-//! | Twice the expected bytes | If messages have grown | That of the number of messages | [`plan_page`] |
+//! | The quota or four weighted quotas, but at least the prefetch window | In a group, from a parent usage of 70 %, and at any usage for 1,000 ticks after a queue with consumers has evicted for a low-watermark notification (`Parent::limits_pages`). The group lowers `page_bytes` to this bound beforehand | `Quota` | `Queue::apply_quota` |
+//! | Twice the expected bytes | If messages have grown | The cause of the bound on the number of messages | [`plan_page`] |
 //! | `page_bytes`, reduced like the number of messages | In a group, after a failed read, while the message size is unknown | `ReadFailure` | [`plan_page`] |
-//! | The free bytes within the queue's own limit | If it has one | `QueueLimit` | [`queue_free_bytes`] |
-//! | What the parents have free or can lend | If the page does not fit below 95 % | `Memory` | `lending::borrowed_page_bytes`, which has examples |
+//! | The free bytes within the queue's own limit | If the queue has a limit | `QueueLimit` | [`queue_free_bytes`] |
+//! | What the parents have free or can lend | If the page does not fit below 95 % of a parent's limit | `Memory` | `lending::borrowed_page_bytes`, which has examples |
 //! | `page_messages` times the largest recent message | To a read-ahead. Its only other bounds are the range and the two options, because it does not start unless a whole page fits | `FullPage` | `Cursor::next_page` |
 //!
-//! The store may return less. When the page arrives, [`fit_page`] cuts it if producers have used the queue's bytes
-//! meanwhile, and the statistic `loaded` counts only what is left.
+//! The store may return a shorter page than requested. If producers have used up the queue's own limit during the read,
+//! [`fit_page`] also truncates the page on arrival. The statistic `loaded` counts only the messages that remain.
 
 use super::thresholds::{
     FILLED_BY_PRODUCERS_PERCENT, FILLED_QUEUE_READ_PERCENT, FIRST_PAGE_PERCENT, PAGE_HEADROOM_FACTOR,
@@ -33,17 +33,17 @@ use super::thresholds::{
 use super::{Demand, Options, bytes_below, percent_to_fit};
 use crate::cursor::{Message, ReadCause};
 
-/// Whether a queue is full, with hysteresis.
+/// Whether a queue is too close to its own limit to cache or read more messages. The state has hysteresis.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Fill {
     NotFull,
-    /// It has reached its high-water mark, and has not fallen below 7/8 of that since. Or its next message does not
-    /// fit.
+    /// The queue has reached its high-water mark, or its next message did not fit within its own limit. It stays full
+    /// until its usage is below 7/8 of the high-water mark.
     Full,
 }
 
 impl Fill {
-    /// The percentage of the queue's limit from which it is full now.
+    /// Returns the percentage of its own limit from which a queue in this state counts as full.
     #[inline]
     pub fn full_from_percent(self, options: &Options) -> u32 {
         match self {
@@ -52,22 +52,22 @@ impl Fill {
         }
     }
 
-    /// The next state. `is_below` compares the queue's usage with a percentage.
+    /// Returns the updated state. `is_below` tests whether the queue's usage is below a percentage of its own limit.
     #[inline(always)]
     pub fn next(self, options: &Options, is_below: impl FnOnce(u32) -> bool) -> Fill {
         if is_below(self.full_from_percent(options)) { Fill::NotFull } else { Fill::Full }
     }
 }
 
-/// A queue that has to read.
+/// The state of a queue that has to read from the store, as input for the rules on reading and borrowing.
 #[derive(Clone, Copy, Debug)]
 pub struct Need {
     pub queue: Demand,
-    /// The size of the next message, if a read has brought it and it did not fit.
+    /// The size of the next message, if an earlier read returned it but had to drop it for lack of memory.
     pub refused_bytes: Option<u64>,
-    /// The smallest of the messages that were seen recently; 0: unknown.
+    /// The size of the smallest message recently read or left to the store, or 0 if no size is known.
     pub smallest_bytes: u64,
-    /// The cache has a committed message that is not in flight.
+    /// Whether the cache is known to hold a committed message, which the queue could evict to make room for the read.
     pub can_evict: bool,
     pub has_hard_limit: bool,
 }
@@ -78,8 +78,8 @@ impl Need {
         self.queue.held_bytes > 0 || self.can_evict
     }
 
-    /// Whether the queue may load one message that no parent has bytes for. No acknowledgement of its own would free
-    /// any.
+    /// Whether the queue may load one message as an overdraft. With nothing in flight, the queue cannot expect an
+    /// acknowledgement to free memory, so it could otherwise wait indefinitely.
     pub fn may_overdraw(&self) -> bool {
         self.queue.held_bytes == 0 && !self.has_hard_limit
     }
@@ -92,8 +92,9 @@ pub enum Start {
     WhenBelow { percent: u32 },
 }
 
-/// A full queue waits for its consumers, if they have anything in flight. So does a queue whose next message does not
-/// fit, if it can free bytes. `limit` and `is_below` are those of the queue's tracker. Also returns the next [`Fill`].
+/// Decides whether the queue's own limit allows a read now, and also returns the updated [`Fill`]. A full queue waits
+/// if it has messages in flight. A queue whose next message does not fit waits if an acknowledgement or an eviction can
+/// make room. `limit` and `is_below` refer to the queue's own tracker.
 pub fn may_start(
     options: &Options,
     need: &Need,
@@ -115,26 +116,26 @@ pub fn may_start(
     (Start::Now, fill)
 }
 
-/// What is known of a read before it starts.
+/// The inputs from which [`plan_page`] chooses the size of a page.
 #[derive(Clone, Copy, Debug)]
 pub struct PageFacts {
     /// How many messages the pull asks for.
     pub credit: u64,
-    /// The sequences of the range, and how many messages it has at most.
+    /// How many sequence numbers the range to be read spans. With gaps, `range_max_messages` can be lower.
     pub range_sequences: u64,
     pub range_max_messages: u64,
-    /// See [`next_max_retry_messages`].
+    /// The cap on the number of messages in a page after failed reads, from [`next_max_retry_messages`].
     pub max_retry_messages: usize,
-    /// The largest of the messages that were seen recently. `None`: none was read, evicted or left to the store yet.
+    /// The size of the largest message recently read or left to the store, or `None` if no size is known.
     pub largest_bytes: Option<u64>,
-    /// See [`queue_free_bytes`].
+    /// The bytes that the queue's own limit leaves for the page, from [`queue_free_bytes`].
     pub queue_free_bytes: u64,
     pub is_in_group: bool,
-    /// The group has lowered the option `page_bytes` to a quota.
+    /// Whether the group has lowered the option `page_bytes` to enforce the queue's quota.
     pub has_quota: bool,
 }
 
-/// The most messages or bytes that a page may have, and why.
+/// An upper bound on the messages or bytes of a page, with the cause to report if the page reaches that bound.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Bound {
     pub max: u64,
@@ -142,28 +143,28 @@ pub struct Bound {
 }
 
 impl Bound {
-    /// A bound that follows from the queue's options.
     pub fn full_page(max: u64) -> Bound {
         Bound { max, cause: ReadCause::FullPage }
     }
 
-    /// Applies another bound. In a tie, the earlier one keeps its cause, since lifting the later would gain nothing.
+    /// Lowers the bound to `max`. A tie keeps the existing cause, since raising `max` alone would not enlarge the page.
     #[must_use]
     pub fn at_most(self, max: u64, cause: ReadCause) -> Bound {
         if max < self.max { Bound { max, cause } } else { self }
     }
 }
 
-/// A page, before the parents have been asked for its bytes.
+/// The planned size of a page, before its memory is reserved at the parents.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct PagePlan {
     pub messages: Bound,
     pub bytes: Bound,
-    /// The part that consumers ask for now. `None`: it is unknown. `u64::MAX`: all of it, whatever its size.
+    /// The estimated size of the messages that the pull asks for. While no message size is known, the value is
+    /// `u64::MAX` if the page is limited to the pull's credit, and `None` otherwise.
     pub wanted_bytes: Option<u64>,
 }
 
-/// `are_parents_below` compares the usage of all parents with a percentage.
+/// Chooses the size of the next page. `are_parents_below` tests whether every parent's usage is below a percentage.
 pub fn plan_page(
     options: &Options,
     facts: &PageFacts,
@@ -171,7 +172,7 @@ pub fn plan_page(
 ) -> PagePlan {
     let prefetches =
         !options.lazy_dispatch && (facts.largest_bytes.is_some() || are_parents_below(FIRST_PAGE_PERCENT));
-    // The range needs no cause here, because a page with that many messages has reached its end.
+    // The range's length needs no cause of its own: `read_diagnosis.rs` recognizes a page that has exhausted its range.
     let mut messages = Bound::full_page(facts.range_sequences.min(options.page_messages as u64));
     if !prefetches {
         let cause = if options.lazy_dispatch { ReadCause::FullPage } else { ReadCause::Memory };
@@ -186,7 +187,7 @@ pub fn plan_page(
         let expected = messages.at_most(facts.range_max_messages, ReadCause::FullPage);
         bytes = bytes.at_most(largest.saturating_mul(PAGE_HEADROOM_FACTOR * expected.max), expected.cause);
     } else if facts.is_in_group && facts.max_retry_messages < options.page_messages {
-        // Otherwise the retries at a store that times out would fill the broker with empty pages.
+        // If every retry reserved a whole page, reads that keep timing out would fill the broker's memory.
         let message_bytes = options.page_bytes.div_ceil(options.page_messages as u64);
         bytes = bytes.at_most(message_bytes * facts.max_retry_messages as u64, ReadCause::ReadFailure);
     }
@@ -199,20 +200,19 @@ pub fn plan_page(
     PagePlan { messages, bytes, wanted_bytes }
 }
 
-/// How many bytes a queue evicts, if later messages have the memory that the read of a range needs.
+/// Returns how many bytes of later messages a queue evicts to make room for reading an earlier range.
 pub fn bytes_to_evict(options: &Options, largest_bytes: Option<u64>, range_max_messages: u64) -> u64 {
     let range_bytes = largest_bytes.map_or(u64::MAX, |largest| largest.saturating_mul(range_max_messages));
     range_bytes.min(options.page_bytes).max(1)
 }
 
-/// How a read has ended.
 #[derive(Clone, Copy, Debug)]
 pub enum Outcome {
     Loaded { messages: usize },
     Failed { asked_messages: usize },
 }
 
-/// The bound on the next read's messages, given the bound `most` for the last one.
+/// Returns the cap on the number of messages in the next page, given the cap `most` and the outcome of the last read.
 pub fn next_max_retry_messages(most: usize, outcome: Outcome) -> usize {
     match outcome {
         Outcome::Loaded { .. } => most.saturating_mul(RETRY_PAGE_DIVISOR),
@@ -220,12 +220,11 @@ pub fn next_max_retry_messages(most: usize, outcome: Outcome) -> usize {
     }
 }
 
-/// How the previous read has ended.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum LastRead {
     Succeeded,
     Failed,
-    /// It has asked for only one message.
+    /// The read failed although it requested only one message.
     FailedAlone,
 }
 
@@ -239,14 +238,14 @@ impl From<Outcome> for LastRead {
     }
 }
 
-/// Whether a read shows that the size of the page was not at fault: a message that has failed on its own is readable
-/// again, or has been removed. The next page can then be whole, so an outage costs one short read instead of four. Only
-/// groups with a read limit apply this rule.
+/// Whether `outcome` shows that the size of the page did not cause the earlier failures: a read of a single message
+/// failed, and its retry has succeeded. The queue can then return to whole pages at once, so a store outage costs one
+/// short read instead of four. Only groups with a read limit apply this rule.
 pub fn ends_outage(last_read: LastRead, outcome: Outcome) -> bool {
     last_read == LastRead::FailedAlone && matches!(outcome, Outcome::Loaded { .. })
 }
 
-/// How many bytes a queue's own limit (0: none) leaves for a page.
+/// Returns how many bytes the queue's own limit leaves for a page. A `limit` of 0 means unlimited.
 pub fn queue_free_bytes(usage: u64, limit: u64, can_free_bytes: bool) -> u64 {
     if limit == 0 {
         return u64::MAX;
@@ -259,21 +258,21 @@ pub fn queue_free_bytes(usage: u64, limit: u64, can_free_bytes: bool) -> u64 {
     bytes_below(usage, limit, 100)
 }
 
-/// How many messages of a page are accepted, as an overdraft, although the parents have no bytes for it. `is_next`
-/// means that no cached message comes before it.
+/// Returns how many messages a queue accepts, as an overdraft, from a page whose memory it could not reserve at the
+/// parents. `is_next` means that the page begins with the next message to be delivered.
 pub fn unpaid_messages(need: &Need, is_next: bool) -> usize {
     if is_next && need.may_overdraw() { 1 } else { 0 }
 }
 
-/// The first messages of a page.
+/// The length and size of the prefix of a page that the queue's own limit admits.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct Fit {
     pub messages: usize,
     pub bytes: u64,
 }
 
-/// The part of a page that fits within the queue's own limit, which is 0 if it has none. The first message is accepted
-/// at any size, unless waiting could make it fit.
+/// Returns the prefix of `page` that fits within the queue's own `limit`, where 0 means unlimited. The first message is
+/// accepted at any size, unless an acknowledgement or an eviction could make room for it.
 pub fn fit_page(page: &[Message], usage: u64, limit: u64, can_free_bytes: bool) -> Fit {
     let free_bytes = queue_free_bytes(usage, limit, can_free_bytes);
     let mut fit = Fit::default();

@@ -1,10 +1,10 @@
-//! The frozen results of the released functions that the cursor does not use.
+//! Pins the results of the public functions in `policy/legacy.rs`, which must not change between releases.
 
 use super::*;
 
 #[test]
-fn how_much_a_parent_lets_a_queue_read() {
-    // usage, held, wanted -> from free memory, from the budget
+fn read_from_free_and_read_from_budget_return_the_same_sizes_as_in_earlier_releases() {
+    // The columns are the usage, the bytes in flight, the wanted bytes, and the expected results of the two functions.
     let rows = [
         (0, 0, Some(10), 5_000, 1_000),
         (88_000, 500, Some(10), 2_000, 500),
@@ -18,7 +18,7 @@ fn how_much_a_parent_lets_a_queue_read() {
     ];
     for row @ (usage, held_bytes, wanted_bytes, free, budget) in rows {
         let queue = Demand { held_bytes, wanted_bytes, ..queue() };
-        assert_eq!(PARENT.read_from_free(usage, &queue), free, "{row:?}");
-        assert_eq!(PARENT.read_from_budget(&queue), budget, "{row:?}");
+        assert_eq!(PARENT.read_from_free(usage, &queue), free, "the size must match the row {row:?}");
+        assert_eq!(PARENT.read_from_budget(&queue), budget, "the size must match the row {row:?}");
     }
 }

@@ -1,5 +1,5 @@
-//! The rules, one by one. Each threshold has a test that names it, says what it is for, and fails when it changes. So
-//! the expected values are written out, not computed from the thresholds.
+//! Unit tests of the paging rules. Each constant in `thresholds.rs` has a test that shows its purpose and fails when it
+//! changes. The expected values are therefore literals, and are not computed from the constants.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 mod caching;
@@ -11,7 +11,7 @@ mod reading;
 use super::reading::Need;
 use super::{Demand, Options, Parent};
 
-/// The pool has 10,000 bytes, and a fair share 1,000.
+/// A parent with a reserve pool of 10,000 bytes and a fair share of 1,000 bytes.
 const PARENT: Parent = Parent { limit: 100_000, queues: 10 };
 
 fn queue() -> Demand {
@@ -38,15 +38,15 @@ fn the_stricter_parent_has_the_lower_limit_and_the_smaller_share() {
     assert_eq!((stricter.limit, stricter.share()), (100_000, 100));
 }
 
-/// `POOL_DIVISOR`
+/// This test fails if `POOL_DIVISOR` changes.
 #[test]
-fn cursors_add_at_most_a_tenth_to_a_full_broker() {
+fn the_reserve_pool_adds_only_a_tenth_to_the_parent_limit() {
     assert_eq!((PARENT.budget(), PARENT.share()), (10_000, 1_000));
 }
 
-/// `MAX_PAGE_MESSAGES`, `MAX_PAGE_BYTES`
+/// This test fails if `MAX_PAGE_MESSAGES` or `MAX_PAGE_BYTES` changes.
 #[test]
-fn a_broker_that_asks_for_endless_pages_gets_bounded_ones() {
+fn oversized_page_options_are_capped() {
     let options =
         Options { page_messages: usize::MAX, page_bytes: u64::MAX, ..Options::default() }.check().unwrap();
     assert_eq!((options.page_messages, options.page_bytes), (65_536, 1 << 40));

@@ -1,4 +1,4 @@
-//! May a read start, and how large is its page?
+//! Tests the rules that decide whether a read may start, and how large its page is.
 
 use super::*;
 use crate::Heap;
@@ -20,14 +20,14 @@ const FACTS: PageFacts = PageFacts {
     has_quota: false,
 };
 
-/// For a queue with a limit of 1,000 bytes.
+/// Returns the decision of `may_start` for a queue with a limit of 1,000 bytes.
 fn start(need: &Need, fill: Fill, usage_percent: u32) -> Start {
     may_start(&Options::default(), need, fill, 1_000, |percent| usage_percent < percent).0
 }
 
-/// `RESUME_GAP_DIVISOR`
+/// This test fails if `RESUME_GAP_DIVISOR` changes.
 #[test]
-fn a_full_queue_resumes_below_its_high_mark() {
+fn a_full_queue_does_not_resume_reading_until_it_is_well_below_its_high_water_mark() {
     assert_eq!([Fill::NotFull, Fill::Full].map(|fill| fill.full_from_percent(&Options::default())), [70, 62]);
     assert_eq!(Fill::Full.full_from_percent(&Options { high_percent: 100, ..Options::default() }), 88);
     assert_eq!(start(&need(1), Fill::NotFull, 69), Start::Now);
@@ -45,19 +45,19 @@ fn a_full_queue_waits_only_if_it_can_free_bytes_itself() {
     );
 }
 
-/// `FILLED_BY_PRODUCERS_PERCENT`
+/// This test fails if `FILLED_BY_PRODUCERS_PERCENT` changes.
 #[test]
 fn a_queue_that_producers_nearly_fill_does_not_read_tiny_pages() {
     assert_eq!([979, 980].map(|usage| queue_free_bytes(usage, 1_000, false)), [21, 100]);
 }
 
-/// `FILLED_QUEUE_READ_PERCENT`
+/// This test fails if `FILLED_QUEUE_READ_PERCENT` changes.
 #[test]
-fn a_queue_that_producers_fill_may_read_a_tenth_more() {
+fn a_queue_that_producers_fill_may_read_up_to_110_percent_of_its_limit() {
     assert_eq!([1_000, 1_099, 1_100].map(|usage| queue_free_bytes(usage, 1_000, false)), [100, 1, 0]);
 }
 
-/// `FIRST_PAGE_PERCENT`
+/// This test fails if `FIRST_PAGE_PERCENT` changes.
 #[test]
 fn after_a_restart_a_nearly_full_broker_prefetches_nothing() {
     let first = PageFacts { largest_bytes: None, ..FACTS };
@@ -65,16 +65,20 @@ fn after_a_restart_a_nearly_full_broker_prefetches_nothing() {
         plan_page(&Options::default(), &first, |percent| usage_percent < percent).messages.max
     };
     assert_eq!([89, 90].map(messages), [200, 10]);
-    assert_eq!(plan_page(&Options::default(), &FACTS, |_| false).messages.max, 200, "later pages are whole");
+    assert_eq!(
+        plan_page(&Options::default(), &FACTS, |_| false).messages.max,
+        200,
+        "pages must be whole once a message size is known"
+    );
 }
 
-/// `PAGE_HEADROOM_FACTOR`
+/// This test fails if `PAGE_HEADROOM_FACTOR` changes.
 #[test]
 fn a_page_stays_whole_if_its_messages_are_twice_as_large_as_the_last_ones() {
     assert_eq!(plan_page(&Options::default(), &FACTS, |_| true).bytes.max, 200 * 200);
 }
 
-/// `RETRY_PAGE_DIVISOR`
+/// This test fails if `RETRY_PAGE_DIVISOR` changes.
 #[test]
 fn a_few_failed_reads_find_an_unreadable_message_and_a_few_good_ones_restore_the_page() {
     let after_failure =
@@ -83,7 +87,7 @@ fn a_few_failed_reads_find_an_unreadable_message_and_a_few_good_ones_restore_the
     assert_eq!(next_max_retry_messages(50, Outcome::Loaded { messages: 50 }), 200);
 }
 
-/// `MAX_REMOVED_DURING_READ`
+/// This test fails if `MAX_REMOVED_DURING_READ` changes.
 #[test]
 fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
     let is_stale_after = |removed: u64| {
@@ -123,9 +127,13 @@ fn the_first_message_of_a_page_exceeds_the_limit_only_if_no_wait_can_help() {
 }
 
 #[test]
-fn how_much_its_own_limit_lets_a_queue_read() {
+fn a_page_stays_within_the_queue_limit_unless_producers_have_filled_the_queue() {
     for (usage, held, room) in [(0, 0, 1_000), (950, 0, 50), (990, 1, 10), (990, 0, 100), (1_070, 0, 30)] {
-        assert_eq!(queue_free_bytes(usage, 1_000, held > 0), room, "{usage} {held}");
+        assert_eq!(
+            queue_free_bytes(usage, 1_000, held > 0),
+            room,
+            "a usage of {usage} with {held} bytes in flight must leave {room} bytes for a page"
+        );
     }
 }
 
