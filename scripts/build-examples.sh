@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
-trap - ERR # this script runs no tests
+trap - ERR # common.sh's trap reports a failed test, but this script runs no tests
 programs=$target/examples
 mkdir -p "$programs"
 

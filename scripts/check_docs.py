@@ -33,7 +33,7 @@ def prose(page: Path) -> str:
 
 
 def anchors(page: Path) -> Iterator[str]:
-    """The anchors that GitHub generates for the headings of a page."""
+    """Yields the anchors that GitHub generates for the headings of a Markdown page."""
     seen: Counter[str] = Counter()
     for heading in re.findall(r"(?m)^#+ +(.*?) *$", prose(page)):
         slug = re.sub(r"\]\(.*?\)|[^\w -]", "", heading.lower()).replace(" ", "-")
@@ -69,7 +69,7 @@ def stale_blocks(page: Path, update: bool) -> Iterator[str]:
     for marker in re.findall(r"(?m)^<!-- \S+ -->$", prose(page)):
         yield f"no code block directly follows {marker}"
     text = page.read_text("utf-8")
-    for block in reversed(list(BLOCK.finditer(text))):  # an update moves only the text after it
+    for block in reversed(list(BLOCK.finditer(text))):  # go backwards, so that updates keep the remaining offsets valid
         if not block["source"]:
             if block["language"].lower() in COMPILED_LANGUAGES:
                 yield f"this code block names no source file: {block['code'][:60]!r}"

@@ -1,8 +1,8 @@
-# shellcheck shell=bash disable=SC2034 # the scripts that read this file use the variables
-# What the scripts for packages, platforms and old programs share. They read it at the top of the repository.
+# shellcheck shell=bash disable=SC2034 # the scripts that source this file use the variables
+# Variables and functions shared by the build and test scripts. Source this file from the repository root.
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-first_with_groups=4c9e2a2 # 0.2.4
+first_with_groups=4c9e2a2 # the commit of release 0.2.4
 with_timeout=$PWD/scripts/with-timeout.sh
 
 passed=0
@@ -10,14 +10,14 @@ set -o errtrace
 trap 'echo "FAILED after $passed tests, in line $LINENO of ${BASH_SOURCE[0]}: $BASH_COMMAND" >&2' ERR
 pass() { passed=$((passed + 1)) && echo "ok  $1"; }
 
-# quietly COMMAND...: shows the command and its output only if it fails.
+# quietly COMMAND...: runs COMMAND, and prints the command line and its output only if it fails.
 quietly() {
     local output
     output=$("$@" 2>&1) || { printf '%s\n' "$*" "$output" >&2 && return 1; }
 }
 
-# play_seeds FILE COUNT COMMAND...: runs a program whose last arguments are FIRST_SEED and COUNT, for the seeds from 0. Two processes
-# share the work, and the file gets their output in the order of the seeds.
+# play_seeds FILE COUNT COMMAND...: runs a simulation for the random seeds 0 to COUNT - 1, split over two processes, and
+# writes the output to FILE in seed order. COMMAND receives a first seed and a count as its last arguments.
 play_seeds() {
     local file=$1 count=$2 half=$(($2 / 2)) status=0
     "$with_timeout" "${@:3}" 0 $half >"$file" &
@@ -28,23 +28,23 @@ play_seeds() {
     return $status
 }
 
-# add_rust_target TRIPLE: installs Rust's standard library for it, if that is missing.
+# add_rust_target TRIPLE: installs Rust's standard library for the target TRIPLE, unless it is already installed.
 add_rust_target() { [[ -d $(rustc --print target-libdir --target "$1") ]] || quietly rustup target add "$1"; }
 
-# use_zig: puts the compiler and linker for other platforms on the PATH, and installs them if they are missing.
+# use_zig: makes the cross-compilation tools Zig and cargo-zigbuild available, and installs them if they are missing.
 use_zig() {
     export PATH=$target/tools/bin:$PATH
     if ! command -v cargo-zigbuild >/dev/null || ! python3 -c 'import ziglang' 2>/dev/null; then
         python3 -m venv "$target/tools"
         "$target/tools/bin/pip" install --quiet cargo-zigbuild ziglang
-        hash -r # The shell would go on using the system's python3, which has no ziglang.
+        hash -r # Make the shell forget the cached path of the system's python3, which has no ziglang module.
     fi
 }
 
 # releases: prints the version and the commit of each release, oldest first.
 releases() { grep '^[0-9]' tests/compat/releases.txt; }
 
-# sources_of COMMIT: unpacks the files of a commit, and prints their folder.
+# sources_of COMMIT: extracts the source tree of COMMIT, and prints the path of its directory.
 sources_of() {
     local folder
     folder=$target/commits/$(git rev-parse --short "$1^{commit}") || return
@@ -55,23 +55,24 @@ sources_of() {
 
 # library_of COMMIT: builds the shared library of a commit, and prints its path.
 library_of() (
-    # Suites that run in parallel may need the same commit.
+    # Take a lock, because test suites that run in parallel may build the same commit.
     mkdir -p "$target"
     exec 9>"$target/commits.lock"
     flock 9
     folder=$(sources_of "$1") || return
-    # A build folder that the user has set would be shared with today's sources, and would get the link with the soname.
+    # Override the user's Cargo build directory, which the current sources share and where the soname link would end up.
     CARGO_BUILD_BUILD_DIR=$folder/target \
         cargo build --release --locked --quiet --manifest-path "$folder/Cargo.toml" --target-dir "$folder/target" || return
     echo "$folder/target/release/libqueuecore.so"
 )
 
-# rust_dependencies: prints the folder with the crates that libqueuecore.rlib of `make build` needs.
+# rust_dependencies: prints the directory in which `make build` leaves the crates that libqueuecore.rlib depends on.
 rust_dependencies() { echo "$(cargo metadata --no-deps --format-version 1 | grep -oP '"build_directory":"\K[^"]+')/release/deps"; }
 
 soname() { readelf --dynamic "$1" | sed -n 's/.*(SONAME).*\[\(.*\)\]/\1/p'; }
 
-# page_lines HEADING LANGUAGE [FOLDER]: prints a code block of docs/packages.md, with the folder for /path/to/queuecore.
+# page_lines HEADING LANGUAGE [DIRECTORY]: prints the first LANGUAGE code block under HEADING in docs/packages.md. The
+# placeholder /path/to/queuecore is replaced by DIRECTORY, which defaults to the current directory.
 page_lines() {
     awk -v heading="### $1" -v fence='```'"$2" '
         inside && /^```/ { exit }
@@ -81,13 +82,14 @@ page_lines() {
         END { exit !inside }' docs/packages.md | sed "s|/path/to/queuecore|${3:-$PWD}|"
 }
 
-# page_script HEADING: prints the commands of a section, for a shell that has the rights it needs.
+# page_script HEADING: prints the shell commands under HEADING in docs/packages.md as a script that runs without sudo.
 page_script() {
     echo 'set -e; sudo() { "$@"; }'
     page_lines "$1" sh
 }
 
-# new_project FOLDER: writes a CMake project that knows nothing of this repository. Its last lines come from standard input.
+# new_project DIRECTORY: creates a standalone CMake project that builds examples/history.cpp as the program `broker`.
+# Standard input supplies the last lines of CMakeLists.txt, which add the dependency on queuecore.
 new_project() {
     mkdir -p "$1"
     cp examples/history.cpp "$1/broker.cpp"
@@ -95,18 +97,18 @@ new_project() {
         'add_executable(broker broker.cpp)' "$(cat)" >"$1/CMakeLists.txt"
 }
 
-# run_broker COMMAND...: the program of such a project must print what its source says.
+# run_broker COMMAND...: runs a build of examples/history.cpp, and compares its output with the `// prints:` comments.
 run_broker() { "$with_timeout" "$@" | diff <(sed -n 's|^// prints: ||p' examples/history.cpp) -; }
 
-# build_and_run FOLDER [CMAKE OPTION...]
+# build_and_run DIRECTORY [CMAKE OPTION...]: builds a project created by new_project, and checks its program's output.
 build_and_run() {
     quietly cmake -S "$1" -B "$1/build" "${@:2}"
     quietly cmake --build "$1/build"
     run_broker "$1/build/broker"
 }
 
-# check_static_library ARCHIVE: a plugin with all of it exports the functions of queuecore.h, and nothing else.
-# A program can be linked with the plugin, so it needs no function that this glibc lacks.
+# check_static_library ARCHIVE: links the whole archive into a shared object, which must export exactly the functions of
+# queuecore.h. Then links a program against that object, to check that the installed glibc resolves all its imports.
 check_static_library() {
     "${CROSS_COMPILE:-}gcc" -shared -Wl,--no-undefined,--whole-archive "$1" -Wl,--no-whole-archive -lpthread -ldl -lm -o "$1.plugin"
     diff <(c_functions) <(exports "$1.plugin")
@@ -117,7 +119,7 @@ check_static_library() {
 c_functions() { grep -oP '\bqc_\w+(?=\()' tests/abi.txt | sort -u; }
 exports() { "${CROSS_COMPILE:-}nm" --dynamic --defined-only "$1" | awk '{ print $3 }' | sort; }
 
-# check_installed PREFIX FOLDER: uses an installed library as the page says, in a new project in the folder.
+# check_installed PREFIX DIRECTORY: tests the installation in PREFIX by following docs/packages.md in a new project.
 check_installed() {
     local prefix=$1 project=$2
     diff -r --exclude=blazingmq include "$prefix/include"
@@ -134,7 +136,7 @@ check_installed() {
     LD_LIBRARY_PATH=$prefix/lib run_broker "$project/broker"
 }
 
-# compile_example SOURCE PROGRAM [C AND C++ FLAG...]: compiles a C, C++ or Rust program against the output of `make build`.
+# compile_example SOURCE PROGRAM [C/C++ FLAG...]: compiles a C, C++ or Rust program against the output of `make build`.
 compile_example() {
     local flags=(-Wall -Wextra -Wpedantic -Iinclude -o "$2" -L"$target/release" "-Wl,-rpath,$target/release" -lqueuecore -pthread "${@:3}")
     if grep -q sqlite3 "$1"; then flags+=(-lsqlite3); fi
@@ -149,10 +151,10 @@ compile_example() {
     esac
 }
 
-# doctest_main: compiles the shared main function of the doctest programs, and prints its path. It is an archive, so the linker
-# ignores it for a program that has its own main function and no TEST_CASE.
+# doctest_main: compiles the main function that the C++ doctest programs share into a static library, and prints its
+# path. Unlike an object file, the library is left out of a program that has its own main function and no TEST_CASE.
 doctest_main() (
-    # Suites that run in parallel share it, and another release or compiler gets its own copy.
+    # Parallel suites share the compiled main function. A checksum gives each release and compiler its own copy.
     compile=(g++ -std=c++17 -Wall -Wextra -Werror tests/harness/doctest_main.cpp)
     checksum=$("${compile[@]}" -E | md5sum) || return
     file=$target/doctest/${checksum%% *}

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""follow_tutorial.py LANGUAGE: follows that section of docs/getting-started.md in an empty directory.
+"""follow_tutorial.py LANGUAGE: tests the section for LANGUAGE in docs/getting-started.md, in an empty directory.
 
-It runs each `sh` block, and writes every other block to the file that the sentence before it names ("... as `FILE`:").
+The script runs each `sh` code block, and saves every other block to the file named just before it ("... as `FILE`:").
 The output must end with the `// prints:` lines of the program that the section shows, or copies from the repository.
 """
 
@@ -16,9 +16,9 @@ from pathlib import Path
 from check_docs import BLOCK
 
 ROOT = Path(__file__).resolve().parent.parent
-# In a shared build directory, the tutorial's crate would replace our library with one that has no C functions.
+# Give the tutorial's crate its own build directory, or Cargo would overwrite our library with one that lacks the C API.
 PRELUDE = 'cargo() { CARGO_TARGET_DIR=$PWD/target CARGO_BUILD_BUILD_DIR=$PWD/target command cargo "$@"; }\n'
-# A packager's settings would redirect the tutorial's `make install`.
+# Clear the variables that a packager may have set, because they would redirect the tutorial's `make install`.
 PRELUDE += "unset DESTDIR LIBDIR BUILT MAKEFLAGS\n"
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# format-cpp.sh [--check]: formats the C and C++ files, except those in .clang-format-ignore. With --check, it only reports them.
-# The version of clang-format is pinned, because each major version formats some code differently.
+# format-cpp.sh [--check]: formats the C and C++ files that are not in .clang-format-ignore. --check only reports
+# violations. The version of clang-format is pinned, because each major version formats some code differently.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 case $* in
@@ -11,6 +11,6 @@ esac
 
 scripts/install-deps.sh format
 formatter=$(command -v clang-format-19 || command -v clang-format)
-# A source archive has no git repository to list the files.
+# Use `find` instead of `git ls-files`, so that the script also works in an unpacked source archive.
 find benches bindings cpp-example examples include tests \( -name CMakeFiles -o -name target \) -prune -o \
     -type f \( -name '*.[ch]' -o -name '*.[ch]pp' \) -exec "$formatter" "${mode[@]}" {} +

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# Sets $newest to the directory of the newest installed JDK, or to $JDK, and $newest_version to its major version.
+# Sets $newest to the directory of the newest installed JDK ($JDK overrides it), and $newest_version to its version.
 
-# major_version FOLDER: prints nothing if that is no JDK.
+# major_version DIRECTORY: prints the major version of the JDK in DIRECTORY, or nothing if there is no JDK.
 major_version() {
     [[ ! -x $1/bin/java || ! -r $1/release ]] || sed -n 's/^JAVA_VERSION="\([0-9]*\).*/\1/p' "$1/release"
 }
@@ -18,6 +18,6 @@ for folder in "${candidates[@]}"; do
 done
 
 if [[ -n ${JDK:-} && -z $newest ]]; then
-    echo "JDK is \"$JDK\", which is not the folder of a JDK" >&2
+    echo "JDK is \"$JDK\", which is not a JDK. Set it to a directory with bin/java and a release file, or unset it." >&2
     exit 2
 fi

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""run_suites.py TARGET... [+ TARGET...]: runs make targets in the current directory, and ends with a table of results and durations.
+"""run_suites.py TARGET... [+ TARGET...]: runs make targets in the current directory, and prints a table of results.
 
-A `+` starts another lane. Lanes run in parallel, and the targets of one lane run in order, so targets that write to the same build
-directory belong in the same lane. A failure does not stop the remaining targets.
+Each `+` starts a new list of targets, called a lane. Lanes run in parallel, and the targets of one lane run in order,
+so targets that write to the same build directory belong in the same lane. A failure does not stop the other targets.
 
-The counts come from what the tests print: the output of cargo, ctest, unittest, count_java_tests.py and `pass` in common.sh.
+The test counts are parsed from the output of cargo, ctest, unittest, count_java_tests.py and `pass` in common.sh.
 If SUITE_RESULTS names a file, the results accumulate there, and the table includes those of earlier runs.
 """
 
@@ -54,7 +54,7 @@ def count_line(line: str) -> Counts:
     if unittest := re.match(r"Ran (\d+) tests? in ", line):
         return Counts(passed=int(unittest[1]))
     if line.startswith("FAILED (") and (failures := sum(map(int, re.findall(r"(?:failures|errors)=(\d+)", line)))):
-        # The line "Ran N tests" came first, and counted these as passed.
+        # Correct the count: unittest's earlier line "Ran N tests" made these failed tests count as passed.
         return Counts(passed=-failures, failed=failures)
     if line.startswith("ok  "):
         return Counts(passed=1)
@@ -69,8 +69,8 @@ def show(target: str, line: str) -> None:
 
 
 def make(target: str) -> tuple[bool, Counts, float]:
-    """Shows the target's output as it arrives. Returns whether make succeeded, the counts in that output, and the CPU time."""
-    # Only the variables of the calling make. Its flags can hide errors, or name a job server that this one cannot reach.
+    """Runs a make target and streams its output. Returns whether it succeeded, its test counts and its CPU time."""
+    # Inherit the parent make's variables but not its flags, which can hide errors or name an unreachable job server.
     variables = os.environ.get("MAKEFLAGS", "").partition(" -- ")[2]
     environment = {**os.environ, "MAKEFLAGS": f"--no-print-directory -- {variables}"}
     environment.pop("SUITE_RESULTS", None)
@@ -86,7 +86,7 @@ def make(target: str) -> tuple[bool, Counts, float]:
 
 
 def run_suite(target: str) -> Result:
-    """A build error, a crash and a `test-` target that runs no test each count as one failure."""
+    """Runs one make target. A build error, a crash or a `test-` target that runs no test counts as one failure."""
     show(target, f"make {target}")
     start = time.monotonic()
     has_succeeded, counts, cpu_seconds = make(target)
@@ -107,13 +107,13 @@ def run_lanes(lanes: list[list[str]]) -> list[Result]:
         try:
             return [result for lane in pool.map(run_lane, lanes) for result in lane]
         except KeyboardInterrupt:
-            # Ctrl-C has stopped the running targets too.
+            # Ctrl-C also reaches the running make processes, so it is enough to keep further targets from starting.
             INTERRUPTED.set()
             raise
 
 
 def accumulate(file: Path, results: list[Result]) -> list[Result]:
-    """Appends the results to the file, and returns all that it holds."""
+    """Appends `results` to `file`, and returns all results in the file, including those of earlier runs."""
     with file.open("a") as output:
         output.writelines(json.dumps(astuple(result)) + "\n" for result in results)
     rows = map(json.loads, file.read_text().splitlines())

@@ -5,7 +5,7 @@ set -euo pipefail
 venv=$(cd "$(dirname "$0")/.." && source scripts/common.sh && echo "$target/stomp/venv")
 stomp_version=9.0.0
 
-# Checking the version also repairs an interrupted installation, and applies a change of the pin.
+# Check the installed version of stomp.py, so that an interrupted installation or a new pinned version reinstalls it.
 installed=$("$venv/bin/python3" -c 'from importlib.metadata import *; print(version("stomp.py"))' 2>/dev/null || true)
 if [[ $installed != "$stomp_version" ]]; then
     python3 -m venv "$venv"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the library for aarch64, and counts in an emulator how often the tracker makes a system call to find its CPU.
-# The emulator has no rseq, like musl and glibc before 2.35. LIBRARY can name another build for aarch64.
+# Builds the library for aarch64, and checks under QEMU that the memory tracker rarely makes the getcpu system call.
+# Like musl and glibc before 2.35, QEMU lacks restartable sequences (rseq). Set LIBRARY to test a prebuilt library.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh

@@ -1,29 +1,30 @@
 #!/usr/bin/env bash
-# test-compat.sh [CHECK...]: checks that the programs of the releases in tests/compat/releases.txt keep working. The checks
-# need `make build` and scripts/build-java.sh.
+# test-compat.sh [CHECK...]: checks that programs written for the releases in tests/compat/releases.txt keep working
+# with the current library. Run `make build` and scripts/build-java.sh first.
 #
-#   CHECK      verifies that                                                                      runs for
-#   waits      large requests starve no more than the manual says                                 no release
-#   groups     random brokers do no worse with groups than with bare cursors                      no release
+#   CHECK      verifies that                                                                      releases checked
+#   waits      large reservations rarely starve in randomly generated broker simulations          none
+#   groups     simulated brokers do no worse (hangs, store reads) with groups than without        none
 #   calls      an existing C++ method calls no newer C function, unless its class refuses older   all releases
 #              libraries when it is constructed
 #   abi        C and C++ tests built with old headers pass with the current library               the oldest, 0.2.5
 #                                                                                                 and the latest
-#   sweep      the code for releasing bodies that users have copied from the examples still       0.2.9
+#   sweep      body_release.hpp, which users have copied from the old examples, still             0.2.9
 #              passes its workloads, with LOADS seeds (default: 20)
 #   layout     C++ classes keep their size, and plugins and programs work across versions         the latest
-#   brokers    random brokers do no worse than with the old library; the exemptions are in        the latest
-#              tests/compat/compare_brokers.py
+#   brokers    simulated brokers do no worse than with the old library; the tolerances            the latest
+#              and exemptions are in tests/compat/compare_brokers.py
 #   headers    old C and C++ sources compile with the current headers                             the latest
 #   api        cargo-semver-checks and japicmp find no breaking change                            the latest
 #   rust java  old tests pass, except those that tests/compat lists as expecting an old bug       the latest
 #   examples   the old examples run with the current library                                      only if named,
-#   demo       the old demo does                                                                  or with RELEASES
+#   demo       the old demo runs with the current library                                         or with RELEASES
 #
-# So that CI does not grow with each release, the default run leaves out the slow Java scenarios, and older releases run only the main
-# test of each C++ header. A check that uses today's headers or classes skips the tests that have not changed since the release, because
-# today's suites run the same code. RELEASES=all, or a list such as RELEASES='0.2.1 0.2.2', runs everything for those releases.
-# BROKERS is the number of random brokers of each kind, 500 by default and 2,000 with RELEASES.
+# To keep CI from growing with each release, the default run omits the slow Java scenarios, and runs only the main test
+# of each C++ header for older releases. Checks that use the current headers or classes skip the tests that are
+# unchanged since the release, because the regular suites run the same code. RELEASES=all, or a list such as
+# RELEASES='0.2.1 0.2.2', runs everything for those releases. BROKERS sets the number of simulated brokers of each kind
+# (default: 500, or 2,000 with RELEASES).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -35,26 +36,24 @@ if (($# == 0)); then
     [[ -z ${RELEASES:-} ]] || set -- "${checks[@]}"
 fi
 for check in "$@"; do
-    [[ " ${checks[*]} " == *" $check "* ]] || { echo "$check is none of the checks: ${checks[*]}" >&2 && exit 2; }
+    [[ " ${checks[*]} " == *" $check "* ]] || { echo "Unknown check '$check'. Choose from: ${checks[*]}" >&2 && exit 2; }
 done
 mkdir -p "$target/compat"
 
-# Large requests starve no more than the manual says. This needs no release.
 if [[ " $* " == *" waits "* ]]; then
     g++ -std=c++17 -O2 -rdynamic -Iinclude tests/compat/random_waits.cpp -L"$target/release" -lqueuecore -o "$target/compat/waits"
     LD_LIBRARY_PATH=$target/release "$with_timeout" "$target/compat/waits"
     pass "random waits"
 fi
 
-# play_brokers PROGRAM FOLDER OF A LIBRARY: prints the results of brokers with the calls of 0.2.0, with later calls, and with
-# the recommended setup.
+# play_brokers PROGRAM LIBRARY_DIRECTORY: runs a build of random_brokers.cpp, and prints the results. Its three seed
+# ranges simulate brokers that use only the API of 0.2.0, that also use later calls, and that use the recommended setup.
 play_brokers() {
     local first count=500
     [[ -z ${RELEASES:-} ]] || count=2000
     for first in 0 1000000 2000000; do LD_LIBRARY_PATH=$2 "$with_timeout" "$1" $first $((first + ${BROKERS:-$count})); done
 }
 
-# Random brokers do no worse with groups than with bare cursors. This needs no release either.
 if [[ " $* " == *" groups "* ]]; then
     build=(g++ -std=c++17 -O2 -rdynamic -Iinclude tests/compat/random_brokers.cpp -L"$target/release" -lqueuecore)
     "${build[@]}" -o "$target/compat/bare"
@@ -66,7 +65,7 @@ if [[ " $* " == *" groups "* ]]; then
     pass "random brokers with groups"
 fi
 
-# compile_wrappers SOURCES FOLDER [FLAG...]: compiles every method of the C++ headers in SOURCES, for compare_calls.py.
+# compile_wrappers SOURCES OUTPUT [FLAG...]: compiles every method of the C++ headers in SOURCES, for compare_calls.py.
 compile_wrappers() {
     mkdir -p "$2"
     cp "$1/include/queuecore.h" "$2"
@@ -74,7 +73,8 @@ compile_wrappers() {
         -I"$1/tests/blazingmq/bde" "${@:3}" -c tests/compat/wrappers.cpp -o "$2/wrappers.o"
 }
 
-# A program that is only recompiled either runs on an older library, or is refused when it starts.
+# Checks that an old program, recompiled with the current headers, either runs on an older library or rejects that
+# library at startup. The program must never die later of a missing C function.
 check_calls() {
     local calls=$target/compat/calls release commit name folders=() compilers=()
     rm -rf "$calls"
@@ -95,26 +95,29 @@ check_calls() {
     g++ "$calls/today/wrappers.o" -Wl,--gc-sections -pthread -L"$target/release" -lqueuecore -o "$calls/wrappers"
     LD_LIBRARY_PATH=$target/release "$with_timeout" "$calls/wrappers" >"$calls/accepted.txt"
     tests/compat/compare_calls.py "$calls/accepted.txt" "$calls/today" "${folders[@]}"
-    # An explicit instantiation compiles methods that the program never calls, and eager binding requires their functions.
+    # Explicitly instantiating a group must not require a C function newer than 0.2.9. An instantiation compiles even
+    # the methods that the program never calls, and eager binding would then fail on the older library.
     g++ -std=c++17 -Iinclude -include tests/owning/host.hpp -include queuecore/shared_group.hpp -x c++ -c - -o "$calls/instantiated.o" \
         <<<'template class queuecore::owning::Group<Body, Journal>; template class queuecore::owning::SharedGroup<Body, Journal>;'
     nm --undefined-only "$calls/instantiated.o" | grep -oP ' \Kqc_\w+' | while read -r name; do
-        grep --quiet "$name(" "$calls/0.2.9/queuecore.h" || { echo "Instantiating a group requires $name" >&2 && exit 1; }
+        grep --quiet "$name(" "$calls/0.2.9/queuecore.h" ||
+            { echo "Instantiating a group requires $name, which 0.2.9 lacks. Make its caller a member template." >&2 && exit 1; }
     done
     pass "existing methods call no function that their library may lack"
 }
 [[ " $* " != *" calls "* ]] || check_calls
 
-# Each other check runs in a copy of the release's sources.
+# The check_* functions below run in a copy of the sources of the old release $release. $today is the current tree.
 
-# is_repeat PATH...: whether these files or directories are the same today, and the run may therefore skip them.
+# is_repeat PATH...: succeeds if the paths are unchanged since the old release and can be skipped (never with RELEASES).
 is_repeat() {
     local path
     [[ -z ${RELEASES:-} ]] || return 1
     for path in "$@"; do diff --recursive --brief "$path" "$today/$path" &>/dev/null || return 1; done
 }
 
-# compare_brokers RULES [COMPILER FLAG]: random brokers do no worse with today's library than with the release's.
+# compare_brokers RULES [COMPILER FLAG]: simulates the same brokers with the old and the current library, and fails on a
+# regression in hangs or store reads. RULES, a version or "groups", selects the criteria in compare_brokers.py.
 compare_brokers() {
     local library
     library=$(cd "$today" && library_of "$commit")
@@ -133,7 +136,7 @@ check_brokers() {
     fi
 }
 
-# build_and_run_test LEVEL SOURCE
+# build_and_run_test OPTIMIZATION_FLAG SOURCE: builds a test with the old headers, and runs it with the current library.
 build_and_run_test() {
     local program=../programs/${2##*/}.out compiler=(g++ -std=gnu++17)
     [[ $2 != *.c ]] || compiler=(gcc -std=gnu99)
@@ -141,7 +144,7 @@ build_and_run_test() {
         LD_LIBRARY_PATH=$target/release quietly "$with_timeout" "$program"
 }
 
-# Its C and C++ tests, built with its headers, run with today's library.
+# Checks that the old release's C and C++ tests, built with the old headers, pass with the current library.
 check_abi() {
     local source name level=-O1 tests=()
     [[ $(soname "$target/release/libqueuecore.so") == "libqueuecore.so.${release%.*}" ]]
@@ -157,7 +160,7 @@ check_abi() {
         target=$target with_timeout=$with_timeout xargs -0 -n 1 -P "$(nproc)" bash -c 'build_and_run_test "$@"' - $level
 }
 
-# Its workloads with hung consumers, which use the body_release.hpp of its examples, pass with today's library.
+# Checks that the old release's example body_release.hpp still copes with stalled consumers on the current library.
 check_sweep() {
     LIBRARY=$target/release/libqueuecore.so CARGO_TARGET_DIR=$PWD/target LOADS=${LOADS:-20} \
         quietly scripts/test-loads.sh release_body{,+weighted}
@@ -166,24 +169,25 @@ check_sweep() {
 # Releases up to 0.2.8 have their examples in docs/.
 examples_directory() { if [[ -d docs/examples ]]; then echo docs/examples; else echo examples; fi; }
 
-# So do the programs of its manual.
+# Checks that the old release's C and C++ examples run with the current library.
 check_examples() { CARGO_TARGET_DIR=$target quietly "$with_timeout" scripts/test-docs.sh "$(examples_directory)"/*.{c,cpp}; }
 
-# So does its demo.
+# Checks that the old release's demo program (cpp-example) builds and runs with the current library.
 check_demo() {
     quietly cmake -S cpp-example -B ../demo-build -DCMAKE_CXX_FLAGS=-O1 -Dqueuecore_DIR="$PWD/cmake" -DQUEUECORE_TARGET_DIR="$target"
     quietly cmake --build ../demo-build -j "$(nproc)"
     quietly "$with_timeout" ../demo-build/queuecore-demo ../demo
 }
 
-# is_repeated_source SOURCE: whether it and the headers that it includes with quotes are repeats. No other suite compiles the benchmarks.
+# is_repeated_source SOURCE: succeeds if SOURCE can be skipped, because neither it nor its local headers have changed
+# since the old release. Benchmarks are never skipped, because no other test suite compiles them.
 is_repeated_source() {
     local includes file
     [[ $1 != benches/* ]] && includes=$(gcc -MM -MG -nostdinc -I. "$1" 2>/dev/null) || return 1
     for file in $includes; do [[ ! -f $file ]] || is_repeat "$file" || return 1; done
 }
 
-# sources_to_compile FIND_TEST...: prints the matching sources that are no repeats, separated by NUL.
+# sources_to_compile FIND_TEST...: prints the matching sources, NUL-separated, unless is_repeated_source skips them.
 sources_to_compile() {
     local source
     find tests "$(examples_directory)" cpp-example benches "$@" | while read -r source; do
@@ -191,25 +195,25 @@ sources_to_compile() {
     done
 }
 
-# Its tests, examples, demo and benchmarks compile with today's headers.
+# Checks that the old release's tests, examples, demo and benchmarks compile with the current headers.
 check_headers() {
     local each=(xargs -0 --no-run-if-empty -n 1 -P "$(nproc)")
     local flags=(-fsyntax-only -Wall -Wextra -Werror -Wno-deprecated-declarations
         -I"$today/include" -I"$today/bindings/blazingmq" -I"$today/tests/blazingmq/bde")
     sources_to_compile -name '*.c' | "${each[@]}" gcc -std=c99 "${flags[@]}"
     sources_to_compile -name '*.cpp' -not -path '*/backlog/*' | "${each[@]}" g++ -std=c++17 "${flags[@]}"
-    # The backlog header wraps one of BlazingMQ's, so it needs folders of its own.
+    # The header in bindings/blazingmq/backlog wraps a BlazingMQ header, so its tests require extra include directories.
     find tests -path '*/backlog/*.cpp' -print0 | "${each[@]}" g++ -std=c++17 \
         -I"$today/bindings/blazingmq/backlog" -Itests/blazingmq/bmq "${flags[@]}"
 }
 
-# class_sizes INCLUDE_FOLDER: prints the size and alignment of each class and struct of the headers, private ones too.
+# class_sizes INCLUDE_DIRECTORY: prints the size and alignment of every class in the headers, even private ones.
 class_sizes() {
     g++ -std=c++17 -fsyntax-only -fdump-lang-class=stdout -I"$1" "$today/tests/compat/mixed/steps.cpp" |
         awk '/^Class (queuecore::|qc_)/ && !/<lambda/ { name = $0; getline; size = $0; getline; print name size $0 }' | sort -u
 }
 
-# mix_builds LEVEL: runs a program with today's headers and a shared object with the release's. Today's half is compiled once per run.
+# mix_builds OPTIMIZATION_FLAG: runs a program built with the current headers, with a plugin built with the old ones.
 mix_builds() {
     local mixed=$today/tests/compat/mixed build=(g++ -std=c++17 "$1" -Wall -Wextra -Werror -pthread -fPIC -L"$target/release")
     [[ -e $todays_half/steps$1.o ]] || "${build[@]}" -I"$today/include" -c "$mixed/steps.cpp" -o "$todays_half/steps$1.o"
@@ -218,7 +222,8 @@ mix_builds() {
     LD_LIBRARY_PATH=$target/release "$with_timeout" "../mixed$1"
 }
 
-# load_after_release: runs today's calls from a shared object that is loaded after the release's, whose inline functions therefore win.
+# Checks that a plugin built with the current headers works when it is loaded after one built with the old headers. In
+# that order, the dynamic linker resolves the inline functions that both define to the old versions.
 load_after_release() {
     local mixed=$today/tests/compat/mixed build=(g++ -std=c++17 -O0 -Wall -Wextra -Werror -pthread -fPIC -L"$target/release")
     [[ -e $todays_half/later.so ]] || "${build[@]}" -I"$today/include" -shared "$mixed/later_plugin.cpp" -lqueuecore -o "$todays_half/later.so"
@@ -234,19 +239,19 @@ compare_class_sizes() {
     [[ -e $todays_half/sizes.txt ]] || class_sizes "$today/include" >"$todays_half/sizes.txt"
     class_sizes include >../sizes.txt
     grep --quiet 'queuecore::Reservation ' ../sizes.txt
-    # The read pool may change if its inline namespace gets a new name.
+    # The read pool's classes may change size if their inline namespace is renamed, so ignore its former namespaces.
     local namespace
     namespace=$(grep -oPm 1 'inline namespace \K\w+' "$today/include/queuecore/read_pool.hpp")
     sed -i "/::read_pool_v[0-9]*::/ { /::$namespace::/!d }" ../sizes.txt
     if comm -23 ../sizes.txt "$todays_half/sizes.txt" | grep .; then
-        echo "These classes of $release were removed, or have another size or alignment today." >&2
+        echo "The classes above were removed, or changed size or alignment, since $release. Restore their layout." >&2
         return 1
     fi
 }
 
-# No C++ class has changed its layout: a shared object with its headers works in a program with today's.
+# Checks that no C++ class has changed its layout, so that code built with old and current headers can share objects.
 check_layout() {
-    # At -O0, the loader picks one copy of each inline function. At -O2, each side has its own.
+    # Test both -O0, where program and plugin share one copy of each inline function, and -O2, where each has its own.
     local unoptimized status=0
     (compare_class_sizes; mix_builds -O0) &
     unoptimized=$!
@@ -256,7 +261,8 @@ check_layout() {
     return $status
 }
 
-# No public item of its crate or its jars has changed, and no Rust struct or enum has grown.
+# Checks that the public APIs of the Rust crate and the jars have had no breaking change since the old release. A new
+# field or variant in an exhaustive Rust struct or enum counts as one.
 check_api() {
     local module
     quietly cargo semver-checks --manifest-path "$today/Cargo.toml" --package queuecore --baseline-root "$PWD" \
@@ -271,7 +277,7 @@ check_api() {
     done
 }
 
-# rust_test_programs: prints the kind, the name and the directory of each target that has tests.
+# rust_test_programs: prints the kind, the name and the directory of each Cargo target that has tests.
 rust_test_programs() {
     cargo metadata --no-deps --format-version 1 | python3 -c '
 import json, os, sys
@@ -280,14 +286,14 @@ for target in json.load(sys.stdin)["packages"][0]["targets"]:
         print(target["kind"][0], target["name"], os.path.relpath(os.path.dirname(target["src_path"])))'
 }
 
-# Its Rust tests and benchmarks compile with today's crate: the old package becomes one that depends on it. If there is a file
-# VERSION-skipped.txt, the tests also run, except those that it names.
+# Checks that the old release's Rust tests and benchmarks compile with the current crate, by making the old package
+# depend on it. If tests/compat/VERSION-skipped.txt exists, the tests also run, except those listed in that file.
 check_rust() {
     local skipped=$today/tests/compat/$release-skipped.txt skips kind name directory programs=()
     rm -r src build.rs
     sed -i -e 's/^name = "queuecore"$/name = "old-programs"/' -e '/^members = /d' -e '/^\[lib\]$/,/^$/d' \
         -e "/^\[dependencies\]$/a queuecore = { path = '$today', features = ['async'] }" Cargo.toml
-    # With today's profiles, Cargo reuses the crates that today's tests have compiled.
+    # Copy the current build profiles, so that Cargo reuses the crates that it has compiled for the current tests.
     sed -i '/^\[profile\./,/^$/d' Cargo.toml
     { echo && sed -n '/^\[profile\./,/^$/p' "$today/Cargo.toml"; } >>Cargo.toml
     cp "$today/Cargo.lock" .
@@ -304,7 +310,7 @@ check_rust() {
         --config "target.'cfg(all())'.runner=['$with_timeout']" -- --exact "${skips[@]}"
 }
 
-# Its Java tests, compiled with its classes, run with today's jars. They also compile with them.
+# Checks that the old release's Java tests pass with the current jars without recompiling, and also compile with them.
 check_java() {
     local module jar classpath options selection=()
     [[ -n ${RELEASES:-} ]] || selection=(--exclude-tag slow)
@@ -318,7 +324,7 @@ check_java() {
         classpath=$jar:junit-platform-console-standalone.jar:$(<"java/$module/target/classpath")
         options=(-Xcheck:jni)
         [[ $module == queuecore ]] || options=("-javaagent:$jar" "-Dagent=$jar")
-        # InstalledBrokerIT tests the release's manual, which names the release's jar.
+        # Exclude InstalledBrokerIT, because it follows the old release's manual, which names the old jar.
         quietly "$with_timeout" java -ea "${options[@]}" -cp "$PWD/java/$module/target/test-classes:$classpath" \
             org.junit.platform.console.ConsoleLauncher execute --scan-classpath "java/$module/target/test-classes" \
             --include-classname '.*(Test|IT)' --exclude-classname '.*InstalledBrokerIT' "${selection[@]}" --fail-if-no-tests
@@ -329,23 +335,23 @@ check_java() {
 mapfile -t versions < <(releases | cut -d ' ' -f 1)
 [[ ${RELEASES:-} != all ]] || RELEASES=${versions[*]}
 for release in ${RELEASES:-}; do
-    [[ " ${versions[*]} " == *" $release "* ]] || { echo "RELEASES: $release is none of: all ${versions[*]}" >&2 && exit 2; }
+    [[ " ${versions[*]} " == *" $release "* ]] || { echo "Unknown release '$release' in RELEASES. Choose from: all ${versions[*]}" >&2 && exit 2; }
 done
 
 is_checked_in_full() { [[ -n ${RELEASES:-} || $release == "${versions[-1]}" ]]; }
 
-# is_due CHECK: whether $release gets it.
+# is_due CHECK: succeeds if CHECK should run for the release $release.
 is_due() {
     case $1 in
         waits | groups | calls) false ;;
         abi) is_checked_in_full || [[ $release == "${versions[0]}" || $release == 0.2.5 ]] ;; # 0.2.5 froze the C++ layouts
         sweep) [[ $release == 0.2.9 ]] ;;
-        layout) is_checked_in_full && [[ $release != 0.2.[0-4] ]] ;; # their Usage and Reservation were smaller
+        layout) is_checked_in_full && [[ $release != 0.2.[0-4] ]] ;; # Usage and Reservation were smaller before 0.2.5
         *) is_checked_in_full ;;
     esac
 }
 
-# Applies each patch whose name has $release, or a range with it.
+# Patches the old release's sources with each tests/compat/*.patch whose name has a version or range matching $release.
 apply_patches() {
     local changes range
     for changes in tests/compat/*.patch; do
@@ -378,7 +384,7 @@ while read -r -u 3 release commit; do
         fi
         started=$SECONDS
         "check_$check"
-        # The Rust check replaces the release's crate with today's. Other checks build that crate or follow the manual's links into it.
+        # Restore the old crate, which check_rust removes. Other checks build it or follow the manual's links into it.
         [[ $check != rust ]] || git -C "$today" archive "$commit" src build.rs Cargo.{toml,lock} | tar -x
         pass "programs of $release: $check ($((SECONDS - started)) s)"
     done

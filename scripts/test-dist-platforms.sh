@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks the libraries of dist/ for musl, macOS and Windows. Those for musl run with Debian's musl, aarch64 in an emulator.
-# The others are only inspected; test-wine.sh runs the one for Windows.
+# Checks the libraries in dist/ for musl, macOS and Windows. The musl libraries run with Debian's musl (under QEMU for
+# aarch64). The macOS and Windows libraries are only inspected here; test-wine.sh runs the Windows library.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -16,11 +16,11 @@ for module in queuecore queuecore-activemq; do
     env --chdir="$scratch/$module" jar xf "$(jar_of $module)" native META-INF
 done
 javac -cp "$(jar_of queuecore)" -d "$scratch/classes" tests/dist/ChosenLibrary.java
-# chosen_library MODULE OS.NAME OS.ARCH PROGRAM: prints the path in the jar.
+# chosen_library MODULE OS.NAME OS.ARCH JVM_EXECUTABLE: prints which native library MODULE's jar would load, or "none".
 chosen_library() { "$with_timeout" java -cp "$(jar_of "$1"):$scratch/classes" org.queuecore.ChosenLibrary "${@:2}"; }
 
-# --- musl
-# unpack_musl ARCHITECTURE FOLDER: with package lists of its own, so that this system gets no new architecture.
+# unpack_musl ARCHITECTURE DIRECTORY: downloads Debian's musl package and extracts it into DIRECTORY. The download uses
+# private apt package lists, so that no foreign architecture has to be added to this system.
 unpack_musl() {
     local apt=(apt-get -o APT::Architecture="$1" -o APT::Architectures="$1" -o Dir::State::lists="$2/lists" -o Dir::Cache="$2/cache"
         -o Dir::State::status=/dev/null)
@@ -30,7 +30,8 @@ unpack_musl() {
     dpkg-deb --extract "$2"/musl_*.deb "$2"
 }
 musl_cc() { quietly cargo-zigbuild zig cc -- -target "$machine-linux-musl" -dynamic -std=gnu99 -O1 -I"$prefix/include" "$@" -o "$program"; }
-# tests/played_cpus.h would restart the program to set the variable, without this loader.
+# on_musl: runs $program with musl's loader. Without GLIBC_TUNABLES, tests/played_cpus.h would set that variable and
+# re-execute the program, bypassing the loader.
 on_musl() { GLIBC_TUNABLES=glibc.pthread.rseq=0 "$with_timeout" "${emulator[@]}" "$loader" --library-path "$prefix/lib" "$program" "$@"; }
 
 program=$scratch/program
@@ -45,7 +46,7 @@ for machine in x86_64 aarch64; do
 
     [[ $(soname "$prefix/lib/libqueuecore.so") == "libqueuecore.so.${version%.*}" ]]
     diff <(c_functions) <(exports "$prefix/lib/libqueuecore.so")
-    # A plain Alpine has no libgcc_s.
+    # The libraries must depend only on libc, because a default Alpine installation has no libgcc_s.
     for library in "$prefix/lib/libqueuecore.so" "$scratch"/*/native/linux-musl-"$machine"/*.so; do
         [[ $(readelf --dynamic "$library" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p') == libc.so ]]
     done
@@ -68,8 +69,8 @@ for machine in x86_64 aarch64; do
     done
 done
 
-# --- macOS
-# Without the few symbols of runtimes that Zig's linker cannot hide. They clash with nothing: macOS binds a symbol by its library.
+# macos_exports LIBRARY: prints the exported symbols, except the C and Rust runtime symbols that Zig's linker cannot
+# hide. Those cannot clash with other libraries, because macOS binds each import to a specific library.
 macos_exports() {
     llvm-objdump --macho --exports-trie "$1" | awk '/^0x/ { print substr($2, 2) }' |
         grep -vE '^(__dso_handle|_mh_dylib_header|rust_eh_personality|_R.*EMPTY_PANIC|__is.*VersionAtLeast)$' | sort
@@ -80,7 +81,7 @@ for machine in x86_64 aarch64; do
     library=$scratch/queuecore$(chosen_library queuecore 'Mac OS X' $machine '')
     headers=$(llvm-objdump --macho --private-headers "$library")
     grep -qi "MH_MAGIC_64 *${machine/aarch/arm} .* DYLIB .*TWOLEVEL" <<<"$headers"
-    # Apple's processors run no code without a signature.
+    # The aarch64 library must be signed, because Apple silicon does not run unsigned code.
     [[ $machine == x86_64 || $headers == *LC_CODE_SIGNATURE* ]]
     grep -q 'minos 11.0$' <<<"$headers"
     diff <(echo "$native_methods") <(macos_exports "$library")
@@ -91,8 +92,8 @@ for machine in x86_64 aarch64; do
     pass "macOS on $machine: the agent has no library"
 done
 
-# --- Windows
-# Without the symbols of runtimes, as on macOS. Windows also binds a symbol by its library.
+# windows_exports DLL: prints the exported symbols, except the C and Rust runtime symbols that Zig's linker cannot hide.
+# Those cannot clash with other libraries, because Windows binds each import to a specific DLL.
 windows_exports() {
     llvm-readobj --coff-exports "$1" | awk '$1 == "Name:" { print $2 }' |
         grep -vE '^(_CRT_INIT|__mingw_module_is_dll|atexit|_*unw_getcontext|rust_eh_personality|_R.*EMPTY_PANIC)$' | sort

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# test-group.sh [VARIANT...]: compares groups with bare cursors in seeded brokers; tests/loads/groups_plan.hpp has the variants.
-# BROKERS is the number of seeds of each: by default 1,000 of the plain variant, and 200 of the others. It needs `make build`.
+# test-group.sh [VARIANT...]: runs randomly generated broker simulations with groups and with cursors alone, and
+# compares the results. tests/loads/groups_plan.hpp defines the variants. BROKERS sets the number of simulations per
+# variant (default: 1,000 for `plain`, 200 for the others). Run `make build` first.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh

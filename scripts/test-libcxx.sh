@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Compiles the public C++ headers against libc++, with their templates instantiated. It differs from libstdc++ in its
-# transitive includes, and marks more results as [[nodiscard]] with each version, so this uses the newest Clang that has it.
+# Compiles the public C++ headers, with their templates instantiated, using the newest Clang that has libc++. libc++ has
+# different transitive includes from libstdc++, and each of its versions marks more results as [[nodiscard]].
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -11,7 +11,7 @@ for compiler in $(compgen -c clang++ | sort --version-sort --reverse); do
     libcxx=
 done
 [[ -n $libcxx ]] || { echo "No Clang with libc++ is installed. Run scripts/install-deps.sh libc++" >&2 && exit 1; }
-libcxx=$((libcxx >= 160000 ? libcxx / 10000 : libcxx / 1000)) # the major version; the format changed in 16
+libcxx=$((libcxx >= 160000 ? libcxx / 10000 : libcxx / 1000)) # major version; _LIBCPP_VERSION gained a digit in 16
 ((libcxx >= 22)) || echo "SKIPPED: the [[nodiscard]] checks of libc++ 22, since only version $libcxx is installed"
 
 compile=("$compiler" -stdlib=libc++ -fsyntax-only -Wall -Wextra -Wpedantic -Werror -D_LIBCPP_REMOVE_TRANSITIVE_INCLUDES
@@ -22,6 +22,6 @@ for standard in c++17 c++20 c++2b; do
     "${compile[@]}" -std=$standard "${backlog[@]}"
     pass "the headers compile as $standard with libc++ $libcxx"
 done
-# These also instantiate the member templates, with the arguments that real programs pass.
+# The examples also instantiate the headers' member templates, with the arguments that real programs pass.
 "${compile[@]}" -std=c++17 examples/*.cpp
 pass "the examples compile with libc++ $libcxx"

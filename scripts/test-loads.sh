@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# test-loads.sh [SUITE...]: runs the brokers of tests/loads. It needs `make build`. The suites for consumers replay some seeds with the
-# library of 0.2.4, which had no resting queues. `producers` stands for all suites that judge the rules for producers.
-# With +ahead after a suite's name, each of its queues reads ahead; `all_ahead` does that for 100 seeds of most suites.
-# With +weighted, its groups have weighted quotas. `both_policies` stands for all of these suites, with each policy.
-# `weighted_quotas`, `restarts` and `paging` choose their own policies. `sample` is what CI runs.
+# test-loads.sh [SUITE...]: runs the simulated broker workloads in tests/loads. Run `make build` first. The consumer
+# suites replay some seeds with release 0.2.4 as a baseline, because its idle queues did not lend their fair shares.
+# SUITE+ahead enables read-ahead in every queue, and SUITE+weighted enables weighted quotas. Four names stand for
+# several suites: `producers` (all producer suites), `all_ahead` (100 seeds of most suites, with read-ahead), `sample`
+# (what CI runs) and `both_policies` (every suite with equal and with weighted quotas, except `weighted_quotas`,
+# `restarts` and `paging`, which choose their own quota policies).
 #
-# LOADS is the number of seeded loads in each suite that has no fixed number below.
-# SHRINKING is the mode of qc_usage_set_window_shrinking for all brokers. The judges' bounds are those of the default mode.
-# LIBRARY names another libqueuecore.so in place of today's.
+# LOADS sets the number of random workloads per suite, except where run_suite has a fixed number.
+# SHRINKING sets the mode of qc_usage_set_window_shrinking for all brokers. The pass criteria assume the default mode.
+# LIBRARY is the path of a libqueuecore.so to test instead of the current build.
 set -euo pipefail
 library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 cd "$(dirname "$0")/.."
@@ -17,10 +18,10 @@ library=${library:-$target/release/libqueuecore.so}
 folder=$target/loads
 mkdir -p "$folder"
 mapfile -t doctest_programs < <(grep --files-with-matches '^TEST_CASE' tests/loads/*.cpp | xargs basename --suffix=.cpp)
-# These run with each policy. `cases` does too, as a part of `producers`.
+# List the doctest programs to run with both quota policies. cases.cpp is omitted because `producers` already runs it.
 mapfile -t single_loads < <(printf '%s\n' "${doctest_programs[@]}" | grep -vxE 'cases|restarts|weighted_quotas')
 
-# build PROGRAM [FLAG...]: builds it once in a run. With lazy binding, it also starts with a library that lacks the newer calls.
+# build PROGRAM [FLAG...]: compiles PROGRAM once per run, with lazy binding so that it also starts with older libraries.
 declare -A is_built
 build() {
     [[ -z ${is_built[$1]:-} ]] || return 0
@@ -28,16 +29,15 @@ build() {
     is_built[$1]=yes
 }
 
-# run PROGRAM [ARGUMENT...]
 run() { LD_LIBRARY_PATH=${library%/*} "$with_timeout" "$folder/$1" "${@:2}"; }
 
-# play SUITE SEEDS
+# play SUITE COUNT: runs COUNT random workloads of SUITE, and writes the results to SUITE-today.txt.
 play() {
     build main
     LD_LIBRARY_PATH=${library%/*} play_seeds "$folder/$1-today.txt" "$2" "$folder/main" "$1"
 }
 
-# judge_consumers SUITE SEEDS
+# judge_consumers SUITE COUNT: runs COUNT workloads, and checks the consumers' progress, with 0.2.4 as the baseline.
 judge_consumers() {
     scripts/has-commit.sh $first_with_groups
     release=${release:-$(library_of $first_with_groups)}
@@ -45,7 +45,7 @@ judge_consumers() {
     "$with_timeout" tests/loads/judge.py "$1" "$folder/$1-today.txt" "$folder/main" "$release"
 }
 
-# judge_producers SUITE SEEDS
+# judge_producers SUITE COUNT: runs COUNT workloads, and checks the producers' waits and costs against fixed limits.
 judge_producers() {
     play "$@"
     tests/loads/judge_waits.py "$1" "$folder/$1-today.txt"
@@ -57,7 +57,7 @@ run_suite() {
     case $kind in
         doctest)
             build "$1" "$(doctest_main)"
-            run "$1" --timeout=0 # LOADS sets the length of some tests, so only TEST_TIMEOUT applies
+            run "$1" --timeout=0 # no per-test timeout, because LOADS can make tests long; TEST_TIMEOUT still applies
             ;;
         paging)
             build "$1"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Runs the tests that reach the crate's unsafe code under Miri, which finds undefined behaviour, data races and leaks.
 #
-# Miri does not see mapped memory or rseq, which `cfg(miri)` turns off. Of the C interface, it sees only object.rs and
-# per_message/. `make test-asan test-sanitizers` runs those parts.
+# Miri does not cover the code for mmap and restartable sequences (rseq), which `cfg(miri)` disables. In src/ffi, it
+# covers only object.rs and per_message/. `make test-asan test-sanitizers` checks the code that Miri does not reach.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -12,10 +12,10 @@ if ! cargo +nightly miri --version >/dev/null 2>&1; then
     exit 1
 fi
 
-# The owning group keeps the address of each body in a number, so provenance cannot be strict.
+# The owning group stores the address of each message body as an integer, which rules out strict pointer provenance.
 export MIRIFLAGS="-Zmiri-permissive-provenance -Zmiri-num-cpus=4 ${MIRIFLAGS:-}"
 
-# miri NAME ARGUMENT...: the arguments of `cargo test` must select a test.
+# miri NAME ARGUMENT...: runs `cargo test ARGUMENT...` under Miri, and also fails if the arguments select no test.
 miri() {
     mkdir -p "$target/miri"
     TEST_TIMEOUT=${TEST_TIMEOUT:-7200} "$with_timeout" cargo +nightly miri test --locked --quiet --profile dev --features async "${@:2}" | tee "$target/miri/last.log"

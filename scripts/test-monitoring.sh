@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks the text of examples/prometheus.cpp and the rules of examples/alerts.yml with promtool. Needs `make build`.
+# Checks the output of examples/prometheus.cpp and the rules in examples/alerts.yml with promtool, the validation tool
+# of Prometheus. Run `make build` first.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -8,7 +9,7 @@ rules=examples/alerts.yml
 mkdir -p "$work"
 export PATH=$PATH:$work/usr/bin
 
-# In Debian 12, promtool is part of the package `prometheus`. Installing that would start a server, so this only unpacks it.
+# Extracts promtool from its package without installing it, because Debian 12's `prometheus` package starts a server.
 unpack_promtool() {
     local options=(-o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work/cache") package=promtool
     command -v apt-get >/dev/null || { echo "Please install promtool, which comes with Prometheus" >&2 && exit 1; }
@@ -21,7 +22,7 @@ unpack_promtool() {
 }
 command -v promtool >/dev/null || unpack_promtool
 
-# run SOURCE [OPTION...]: compiles a program and runs it.
+# run SOURCE [COMPILER FLAG...]: compiles a C++ program against the library, and runs it.
 run() {
     local program=$work/${1##*/}.out
     g++ -std=c++17 -Wall -Wextra -Werror -Iinclude "$@" -L"$target/release" -lqueuecore -pthread -o "$program"
@@ -39,7 +40,8 @@ pass "distinct names get distinct and valid labels"
 quietly promtool check rules "$rules"
 quietly promtool check config examples/scrape.yml
 grep -oP 'queuecore_\w+' "$rules" | while read -r metric; do
-    grep --quiet "^$metric{" "$work/metrics.txt" || { echo "The exporter has no $metric" >&2 && exit 1; }
+    grep --quiet "^$metric{" "$work/metrics.txt" ||
+        { echo "$rules uses $metric, which the exporter does not print. Fix the rule or export the metric." >&2 && exit 1; }
 done
 pass "the scrape configuration and the rules are valid, and use only the exporter's metrics"
 

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs the tests of Java's tracker on the newest installed JDK, with virtual threads.
-# It looks beside the default JDK and in /usr/lib/jvm. JDK names the folder of another one.
+# Runs the tests of the Java memory tracker with virtual threads, on the newest JDK that is installed next to the
+# default JDK or in /usr/lib/jvm. To use another JDK, set JDK to its directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 first_with_virtual_threads=21
-# Since this version, a virtual thread can lose its carrier while it holds a monitor.
+# From Java 24 on, a virtual thread can be unmounted from its carrier thread while it holds a monitor.
 first_with_unpinned_monitors=24
 
 source scripts/newest-jdk.sh
@@ -19,11 +19,11 @@ echo "The tracker's tests on Java $newest_version, with virtual threads"
 scripts/build-java.sh test --projects queuecore "-Djvm=$newest/bin/java" -Dthreads=virtual \
     -Djvm.options=--enable-native-access=org.queuecore
 
-# With the options of the manual, Java prints no warning.
+# Check that Java prints no warning when it runs with the --enable-native-access options given in docs/usage.md.
 declare -A path_options=([class]="--class-path" [module]="--add-modules org.queuecore --module-path")
 for path in class module; do
     access=$(tr '\n' ' ' <docs/usage.md | grep -oP "[-\w=.]+(?=. for the $path path)")
-    # shellcheck disable=SC2086 # several options
+    # shellcheck disable=SC2086 # an entry of path_options can hold several arguments, which must be split
     scripts/with-timeout.sh "$newest/bin/java" "$access" ${path_options[$path]} java/queuecore/target/classes examples/Usage.java 2>&1 |
         diff <(sed -n 's|^// prints: ||p' examples/Usage.java) -
 done

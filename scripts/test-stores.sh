@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# test-stores.sh [UNITTEST ARGUMENT...]: runs tests/examples/stores against the stores of the example brokers. It needs
-# `make build build-stomp-broker`. The arguments go to unittest, for example `-v test_salvage` or `-k checkpoint`.
-# SEEDS sets the number of simulated power losses per broker, and FIRST_SEED where they start. CPP_BROKER,
-# STOMP_BROKER and TOPIC_BROKER can name other executables.
+# test-stores.sh [UNITTEST ARGUMENT...]: runs tests/examples/stores against the stores of the example brokers. Run `make
+# build build-stomp-broker` first. The arguments go to unittest, for example `-v test_salvage` or `-k checkpoint`. SEEDS
+# sets the number of simulated power losses per broker, and FIRST_SEED sets the first random seed. Set CPP_BROKER,
+# STOMP_BROKER or TOPIC_BROKER to test another broker executable.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 sources=tests/examples/stores programs=$target/stores
 mkdir -p "$programs"
 
-# is_outdated PROGRAM SOURCE...
+# is_outdated PROGRAM PATH...: succeeds if PROGRAM is missing, or older than a C or C++ file under one of the paths.
 is_outdated() { [[ ! -e $1 || -n $(find "${@:2}" -newer "$1" \( -name '*.[ch]' -o -name '*.[ch]pp' \) -print -quit) ]]; }
 
 export DISK_LIBRARY=$programs/disk.so STOMP_BROKER=${STOMP_BROKER:-$target/stomp/release/stomp-broker}

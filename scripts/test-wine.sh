@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the tests of Java's tracker under Wine, with the jar that `make dist` has written and a JDK for Windows on x86-64.
-# WINDOWS_JDK names the folder of that JDK. Without it, micromamba downloads JDK 17 from conda-forge.
+# Runs the tests of the Java memory tracker under Wine, with the jar from `make dist` and a JDK for Windows on x86-64.
+# WINDOWS_JDK is the directory of that JDK. If the variable is unset, micromamba downloads JDK 17 from conda-forge.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -17,7 +17,7 @@ fi
 scripts/install-deps.sh java wine
 use_zig
 
-# The overrides keep Wine from offering to download .NET and a browser, and from adding to the desktop's menus.
+# WINEDLLOVERRIDES keeps Wine from offering to download .NET and a browser, and from adding desktop menu entries.
 export WINEPREFIX=$folder/prefix WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml,winemenubuilder.exe='
 mkdir -p "$WINEPREFIX"
 quietly wine wineboot --init
@@ -33,7 +33,7 @@ rm -rf "$classes"
 quietly javac --release 11 -cp "$jar:$junit" -d "$classes" java/queuecore/src/test/java/org/queuecore/*.java
 
 echo "The tracker's tests under $(wine --version 2>/dev/null), on Java $(grep -oP '^JAVA_VERSION="\K[^"]+' "$jdk/release")"
-# Wine's drive Z: is the root folder.
+# The class path entries start with Z:, the drive to which Wine maps the Linux root directory.
 "$with_timeout" wine "$jdk/bin/java.exe" -ea -Xcheck:jni -cp "Z:$classes;Z:$jar;Z:$junit" \
     org.junit.platform.console.ConsoleLauncher execute \
     --select-package org.queuecore --fail-if-no-tests --disable-banner --disable-ansi-colors --details-theme ascii

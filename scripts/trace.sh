@@ -1,20 +1,21 @@
 #!/usr/bin/env bash
-# Pins the rules of cursors and groups with the seeded brokers of tests/trace. All commands need `make build`.
+# Detects changes in the behaviour of cursors and groups. The script runs the deterministic broker simulations in
+# tests/trace, one per random seed, and compares digests of their events. Run `make build` first.
 #
-#   trace.sh check                       today's library gives the digests in tests/trace
-#   trace.sh update                      writes those files, after a change of the rules
-#   trace.sh compare OLD [FIRST [COUNT]] prints the first event that differs between OLD and today's library, in so many seeds.
-#                                        OLD is a commit, or the path of a libqueuecore.so. Parts whose calls it lacks are skipped.
-#                                        FIRST counts from the first seed of each part
+#   trace.sh check                       checks that the current library produces the digests recorded in tests/trace
+#   trace.sh update                      records new digests, after an intended change of behaviour
+#   trace.sh compare OLD [FIRST [COUNT]] prints the first event that differs between OLD (a commit or a libqueuecore.so)
+#                                        and the current library. Runs COUNT seeds of each part (see PARTS), starting at
+#                                        offset FIRST, and skips the parts that call functions which OLD lacks
 #
-# LIBRARY names another libqueuecore.so in place of today's: that of `cargo build` also checks invariants.
-# PARTS selects some of these parts:
-#   cursors      bare cursors
+# Set LIBRARY to test another libqueuecore.so, such as the debug build of `cargo build`, which also checks invariants.
+# Set PARTS to run only some parts of the simulations:
+#   cursors      cursors without a group
 #   groups       groups with the default settings
-#   recommended  groups with equal quotas, a read limit, released bodies and read-ahead. The name is that of an older setup:
-#                the manual now recommends weighted quotas and reclaiming
-#   weighted     the same with weighted quotas, also beside groups with equal ones
-#   reclaiming   the same with groups that release sent bodies and expire unused credit by themselves
+#   recommended  groups with equal quotas, a read limit, released bodies and read-ahead. Despite the name, the manual
+#                recommends weighted quotas and reclaiming instead
+#   weighted     like `recommended`, but most groups have weighted quotas
+#   reclaiming   like `weighted`, but most groups release sent bodies and expire unused credit automatically
 set -euo pipefail
 library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 old=${2:-}
@@ -27,7 +28,8 @@ read -r -a parts <<<"${PARTS:-cursors groups recommended weighted reclaiming}"
 
 refuse() { echo "$1" >&2 && exit 2; }
 
-# choose_part PART: the functions below work on that part. A library can run it if it has the function $newest_call.
+# choose_part PART: selects the simulation program, digest file and seeds for one entry of PARTS. Also sets $newest_call
+# to the C function that a library must export to run these simulations.
 choose_part() {
     part=$1
     case $part in
@@ -36,24 +38,24 @@ choose_part() {
         recommended) program=groups digests=recommended_digests.txt first_seed=1000000 pinned_seeds=400 newest_call=qc_group_release_body ;;
         weighted) program=groups digests=weighted_digests.txt first_seed=2000000 pinned_seeds=400 newest_call=qc_group_set_policy ;;
         reclaiming) program=groups digests=reclaiming_digests.txt first_seed=3000000 pinned_seeds=400 newest_call=qc_group_sent ;;
-        *) refuse "PARTS: $part is none of cursors, groups, recommended, weighted and reclaiming" ;;
+        *) refuse "Unknown part '$part' in PARTS. Choose from cursors, groups, recommended, weighted and reclaiming" ;;
     esac
     digests=tests/trace/$digests
 }
 
-# play old|new ARGUMENT...
+# play old|new ARGUMENT...: runs the selected simulation program with the old or the new library.
 play() { LD_LIBRARY_PATH=$work/$1 "$with_timeout" "$work/$program" "${@:2}"; }
 
-# use_library old|new FILE
+# use_library old|new FILE: symlinks FILE into the directory from which `play` loads the old or the new library.
 use_library() {
     local name
     name=$(soname "$2" 2>/dev/null || true)
-    [[ $name == libqueuecore.so.* ]] || refuse "$2 is no libqueuecore.so"
+    [[ $name == libqueuecore.so.* ]] || refuse "$2 lacks queuecore's soname. Pass the path of a libqueuecore.so."
     mkdir -p "$work/$1"
     ln -sf "$2" "$work/$1/$name"
 }
 
-# With lazy binding, the program also starts with a library that lacks the newer calls.
+# Builds the simulation program with lazy binding, so that it also starts with a library that lacks newer functions.
 build_program() {
     [[ ${built_program:-} != "$program" ]] || return 0
     use_library new "$library"
@@ -63,15 +65,14 @@ build_program() {
 
 fingerprint() { sha256sum "$digests" | cut -c 1-8; }
 
-# first_seed_that_differs FILE FILE
 first_seed_that_differs() { paste -d ' ' "$1" "$2" | awk '$2 "" != $4 "" { print $1; exit }'; }
 
 check() {
     play new digests "$first_seed" "$pinned_seeds" >"$work/new.txt"
     if ! cmp --quiet "$digests" "$work/new.txt"; then
         echo "The brokers of the part '$part' behave differently, first in seed $(first_seed_that_differs "$digests" "$work/new.txt")."
-        echo "To see how:      scripts/trace.sh compare $(git log -1 --format=%h -- "$digests" 2>/dev/null || echo COMMIT)"
-        echo "If it is meant:  scripts/trace.sh update"
+        echo "To see the difference:      scripts/trace.sh compare $(git log -1 --format=%h -- "$digests" 2>/dev/null || echo COMMIT)"
+        echo "If the change is intended:  scripts/trace.sh update"
         exit 1
     fi
     if ! grep --quiet "$(fingerprint)" CHANGELOG.md; then
@@ -87,10 +88,10 @@ update() {
     echo "Say in CHANGELOG.md what users will notice, with the fingerprint of the digests of $part: $(fingerprint)"
 }
 
-# compare FIRST COUNT
+# compare FIRST COUNT: runs COUNT seeds with the old and the new library, and prints the first event that differs.
 compare() {
     local seed
-    [[ $1 =~ ^[0-9]{1,18}$ && $2 =~ ^[1-9][0-9]{0,17}$ ]] || refuse "FIRST must be a number from 0, and COUNT one from 1"
+    [[ $1 =~ ^[0-9]{1,18}$ && $2 =~ ^[1-9][0-9]{0,17}$ ]] || refuse "FIRST must be an integer >= 0, and COUNT an integer >= 1"
     [[ -f $old ]] || git rev-parse --verify --quiet "$old^{commit}" >/dev/null || refuse "$old is neither a file nor a commit"
     [[ -f $old ]] || old=$(library_of "$old") || exit
     use_library old "$old"
@@ -98,7 +99,7 @@ compare() {
         echo "SKIPPED: $part, because the old library lacks $newest_call"
         return
     fi
-    # If a library crashes, its output ends early, and so differs.
+    # Ignore the exit status of the run with the new library: a crash truncates its output, which shows as a difference.
     play old digests $((first_seed + 10#$1)) "$2" >"$work/old.txt" &
     play new digests $((first_seed + 10#$1)) "$2" >"$work/new.txt" || true
     wait $!

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# with-timeout.sh COMMAND...: runs a test program, and ends it and its child processes after TEST_TIMEOUT seconds (0 for no limit).
-# The timeout only turns a hang into a failure, so the default is far longer than any test needs.
+# with-timeout.sh COMMAND...: runs a test program, and kills it and its children after TEST_TIMEOUT seconds (0 for no
+# limit). The timeout only turns a hang into a failure, so the default is far longer than any test needs.
 set -euo pipefail
 
 default=1800
-# These variables make the Rust tests and the loom models run many times longer.
+# Allow a day if ROUNDS or LOOM_MAX_PREEMPTIONS is set, because they make the Rust and loom tests run many times longer.
 [[ -z ${ROUNDS:-}${LOOM_MAX_PREEMPTIONS:-} ]] || default=86400
 seconds=${TEST_TIMEOUT:-$default}
 

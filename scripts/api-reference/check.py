@@ -25,12 +25,12 @@ def anchors(page: Path) -> set[str]:
 
 
 def visible_text(markup: str) -> str:
-    """Returns the text without whitespace, so that line breaks do not affect a comparison."""
+    """Returns the text of an HTML fragment without whitespace, so that line breaks do not affect a comparison."""
     return re.sub(r"\s", "", html.unescape(re.sub(r"<[^>]*>", "", markup)))
 
 
 def public_comments(header: Path) -> Iterator[tuple[str, str]]:
-    """Yields the name and the comment of each public declaration. Deliberately shares no code with filter.py."""
+    """Yields the name and comment of each public declaration. Shares no code with filter.py, which it verifies."""
     comment = ""
     skip_until: tuple[str, ...] = ()
     for line in read(header).splitlines():
@@ -53,12 +53,13 @@ def public_comments(header: Path) -> Iterator[tuple[str, str]]:
         elif re.match(r"namespace .*detail", code):
             skip_until = ("} // namespace",)
         elif code.endswith("{") and not re.match(r"(typedef|class|struct|namespace|inline namespace|extern) (?!\w+::[A-Z])", code):
-            # A function body, or a nested class that is defined outside its parent. A wrapped signature has extra indentation.
+            # Skip a function body, or a nested class that is defined outside its parent. After a wrapped signature, the
+            # closing brace is indented less than the current line.
             skip_until = (indent + "}", indent[:4] + "}")
 
 
 def doxygen_entries(site: Path) -> Iterator[tuple[str, str]]:
-    """Yields the name and the description of each class, member and enumerator."""
+    """Yields the name and the description of each class, member and enumerator in Doxygen's HTML pages."""
     patterns = [
         r'<div class="title">(?:[^<]*::)?(\w+).*?Detailed Description</h2>.*?<p\b[^>]*>(.*?)(?:<h2|\Z)',
         r'<h2 class="memtitle">.*?</span>([^<(]+).*?<div class="memdoc">(.*?)(?=<h2|\Z)',
@@ -98,7 +99,7 @@ def links_work_without_a_web_server(site: Path) -> Problems:
             if url.scheme in ("http", "https", "javascript"):
                 continue
             target = Path(os.path.normpath(page.parent / unquote(url.path))) if url.path else page
-            # Rustdoc's scripts resolve line ranges, and some Doxygen versions omit anchors from their alphabetical indexes.
+            # Ignore line ranges, which rustdoc resolves in JavaScript, and index anchors, which Doxygen may omit.
             anchor = re.sub(r"^(\d+-\d+|index_.*)$", "", unquote(url.fragment))
             if not target.is_relative_to(site) or not target.is_file() or (anchor and anchor not in anchors(target)):
                 yield f"{page.relative_to(site)}: broken link to {link}"
@@ -120,7 +121,7 @@ def nothing_refers_to_the_build_machine(site: Path) -> Problems:
             yield f"{path.relative_to(site)} is a symbolic link"
         elif path.is_file():
             for directory in directories:
-                # A repository in /src must not match the relative link ../src/.
+                # Match only absolute paths, so that a repository in /src is not confused with the link ../src/.
                 if directory in read(path) and re.search(r"(?<![\w.}])" + re.escape(directory), read(path)):
                     yield f"{path.relative_to(site)} contains {directory}"
 

@@ -9,7 +9,7 @@ import re
 import sys
 from pathlib import Path
 
-# The comment above the first of these adjacent declarations also describes the second. Overloads always share theirs.
+# Pairs of adjacent members in which the second inherits the comment of the first. Overloads do so without being listed.
 SHARED_COMMENTS = {
     ("ack", "requeue"), ("fetched", "fetch_failed"), ("try_acquire", "acquire"),
     ("waits", "waited_ns"), ("oldest_bytes", "oldest_age_ns"), ("fetches", "failed_fetches"),
@@ -19,7 +19,7 @@ SHARED_COMMENTS = {
 }
 
 INTERNALS = [
-    # The definition of an internal macro, and its uses.
+    # Remove the definition of the internal macro QUEUECORE_HOT, and its uses.
     r"^(//.*\n)+#if .*\n(.+\n)*#define QUEUECORE_HOT\n#endif\n",
     r"^(#undef )?QUEUECORE_HOT\s",
     r"^namespace (\w*detail) \{\n(?s:.*?)^\} // namespace \1\n",
@@ -27,15 +27,15 @@ INTERNALS = [
     # Programs never spell the name of an inline namespace, so its contents move to the enclosing one.
     r"^(//.*\n)*inline namespace \w+ \{\n",
     r"^\} // namespace \w+_v\d+\n",
-    # Definitions outside their class, which is where the declaration and the comment are.
+    # Remove out-of-class definitions, because the declaration inside the class has the comment.
     r"^(class \w+::\w+ |inline \S+ \w+::\w+\()(?s:.*?)^\};?\n",
-    # Doxygen lists inherited types anyway.
+    # Remove the using-declarations of inherited types, which Doxygen lists anyway.
     r"^ +using typename Base::\w+;\n",
 ]
 
 
 def escape(line: str) -> str:
-    """Keeps Doxygen from interpreting text such as <T>, 70 % and *count. Markdown lists and code keep their meaning."""
+    """Escapes text that Doxygen would interpret, such as <T>, 70 % and *count, but not Markdown lists or code."""
     if line.startswith("     "):
         return line
     parts = line.split("`")
@@ -46,7 +46,7 @@ def escape(line: str) -> str:
 
 
 def convert_banner(banner: re.Match[str]) -> str:
-    """Rewrites the block comment at the top of queuecore.h, whose two tables are aligned with spaces, as Markdown."""
+    """Converts the block comment at the top of queuecore.h, including its two space-aligned tables, to Markdown."""
     text = re.sub(r"(?m)^ \* ?", "", banner[1])
     text = re.sub(r"(?m)^  (qc_\w+) +", r"- ::\1 -- ", text)
     text = re.sub(r"(?m)^(?=[A-Z][a-z ]{8} [A-Z])(\w+) +", r"\n**\1.** ", text)
@@ -59,7 +59,7 @@ def declared_name(declaration: str) -> str:
 
 
 def fill_in_comments(source: str) -> str:
-    """Gives a member without a comment the one that it shares with its predecessor, or a link to the C function it wraps."""
+    """Documents uncommented members, with a comment shared with the previous member or a link to the C function."""
     previous_name, previous_comment, previous_end = "", "", 0
 
     def fill_in(member: re.Match[str]) -> str:
@@ -81,9 +81,9 @@ def fill_in_comments(source: str) -> str:
 
 
 def convert_comments(source: str) -> str:
-    """Converts each comment, and turns the ruled headings into groups: pages in C, and sections of a class in C++."""
+    """Converts comments to Doxygen's syntax, and `// ----` headings to groups (pages in C, class sections in C++)."""
     output = ["/// @file"]
-    end_of_group = ""  # the line before which the open group ends at the latest
+    end_of_group = ""  # the source line that closes the current Doxygen group, unless a heading comes first
     for line in source.splitlines():
         heading = re.fullmatch(r"( *)// ----+ (.+)", line)
         if end_of_group and (heading or line == end_of_group):
@@ -106,7 +106,7 @@ def convert(source: str) -> str:
         source = re.sub(pattern, "", source, flags=re.MULTILINE)
     if base := re.search(r"using Base = (\w+)", source):
         source = re.sub(r"using Base::(\w+);", rf"// An overload of {base[1]}::\1().", source)
-    # Doxygen discards the comment of a forward declaration.
+    # Turn forward declarations into empty definitions, because Doxygen would otherwise discard their comments.
     source = re.sub(r"(?m)^( +class \w+);", r"\1 {};", source)
     source = re.sub(r"(?s)\A/\*\n(.*?) \*/\n", convert_banner, source)
     return convert_comments(fill_in_comments(source))

@@ -1,9 +1,9 @@
-//! In place of `regions.rs` where there is no Linux: all blocks come from Rust's allocator.
+//! Replaces `regions.rs` in the portable build, which systems other than Linux use. Rust's allocator serves all blocks.
 
 use std::ptr::NonNull;
 
 pub const HUGE_PAGE: usize = 2 << 20;
-/// No block has so small an alignment, so the heap asks for none.
+/// The heap uses regions only for blocks whose alignment is at most this value, so 0 disables regions.
 pub(super) const BLOCK_ALIGN: usize = 0;
 
 #[derive(Default)]
@@ -15,7 +15,7 @@ impl Regions {
     }
 
     /// # Safety
-    /// It has no conditions here.
+    /// This stub is always safe to call. It is `unsafe` only to match the signature in `regions.rs`.
     pub(super) unsafe fn free(&mut self, _block: NonNull<u8>) -> bool {
         false
     }

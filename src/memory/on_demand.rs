@@ -1,23 +1,24 @@
-//! A value that takes memory only while its owner needs it.
+//! `OnDemand`, a lazily allocated box, which saves memory for state that is usually empty.
 
 use super::Heap;
 use crate::error::{Error, Result};
 use allocator_api2::boxed::Box;
 use std::ops::Deref;
 
-/// A type that is empty most of the time.
+/// A type that has an empty state, which `OnDemand` represents without an allocation.
 pub(crate) trait Empty: 'static {
-    /// What readers see in place of a value that is not allocated.
+    /// The shared empty value to which an unallocated `OnDemand` dereferences.
     const EMPTY: &'static Self;
 
-    /// A value that behaves like `EMPTY`, and grows in this heap.
+    /// Creates a value that behaves like `EMPTY`, and that allocates from `heap` when it grows.
     fn empty_in(heap: &Heap) -> Self;
 
-    /// Whether `EMPTY` could take the place of this value.
+    /// Returns whether this value could be replaced by `EMPTY` without losing any state.
     fn is_empty(&self) -> bool;
 }
 
-/// Reads as an empty value until it is allocated. So only a call that adds something has to allocate, and can fail.
+/// A lazily allocated `T`, which dereferences to `T::EMPTY` while it is unallocated. Reading therefore never allocates,
+/// and only `get_or_allocate` can fail for lack of memory.
 pub(crate) struct OnDemand<T>(Option<Box<T, Heap>>);
 
 impl<T> Default for OnDemand<T> {
@@ -32,13 +33,13 @@ impl<T: Empty> OnDemand<T> {
         self.0.is_some()
     }
 
-    /// `None`: the value is not allocated. Where that is usual, this is cheaper than a look into the empty value.
+    /// Returns the value if it is allocated. If it rarely is, this check is cheaper than querying `T::EMPTY`.
     #[inline(always)]
     pub fn if_allocated(&self) -> Option<&T> {
         self.0.as_deref()
     }
 
-    /// `None`: the value is not allocated, so it has nothing to change or to remove.
+    /// Returns the value for modification, or `None` if it is unallocated and so has nothing to change or remove.
     #[inline(always)]
     pub fn get_mut(&mut self) -> Option<&mut T> {
         self.0.as_deref_mut()
@@ -58,7 +59,7 @@ impl<T: Empty> OnDemand<T> {
         self.0 = Box::try_new_in(T::empty_in(heap), heap.clone()).ok();
     }
 
-    /// Takes the value out if it is empty. Dropping the result frees it.
+    /// Removes and returns the boxed value if it is empty. The caller frees the memory by dropping the result.
     pub fn take_if_empty(&mut self) -> Option<Box<T, Heap>> {
         self.0.take_if(|value| value.is_empty())
     }

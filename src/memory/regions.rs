@@ -1,35 +1,35 @@
-//! Large blocks, cut from a few mappings. Their memory returns to the system when they are freed; glibc would
-//! keep it. One mapping per block would do that too, but Linux allows a process only 65,530 of them, and each
-//! takes whole pages, which can have 64 KiB.
+//! Allocates large blocks from a few `mmap` mappings, and returns freed memory to the kernel, whereas glibc's `malloc`
+//! would keep it. One mapping per block would also return the memory, but Linux limits a process to 65,530 mappings by
+//! default, and rounds each one up to whole pages, which can be as large as 64 KiB.
 //!
-//! A region is one mapping with blocks of one size, side by side. A page is released when no block in use
-//! touches it, and a region is unmapped with its last block. Under `mlockall`, each page is locked from its first
-//! use until it is released.
+//! A region is one mapping that is divided into blocks of equal size. A memory page is returned to the kernel once no
+//! allocated block overlaps it, and a region is unmapped when its last block is freed. Under `mlockall`, each page is
+//! locked from its first access until it is returned.
 
 use std::ffi::c_void;
 use std::ops::Range;
 use std::ptr::NonNull;
 
-/// A block of exactly this size becomes a huge page, which makes random reads of large tables a third faster.
+/// Blocks of exactly this size use transparent huge pages, which make random reads of large tables a third faster.
 pub const HUGE_PAGE: usize = 2 << 20;
-/// Blocks are aligned to this, and their sizes are rounded up to it.
+/// The alignment of every block in a region. Block sizes are rounded up to a multiple of this value.
 pub(super) const BLOCK_ALIGN: usize = 4096;
-/// A new region is as large as all others for its size of blocks together, within these bounds.
+/// A new region doubles the total capacity for its block size, but its size is clamped to `MIN_REGION..=MAX_REGION`.
 const MIN_REGION: usize = 2 << 20;
 const MAX_REGION: usize = 128 << 20;
 
-/// The regions of one heap, sorted by address.
+/// The memory mappings (regions) from which one heap allocates its large blocks, sorted by address.
 #[derive(Default)]
 pub(super) struct Regions(Vec<Region>);
 
 struct Region {
     mapping: NonNull<[u8]>,
-    /// The first block, at the beginning of a page.
+    /// The address of the region's first block, which is page-aligned.
     start: NonNull<u8>,
     block_size: usize,
     capacity: usize,
     len: usize,
-    /// One bit per block.
+    /// A bitmap with one bit per block, which is set while the block is allocated.
     in_use: Vec<u64>,
 }
 
@@ -45,17 +45,17 @@ impl Regions {
         }
         self.0.try_reserve(1).ok()?;
         let capacity = bytes.clamp(MIN_REGION, MAX_REGION).div_ceil(block_size);
-        // Near a limit of the process, a smaller region may still fit.
+        // If mapping fails, halve the capacity and retry: a smaller region may fit within the process's memory limits.
         let region = (0..=capacity.ilog2()).find_map(|shift| Region::map(block_size, capacity >> shift))?;
         let at = self.0.partition_point(|other| other.start < region.start);
         self.0.insert(at, region);
         self.0[at].allocate()
     }
 
-    /// Frees a block if it is from `allocate`, and returns whether it is.
+    /// Frees `block` and returns true if it came from `allocate`. Returns false if it belongs to another allocator.
     ///
     /// # Safety
-    /// The block is not used any more.
+    /// The caller must not access the block after this call.
     pub(super) unsafe fn free(&mut self, block: NonNull<u8>) -> bool {
         let Some(at) = self.0.partition_point(|region| region.start <= block).checked_sub(1) else {
             return false;
@@ -65,9 +65,9 @@ impl Regions {
         if number >= region.capacity {
             return false;
         }
-        // SAFETY: `sysconf` only reads.
+        // SAFETY: `sysconf` only queries the page size, and has no preconditions.
         let pages = region.free(number, unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize);
-        // SAFETY: the pages are in the mapping, and no block in use touches them.
+        // SAFETY: `pages` lies within the region's mapping, and overlaps no allocated block.
         unsafe {
             let first = region.start.add(pages.start).as_ptr().cast();
             if region.block_size == HUGE_PAGE {
@@ -89,14 +89,14 @@ impl Region {
         in_use.resize(capacity.div_ceil(64), 0);
         let align = if block_size == HUGE_PAGE { HUGE_PAGE } else { BLOCK_ALIGN };
         let size = capacity * block_size + align - BLOCK_ALIGN;
-        // Under `mlockall`, the system would fill all of an accessible mapping now.
+        // Start with `PROT_NONE`, because under `mlockall` the kernel would populate an accessible mapping immediately.
         let (protection, flags) = (libc::PROT_NONE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
         // SAFETY: an anonymous mapping at an address that the kernel chooses affects no other memory.
         let address = unsafe { libc::mmap(std::ptr::null_mut(), size, protection, flags, -1, 0) };
         let first = NonNull::new(address.cast::<u8>()).filter(|_| address != libc::MAP_FAILED)?;
-        // SAFETY: all is within the new mapping, which has room for the alignment.
+        // SAFETY: these calls affect only the new, unused mapping, whose size includes the alignment padding.
         let start = unsafe {
-            // A system that uses huge pages unasked would fill the free blocks with memory.
+            // If transparent huge pages are always on, touching one block would also make its free neighbours resident.
             libc::madvise(address, size, libc::MADV_NOHUGEPAGE);
             release(address, size);
             if libc::mprotect(address, size, libc::PROT_READ | libc::PROT_WRITE) != 0 {
@@ -115,18 +115,18 @@ impl Region {
         })
     }
 
-    /// The first free block of a region that is not full.
+    /// Allocates the first free block of this region. The region must not be full.
     fn allocate(&mut self) -> Option<NonNull<u8>> {
         let word = self.in_use.iter().position(|word| *word != u64::MAX)?;
         let bit = self.in_use[word].trailing_ones() as usize;
         self.in_use[word] |= 1 << bit;
         self.len += 1;
-        // SAFETY: the block is in the mapping, and nobody uses it yet.
+        // SAFETY: the region was not full, so its first free block lies within the mapping and is not in use.
         unsafe {
             let block = self.start.add((word * 64 + bit) * self.block_size);
             if self.block_size == HUGE_PAGE {
-                // With a small page in use, the system makes the huge one later, in the background. To do so
-                // at the next access takes 0.2 ms and more, since it fills the page with zeros.
+                // Fault in a normal page before `MADV_HUGEPAGE`, so that the kernel builds the huge page in the
+                // background. Otherwise, the first access would stall for 0.2 ms or more to zero the huge page.
                 block.write_volatile(0);
                 libc::madvise(block.as_ptr().cast(), HUGE_PAGE, libc::MADV_HUGEPAGE);
             }
@@ -134,7 +134,7 @@ impl Region {
         }
     }
 
-    /// Marks a block as free. Returns those of its pages that no other block needs, in bytes from `start`.
+    /// Marks a block as free, and returns those of its memory pages that are now unused, as byte offsets from `start`.
     fn free(&mut self, number: usize, page_size: usize) -> Range<usize> {
         self.in_use[number / 64] &= !(1 << (number % 64));
         self.len -= 1;
@@ -152,23 +152,25 @@ impl Region {
 
 impl Drop for Region {
     fn drop(&mut self) {
-        // SAFETY: the region owns the mapping. It ends with its last block, or with its heap.
+        // SAFETY: the region owns the mapping, and is dropped only when its last block is freed or its heap is
+        // destroyed, so no block is still in use.
         unsafe { libc::munmap(self.mapping.as_ptr().cast(), self.mapping.len()) };
     }
 }
 
-/// Gives the memory of pages back to the system. Locked ones are locked again at their next use.
+/// Returns the physical memory of a range of pages to the kernel. Locked pages are locked again on their next access.
 ///
 /// # Safety
-/// The pages are in a region, and nothing needs their contents.
+/// The range must lie within a region's mapping, and its contents must no longer be needed.
 unsafe fn release(first: *mut c_void, size: usize) {
-    // SAFETY: as the caller promises.
+    // SAFETY: the caller guarantees that the range is in a region's mapping, and that its contents can be discarded.
     unsafe {
         let is_locked = libc::madvise(first, size, libc::MADV_DONTNEED) != 0
             && std::io::Error::last_os_error().raw_os_error() == Some(libc::EINVAL);
-        // `MADV_DONTNEED_LOCKED` would need Linux 5.18, and the function `mlock2` glibc 2.27.
+        // Locked pages have to be unlocked, discarded and locked again, because `MADV_DONTNEED_LOCKED` requires Linux
+        // 5.18. `mlock2` is a raw system call here, because its wrapper requires glibc 2.27.
         let lock_at_use = || libc::syscall(libc::SYS_mlock2, first, size, libc::MLOCK_ONFAULT) == 0;
-        // Pages stay locked in a process that has lost the right to lock them again.
+        // Try locking before unlocking, so that the pages stay locked if the process may no longer lock memory.
         if is_locked && lock_at_use() {
             libc::munlock(first, size);
             libc::madvise(first, size, libc::MADV_DONTNEED);
@@ -206,7 +208,7 @@ mod tests {
         let mut regions = Regions::default();
         let blocks: BTreeSet<_> = (0..50_000).map(|_| regions.allocate(CHUNK).unwrap()).collect();
         assert!(blocks.len() == 50_000 && regions.0.len() <= 14, "{} regions", regions.0.len());
-        // SAFETY: nothing uses the blocks.
+        // SAFETY: the test never accesses the blocks that it frees.
         unsafe {
             assert!(!regions.free(NonNull::from(&0)) && !regions.free(NonNull::from(&mut 0)));
             assert!(blocks.into_iter().all(|block| regions.free(block)));
