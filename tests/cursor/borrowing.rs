@@ -42,7 +42,7 @@ fn guarantees_have_one_bound_in_any_order_of_creation() {
 }
 
 #[test]
-fn no_few_queues_take_the_whole_budget() {
+fn a_few_stalled_consumers_do_not_starve_another_queue_by_exhausting_the_reserve_pool() {
     for (count, size, has_hard_limit) in [
         (4, 64 * KIB, false),
         (4, KIB, false),

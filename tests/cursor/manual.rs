@@ -88,7 +88,7 @@ fn a_queue_with_10_messages_in_flight_borrows_a_page_out_of_turn() {
 }
 
 #[test]
-fn a_queue_with_160_messages_in_flight_waits_for_a_turn_and_reads_an_eighth() {
+fn a_queue_with_160_messages_in_flight_waits_for_the_reserve_pool_and_then_reads_a_page_of_20() {
     let (broker, _idle) = broker_at(0, 2);
     let mut queue = holding(backlog(&broker), 160);
     let mut stalled = use_up_fifo_half(&broker);

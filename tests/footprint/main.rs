@@ -137,7 +137,7 @@ impl Host {
         messages
     }
 
-    fn rest(&mut self) {
+    fn tick_until_idle(&mut self) {
         (0..100).for_each(|_| self.group.tick());
     }
 }
@@ -171,7 +171,7 @@ fn missing_messages_take_bounded_memory_until_they_are_removed() {
         host.group.fetched(host.queue, Ok(&[message(sequence)])).unwrap();
         host.drain();
     }
-    host.rest();
+    host.tick_until_idle();
     assert_eq!(host.group.missing_messages(), 999);
     assert_at_most(host.growth(), 500);
     for sequence in (3..2000).step_by(2) {
@@ -190,7 +190,7 @@ fn reclaiming_memory_needs_none() {
     }
     let usage = host.group.usage(host.queue).unwrap().clone();
     usage.set_limit(usage.bytes() as u64).unwrap();
-    without_memory(|| host.rest());
+    without_memory(|| host.tick_until_idle());
     assert_eq!(usage.bytes(), 32 * 10_000);
 }
 
@@ -217,7 +217,7 @@ fn rollbacks_leave_nothing_once_the_queue_is_drained() {
         host.group.aborted(host.queue, sequence + 1).unwrap();
     }
     assert_eq!(host.drain(), 1000);
-    host.rest();
+    host.tick_until_idle();
     assert_eq!(host.growth(), 0);
 }
 
@@ -228,13 +228,13 @@ fn a_cached_message_takes_27_bytes() {
 
 #[test]
 #[cfg_attr(sample, ignore = "large scale")]
-fn a_burst_drains_without_an_allocation_and_leaves_nothing_at_rest() {
+fn a_burst_drains_without_an_allocation_and_leaves_nothing_once_idle() {
     for messages in [1, 100, 100_000] {
         let mut host = Host::after_burst(messages);
         let allocations = ALLOCATIONS.get();
         assert_eq!(host.drain(), messages);
         assert_eq!(ALLOCATIONS.get(), allocations);
-        host.rest();
+        host.tick_until_idle();
         assert_eq!(host.growth(), 0, "after {messages} messages");
     }
 }
@@ -249,33 +249,33 @@ fn a_backlog_that_has_waited_for_memory_leaves_nothing() {
     assert_eq!(host.group.queue_stats(host.queue).unwrap().last_wait, Some(Wait::Memory));
     host.group.ack(host.queue, 1).unwrap();
     assert_eq!(host.drain(), 999);
-    host.rest();
+    host.tick_until_idle();
     assert_eq!(host.growth(), 0);
     assert_eq!(host.group.usage(host.queue).unwrap().stats().waits, 1);
 }
 
 #[test]
-fn a_purge_during_the_rest_leaves_nothing() {
+fn a_purge_in_an_idle_queue_leaves_nothing() {
     let mut host = Host::after_burst(1000);
-    host.rest();
+    host.tick_until_idle();
     host.group.clear(host.queue).unwrap();
     host.group.tick();
     assert_eq!(host.growth(), 0);
 }
 
 #[test]
-fn expiry_during_the_rest_leaves_nothing() {
+fn expiry_in_an_idle_queue_leaves_nothing() {
     let mut host = Host::after_burst(1000);
-    host.rest();
+    host.tick_until_idle();
     (1..=1000).for_each(|sequence| host.group.remove_message(host.queue, sequence).unwrap());
     host.group.tick();
     assert_eq!(host.growth(), 0);
 }
 
 #[test]
-fn an_eviction_during_the_rest_leaves_only_the_backlog() {
+fn an_eviction_in_an_idle_queue_leaves_only_the_backlog() {
     let mut host = Host::after_burst(1000);
-    host.rest();
+    host.tick_until_idle();
     host.group.usage(host.queue).unwrap().parent().unwrap().increase(LIMIT).unwrap();
     host.group.tick();
     assert_eq!(host.group.stats().evicted, 1000);
@@ -284,10 +284,10 @@ fn an_eviction_during_the_rest_leaves_only_the_backlog() {
 }
 
 #[test]
-fn only_the_first_write_of_a_tick_allocates_behind_a_resting_backlog() {
+fn only_the_first_write_of_a_tick_allocates_behind_an_idle_backlog() {
     let mut host = Host::new();
     host.group.open(host.queue, 1, 1000).unwrap();
-    host.rest();
+    host.tick_until_idle();
     assert!(!host.write(1001));
     let allocations = ALLOCATIONS.get();
     (1002..2000).for_each(|sequence| assert!(!host.write(sequence)));
@@ -297,26 +297,26 @@ fn only_the_first_write_of_a_tick_allocates_behind_a_resting_backlog() {
 }
 
 #[test]
-fn a_resting_queue_keeps_its_read_and_then_its_failure() {
+fn an_idle_queue_keeps_its_read_and_then_its_failure() {
     let mut host = Host::new();
     host.group.store_mut(host.queue).unwrap().is_asynchronous = true;
     host.group.open(host.queue, 1, 1000).unwrap();
     assert_eq!(host.pull(), None);
     host.group.consumers_left(host.queue).unwrap();
-    host.rest();
+    host.tick_until_idle();
     assert_eq!(without_memory(|| host.group.fetched(host.queue, Err(7))), Ok(()));
-    host.rest();
+    host.tick_until_idle();
     assert_eq!(host.group.pull(host.queue, 1, |_| {}), Err(queuecore::Error::Store(7)));
 }
 
 #[test]
-fn a_resting_queue_keeps_its_uncommitted_write_and_its_producer() {
+fn an_idle_queue_keeps_its_uncommitted_write_and_its_producer() {
     let mut host = Host::new();
     let usage = host.group.usage(host.queue).unwrap().clone();
     assert_eq!(host.group.push(host.queue, message(1), true), Ok(true));
     usage.set_limit(SIZE.into()).unwrap();
     assert!(usage.reserve_async(3, |_| {}).unwrap().is_some());
-    host.rest();
+    host.tick_until_idle();
     assert_eq!(without_memory(|| host.group.aborted(host.queue, 1)), Ok(()));
     assert_eq!(usage.bytes(), 3);
     host.group.tick();
@@ -324,19 +324,19 @@ fn a_resting_queue_keeps_its_uncommitted_write_and_its_producer() {
 }
 
 #[test]
-fn a_queue_drains_and_rests_without_memory() {
+fn a_queue_drains_and_becomes_idle_without_memory() {
     let mut host = Host::after_burst(10_000);
     assert_eq!(without_memory(|| host.drain()), 10_000);
-    without_memory(|| host.rest());
+    without_memory(|| host.tick_until_idle());
     assert_eq!(host.growth(), 0);
 }
 
 #[test]
-fn producers_that_give_up_at_a_resting_queue_leave_one_block_until_its_next_change() {
+fn producers_that_give_up_at_an_idle_queue_leave_one_block_until_its_next_change() {
     let mut host = Host::new();
     let usage = host.group.usage(host.queue).unwrap().clone();
     usage.parent().unwrap().increase(LIMIT).unwrap();
-    host.rest();
+    host.tick_until_idle();
     let tickets = Vec::from_iter((0..100).map(|_| usage.reserve_async(1, |_| {}).unwrap().unwrap()));
     tickets.into_iter().for_each(|ticket| usage.cancel(ticket).unwrap());
     assert_at_most(host.growth(), 208);
@@ -347,12 +347,12 @@ fn producers_that_give_up_at_a_resting_queue_leave_one_block_until_its_next_chan
 
 /// A host's allocator may reserve at the broker. If that is full, the group would evict for the refusal as for a producer.
 #[test]
-fn the_ticks_of_a_resting_backlog_allocate_nothing() {
+fn the_ticks_of_an_idle_backlog_allocate_nothing() {
     for ranges in [1, 2, 5] {
         let mut host = Host::new();
         (1..=ranges).for_each(|range| host.group.open(host.queue, 10 * range, 10 * range + 5).unwrap());
         let allocations = ALLOCATIONS.get();
-        host.rest();
+        host.tick_until_idle();
         assert_eq!(ALLOCATIONS.get(), allocations, "with {ranges} ranges");
     }
 }
@@ -362,7 +362,7 @@ fn an_eviction_in_front_of_a_backlog_leaves_only_the_backlog() {
     let mut host = Host::after_burst(1000);
     host.group.usage(host.queue).unwrap().parent().unwrap().increase(LIMIT).unwrap();
     assert!(!host.write(1001));
-    host.rest();
+    host.tick_until_idle();
     assert_eq!(host.group.stats().evicted, 1000);
     assert_eq!(host.growth(), BACKLOG_BYTES);
 }

@@ -285,7 +285,7 @@ fn the_page_of_a_stalled_consumer_yields_after_two_ticks() {
 }
 
 #[test]
-fn borrowed_pages_stay_since_they_would_not_help() {
+fn pages_borrowed_above_the_limit_are_not_evicted_for_a_producer_that_still_would_not_fit() {
     let broker = filled(LIMIT, 100);
     let mut host = Host::new(&broker);
     let reader = host.add_backlog(KIB);

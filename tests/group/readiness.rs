@@ -149,7 +149,7 @@ fn the_calls_of_a_group_never_run_its_own_signal() {
 }
 
 #[test]
-fn the_future_completes_after_a_post_and_after_a_call() {
+fn the_ready_future_completes_after_a_push_and_after_another_group_frees_memory() {
     let broker = filled(100 * MIB, 96);
     let (mut first, mut second) = (Host::new(&broker), Host::new(&broker));
     let (borrower, waiter, _) = borrower_and_waiter(&mut first, &mut second);

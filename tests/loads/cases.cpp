@@ -219,7 +219,7 @@ TEST_CASE("small_requests_without_shrinking") {
 }
 
 // The mode changes while a request waits.
-TEST_CASE("shrinking_resumes") {
+TEST_CASE("enabling_window_shrinking_unblocks_a_waiting_reservation") {
     Broker broker;
     broker.memory.set_window_shrinking(WindowShrinking::never);
     add_full_windows(broker, 10 * millisecond);

@@ -1,4 +1,4 @@
-// What it costs that resting queues lend their fair shares, at a full broker.
+// Measures the cost of letting idle queues lend their fair shares while the broker is at its memory limit.
 #ifndef QUEUECORE_TESTS_LOADS_LENT_SHARES_HPP
 #define QUEUECORE_TESTS_LOADS_LENT_SHARES_HPP
 

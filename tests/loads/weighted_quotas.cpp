@@ -31,7 +31,7 @@ std::vector<Queue*> last(const Run& run, std::ptrdiff_t count) { return {run.que
 TEST_CASE("drain_beside_hung") { expect({play(paging::drain_beside_hung()).reads, 3'300, "reads"}); }
 
 // All weights are the same, so only the larger pages help. Pages of one quota need 35,000 reads.
-TEST_CASE("slow_consumers") { expect({play(paging::slow_consumers()).reads, 20'000, "reads"}); }
+TEST_CASE("equally_slow_consumers_do_not_cause_many_small_reads") { expect({play(paging::slow_consumers()).reads, 20'000, "reads"}); }
 
 // If quotas were proportional to the rates, the ten fast queues would take far more than they can use.
 TEST_CASE("slow_among_fast") {

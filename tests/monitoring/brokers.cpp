@@ -236,7 +236,7 @@ void starve_at_hard_limit(Watched& broker) {
     broker.add_named("victim", 1, 30 * MiB, 10)[0]->consume(1, tick);
 }
 
-TEST_CASE("waits_for_memory") {
+TEST_CASE("the_memory_wait_alert_fires_for_starved_queues_but_not_after_credit_is_withdrawn") {
     simulate("credit_withdrawn", [](Watched& broker) { withdraw_credit(broker, 0, 0); });
     simulate("credit_withdrawn_with_messages_in_flight", [](Watched& broker) { withdraw_credit(broker, 0, 2); });
     simulate("credit_withdrawn_at_own_limit", [](Watched& broker) { withdraw_credit(broker, MiB, 2); });

@@ -50,7 +50,7 @@ class PlatformTest {
     }
 
     @Test
-    void aProgramThatCannotBeReadCountsAsGlibc() throws IOException {
+    void aMissingOrMalformedJvmExecutableFallsBackToTheGlibcLibrary() throws IOException {
         assertEquals(GLIBC, Platform.of("Linux", "amd64", folder.resolve("missing").toString()));
         assertEquals(GLIBC, platformsOf("#!/lib/ld-musl-x86_64.so.1".getBytes(StandardCharsets.US_ASCII)));
         for (int length : new int[] {0, 40, 130, 10_010}) {
