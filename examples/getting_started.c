@@ -61,8 +61,9 @@ int main(void) {
         size_t count = 0;
         check(qc_group_pull(group, ready, CREDIT, messages, &count));
         for (size_t i = 0; i < count; ++i) {
-            check(qc_group_ack(group, ready, messages[i].sequence)); // a broker also deletes it from the store
-            discard(NULL, &messages[i]);
+            uint64_t body = 0;
+            check(qc_group_settle(group, ready, messages[i].sequence, &body)); // a broker also deletes it from the store
+            free((void *)(uintptr_t)body);                                     // 0 if the group has freed it after qc_group_sent()
         }
         delivered += count;
     }

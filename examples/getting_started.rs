@@ -47,10 +47,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut subscribed = Some(queue); // the first pull does not wait for next_ready
     while let Some(ready) = subscribed.take().or_else(|| group.next_ready()) {
         let mut deliveries = group.pull(ready, 50)?;
+        let mut consumed = Vec::new();
         while let Some(delivery) = deliveries.next() {
-            let sequence = delivery.sequence();
-            delivery.ack();
-            deliveries.store_mut().rows.remove(&sequence);
+            consumed.push(delivery.sequence()); // a broker sends `delivery.body()` to the consumer
+        }
+        drop(deliveries);
+        for sequence in consumed {
+            group.settle(ready, sequence)?;
+            group.store_mut(ready)?.rows.remove(&sequence);
             delivered += 1;
         }
     }

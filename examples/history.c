@@ -5,29 +5,32 @@
 
 static const char *names[] = {"new", "live duplicate", "duplicate of an erased message"};
 
+/* The value 7 is yours, for example the message's sequence number. The window starts at the first time; the second one
+ * is now, on a monotonic clock of yours. They differ only for messages from elsewhere. */
+static void publish(qc_history *history, const qc_key *id, int64_t now) {
+    qc_lookup lookup;
+    if (qc_history_insert(history, id, 7, now, now, &lookup) != QC_OK) {
+        puts(qc_last_error()); /* reject the message */
+        return;
+    }
+    puts(names[lookup.before]);
+    /* Erase a new ID once its message is stored, or it never expires. If the write fails, call qc_history_forget(). */
+    if (lookup.before == QC_ABSENT) qc_history_erase(history, lookup.entry);
+}
+
 int main(void) {
     qc_history *history;
     qc_key id = {{0x42}};
-    qc_lookup put, again;
     int more = 1;
 
     /* Remember each message ID for 300 seconds. */
     if (qc_history_create(300 * SECOND, NULL, &history) != QC_OK) return puts(qc_last_error()), 1;
-
-    /* A message arrives. The value is yours, for example the address of the message. The window starts at the
-     * first time; the second one is now, on a monotonic clock of yours. They differ only for messages from elsewhere. */
-    if (qc_history_insert(history, &id, 7, 0, 0, &put) != QC_OK) return puts(qc_last_error()), 1;
-    puts(names[put.before]);
-
-    /* It is acknowledged, and the producer sends it again. */
-    qc_history_erase(history, put.entry);
-    qc_history_insert(history, &id, 7, 10 * SECOND, 10 * SECOND, &again);
-    puts(names[again.before]);
+    publish(history, &id, 0);
+    publish(history, &id, 10 * SECOND); /* the producer sends it again */
 
     /* Free the memory of old IDs from a timer, whether or not messages arrive. */
     while (more) qc_history_gc(history, 400 * SECOND, 1000, NULL, &more);
-    qc_history_insert(history, &id, 7, 400 * SECOND, 400 * SECOND, &again);
-    puts(names[again.before]);
+    publish(history, &id, 400 * SECOND);
 
     qc_history_destroy(history);
     return 0;

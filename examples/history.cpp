@@ -30,8 +30,8 @@ void detect_a_retry() {
     queuecore::ChronoHistory<int> history{5min};
     const qc_key key = queuecore::key_from_bytes("order-113", secret);
     const auto now = std::chrono::steady_clock::now();
-    const auto first = history.insert(key, 0, now); // the ID is live
-    history.erase(first.entry);                     // the ID is remembered
+    const auto first = history.insert(key, 0, now);        // the ID is live
+    if (!first.is_duplicate()) history.erase(first.entry); // the ID is remembered
 
     std::cout << history.find(key, now + 2min).is_duplicate() << '\n'; // true
     std::cout << history.find(key, now + 6min).is_duplicate() << '\n'; // false

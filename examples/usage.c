@@ -5,7 +5,7 @@
 static qc_usage *broker, *queue;
 
 static void *consume(void *unused) {
-    qc_usage_decrease(queue, 60);
+    qc_usage_decrease(queue, 110);
     return unused;
 }
 
@@ -16,19 +16,23 @@ int main(void) {
     options.parent = broker;
     if (qc_usage_create(&options, &queue) != QC_OK) return 1;
 
-    qc_usage_try_reserve(queue, 60);
+    /* A request of any size is admitted as long as no tracker is full. */
+    if (qc_usage_try_admit(queue, 110) != QC_OK) return 1;
     printf("the broker is at %d %%\n", qc_usage_percent(broker));
-    if (qc_usage_try_reserve(queue, 50) == QC_ERR_FULL) printf("50 more bytes do not fit\n");
+    if (qc_usage_try_admit(queue, 50) == QC_ERR_FULL) printf("the next message has to wait\n");
 
     pthread_t consumer;
-    pthread_create(&consumer, NULL, consume, NULL);
-    if (qc_usage_reserve(queue, 50, 1000000000) == QC_OK) printf("now they do\n");
+    if (pthread_create(&consumer, NULL, consume, NULL) != 0) return 1;
+    if (qc_usage_admit(queue, 50, 60000000000) == QC_OK) { /* waits for up to a minute */
+        printf("now it is admitted\n");
+        qc_usage_decrease(queue, 50); /* once it has been consumed too */
+    }
     pthread_join(consumer, NULL);
 
     qc_usage_destroy(broker);
     qc_usage_destroy(queue);
 }
 
-// prints: the broker is at 60 %
-// prints: 50 more bytes do not fit
-// prints: now they do
+// prints: the broker is at 110 %
+// prints: the next message has to wait
+// prints: now it is admitted

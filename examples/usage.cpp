@@ -8,11 +8,8 @@ int main() {
     const queuecore::Usage broker(100); // a limit of 100 bytes for all queues
     queuecore::Usage queue(0, &broker); // 0: no limit of its own
 
-    // reserve never exceeds a limit.
-    if (queue.reserve(60, 5s) == QC_OK) std::cout << "reserved 60: " << broker.percent() << " %\n";
-    if (!queue.try_reserve(50)) std::cout << "50 more do not fit\n";
-
     // admit accepts any size as long as the tracker is not full.
+    if (queue.admit(60, 5s) == QC_OK) std::cout << "admitted 60: " << broker.percent() << " %\n";
     if (queue.admit(50, 5s) == QC_OK) std::cout << "admitted 50: " << broker.percent() << " %\n";
 
     // The broker is full, so the next producer waits until a consumer is done with a message.
@@ -21,7 +18,6 @@ int main() {
     consumer.join();
 }
 
-// prints: reserved 60: 60 %
-// prints: 50 more do not fit
+// prints: admitted 60: 60 %
 // prints: admitted 50: 110 %
 // prints: admitted 20: 70 %

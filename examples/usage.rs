@@ -6,15 +6,17 @@ use std::time::Duration;
 
 fn main() -> queuecore::Result<()> {
     let queue = Usage::new(Options { limit: 100, ..Options::default() }, &Heap::default())?;
-    let first = queue.try_acquire(60)?; // releases its bytes when it is dropped
-    println!("50 more fit: {}", queue.try_acquire(50).is_ok());
+    queue.try_admit(110)?; // any size is admitted as long as the tracker is not full
+    let first = queue.adopt(110)?; // releases its bytes when it is dropped
+    println!("full: {}", queue.is_full());
 
     std::thread::scope(|threads| {
         threads.spawn(move || drop(first)); // the consumer
-        let _second = queue.acquire(50, Some(Duration::from_secs(60)))?;
+        queue.admit(50, Some(Duration::from_secs(60)))?;
+        let _second = queue.adopt(50)?;
         println!("after the wait: {} bytes in use", queue.bytes());
         Ok(())
     })
 }
-// prints: 50 more fit: false
+// prints: full: true
 // prints: after the wait: 50 bytes in use

@@ -48,7 +48,7 @@ def escape(line: str) -> str:
 def convert_banner(banner: re.Match[str]) -> str:
     """Converts the block comment at the top of queuecore.h, including its two space-aligned tables, to Markdown."""
     text = re.sub(r"(?m)^ \* ?", "", banner[1])
-    text = re.sub(r"(?m)^  (qc_\w+) +", r"- ::\1 -- ", text)
+    text = re.sub(r"(?m)^  (qc_\w+) +", r"::\1 ", text)
     text = re.sub(r"(?m)^(?=[A-Z][a-z ]{8} [A-Z])(\w+) +", r"\n**\1.** ", text)
     return "".join(f"// {line.strip()}\n" for line in text.splitlines()) + "\n"
 

@@ -2,10 +2,9 @@
 
 use super::arguments::{Growing, GrowingOutput, end_of};
 use super::common::qc_status;
-use super::cursor::{qc_cursor, qc_store};
 use super::group::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id, read_group};
-use super::object::{call, read_alone};
-use crate::cursor::{Cursor, DeliveryStats};
+use super::object::call;
+use crate::cursor::DeliveryStats;
 use crate::group::Group;
 
 /// The progress of consumers, for one queue or a whole group. Each field counts messages, and never decreases.
@@ -66,19 +65,4 @@ pub unsafe extern "C" fn qc_group_get_queue_delivery_stats(
     };
     // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
     unsafe { read_group(group, get) }
-}
-
-/// Returns the totals of a cursor. Unlike with qc_cursor_get_stats(), only the thread that uses the cursor may call it.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn qc_cursor_get_delivery_stats(
-    cursor: *mut qc_cursor,
-    out: *mut qc_delivery_stats,
-) -> qc_status {
-    let get = |cursor: &Cursor<qc_store>| {
-        // SAFETY: the header requires `out` to be NULL or valid for its `struct_size`.
-        let out = unsafe { GrowingOutput::new(out)? };
-        Ok(out.write(&cursor.detailed_stats().deliveries.into()))
-    };
-    // SAFETY: the header requires `cursor` to be NULL, or alive and not in use by another thread.
-    unsafe { read_alone("cursor", cursor, get) }
 }

@@ -7,9 +7,10 @@
 //!
 //! # Usage
 //! 1. Create a group under the broker's memory tracker ([`Usage`]), [choose weighted quotas](Group::set_policy),
-//!    [let it reclaim memory](Group::set_reclaim_percent), and [add each queue](Group::add_queue) with its [`Store`].
-//!    If the store has messages from before a restart, call [`open`](Group::open).
-//! 2. Write each new message to the store, and [`push`](Group::push) it.
+//!    [limit its reads](Group::set_max_reads), [let it reclaim memory](Group::set_reclaim_percent), and
+//!    [add each queue](Group::add_queue) with its [`Store`]. After a restart, call [`open`](Group::open).
+//! 2. Apply backpressure, [`push`](Group::push) each new message as uncommitted, store it, and report
+//!    [`committed`](Group::committed) or [`aborted`](Group::aborted).
 //! 3. When a consumer subscribes or gains credit, [`pull`](Group::pull). Report each completed socket write with
 //!    [`sent`](Group::sent). Later, [`ack`](Group::ack) or [`requeue`](Group::requeue) each message. When the last
 //!    consumer leaves, call [`Group::consumers_left`].
@@ -201,19 +202,24 @@ use weights::Weight;
 /// [`release_body`](Group::release_body). A failed call loses no message, and takes over no body or reservation.
 ///
 /// # Examples
+/// This drains 100 backlogs from a store that never blocks or fails. A broker needs the event loop in the example of
+/// [`owning`](crate::owning), which also ticks, sleeps and survives failed reads.
+///
 /// ```
 /// use queuecore::cursor::{Fetch, Message, Store};
-/// use queuecore::group::{Group, QueueOptions};
+/// use queuecore::group::{Group, PagingPolicy, QueueOptions};
 /// use queuecore::{Heap, usage::{self, Usage}};
 ///
-/// /// Has a message of 100 bytes for each sequence.
+/// /// Has a message of 100 bytes for each sequence. A store with bodies also sets `user`, and implements `discard`.
 /// struct Journal;
 ///
 /// impl Store for Journal {
 ///     fn fetch(&mut self, fetch: &Fetch, page: &mut [Message]) -> Result<usize, i32> {
-///         let count = page.len().min(fetch.max_bytes as usize / 100).max(1);
-///         for (message, sequence) in page[..count].iter_mut().zip(fetch.first..) {
+///         let fitting = (fetch.max_bytes as usize / 100).max(1); // the first message always fits
+///         let mut count = 0;
+///         for (message, sequence) in page.iter_mut().zip(fetch.first..=fetch.last).take(fitting) {
 ///             *message = Message { sequence, size_bytes: 100, ..Message::default() };
+///             count += 1;
 ///         }
 ///         Ok(count)
 ///     }
@@ -221,6 +227,9 @@ use weights::Weight;
 ///
 /// let broker = Usage::new(usage::Options { limit: 1 << 20, ..Default::default() }, &Heap::default())?;
 /// let mut group = Group::new(broker, &Heap::default())?;
+/// group.set_policy(PagingPolicy::WeightedQuotas)?;
+/// group.set_max_reads(2)?; // four per read connection, or two below 64 MiB
+/// group.set_reclaim_percent(50)?;
 /// let mut delivered = Vec::new();
 /// for _ in 0..100 {
 ///     let queue = group.add_queue(Journal, QueueOptions::default())?;
@@ -230,7 +239,8 @@ use weights::Weight;
 /// let mut acknowledged = 0;
 /// while !delivered.is_empty() {
 ///     for (queue, message) in delivered.drain(..) {
-///         group.ack(queue, message.sequence)?;
+///         group.sent(queue, message.sequence)?; // the socket write has completed
+///         group.ack(queue, message.sequence)?; // free the result's body unless `user` is 0, and delete the row
 ///         acknowledged += 1;
 ///     }
 ///     while delivered.is_empty() && let Some(queue) = group.next_ready() {

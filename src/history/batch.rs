@@ -133,7 +133,7 @@ impl History {
     /// # let (mut history, key) = (History::new(100, &Options::default(), &Heap::system()?)?, [1; 16]);
     /// history.prefetch(&key);
     /// // Other work, for 200 ns or more.
-    /// history.insert(&key, 0, 0, 0)?;
+    /// let is_duplicate = history.find(&key, 0).is_duplicate();
     /// # Ok::<(), queuecore::Error>(())
     /// ```
     #[inline]

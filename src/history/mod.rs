@@ -1,21 +1,32 @@
 //! The deduplication history: detects duplicate message IDs within a time window.
 //!
 //! A message is live from its insertion until it is erased. Its key is a duplicate for a time window after
-//! the insertion, and as long as the message is live. No call ever does a lot of work, however many entries
+//! the insertion, and as long as the message is live. No insert does a lot of work, however many entries
 //! there are. The history keeps no clock: each call believes the `now` that it is given.
 //!
 //! ```
 //! use queuecore::Heap;
-//! use queuecore::history::{History, Options, key_from_bytes};
+//! use queuecore::history::{History, Options, Presence, key_from_bytes};
 //! use std::time::Duration;
 //!
 //! let mut history = History::with_window(Duration::from_secs(300), &Options::default(), &Heap::system()?)?;
 //! let secret = [42; 16]; // in a broker: random bytes, made once and stored
 //! let (key, now) = (key_from_bytes(b"order-17", &secret), 0);
-//! if let Some(entry) = history.insert(&key, 0, now, now)?.entry {
-//!     history.erase(entry)?; // the message's write has committed
+//! # let write_to_store = || std::io::Result::Ok(());
+//! let lookup = history.insert(&key, 0, now, now)?;
+//! match (lookup.before, lookup.entry) {
+//!     // A live key never expires, so erase or forget each new one.
+//!     (Presence::Absent, Some(entry)) => match write_to_store() {
+//!         Ok(()) => history.erase(entry)?,  // remembers the key until its window ends; confirm the message
+//!         Err(_) => history.forget(entry)?, // lets the producer's retry through; reject the message
+//!     },
+//!     // This entry is the original's, whose write is pending. Give the duplicate the outcome of that write.
+//!     (Presence::Live, _) => {}
+//!     // The original is stored, so confirm the duplicate.
+//!     _ => {}
 //! }
-//! assert!(history.insert(&key, 0, now, now)?.is_duplicate());
+//! assert_eq!(history.find(&key, now).before, Presence::Remembered);
+//! history.gc(now, 1000); // call this from a timer
 //! # queuecore::Result::Ok(())
 //! ```
 
@@ -102,17 +113,21 @@ pub struct Lookup {
 impl Lookup {
     const ABSENT: Lookup = Lookup { entry: None, value: 0, before: Presence::Absent };
 
-    /// Whether the key was live or remembered, and the call has added nothing.
+    /// Whether the key was live or remembered, and the call has added nothing. It is false if `readmit` has made a
+    /// remembered key live again.
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options}};
     /// let mut history = History::new(1000, &Options::default(), &Heap::system()?)?;
     /// let first = history.insert(&[1; 16], 0, 0, 0)?;
-    /// assert!(!first.is_duplicate() && history.insert(&[1; 16], 0, 1, 1)?.is_duplicate());
-    /// history.erase(first.entry.unwrap())?;
-    /// assert!(history.insert(&[1; 16], 0, 2, 2)?.is_duplicate() && history.find(&[1; 16], 2).is_duplicate());
-    /// // This makes a remembered key live again.
-    /// assert!(!history.readmit(&[1; 16], 0, 3, 3)?.is_duplicate());
+    /// let retry = history.insert(&[1; 16], 0, 1, 1)?;
+    /// assert!(retry.is_duplicate() && retry.entry == first.entry); // so never erase a duplicate's entry
+    /// if !first.is_duplicate() && let Some(entry) = first.entry {
+    ///     history.erase(entry)?; // once the message is stored
+    /// }
+    /// assert!(history.find(&[1; 16], 2).is_duplicate());
+    /// # assert_eq!(history.stats().live, 0);
+    /// # assert!(!history.readmit(&[1; 16], 0, 3, 3)?.is_duplicate());
     /// # queuecore::Result::Ok(())
     /// ```
     #[inline]
@@ -239,7 +254,9 @@ impl History {
     /// # use queuecore::{Heap, history::{History, Options}};
     /// let mut history = History::with_remembered_values(1000, &Options::default(), &Heap::system()?)?;
     /// let original = history.insert(&[1; 16], 6, 0, 0)?;
-    /// history.erase(original.entry.unwrap())?;
+    /// if !original.is_duplicate() && let Some(entry) = original.entry {
+    ///     history.erase(entry)?; // once the message is stored
+    /// }
     /// assert_eq!(history.insert(&[1; 16], 7, 10, 10)?.value, 6);
     /// # Ok::<(), queuecore::Error>(())
     /// ```

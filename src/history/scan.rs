@@ -48,8 +48,9 @@ impl History {
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options}};
-    /// let mut history = History::with_window(std::time::Duration::MAX, &Options::default(), &Heap::system()?)?;
-    /// history.insert_batch(&[[1; 16], [2; 16]], &[10, 20], 0, drop)?;
+    /// # let mut history = History::with_window(std::time::Duration::MAX, &Options::default(), &Heap::system()?)?;
+    /// # history.insert_batch(&[[1; 16], [2; 16]], &[10, 20], 0, drop)?;
+    /// // Two messages are live, with the values 10 and 20.
     /// assert!(history.records().map(|record| record.value).eq([10, 20]));
     /// # Ok::<(), queuecore::Error>(())
     /// ```

@@ -142,6 +142,8 @@ impl Shared<Usage> {
     /// Reserves `bytes` without waiting, like [`try_reserve`](Self::try_reserve), and returns a guard that releases
     /// them on drop. Any thread may call this method, and it can [run callbacks](Usage#threads-and-callbacks).
     ///
+    /// Prefer [`try_admit`](Self::try_admit) and [`adopt`](Self::adopt) if one message may exceed the limit.
+    ///
     /// # Errors
     /// [`Error::Full`] if the bytes are not available now, or [`Error::Invalid`] if `bytes` exceeds 2^56.
     #[inline]
@@ -153,6 +155,8 @@ impl Shared<Usage> {
     /// drop. A `timeout` of `None` waits indefinitely. Any thread may call this method outside a callback, and it can
     /// [run callbacks](Usage#threads-and-callbacks).
     ///
+    /// Prefer [`admit`](Self::admit) and [`adopt`](Self::adopt) if one message may exceed the limit.
+    ///
     /// # Errors
     /// [`Error::Timeout`] if the timeout expires, [`Error::Full`] if `bytes` exceeds a limit, [`Error::Stopped`] on
     /// shutdown, and the other errors of [`reserve`](Self::reserve).
@@ -160,7 +164,7 @@ impl Shared<Usage> {
         self.reserve(bytes, timeout).map(|()| Reservation::new(self, bytes))
     }
 
-    /// Returns a guard for bytes that this tracker already counts, for example after `increase` or `reserve_async`. The
+    /// Returns a guard for bytes that this tracker already counts, for example after `admit` or `admit_async`. The
     /// guard releases them on drop, so do not also call `decrease`. The tracker cannot check that the bytes were
     /// counted. Any thread may call this method.
     ///

@@ -20,61 +20,6 @@ use std::time::Duration;
 pub(crate) type Rule = fn(i64) -> Goal;
 
 impl Shared<Usage> {
-    /// Counts `bytes` at this tracker and all parents if they fit within every limit, without waiting. Release them
-    /// with [`decrease`](Self::decrease). A request for 0 bytes always succeeds. Any thread may call this method, and
-    /// it can [run callbacks](Usage#threads-and-callbacks).
-    ///
-    /// # Errors
-    /// - [`Error::Full`] if the bytes do not fit, or the free bytes are set aside for a waiting reservation. The error
-    ///   can also be spurious, because a child briefly counts another thread's request that a parent then refuses.
-    /// - [`Error::Invalid`] if `bytes` exceeds 2^56.
-    #[inline(always)]
-    pub fn try_reserve(&self, bytes: u64) -> Result<()> {
-        self.try_count(Goal::Reserve, bytes)
-    }
-
-    /// Blocks until `bytes` fit within the limits of this tracker and all parents, and counts them. Release them with
-    /// [`decrease`](Self::decrease). A `timeout` of `None` waits indefinitely. Any thread may call this method outside
-    /// a callback, and it can [run callbacks](Usage#threads-and-callbacks).
-    ///
-    /// # Errors
-    /// No bytes are counted after an error.
-    /// - [`Error::Timeout`] if the timeout expires.
-    /// - [`Error::Full`] as soon as `bytes` exceeds one of the limits, even one that is lowered during the wait.
-    /// - [`Error::Stopped`] if the call has to wait and this tracker or a parent is stopped, or if this tracker is
-    ///   closed during the wait.
-    /// - [`Error::Misuse`] if the call would deadlock by waiting in a callback that this tracker or a parent is
-    ///   running.
-    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
-    #[inline]
-    pub fn reserve(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
-        self.count_or_wait(Goal::Reserve, bytes, timeout)
-    }
-
-    /// Reserves `bytes` like [`reserve`](Self::reserve), but calls back instead of blocking. Call [`tick`](Self::tick)
-    /// regularly if you use this method. For a future, use `acquire_owned`.
-    ///
-    /// Returns `None` if the bytes were reserved immediately, in which case `callback` never runs. Otherwise, it
-    /// returns a ticket for [`cancel`](Self::cancel). Unless you cancel the request, `callback` then runs once: with
-    /// `Ok` when the bytes are reserved, with [`Error::Full`] if a limit is lowered below `bytes`, or with
-    /// [`Error::Stopped`] on shutdown.
-    ///
-    /// Any thread may call this method. The callback can run [on any thread](Usage#threads-and-callbacks), even before
-    /// this call returns, and should not block.
-    ///
-    /// # Errors
-    /// After an error, no bytes are counted and `callback` never runs.
-    /// - [`Error::Full`] if `bytes` exceeds the limit of this tracker or a parent.
-    /// - [`Error::Stopped`] if the request would have to wait and this tracker or a parent is stopped.
-    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
-    pub fn reserve_async(
-        &self,
-        bytes: u64,
-        callback: impl Fn(Result<()>) + Send + Sync + 'static,
-    ) -> Result<Option<u64>> {
-        self.count_or_call_back(Goal::Reserve, bytes, callback)
-    }
-
     /// Counts `bytes` at this tracker and all parents without waiting, unless one of these trackers is full. Release
     /// the bytes with [`decrease`](Self::decrease). Any thread may call this method, and it can
     /// [run callbacks](Usage#threads-and-callbacks).
@@ -89,6 +34,7 @@ impl Shared<Usage> {
     /// usage.try_admit(99)?;
     /// usage.try_admit(500)?;
     /// assert!(usage.try_admit(1).is_err());
+    /// usage.decrease(99 + 500)?; // once the messages have left memory
     /// # queuecore::Result::Ok(())
     /// ```
     ///
@@ -139,6 +85,67 @@ impl Shared<Usage> {
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Option<u64>> {
         self.count_or_call_back(Goal::Admit, bytes, callback)
+    }
+
+    /// Counts `bytes` at this tracker and all parents if they fit within every limit, without waiting. Release them
+    /// with [`decrease`](Self::decrease). A request for 0 bytes always succeeds. Any thread may call this method, and
+    /// it can [run callbacks](Usage#threads-and-callbacks).
+    ///
+    /// Prefer [`try_admit`](Self::try_admit) if one message may exceed the limit.
+    ///
+    /// # Errors
+    /// - [`Error::Full`] if the bytes do not fit, or the free bytes are set aside for a waiting reservation. The error
+    ///   can also be spurious, because a child briefly counts another thread's request that a parent then refuses.
+    /// - [`Error::Invalid`] if `bytes` exceeds 2^56.
+    #[inline(always)]
+    pub fn try_reserve(&self, bytes: u64) -> Result<()> {
+        self.try_count(Goal::Reserve, bytes)
+    }
+
+    /// Blocks until `bytes` fit within the limits of this tracker and all parents, and counts them. Release them with
+    /// [`decrease`](Self::decrease). A `timeout` of `None` waits indefinitely. Any thread may call this method outside
+    /// a callback, and it can [run callbacks](Usage#threads-and-callbacks).
+    ///
+    /// Prefer [`admit`](Self::admit) if one message may exceed the limit.
+    ///
+    /// # Errors
+    /// No bytes are counted after an error.
+    /// - [`Error::Timeout`] if the timeout expires.
+    /// - [`Error::Full`] as soon as `bytes` exceeds one of the limits, even one that is lowered during the wait.
+    /// - [`Error::Stopped`] if the call has to wait and this tracker or a parent is stopped, or if this tracker is
+    ///   closed during the wait.
+    /// - [`Error::Misuse`] if the call would deadlock by waiting in a callback that this tracker or a parent is
+    ///   running.
+    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
+    #[inline]
+    pub fn reserve(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
+        self.count_or_wait(Goal::Reserve, bytes, timeout)
+    }
+
+    /// Reserves `bytes` like [`reserve`](Self::reserve), but calls back instead of blocking. Call [`tick`](Self::tick)
+    /// regularly if you use this method. For a future, use `acquire_owned`.
+    ///
+    /// Prefer [`admit_async`](Self::admit_async) if one message may exceed the limit.
+    ///
+    /// Returns `None` if the bytes were reserved immediately, in which case `callback` never runs. Otherwise, it
+    /// returns a ticket for [`cancel`](Self::cancel). Unless you cancel the request, `callback` then runs once: with
+    /// `Ok` when the bytes are reserved, with [`Error::Full`] if a limit is lowered below `bytes`, or with
+    /// [`Error::Stopped`] on shutdown.
+    ///
+    /// Any thread may call this method. The callback can run [on any thread](Usage#threads-and-callbacks), even before
+    /// this call returns, and should not block.
+    ///
+    /// # Errors
+    /// After an error, no bytes are counted and `callback` never runs.
+    /// - [`Error::Full`] if `bytes` exceeds the limit of this tracker or a parent.
+    /// - [`Error::Stopped`] if the request would have to wait and this tracker or a parent is stopped.
+    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
+    pub fn reserve_async(
+        &self,
+        bytes: u64,
+        callback: impl Fn(Result<()>) + Send + Sync + 'static,
+    ) -> Result<Option<u64>> {
+        self.count_or_call_back(Goal::Reserve, bytes, callback)
     }
 
     #[inline(always)]

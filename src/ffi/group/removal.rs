@@ -14,7 +14,7 @@ use crate::group::Group;
 /// The message may be cached, in the backlog or in flight, and an unknown sequence number is not an error. A cached
 /// body goes to qc_store.discard, even if its write is uncommitted; that write still requires qc_group_committed() or
 /// qc_group_aborted(). An uncommitted message is withdrawn as if it had been aborted, so only its row may be deleted
-/// later. A body in flight remains yours: free it when the consumer is done, because qc_group_ack() will no longer find
+/// later. A body in flight remains yours: free it when the consumer is done, because qc_group_settle() will not find
 /// the message. After qc_group_sent(), however, the group discards it.
 ///
 /// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group

@@ -3,8 +3,8 @@
 use super::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id, read_group};
 use crate::ffi::arguments::{Growing, GrowingOutput, end_of};
 use crate::ffi::common::qc_status;
-use crate::ffi::cursor::qc_cursor_stats;
 use crate::ffi::object::call;
+use crate::ffi::store::qc_cursor_stats;
 use crate::group::{DetailedGroupStats, Group, Stats};
 
 /// A snapshot of a group's statistics, which qc_group_get_stats() fills in. The totals count from the group's creation,

@@ -1,8 +1,8 @@
 //! The store of a group's queue: the broker's `qc_store`, and optionally a read pool.
 
 use crate::cursor::{FETCH_STARTED, Fetch, Message, Store};
-use crate::ffi::cursor::{qc_message, qc_store};
 use crate::ffi::read_pool::{KeyedQuery, QC_FETCH_IN_POOL};
+use crate::ffi::store::{qc_message, qc_store};
 use crate::memory::Shared;
 use crate::owning::read_pool::raw::Slot;
 use std::ffi::{c_int, c_void};

@@ -14,9 +14,13 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <pre>{@code
  * UsageTracker memory = new UsageTracker(64 << 20);
- * memory.increase(1024);
- * if (memory.isFull()) { ... }
- * memory.decrease(1024);
+ * if (memory.admit(1024, 5, TimeUnit.SECONDS)) { // false after a timeout: reject the message
+ *     try {
+ *         process(message);
+ *     } finally {
+ *         memory.decrease(1024); // once the message has left memory
+ *     }
+ * }
  * }</pre>
  *
  * <p>{@link #close} a child when its queue is deleted: otherwise the parents count its bytes until it is garbage-collected.
@@ -213,7 +217,35 @@ public final class UsageTracker implements AutoCloseable {
     }
 
     /**
+     * Counts any number of bytes unless this tracker or a parent is full, in one atomic step. So a limit is exceeded by one
+     * request at most, and no size starves. This is the rule of Kafka's and Pulsar's counters.
+     *
+     * @param bytes from 0 to {@link #MAX_BYTES}
+     * @return whether they were counted; if so, give them back with {@link #decrease}
+     * @throws IllegalArgumentException if the number is out of range
+     */
+    public boolean tryAdmit(long bytes) {
+        return tryCount(bytes, true);
+    }
+
+    /**
+     * Like {@link #tryAdmit}, but waits until a byte is free.
+     *
+     * @param bytes from 0 to {@link #MAX_BYTES}
+     * @param timeout how long to wait at most; with zero or a negative value, the call does not wait
+     * @param unit the unit of the timeout
+     * @return whether they were counted; false if the time is over or the tracker is closed, or if {@link #stop} cancels or
+     *     refuses the wait
+     * @throws InterruptedException if the thread is interrupted before the bytes are counted
+     * @throws IllegalArgumentException if the number of bytes is out of range
+     */
+    public boolean admit(long bytes, long timeout, TimeUnit unit) throws InterruptedException {
+        return countOrWait(bytes, true, unit.toNanos(timeout));
+    }
+
+    /**
      * Counts more bytes if they fit below the limit, here and in all parents, and are not held back for a thread that waits.
+     * Prefer {@link #tryAdmit} if one message may exceed the limit.
      *
      * @param bytes from 0 to {@link #MAX_BYTES}
      * @return whether they were counted; if so, give them back with {@link #decrease}
@@ -239,10 +271,10 @@ public final class UsageTracker implements AutoCloseable {
 
     /**
      * Like {@link #tryReserve}, but waits for space. At first, later requests may overtake the oldest one.
-     * After a while, released memory is set aside for it.
+     * After a while, released memory is set aside for it. Prefer {@link #admit} if one message may exceed the limit.
      *
      * @param bytes from 0 to {@link #MAX_BYTES}
-     * @param timeout how long to wait at most
+     * @param timeout how long to wait at most; with zero or a negative value, the call does not wait
      * @param unit the unit of the timeout
      * @return whether they were counted; false if the time is over or the tracker is closed, and at once if they exceed a limit;
      *     also false if {@link #stop} cancels or refuses the wait
@@ -251,33 +283,6 @@ public final class UsageTracker implements AutoCloseable {
      */
     public boolean reserve(long bytes, long timeout, TimeUnit unit) throws InterruptedException {
         return countOrWait(bytes, false, unit.toNanos(timeout));
-    }
-
-    /**
-     * Counts any number of bytes unless this tracker or a parent is full, in one atomic step. So a limit is exceeded by one
-     * request at most, and no size starves. This is the rule of Kafka's and Pulsar's counters.
-     *
-     * @param bytes from 0 to {@link #MAX_BYTES}
-     * @return whether they were counted; if so, give them back with {@link #decrease}
-     * @throws IllegalArgumentException if the number is out of range
-     */
-    public boolean tryAdmit(long bytes) {
-        return tryCount(bytes, true);
-    }
-
-    /**
-     * Like {@link #tryAdmit}, but waits until a byte is free.
-     *
-     * @param bytes from 0 to {@link #MAX_BYTES}
-     * @param timeout how long to wait at most
-     * @param unit the unit of the timeout
-     * @return whether they were counted; false if the time is over or the tracker is closed, or if {@link #stop} cancels or
-     *     refuses the wait
-     * @throws InterruptedException if the thread is interrupted before the bytes are counted
-     * @throws IllegalArgumentException if the number of bytes is out of range
-     */
-    public boolean admit(long bytes, long timeout, TimeUnit unit) throws InterruptedException {
-        return countOrWait(bytes, true, unit.toNanos(timeout));
     }
 
     /**
