@@ -1,3 +1,5 @@
+// Pages 10,000 messages through 100 KB of memory, from a store that never blocks or fails. group.c adds what a broker
+// needs: a timer, backpressure, background reads and retries.
 #include <queuecore.h>
 #include <stdio.h>
 #include <stdlib.h>

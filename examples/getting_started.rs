@@ -1,4 +1,5 @@
-//! Pages 10,000 messages through 100 KB of memory.
+//! Pages 10,000 messages through 100 KB of memory, from a store that never blocks or fails. The example of
+//! `queuecore::owning` adds what a broker needs: a timer, backpressure and retries.
 
 use queuecore::Heap;
 use queuecore::owning::{Group, MESSAGE_OVERHEAD_BYTES, Page, PagingPolicy, QueueOptions, Store, Write};

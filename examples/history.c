@@ -20,7 +20,7 @@ static void publish(qc_history *history, const qc_key *id, int64_t now) {
 
 int main(void) {
     qc_history *history;
-    qc_key id = {{0x42}};
+    qc_key id = {{0x42}}; /* use qc_key_from_bytes() if clients choose the IDs */
     int more = 1;
 
     /* Remember each message ID for 300 seconds. */

@@ -52,6 +52,7 @@ void for_each_record(const History& history, Visit visit) {
 void copy_to_replica(const History& primary, History& replica, std::int64_t shift, std::int64_t replica_now) {
     for_each_record(primary, [&](const qc_record& record, const std::uint64_t* live_value) {
         const auto copied = replica.readmit(record.key, record.value, record.inserted_at + shift, replica_now);
+        if (copied.is_full()) throw std::runtime_error("the replica's max_live is too low");
         if (!live_value) replica.erase(copied.entry);
     });
 }
@@ -82,7 +83,8 @@ int main() {
     // Message 6 is stored. Two minutes later, message 7 arrives, and the broker fails before it is written.
     const Clock::time_point failure(9000s), boot(10s);
     History primary = new_history();
-    primary.erase(primary.insert(queuecore::key_from_bytes("stored", secret), 6, failure - 2min).entry);
+    const auto stored = primary.insert(queuecore::key_from_bytes("stored", secret), 6, failure - 2min);
+    if (!stored.is_duplicate()) primary.erase(stored.entry);
     primary.insert(queuecore::key_from_bytes("unwritten", secret), 7, failure);
 
     History replica = new_history(); // its clock shows `boot` when the primary's shows `failure`

@@ -16,10 +16,11 @@ fn main() -> queuecore::Result<()> {
     for now in [0, 2 * MINUTE, 6 * MINUTE] {
         let lookup = history.insert(&key, 0, now, now)?;
         if lookup.is_duplicate() {
-            println!("duplicate");
+            println!("duplicate"); // confirm it only once the original is stored
         } else if let Some(entry) = lookup.entry {
             println!("new");
-            history.erase(entry)?; // once the message is stored, its ID is remembered until the window ends
+            // Once the message is stored, its ID is remembered until the window ends. If the write fails, use `forget`.
+            history.erase(entry)?;
         }
         history.gc(now, 1000); // a broker calls this from a timer
     }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sets $newest to the directory of the newest installed JDK ($JDK overrides it), and $newest_version to its version.
+# Sets $newest to the newest installed JDK's directory ($JDK overrides it), and $newest_version to its major version.
 
 # major_version DIRECTORY: prints the major version of the JDK in DIRECTORY, or nothing if there is no JDK.
 major_version() {

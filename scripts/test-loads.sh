@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # test-loads.sh [SUITE...]: runs the simulated broker workloads in tests/loads. Run `make build` first. The consumer
 # suites replay some seeds with release 0.2.4 as a baseline, because its idle queues did not lend their fair shares.
-# SUITE+ahead enables read-ahead in every queue, and SUITE+weighted enables weighted quotas. Four names stand for
-# several suites: `producers` (all producer suites), `all_ahead` (100 seeds of most suites, with read-ahead), `sample`
-# (what CI runs) and `both_policies` (every suite with equal and with weighted quotas, except `weighted_quotas`,
-# `restarts` and `paging`, which choose their own quota policies).
+# SUITE+ahead enables read-ahead in every queue, and SUITE+weighted enables weighted quotas. These names stand for
+# several suites: `without_ahead` (most suites, without read-ahead), `producers` (all producer suites), `all_ahead` (100
+# seeds of most suites, with read-ahead), `sample` (what CI runs) and `both_policies` (every suite with equal and with
+# weighted quotas, except `weighted_quotas`, `restarts` and `paging`, which choose their own quota policies).
 #
 # LOADS sets the number of random workloads per suite, except where run_suite has a fixed number.
 # SHRINKING sets the mode of qc_usage_set_window_shrinking for all brokers. The pass criteria assume the default mode.

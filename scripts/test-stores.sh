@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# test-stores.sh [UNITTEST ARGUMENT...]: runs tests/examples/stores against the stores of the example brokers. Run `make
-# build build-stomp-broker` first. The arguments go to unittest, for example `-v test_salvage` or `-k checkpoint`. SEEDS
+# test-stores.sh [UNITTEST ARGUMENT...]: runs tests/examples/stores against the stores of the example brokers. First run
+# `make build build-stomp-broker`. The arguments go to unittest, for example `-v test_salvage` or `-k checkpoint`. SEEDS
 # sets the number of simulated power losses per broker, and FIRST_SEED sets the first random seed. Set CPP_BROKER,
 # STOMP_BROKER or TOPIC_BROKER to test another broker executable.
 set -euo pipefail

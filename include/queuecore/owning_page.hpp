@@ -133,10 +133,12 @@ class Page {
             detail::throw_error(QC_ERR_MISUSE, "the page was already deferred, submitted, finished, failed or moved from; fill the "
                                                "page that defer() returns or that the pool's query receives, and finish it once");
     }
-    [[noreturn]] static void throw_out_of_order(std::uint64_t sequence, std::uint64_t lowest) {
-        throw Error(QC_ERR_STORE,
-                    "the page got sequence " + std::to_string(sequence) + "; it must be at least " + std::to_string(lowest) +
-                        ", because read() must start at first() and add messages in strictly ascending order, as with ORDER BY");
+    [[noreturn]] void throw_out_of_order(std::uint64_t sequence, std::uint64_t lowest) const {
+        const char* const rule = result_.messages.empty() ? "start at first()"
+                                                          : "add messages in strictly ascending order, as with ORDER BY. Fix the query "
+                                                            "promptly, because a retry of an unsorted read can skip messages";
+        throw Error(QC_ERR_STORE, "the page got sequence " + std::to_string(sequence) + "; it must be at least " + std::to_string(lowest) +
+                                      ", because read() must " + rule);
     }
     template <typename From>
     bool append(std::uint64_t sequence, std::uint64_t size_bytes, From&& body) {

@@ -137,7 +137,7 @@ class Workers {
             wake_worker();
             fail(lock, std::move(read), QC_ERR_TIMEOUT,
                  "the read from the store has timed out, and a later pull will retry it; "
-                 "if this persists, check the store or raise the read pool's timeout");
+                 "if this persists, check the store, raise the read pool's timeout, or give it a cancel hook for hung queries");
         }
     }
 

@@ -67,7 +67,7 @@ enum Explanation {
 #[derive(Default)]
 #[repr(Rust, packed(2))]
 pub(super) struct ReadDiagnosis {
-    /// The unused bytes of the previous backlog page, if only the next page can show why it was short, and otherwise 0.
+    /// How many of its requested bytes the previous backlog read left unused, or 0 if the reason is already known.
     unexplained_bytes: u32,
     /// The highest sequence number that can show why the previous page was short: the end of that page's range, or the
     /// first unread message in the range that the broker has deleted since.
@@ -102,7 +102,8 @@ impl ReadDiagnosis {
 
         let sizes = page.rows.iter().map(|row| u64::from(row.size_bytes));
         let (bytes, largest) = sizes.fold((0, 0), |(sum, largest), size| (sum + size, size.max(largest)));
-        // If another message of average size would exceed `page_bytes`, the page is full regardless of any lower bound.
+        // If another message of average size would exceed `page_bytes`, the page is full, and raising a tighter byte
+        // limit would gain nothing.
         if bytes + bytes / page.rows.len() as u64 > full.bytes {
             return ReadCause::FullPage;
         }

@@ -55,7 +55,8 @@ fn free_for_large_request(account: &mut Account, message_bytes: u64) -> u64 {
     account.release_unborrowed(large_requests::bytes_to_free_first(message_bytes, account.overdraft()))
 }
 
-/// Records that a whole page fitted into free bytes. Shrinking ends if the page satisfies the pull and no debt is left.
+/// Records that a whole page fitted into free bytes. A prefetch window that had shrunk for a large reservation returns
+/// to normal if the page satisfies the pull and no debt is left.
 #[inline]
 pub(super) fn note_free_page(account: &mut Account, queue: &Demand, page_bytes: u64) {
     if account.debt() == 0 && queue.wanted_bytes.unwrap_or(0) <= page_bytes {

@@ -21,6 +21,12 @@ pub(crate) const FOREIGN_MERGE: Error =
     Error::Misuse("the reservation to merge", "belongs to a different tracker");
 pub(crate) const LAZY_READ_AHEAD: Error =
     Error::Invalid { argument: "read-ahead", value: 1, expected: "0 at a queue with lazy_dispatch" };
+pub(crate) const TOO_MANY_MESSAGES: Error = Error::BadPage("more messages than were asked for");
+pub(crate) const TOO_MANY_BYTES: Error = Error::BadPage("more bytes than were asked for");
+pub(crate) const OUTSIDE_RANGE: Error = Error::BadPage("a message outside the range");
+pub(crate) const OUT_OF_ORDER: Error = Error::BadPage("messages out of order");
+pub(crate) const BELOW_RANGE_OR_OUT_OF_ORDER: Error =
+    Error::BadPage("a message below the range, or out of order");
 
 /// The `expected` field for a sequence number that cannot be added to its queue.
 pub(crate) const NEW_SEQUENCE: &str = "above the sequence of the message before, and below 2^64 - 1";
@@ -36,7 +42,8 @@ impl Error {
     fn write_cause(self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             UNKNOWN_QUEUE => f.write_str("queue was removed, or belongs to another group"),
-            WAIT_IN_CALLBACK => f.write_str("a tracker's callback must not block at that tracker or below it, because it would deadlock"),
+            WAIT_IN_CALLBACK => f.write_str(
+"a tracker's callback would deadlock if it blocked at that tracker or below it"),
             Error::Misuse(argument, problem) => write!(f, "{argument} {problem}"),
             LAZY_READ_AHEAD => f.write_str("read-ahead cannot be combined with the queue's lazy_dispatch"),
             Error::Invalid { argument, value, expected } => {
@@ -75,7 +82,8 @@ impl Error {
     fn advice(self) -> Option<&'static str> {
         Some(match self {
             UNKNOWN_QUEUE => {
-                "pass the ID that this group's add_queue returned, and drop any events that arrive after remove_queue"
+                "first check that the ID came from this group's add_queue. If it did, the queue is gone, so drop the \
+                 events that still arrive for it"
             }
             NO_READ_IN_PROGRESS => {
                 "complete a read exactly once, and only after the store's fetch has returned FETCH_STARTED \
@@ -101,9 +109,9 @@ impl Error {
                 "this is not a tracker's limit, so check the process's memory and any custom allocator"
             }
             Error::Full { limit: "limit_bytes", .. } => {
-                "if the request, or the next message of a queue with hard_limit, is larger than that, raise the limit \
-                 or reject the message. Otherwise, the memory is in use or set aside for a waiting reservation, so \
-                 retry later or use a call that waits"
+                "a reservation that is larger than that can never fit, nor can such a message in a queue with \
+                 hard_limit, so raise the limit or reject the message. For a smaller reservation or any admit, the \
+                 memory is in use or set aside for a waiting reservation, so retry later or use a call that waits"
             }
             Error::Full { limit: "max_live", .. } => {
                 "live IDs never expire, so erase each one once its message is stored. If you already do, retry later \
@@ -122,26 +130,37 @@ impl Error {
                  removed since. You can ignore a late sent or release_body, also after the queue was removed"
             }
             Error::NotFound { argument: "entry", value: 0 } => {
-                "a lookup returns 0 for a remembered duplicate or an absent key, so use an insert's entry only if the \
-                 key was new"
+                "insert and find return 0 for a remembered duplicate or an absent key, so check their result before \
+                 you use its entry. To get a remembered duplicate's value, set remember_values"
             }
             Error::NotFound { argument: "entry", .. } => {
-                "it was already erased, forgotten, purged or cleared, or belongs to another history. Erase each entry \
-                 once, and never the result of a duplicate insert, which is the original's entry"
+                "it belongs to another history, or was already erased, forgotten, purged or cleared. Erase each entry \
+                 once, and never that of a duplicate insert, which is the original's. To remove an erased ID, use \
+                 forget_key"
             }
             Error::NotFound { argument: "ticket", .. } => {
                 "the request has completed, was already cancelled, or was made at another tracker. If it has \
                  completed, release any bytes that it was granted"
             }
             Error::Timeout => {
-                "no memory became available in time or, in a pull, the store's query was too slow. Retry, or allow \
-                 more time"
+                "if the call waited for memory, retry or allow more time, and check that every message releases all \
+                 of its bytes. In a pull, the store's query was too slow"
             }
-            Error::Stopped => "give up the request, or call start on a tracker that you have stopped",
+            Error::Stopped => {
+                "if you have stopped a tracker and are not shutting down, start it again. Otherwise, give up the \
+                 request"
+            }
             Error::Store(_) => "no message is lost, so fix the store's error and pull again",
-            Error::BadPage(_) => {
-                "a read must return messages from first to last in strictly ascending order, as with ORDER BY. It must \
-                 stop at the requested number of messages, and within max_bytes unless the first message is larger"
+            TOO_MANY_MESSAGES | TOO_MANY_BYTES => {
+                "stop before a message would exceed the requested number or max_bytes. Only the first message may be \
+                 larger than max_bytes"
+            }
+            OUTSIDE_RANGE => {
+                "set each message's sequence number, and return only those from first to last, inclusive"
+            }
+            OUT_OF_ORDER | BELOW_RANGE_OR_OUT_OF_ORDER => {
+                "start at the first sequence number that was requested, and continue in strictly ascending order, as \
+                 with ORDER BY. Fix the query promptly, because a retry of an unsorted read can skip messages"
             }
             Error::Internal => "restart the broker, and report the bug with any panic message from stderr",
             _ => return None,
@@ -152,7 +171,7 @@ impl Error {
 /// Returns the part of [`NEW_SEQUENCE`] that an argument of `push` or `open` has violated.
 fn sequence_rule(argument: &str, value: i128) -> &'static str {
     match argument {
-        _ if value == 0 => "at least 1, so add 1 to every offset if your store counts from 0",
+        _ if value == 0 => "at least 1. If your store counts from 0, add 1 to every offset",
         _ if value == u64::MAX.into() => {
             "the sequence number of an actual message, because 2^64 - 1 is reserved"
         }
@@ -162,7 +181,8 @@ fn sequence_rule(argument: &str, value: i128) -> &'static str {
         "last" => "at least first",
         _ => {
             "above every sequence number passed to push or open for this queue, including acknowledged and aborted \
-             ones. Push in ascending order, and after a restart, continue above the stored range"
+             ones. Push in ascending order, and after a restart, continue above the stored range. To retry a \
+             failed write, do not push again"
         }
     }
 }

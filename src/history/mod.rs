@@ -41,14 +41,11 @@
 //                     ^ cleanup works at the oldest end   (cleanup.rs)
 // ```
 
-mod batch;
-mod cleanup;
 mod hash;
 mod index;
 mod key;
 mod log;
 mod pool;
-mod scan;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
@@ -501,6 +498,11 @@ impl History {
         }
     }
 }
+
+// The reference lists methods in the order of their modules, so these come after the basic calls.
+mod batch;
+mod cleanup;
+mod scan;
 
 impl std::fmt::Debug for History {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -132,7 +132,8 @@ impl<B, E> Page<B, E> {
     ///
     /// Use this with an asynchronous database client: pass the returned page to your query, and return `Ok(())` from
     /// `read`. Any messages already added move to the new page, and the original accepts no more. Defer a read only
-    /// once; a second call on the original returns a page that accepts no messages either.
+    /// once; a second call on the original returns a page that accepts no messages either. For a blocking client,
+    /// prefer a [`read_pool`](super::read_pool), which also handles timeouts and backoff.
     ///
     /// Fill the new page on any thread, and then call [`finish`](Page::finish). Dropping it instead fails the read with
     /// [`PullError::PageDropped`]. Until one of these happens, the queue starts no other read and keeps the page's

@@ -178,6 +178,8 @@ impl Shared<Usage> {
     /// tracker alive, so that the guard can move to another task. Any thread may call this method, and it can
     /// [run callbacks](Usage#threads-and-callbacks).
     ///
+    /// Prefer [`try_admit`](Self::try_admit) and [`adopt`](Self::adopt) if one message may exceed the limit.
+    ///
     /// ```
     /// # use queuecore::{Heap, usage::{AcquireError, Options, Usage}};
     /// let usage = Usage::new(Options { limit: 100, ..Options::default() }, &Heap::default())?;

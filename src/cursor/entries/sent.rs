@@ -45,7 +45,8 @@ impl Entries {
         }
     }
 
-    /// Clears the `KEPT` index bit of chunk `at` if none of its sent messages has a body any more.
+    /// Clears the `KEPT` index bit of chunk `at` if none of its sent messages has a body any more. Call it whenever a
+    /// sent message in that chunk has its body released, or loses its `sent` bit.
     #[inline(always)]
     pub(super) fn unindex_if_none_kept(&mut self, at: usize) {
         if self.chunks[at].kept() == 0 {

@@ -195,7 +195,7 @@ impl Ledger {
     }
 }
 
-/// Returns the runs of `passed` sequence numbers that were not `loaded`, in order.
+/// Returns the runs of sequence numbers that a store read has `passed` but not `loaded`, in order.
 fn gaps(passed: &Range<u64>, loaded: &[Message]) -> impl DoubleEndedIterator<Item = Range<u64>> {
     let gap_before = move |index: usize| {
         let start = loaded[..index].last().map_or(passed.start, |message| message.sequence + 1);

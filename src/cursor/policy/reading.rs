@@ -33,7 +33,8 @@ use super::thresholds::{
 use super::{Demand, Options, bytes_below, percent_to_fit};
 use crate::cursor::{Message, ReadCause};
 
-/// Whether a queue is too close to its own limit to cache or read more messages. The state has hysteresis.
+/// Whether a queue is so close to its own limit that it stops caching, and delays reads while it has messages in
+/// flight. The state has hysteresis.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Fill {
     NotFull,

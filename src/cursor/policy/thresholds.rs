@@ -36,8 +36,9 @@ pub const FREE_END_PERCENT: u32 = 95;
 /// `push_reserved` caches a message below this parent usage if consumers are less than a page or a fair share behind.
 pub const RESERVED_BEHIND_PERCENT: u32 = 90;
 
-/// `push_reserved` caches a message below this parent usage if the cache holds at most half of a fair share and has
-/// consumers. The value may exceed [`FREE_END_PERCENT`], because the producer has already reserved the bytes.
+/// `push_reserved` caches a message below this parent usage if the queue has consumers, and its cache holds at most
+/// half of a fair share. The value may exceed [`FREE_END_PERCENT`], because the producer has already reserved the
+/// bytes.
 pub const RESERVED_KEEPING_UP_PERCENT: u32 = 98;
 
 /// Consumers count as keeping up while the cache holds at most this fraction of a fair share. They would read so small
@@ -90,7 +91,8 @@ pub const MAX_REMOVED_DURING_READ: usize = 1 << 16;
 
 // The reserve pool. The trackers enforce its size and that of the FIFO half, so `usage` defines those two values.
 
-/// The reserve pool is this fraction of a parent's limit, on top of that limit. It bounds what all queues can borrow.
+/// The reserve pool is this fraction of a parent's limit, on top of that limit. It bounds what cursors add to a full
+/// broker, apart from overdrafts.
 pub const POOL_DIVISOR: u64 = crate::usage::POOL_DIVISOR;
 
 /// The FIFO half is this fraction of the pool. The other half keeps queues with small needs running, even while a

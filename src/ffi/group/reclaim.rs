@@ -1,29 +1,7 @@
 //! The C functions that let a group reclaim memory from slow and hung consumers.
 
-use super::{change, change_group, qc_group, qc_queue_id};
+use super::{change, qc_group, qc_queue_id};
 use crate::ffi::common::qc_status;
-
-/// Lets the group reclaim memory from slow and hung consumers. Call it before you add the first queue.
-///
-/// The group may then release all of a queue's bodies that you have reported with qc_group_sent() whenever the queue's
-/// tracker, or any above it, is at `percent` of its limit or more, or the queue waits for memory. We recommend 50, the
-/// highest value that the guarantee of progress covers; 0 means at any usage.
-///
-/// In a queue that has recently requeued, the group may postpone such a release to a later call, even if the
-/// shortage ends in the meantime.
-///
-/// Unused credit may also expire: if you stop pulling from a queue that is ready, its last pull no longer protects its
-/// cache from eviction. Under memory pressure, consumers that pull only on a timer therefore cause more reads.
-///
-/// Fails with QC_ERR_INVALID if `percent` is not from 0 to 100, and with QC_ERR_MISUSE if a queue was ever added to the
-/// group. The group is then unchanged.
-///
-/// It runs no callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn qc_group_set_reclaim_percent(group: *mut qc_group, percent: i32) -> qc_status {
-    // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
-    unsafe { change_group(group, |group| group.set_signed_reclaim_percent(percent.into())) }
-}
 
 /// Reports that the socket write of a message in flight has completed, and hands its body to the group.
 ///

@@ -100,7 +100,7 @@ fn without_a_clock_memory_is_set_aside_for_a_sixteenth_of_the_limit_at_most() {
 }
 
 #[test]
-fn a_waiting_request_does_not_block_requests_that_fit_if_the_tracker_is_never_ticked() {
+fn without_ticks_requests_that_fit_at_once_do_not_cause_bytes_to_be_set_aside() {
     let usage = with_free(10);
     _ = request(&usage, 100);
     for _ in 0..LIMIT {

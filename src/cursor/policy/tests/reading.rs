@@ -127,7 +127,7 @@ fn the_first_message_of_a_page_exceeds_the_limit_only_if_no_wait_can_help() {
 }
 
 #[test]
-fn a_page_stays_within_the_queue_limit_unless_producers_have_filled_the_queue() {
+fn a_read_requests_no_bytes_beyond_the_queue_limit_unless_producers_have_filled_the_queue() {
     for (usage, held, room) in [(0, 0, 1_000), (950, 0, 50), (990, 1, 10), (990, 0, 100), (1_070, 0, 30)] {
         assert_eq!(
             queue_free_bytes(usage, 1_000, held > 0),

@@ -31,7 +31,7 @@ use std::mem::replace;
 // A pull promises `QC_ERR_STORE` for every failed read, and `Error` cannot gain a variant, so these two causes are
 // reported as `Error::BadPage`.
 pub const TIMED_OUT: &str = "the store's query exceeded the read pool's timeout, and a later pull will retry it; if \
-                             this persists, check the store or raise the timeout";
+                             this persists, check the store, raise the timeout, or set cancel to end hung queries";
 pub const POOL_DESTROYED: &str =
     "the queue's read pool was destroyed; to read again, recreate the queue with another pool";
 
