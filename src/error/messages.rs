@@ -10,7 +10,6 @@
 use super::Error;
 use std::fmt;
 
-pub(crate) const UNKNOWN_QUEUE: Error = Error::Misuse("queue", "was removed, or is not of this group");
 pub(crate) const NO_READ_IN_PROGRESS: Error = Error::Misuse("the queue", "has no read in progress");
 pub(crate) const WAIT_IN_CALLBACK: Error =
     Error::Misuse("usage", "cannot serve a wait inside its own callback");
@@ -28,6 +27,9 @@ pub(crate) const OUT_OF_ORDER: Error = Error::BadPage("messages out of order");
 pub(crate) const BELOW_RANGE_OR_OUT_OF_ORDER: Error =
     Error::BadPage("a message below the range, or out of order");
 
+/// The problem with an unknown queue ID. A constant for the whole error would add instructions to `qc_group_sent`.
+pub(crate) const UNKNOWN_QUEUE: &str = "was removed, or is not of this group";
+
 /// The `expected` field for a sequence number that cannot be added to its queue.
 pub(crate) const NEW_SEQUENCE: &str = "above the sequence of the message before, and below 2^64 - 1";
 
@@ -41,7 +43,7 @@ impl fmt::Display for Error {
 impl Error {
     fn write_cause(self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            UNKNOWN_QUEUE => f.write_str("queue was removed, or belongs to another group"),
+            Error::Misuse("queue", UNKNOWN_QUEUE) => f.write_str("queue was removed, or belongs to another group"),
             WAIT_IN_CALLBACK => f.write_str(
 "a tracker's callback would deadlock if it blocked at that tracker or below it"),
             Error::Misuse(argument, problem) => write!(f, "{argument} {problem}"),
@@ -81,7 +83,7 @@ impl Error {
     /// Returns what the caller should do, unless the cause already says that.
     fn advice(self) -> Option<&'static str> {
         Some(match self {
-            UNKNOWN_QUEUE => {
+            Error::Misuse("queue", UNKNOWN_QUEUE) => {
                 "first check that the ID came from this group's add_queue. If it did, the queue is gone, so drop the \
                  events that still arrive for it"
             }

@@ -139,5 +139,5 @@ impl<T> Slots<T> {
 /// This is not `NotFound`, because callers expect that error from `ack`, and would overlook the mistake.
 #[cold]
 pub(crate) fn unknown_queue() -> Error {
-    messages::UNKNOWN_QUEUE
+    Error::Misuse("queue", messages::UNKNOWN_QUEUE)
 }
