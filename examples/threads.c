@@ -53,7 +53,8 @@ static void serve(qc_queue_id queue) {
     for (size_t i = 0; i < count; ++i) {
         delivered += 1;
         assert(messages[i].sequence == delivered);
-        check(qc_group_ack(group, queue, messages[i].sequence));
+        uint64_t body = 0; // these messages have none to free
+        check(qc_group_settle(group, queue, messages[i].sequence, &body));
     }
 }
 

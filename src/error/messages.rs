@@ -20,15 +20,14 @@ pub(crate) const FOREIGN_MERGE: Error =
     Error::Misuse("the reservation to merge", "belongs to a different tracker");
 pub(crate) const LAZY_READ_AHEAD: Error =
     Error::Invalid { argument: "read-ahead", value: 1, expected: "0 at a queue with lazy_dispatch" };
-pub(crate) const TOO_MANY_MESSAGES: Error = Error::BadPage("more messages than were asked for");
-pub(crate) const TOO_MANY_BYTES: Error = Error::BadPage("more bytes than were asked for");
-pub(crate) const OUTSIDE_RANGE: Error = Error::BadPage("a message outside the range");
-pub(crate) const OUT_OF_ORDER: Error = Error::BadPage("messages out of order");
-pub(crate) const BELOW_RANGE_OR_OUT_OF_ORDER: Error =
-    Error::BadPage("a message below the range, or out of order");
 
-/// The problem with an unknown queue ID. A constant for the whole error would add instructions to `qc_group_sent`.
+// These are only strings, because constants for the whole errors would add instructions to `sent` and to each read.
 pub(crate) const UNKNOWN_QUEUE: &str = "was removed, or is not of this group";
+pub(crate) const TOO_MANY_MESSAGES: &str = "more messages than were asked for";
+pub(crate) const TOO_MANY_BYTES: &str = "more bytes than were asked for";
+pub(crate) const OUTSIDE_RANGE: &str = "a message outside the range";
+pub(crate) const OUT_OF_ORDER: &str = "messages out of order";
+pub(crate) const BELOW_RANGE_OR_OUT_OF_ORDER: &str = "a message below the range, or out of order";
 
 /// The `expected` field for a sequence number that cannot be added to its queue.
 pub(crate) const NEW_SEQUENCE: &str = "above the sequence of the message before, and below 2^64 - 1";
@@ -44,8 +43,9 @@ impl Error {
     fn write_cause(self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Error::Misuse("queue", UNKNOWN_QUEUE) => f.write_str("queue was removed, or belongs to another group"),
-            WAIT_IN_CALLBACK => f.write_str(
-"a tracker's callback would deadlock if it blocked at that tracker or below it"),
+            WAIT_IN_CALLBACK => {
+                f.write_str("a tracker's callback would deadlock if it blocked at that tracker or below it")
+            }
             Error::Misuse(argument, problem) => write!(f, "{argument} {problem}"),
             LAZY_READ_AHEAD => f.write_str("read-ahead cannot be combined with the queue's lazy_dispatch"),
             Error::Invalid { argument, value, expected } => {
@@ -72,11 +72,13 @@ impl Error {
             Error::Timeout => f.write_str("the timeout has expired"),
             Error::Stopped => f.write_str(
                 "the tracker or one of its parents is stopped, the tracker was closed, its queue was removed, or a \
-                 pull's read pool has stopped",
+                 pull's read pool has stopped or discarded the read",
             ),
             Error::Store(code) => write!(f, "the store failed with code {code}"),
             Error::BadPage(reason) => write!(f, "the store returned an invalid page: {reason}"),
-            Error::Internal => f.write_str("a bug in queuecore: the object accepts no more calls except destroy"),
+            Error::Internal => {
+                f.write_str("a bug in queuecore: the object accepts no more calls except destroy")
+            }
         }
     }
 
@@ -111,9 +113,9 @@ impl Error {
                 "this is not a tracker's limit, so check the process's memory and any custom allocator"
             }
             Error::Full { limit: "limit_bytes", .. } => {
-                "a reservation that is larger than that can never fit, nor can such a message in a queue with \
-                 hard_limit, so raise the limit or reject the message. For a smaller reservation or any admit, the \
-                 memory is in use or set aside for a waiting reservation, so retry later or use a call that waits"
+                "a reservation that is larger than any of their limits can never fit, nor can such a message in a \
+                 queue with hard_limit, so raise the limit or reject the message. Otherwise, the memory is in use, or \
+                 an earlier reservation has set aside what this one needs, so retry later or use a call that waits"
             }
             Error::Full { limit: "max_live", .. } => {
                 "live IDs never expire, so erase each one once its message is stored. If you already do, retry later \
@@ -132,8 +134,8 @@ impl Error {
                  removed since. You can ignore a late sent or release_body, also after the queue was removed"
             }
             Error::NotFound { argument: "entry", value: 0 } => {
-                "insert and find return 0 for a remembered duplicate or an absent key, so check their result before \
-                 you use its entry. To get a remembered duplicate's value, set remember_values"
+                "the entry is 0 for a remembered duplicate, and if find does not know the key, so check the result \
+                 before you use its entry. To get a remembered duplicate's value, set remember_values"
             }
             Error::NotFound { argument: "entry", .. } => {
                 "it belongs to another history, or was already erased, forgotten, purged or cleared. Erase each entry \
@@ -142,7 +144,7 @@ impl Error {
             }
             Error::NotFound { argument: "ticket", .. } => {
                 "the request has completed, was already cancelled, or was made at another tracker. If it has \
-                 completed, release any bytes that it was granted"
+                 completed, release any bytes that it was granted, unless its callback does"
             }
             Error::Timeout => {
                 "if the call waited for memory, retry or allow more time, and check that every message releases all \
@@ -153,14 +155,14 @@ impl Error {
                  request"
             }
             Error::Store(_) => "no message is lost, so fix the store's error and pull again",
-            TOO_MANY_MESSAGES | TOO_MANY_BYTES => {
+            Error::BadPage(TOO_MANY_MESSAGES | TOO_MANY_BYTES) => {
                 "stop before a message would exceed the requested number or max_bytes. Only the first message may be \
                  larger than max_bytes"
             }
-            OUTSIDE_RANGE => {
+            Error::BadPage(OUTSIDE_RANGE) => {
                 "set each message's sequence number, and return only those from first to last, inclusive"
             }
-            OUT_OF_ORDER | BELOW_RANGE_OR_OUT_OF_ORDER => {
+            Error::BadPage(OUT_OF_ORDER | BELOW_RANGE_OR_OUT_OF_ORDER) => {
                 "start at the first sequence number that was requested, and continue in strictly ascending order, as \
                  with ORDER BY. Fix the query promptly, because a retry of an unsorted read can skip messages"
             }
@@ -183,8 +185,8 @@ fn sequence_rule(argument: &str, value: i128) -> &'static str {
         "last" => "at least first",
         _ => {
             "above every sequence number passed to push or open for this queue, including acknowledged and aborted \
-             ones. Push in ascending order, and after a restart, continue above the stored range. To retry a \
-             failed write, do not push again"
+             ones. Push in ascending order, and after a restart, continue above the stored range. Retry an \
+             uncommitted write without another push, but after aborted, push under a new number"
         }
     }
 }

@@ -40,7 +40,7 @@ pub enum Error {
     /// The time for a wait is over.
     Timeout,
     /// The tracker or a parent is stopped, the tracker was closed, or its queue was removed. From a pull, it can also
-    /// mean that the read pool has stopped.
+    /// mean that the read pool has stopped, or has discarded the read along with its `Reader`.
     Stopped,
     /// The store returned this error code.
     Store(i32),

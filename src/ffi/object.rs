@@ -71,7 +71,8 @@ unsafe fn find<'a, O: Opaque>(argument: &'static str, pointer: *const O) -> Resu
     if pointer.is_null() {
         return Err(misuse(
             argument,
-            "is NULL; create it first, and in C++, do not use an object that was moved from",
+            "is NULL; create it first, and in C++, do not use an object that was moved from, or a \
+             reservation that was refused or is empty",
         ));
     }
     if !pointer.addr().is_multiple_of(align_of::<Object<O>>()) {

@@ -239,7 +239,7 @@ use weights::Weight;
 /// let mut acknowledged = 0;
 /// while !delivered.is_empty() {
 ///     for (queue, message) in delivered.drain(..) {
-///         group.sent(queue, message.sequence)?; // the socket write has completed
+///         group.sent(queue, message.sequence)?; // after the socket write; a broker ignores `NotFound` for a late one
 ///         group.ack(queue, message.sequence)?; // free the result's body unless `user` is 0, and delete the row
 ///         acknowledged += 1;
 ///     }

@@ -142,7 +142,7 @@ impl Shared<Usage> {
     /// Reserves `bytes` without waiting, like [`try_reserve`](Self::try_reserve), and returns a guard that releases
     /// them on drop. Any thread may call this method, and it can [run callbacks](Usage#threads-and-callbacks).
     ///
-    /// Prefer [`try_admit`](Self::try_admit) and [`adopt`](Self::adopt) if one message may exceed the limit.
+    /// Prefer [`try_admit`](Self::try_admit) and [`adopt`](Self::adopt) unless the limit must never be exceeded.
     ///
     /// # Errors
     /// [`Error::Full`] if the bytes are not available now, or [`Error::Invalid`] if `bytes` exceeds 2^56.
@@ -155,7 +155,7 @@ impl Shared<Usage> {
     /// drop. A `timeout` of `None` waits indefinitely. Any thread may call this method outside a callback, and it can
     /// [run callbacks](Usage#threads-and-callbacks).
     ///
-    /// Prefer [`admit`](Self::admit) and [`adopt`](Self::adopt) if one message may exceed the limit.
+    /// Prefer [`admit`](Self::admit) and [`adopt`](Self::adopt) unless the limit must never be exceeded.
     ///
     /// # Errors
     /// [`Error::Timeout`] if the timeout expires, [`Error::Full`] if `bytes` exceeds a limit, [`Error::Stopped`] on
@@ -178,7 +178,7 @@ impl Shared<Usage> {
     /// tracker alive, so that the guard can move to another task. Any thread may call this method, and it can
     /// [run callbacks](Usage#threads-and-callbacks).
     ///
-    /// Prefer [`try_admit`](Self::try_admit) and [`adopt`](Self::adopt) if one message may exceed the limit.
+    /// Prefer [`try_admit`](Self::try_admit) and [`adopt`](Self::adopt) unless the limit must never be exceeded.
     ///
     /// ```
     /// # use queuecore::{Heap, usage::{AcquireError, Options, Usage}};

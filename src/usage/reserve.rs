@@ -91,7 +91,7 @@ impl Shared<Usage> {
     /// with [`decrease`](Self::decrease). A request for 0 bytes always succeeds. Any thread may call this method, and
     /// it can [run callbacks](Usage#threads-and-callbacks).
     ///
-    /// Prefer [`try_admit`](Self::try_admit) if one message may exceed the limit.
+    /// Prefer [`try_admit`](Self::try_admit) unless the limit must never be exceeded.
     ///
     /// # Errors
     /// - [`Error::Full`] if the bytes do not fit, or the free bytes are set aside for a waiting reservation. The error
@@ -106,7 +106,7 @@ impl Shared<Usage> {
     /// [`decrease`](Self::decrease). A `timeout` of `None` waits indefinitely. Any thread may call this method outside
     /// a callback, and it can [run callbacks](Usage#threads-and-callbacks).
     ///
-    /// Prefer [`admit`](Self::admit) if one message may exceed the limit.
+    /// Prefer [`admit`](Self::admit) unless the limit must never be exceeded.
     ///
     /// # Errors
     /// No bytes are counted after an error.
@@ -125,7 +125,7 @@ impl Shared<Usage> {
     /// Reserves `bytes` like [`reserve`](Self::reserve), but calls back instead of blocking. Call [`tick`](Self::tick)
     /// regularly if you use this method. For a future, use `acquire_owned`.
     ///
-    /// Prefer [`admit_async`](Self::admit_async) if one message may exceed the limit.
+    /// Prefer [`admit_async`](Self::admit_async) unless the limit must never be exceeded.
     ///
     /// Returns `None` if the bytes were reserved immediately, in which case `callback` never runs. Otherwise, it
     /// returns a ticket for [`cancel`](Self::cancel). Unless you cancel the request, `callback` then runs once: with

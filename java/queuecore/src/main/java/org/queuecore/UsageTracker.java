@@ -219,6 +219,7 @@ public final class UsageTracker implements AutoCloseable {
     /**
      * Counts any number of bytes unless this tracker or a parent is full, in one atomic step. So a limit is exceeded by one
      * request at most, and no size starves. This is the rule of Kafka's and Pulsar's counters.
+     * Do not mix it with {@link #reserve} in one tree of trackers, because it can starve reservations.
      *
      * @param bytes from 0 to {@link #MAX_BYTES}
      * @return whether they were counted; if so, give them back with {@link #decrease}
@@ -245,7 +246,7 @@ public final class UsageTracker implements AutoCloseable {
 
     /**
      * Counts more bytes if they fit below the limit, here and in all parents, and are not held back for a thread that waits.
-     * Prefer {@link #tryAdmit} if one message may exceed the limit.
+     * Prefer {@link #tryAdmit} unless the limit must never be exceeded.
      *
      * @param bytes from 0 to {@link #MAX_BYTES}
      * @return whether they were counted; if so, give them back with {@link #decrease}
@@ -271,7 +272,8 @@ public final class UsageTracker implements AutoCloseable {
 
     /**
      * Like {@link #tryReserve}, but waits for space. At first, later requests may overtake the oldest one.
-     * After a while, released memory is set aside for it. Prefer {@link #admit} if one message may exceed the limit.
+     * After a while, released memory is set aside for it.
+     * Prefer {@link #admit} unless the limit must never be exceeded.
      *
      * @param bytes from 0 to {@link #MAX_BYTES}
      * @param timeout how long to wait at most; with zero or a negative value, the call does not wait
