@@ -113,9 +113,9 @@ impl Error {
                 "this is not a tracker's limit, so check the process's memory and any custom allocator"
             }
             Error::Full { limit: "limit_bytes", .. } => {
-                "a reservation that is larger than any of their limits can never fit, nor can such a message in a \
-                 queue with hard_limit, so raise the limit or reject the message. Otherwise, the memory is in use, or \
-                 an earlier reservation has set aside what this one needs, so retry later or use a call that waits"
+                "if a reservation is larger than one of these limits, or a hard_limit queue's next message is larger \
+                 than a parent's, raise the limit or reject the message. Otherwise, the memory is in use, or an \
+                 earlier reservation has set aside what this one needs, so retry later or use a call that waits"
             }
             Error::Full { limit: "max_live", .. } => {
                 "live IDs never expire, so erase each one once its message is stored. If you already do, retry later \
