@@ -107,7 +107,6 @@ static void close_connection(sqlite3 *connection) {
     sqlite3_close(connection);
 }
 
-// [query]
 // Runs on a worker of the read pool. The key is the queue's number.
 static int query(void *ctx, const qc_read *read, qc_page *page) {
     sqlite3_stmt *rows = ((sqlite3_stmt **)ctx)[read->worker];
@@ -124,7 +123,6 @@ static int query(void *ctx, const qc_read *read, qc_page *page) {
     sqlite3_reset(rows);
     return status == SQLITE_ROW || status == SQLITE_DONE ? 0 : status; // hiding an error would skip messages
 }
-// [query]
 static void cancel(void *ctx, size_t worker) { sqlite3_interrupt(sqlite3_db_handle(((sqlite3_stmt **)ctx)[worker])); }
 static int fetch(void *ctx, uint64_t first, uint64_t last, size_t max_messages, uint64_t max_bytes, qc_message *out, size_t *count) {
     (void)ctx, (void)first, (void)last, (void)max_messages, (void)max_bytes, (void)out;
@@ -302,7 +300,6 @@ static void tick(long elapsed_ms) {
     }
 }
 
-// [loop]
 static void wake_loop(void *fd) { eventfd_write(*(const int *)fd, 1); } // the wake-up callback, on any thread
 
 static void serve_ready_queues(void) {
@@ -315,7 +312,6 @@ static void serve_ready_queues(void) {
     }
     wake_loop(&wake_fd); // more may be ready, so check the sockets without sleeping
 }
-// [loop]
 static void run_loop_once(void) {
     serve_ready_queues();
     struct pollfd events[] = {{wake_fd, POLLIN, 0}, {timer_fd, POLLIN, 0}, {sockets_fd, POLLIN, 0}};

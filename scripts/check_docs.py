@@ -3,7 +3,6 @@
 
 Every C, C++, Rust or Java block must be a copy of tested code, and names its source in the line above it:
 `<!-- PATH -->` for a whole file, or `<!-- PATH#name -->` for the lines between each pair of `// [name]` comments.
-An excerpt leaves out the lines that end with `// for transient messages`, so that the guides show a durable broker.
 """
 
 import argparse
@@ -58,7 +57,6 @@ def excerpt(source: str) -> str:
     text = Path(path).read_text("utf-8")
     if not name:
         return text
-    text = re.sub(r"(?m)^.* // for transient messages\n", "", text)
     parts = re.split(rf"(?m)^ *// \[{re.escape(name)}\]\n", text)
     if len(parts) == 1 or len(parts) % 2 == 0:
         raise ValueError(f"{path} must have the comment `// [{name}]` before and after the snippet")

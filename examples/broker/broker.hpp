@@ -1,5 +1,5 @@
 // The reference broker: durable queues with competing consumers, backpressure and deduplication, on one event loop.
-// docs/cursor.md explains it step by step. This file connects the parts, runs the loop and shuts down.
+// README.md explains how to use it. This file connects the parts, runs the loop and shuts down.
 //
 // Invariant: only events that were passed to post(), and the timer, use the parts. Each ends with dispatch().
 #ifndef EXAMPLE_BROKER_BROKER_HPP
@@ -26,7 +26,6 @@ class Broker {
         core_.pool.stop(); // cancels the running queries, and waits until they return
     }
 
-    // [loop]
     /// Runs an event on the loop. Any thread may call it. The event must not block or throw.
     void post(EventLoop::Task event) {
         loop_.post([this, event = std::move(event)] {
@@ -34,7 +33,6 @@ class Broker {
             dispatch();
         });
     }
-    // [loop]
 
     // Use these only inside an event, or inside one of the broker's callbacks.
     Queues& queues() { return queues_; }
@@ -61,9 +59,7 @@ class Broker {
           deduplication_(store, state.secret), transient_ids_(store.limits, state.secret),
           transients_(core_, memory, stalls_, writer_callbacks()), send_timeout_(core_, memory),
           queues_(core_, producers_, consumers_, transients_, stalls_, memory.limit()) {
-        // [policy]
         core_.group.set_policy(queuecore::PagingPolicy::weighted_quotas); // before the first queue is added
-        // [policy]
         core_.group.set_reclaim_percent(core_.options.release_percent);
         warn_about_large_messages(store.limits.max_message_bytes, memory.limit());
         queues_.recover(state);
@@ -106,7 +102,6 @@ class Broker {
         return options;
     }
 
-    // [loop]
     void start() {
         core_.group.set_max_reads(core_.options.max_reads); // further queues wait without reserving memory
         core_.group.on_signal([this] { post([] {}); });     // the wake-up callback
@@ -130,7 +125,6 @@ class Broker {
         }
         if (!std::exchange(will_dispatch_, true)) post([this] { will_dispatch_ = false; }); // lets other events run first
     }
-    // [loop]
 
     Writer::Callbacks writer_callbacks() {
         const auto commit = [this](Batch& batch) { core_.store.commit(batch); };

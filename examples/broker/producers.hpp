@@ -243,7 +243,6 @@ class Producers {
         });
     }
 
-    // [accept]
     void accept(Queue& queue, Publish& publish) {
         const std::uint64_t sequence = ++queue.last_sequence;
         core_.last_sequence = std::max(core_.last_sequence, sequence);
@@ -269,7 +268,6 @@ class Producers {
         else core_.group.aborted(id, insert.sequence);
         return outcome;
     }
-    // [accept]
 
     Core& core_;
     Deduplication& deduplication_;

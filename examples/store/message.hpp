@@ -10,7 +10,6 @@
 
 namespace example {
 
-// [size]
 struct Message {
     std::string id, text; // the ID is optional, and may be empty
 };
@@ -19,7 +18,6 @@ using Body = std::shared_ptr<const Message>; // the cache, the writer and the so
 inline std::size_t size_of(const Body& body) {
     return sizeof(Body) + sizeof(Message) + body->id.size() + body->text.size() + QC_MESSAGE_OVERHEAD_BYTES;
 }
-// [size]
 
 inline Body make_body(std::string id, std::string text) { return std::make_shared<Message>(Message{std::move(id), std::move(text)}); }
 

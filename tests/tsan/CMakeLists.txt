@@ -17,7 +17,8 @@ target_compile_options(doctest_main PRIVATE -O0)
 link_libraries(doctest_main)
 
 # Optimizing the fault tests of the examples would take longer than it saves.
-file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp ../examples/fan_out_test.cpp)
+file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp ../examples/fan_out_test.cpp
+     ../examples/integration_test.cpp)
 set_source_files_properties(${example_tests} PROPERTIES COMPILE_OPTIONS -O0)
 
 file(GLOB sources CONFIGURE_DEPENDS *.cpp ../c/read_pool*.c)

@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_CPP_MANUAL_ADVICE_STORE_HPP
 #define QUEUECORE_TESTS_CPP_MANUAL_ADVICE_STORE_HPP
 
-#include "../../../examples/store/message.hpp"
+#include "../../../examples/integration/your_broker.hpp"
 #include "../../check.h"
 #include <queuecore/owning.hpp>
 
@@ -10,10 +10,22 @@
 
 namespace store_test {
 
-using example::Body;
-using example::Message;
+using integration::Body;
+using integration::Page;
+using integration::Sequence;
+using integration::size_of;
 
-enum class Mistake { none, no_order_by, excludes_first, excludes_last, ignores_queue, refuses_large_row, omits_overhead, assumes_no_gaps };
+enum class Mistake {
+    none,
+    no_order_by,
+    sorts_as_text,
+    excludes_first,
+    excludes_last,
+    ignores_queue,
+    refuses_large_row,
+    omits_overhead,
+    assumes_no_gaps
+};
 
 struct Database {
     struct Row {
@@ -27,12 +39,14 @@ struct Database {
     void select(int queue, queuecore::owning::Page<Body>& page) {
         const auto by_sequence = [](const Row& a, const Row& b) { return a.sequence < b.sequence; };
         if (mistake != Mistake::no_order_by) std::sort(rows.begin(), rows.end(), by_sequence);
+        const auto as_text = [](const Row& a, const Row& b) { return std::to_string(a.sequence) < std::to_string(b.sequence); };
+        if (mistake == Mistake::sorts_as_text) std::sort(rows.begin(), rows.end(), as_text);
         const std::uint64_t first = page.first() + (mistake == Mistake::excludes_first ? 1 : 0);
         const std::uint64_t last = page.last() - (mistake == Mistake::excludes_last ? 1 : 0);
         for (const Row& row : rows) {
             if ((row.queue != queue && mistake != Mistake::ignores_queue) || row.sequence < first || row.sequence > last) continue;
             if (mistake == Mistake::assumes_no_gaps && row.sequence >= first + page.max_messages()) break;
-            const std::uint64_t bytes = mistake == Mistake::omits_overhead ? row.body->text.size() : size_of(row.body);
+            const std::uint64_t bytes = mistake == Mistake::omits_overhead ? row.body->size() : size_of(row.body);
             if (mistake == Mistake::refuses_large_row && bytes > page.max_bytes()) break;
             if (!page.add(row.sequence, bytes, row.body)) break;
         }
@@ -43,26 +57,24 @@ struct Database {
 };
 
 // [store]
-struct TestQueue {
-    void read(queuecore::owning::Page<Body>& page) { database.select(1, page); } // your query, for queue 1
-    Database& database;
-};
-
-inline bool reads_every_row(Database& empty_database, std::uint64_t page_bytes) {
-    for (std::uint64_t sequence = 12'000; sequence > 0; sequence -= 100) { // descending, to reveal a missing ORDER BY
-        const Body body = std::make_shared<Message>(Message{"", std::string(sequence, 'x')});
-        empty_database.insert(sequence % 3 == 0 ? 1 : 2, sequence, body); // queue 1 gets every third message
+inline bool reads_every_row(const std::function<void(int queue, Sequence, const Body&)>& insert,
+                            const std::function<void(Page&)>& select_from_queue_1, std::uint64_t page_bytes) {
+    for (Sequence sequence = 12'000; sequence > 0; sequence -= 100) { // descending, to reveal a missing ORDER BY
+        insert(sequence % 3 == 0 ? 1 : 2, sequence, std::make_shared<std::string>(sequence, 'x'));
     }
+    struct TestQueue {
+        std::function<void(Page&)> read;
+    };
     queuecore::owning::Group<Body, TestQueue> group{queuecore::Usage(1 << 30)};
     qc_queue_options options{};
     options.page_bytes = page_bytes;
-    const qc_queue_id queue = group.add_queue(std::make_shared<TestQueue>(TestQueue{empty_database}), options);
+    const qc_queue_id queue = group.add_queue(std::make_shared<TestQueue>(TestQueue{select_from_queue_1}), options);
     group.open(queue, 300, 12'000);
     std::uint64_t expected = 0;
     bool is_correct = true;
     const auto check = [&](const queuecore::owning::Delivery<Body>& message) {
         expected += 300;
-        is_correct &= message.sequence == expected && message.body->text == std::string(expected, 'x');
+        is_correct &= message.sequence == expected && *message.body == std::string(expected, 'x');
         is_correct &= message.size_bytes == size_of(message.body); // the size that you pass to push
         is_correct &= message.size_bytes >= expected + QC_MESSAGE_OVERHEAD_BYTES;
     };
@@ -74,8 +86,9 @@ inline bool reads_every_row(Database& empty_database, std::uint64_t page_bytes) 
 inline bool passes(Mistake mistake) {
     for (const std::uint64_t page_bytes : {1, 10'000, 1'000'000}) {
         Database database{mistake};
+        const auto insert = [&](int queue, Sequence sequence, const Body& body) { database.insert(queue, sequence, body); };
         try {
-            if (!reads_every_row(database, page_bytes)) return false;
+            if (!reads_every_row(insert, [&](Page& page) { database.select(1, page); }, page_bytes)) return false;
         } catch (const queuecore::Error&) {
             return false;
         }
@@ -86,6 +99,7 @@ inline bool passes(Mistake mistake) {
 inline void only_a_correct_store_passes() {
     CHECK(passes(Mistake::none));
     CHECK(!passes(Mistake::no_order_by));
+    CHECK(!passes(Mistake::sorts_as_text));
     CHECK(!passes(Mistake::excludes_first));
     CHECK(!passes(Mistake::excludes_last));
     CHECK(!passes(Mistake::ignores_queue));

@@ -1,0 +1,51 @@
+// What paging.hpp needs from an existing broker. Implement these interfaces, or replace their calls with your own.
+#ifndef EXAMPLE_INTEGRATION_YOUR_BROKER_HPP
+#define EXAMPLE_INTEGRATION_YOUR_BROKER_HPP
+
+#include <queuecore/owning.hpp>
+
+#include <functional>
+#include <memory>
+#include <string>
+
+namespace integration {
+
+// [message]
+using Body = std::shared_ptr<const std::string>; // the cache, the store's writer and the sockets share one copy
+using Page = queuecore::owning::Page<Body>;
+
+constexpr std::uint64_t overhead = sizeof(Body) + sizeof(std::string) + QC_MESSAGE_OVERHEAD_BYTES;
+inline std::uint64_t size_of(const Body& body) { return body->size() + overhead; }
+// [message]
+
+// [interfaces]
+using Connection = std::uint64_t; // your number for a connection, which you never reuse
+using Sequence = std::uint64_t;
+
+struct Dispatcher {
+    virtual ~Dispatcher() = default;
+    virtual void wake() = 0; // ends the event loop's current or next sleep; any thread may call it
+    virtual void log_error(const char* text) = 0;
+};
+
+struct Store {
+    virtual ~Store() = default;
+    virtual void insert(const std::string& queue, Sequence, Body, std::function<void(bool is_stored)> done) = 0;
+    virtual void erase(const std::string& queue, Sequence, std::function<void()> done) = 0;
+    virtual void drain() = 0; // waits for the pending inserts and deletes, and runs their callbacks
+    virtual void select(std::size_t worker, const std::string& queue, Page&) = 0; // runs on a worker thread
+    virtual void cancel_select(std::size_t worker) = 0;                           // runs on another thread
+};
+
+struct Sockets { // ignores calls for a closed connection
+    virtual ~Sockets() = default;
+    virtual void write(Connection, Sequence, Body, bool is_redelivered, std::function<void()> done) = 0;
+    virtual void confirm(Connection, bool is_stored) = 0; // answers the connection's oldest unconfirmed publish
+    virtual void pause_publishes(Connection, bool is_paused) = 0;
+    virtual void close(Connection) = 0; // discards the queued writes
+};
+// [interfaces]
+
+} // namespace integration
+
+#endif

@@ -1,0 +1,294 @@
+// Tests the paging guide's program as the guide's "Test your broker" advises, and each of its limits.
+#include "../../examples/integration/stand_ins.hpp"
+#include "../cpp/manual_advice/store.hpp"
+#include "../harness/test_case.hpp"
+
+#include <atomic>
+#include <random>
+#include <set>
+
+using namespace integration;
+using Reply = Paging::Reply;
+
+namespace {
+
+constexpr std::uint64_t message_bytes = 1'000 + overhead;
+constexpr Connection producer = 1'000'000;
+
+Body body_of(std::size_t number) {
+    std::string text = std::to_string(number);
+    text.resize(1'000, ' ');
+    return std::make_shared<std::string>(text);
+}
+
+Limits room_for(std::uint64_t messages) {
+    Limits limits;
+    limits.memory = messages * message_bytes;
+    limits.unsent_bytes = 0; // one unsent message
+    return limits;
+}
+
+struct FaultyStore : MemoryStore {
+    void insert(const std::string& queue, Sequence sequence, Body body, std::function<void(bool)> done) override {
+        if (has_faults && ++inserts % 50 == 0) pending.emplace_back([done] { done(false); });
+        else MemoryStore::insert(queue, sequence, body, done);
+    }
+    void select(std::size_t worker, const std::string& queue, Page& page) override {
+        if (++selects % 5 == 0 && has_faults) throw std::runtime_error("the query failed");
+        while (is_hung) std::this_thread::yield();
+        MemoryStore::select(worker, queue, page);
+    }
+    void cancel_select(std::size_t /*worker*/) override { is_hung = false; }
+
+    bool has_faults = false;
+    int inserts = 0;
+    std::atomic<int> selects{0};
+    std::atomic<bool> is_hung{false};
+};
+
+// A broker whose clock advances by one tick in each iteration of its loop.
+struct Rig : Dispatcher {
+    Rig(FaultyStore& of_test, const Limits& limits) : store(of_test), paging(*this, store, sockets, limits) {}
+    void wake() override { is_awake = true; }
+    void log_error(const char* /*text*/) override { errors += 1; }
+
+    Queue& add(const std::string& name) { return paging.add_queue(name, store.recover(name)); }
+    Queue& add_filled(const std::string& name, std::size_t messages) {
+        Queue& queue = add(name);
+        for (std::size_t i = 0; i < messages; ++i) paging.on_publish(producer, queue, body_of(i));
+        store.drain();
+        return queue;
+    }
+    void step() {
+        store.drain();
+        for (const Connection connection : std::exchange(sockets.closed, {})) paging.on_close(connection);
+        paging.on_timer();
+        paging.before_sleep();
+        std::this_thread::sleep_for(std::chrono::microseconds(20)); // leaves a core to the read pool
+    }
+    std::vector<Sequence> receive(Connection connection, std::size_t count) {
+        std::vector<Sequence> sequences;
+        while (sequences.size() < count) {
+            step();
+            for (const auto& write : sockets.receive(connection)) sequences.push_back(write.sequence);
+        }
+        return sequences;
+    }
+    void acknowledge(Connection connection, const std::vector<Sequence>& sequences) {
+        for (const Sequence sequence : sequences) paging.on_reply(connection, sequence, Reply::ack);
+    }
+    void check_counters() {
+        while (paging.counted_bytes() != 0) step(); // a last read may still hold a reservation
+        CHECK_EQUAL(paging.missing_messages(), 0);
+    }
+
+    FaultyStore& store;
+    MemorySockets sockets;
+    std::atomic<bool> is_awake{false};
+    int errors = 0;
+    Paging paging;
+};
+
+// Seeded clients that publish, acknowledge, reject and reconnect. Each body starts with a unique number.
+struct Clients {
+    explicit Clients(unsigned seed) : random(seed) {}
+
+    void connect(Rig& rig) {
+        queues = {&rig.add("a"), &rig.add("b"), &rig.add("c")};
+        unconfirmed.clear();
+        consumers.assign(2 * queues.size(), 0);
+        for (std::size_t i = 0; i < consumers.size(); ++i) subscribe(rig, i);
+    }
+    void subscribe(Rig& rig, std::size_t i) { rig.paging.on_subscribe(consumers[i] = ++connections, *queues[i / 2], 1 + random() % 8); }
+    void publish(Rig& rig) {
+        for (int i = 0; i < 10 && !rig.sockets.clients[producer].is_paused; ++i) {
+            unconfirmed.push_back(++published);
+            rig.paging.on_publish(producer, *queues[random() % queues.size()], body_of(published));
+        }
+    }
+    void consume(Rig& rig) {
+        for (const bool is_stored : std::exchange(rig.sockets.clients[producer].confirms, {})) {
+            (is_stored ? owed : rejected).insert(unconfirmed.front());
+            unconfirmed.pop_front();
+        }
+        for (std::size_t i = 0; i < consumers.size(); ++i) {
+            if (random() % 50 == 0) {
+                rig.sockets.close(consumers[i]);
+                subscribe(rig, i);
+            }
+            for (const auto& write : rig.sockets.receive(consumers[i])) reply(rig, consumers[i], write);
+        }
+    }
+    void reply(Rig& rig, Connection consumer, const MemorySockets::Write& write) {
+        const std::size_t number = std::stoul(*write.body);
+        CHECK_EQUAL(owed.count(number), 1);
+        CHECK(seen.insert(number).second || write.is_redelivered);
+        const bool is_nack = random() % 10 == 0;
+        rig.paging.on_reply(consumer, write.sequence, is_nack ? Reply::nack : Reply::ack);
+        if (!is_nack) owed.erase(number);
+    }
+
+    std::mt19937 random;
+    std::vector<Queue*> queues;
+    std::vector<Connection> consumers;
+    Connection connections = 0;
+    std::size_t published = 0;
+    std::deque<std::size_t> unconfirmed;
+    std::set<std::size_t> owed, rejected, seen;
+};
+
+void run_with_a_crash(unsigned seed, std::uint64_t room, bool has_faults) {
+    FaultyStore store;
+    store.has_faults = has_faults;
+    Limits limits = room_for(room);
+    limits.write_budget = 8 * message_bytes;
+    Clients clients(seed);
+    for (const bool will_crash : {true, false}) {
+        Rig rig(store, limits);
+        clients.connect(rig);
+        for (int i = 0; i < 25; ++i) {
+            clients.publish(rig);
+            rig.step();
+            clients.consume(rig);
+        }
+        if (will_crash) {
+            store.pending.clear();
+            for (const char* queue : {"a", "b", "c"}) { // messages whose delete was lost are delivered again
+                const std::lock_guard lock(store.mutex);
+                for (const auto& row : store.tables[queue].rows) clients.owed.insert(std::stoul(row.second));
+            }
+            continue;
+        }
+        while (!clients.owed.empty() || !clients.unconfirmed.empty()) {
+            rig.step();
+            clients.consume(rig);
+        }
+        rig.check_counters();
+        CHECK_EQUAL(rig.errors > 0, has_faults);
+    }
+    CHECK_EQUAL(!clients.rejected.empty(), has_faults);
+    CHECK(store.selects > 0);
+}
+
+} // namespace
+
+TEST_CASE("every_confirmed_message_arrives_with_any_memory_limit_and_a_failing_store") {
+    for (unsigned seed = 0; seed < 3; ++seed) {
+        run_with_a_crash(seed, 100'000, false);
+        run_with_a_crash(seed, 20, false);
+        run_with_a_crash(seed, 20, true);
+    }
+}
+
+TEST_CASE("the_query_reads_every_row") {
+    for (const std::uint64_t page_bytes : {1, 10'000, 1'000'000}) {
+        MemoryStore store;
+        const auto insert = [&](int queue, Sequence sequence, const Body& body) {
+            store.insert(std::to_string(queue), sequence, body, [](bool) {});
+            store.drain();
+        };
+        CHECK(store_test::reads_every_row(insert, [&](Page& page) { store.select(0, "1", page); }, page_bytes));
+    }
+}
+
+TEST_CASE("a_hung_consumer_does_not_block_one_that_acknowledges_in_batches") {
+    FaultyStore store;
+    Rig rig(store, room_for(20));
+    Queue& queue = rig.add_filled("a", 150);
+    rig.paging.on_subscribe(1, queue, 50);
+    const std::vector<Sequence> held = rig.receive(1, 50);
+    rig.paging.on_subscribe(2, queue, 50);
+    rig.acknowledge(2, held); // is ignored, because another consumer has them
+    for (int batch = 0; batch < 2; ++batch) rig.acknowledge(2, rig.receive(2, 50));
+    rig.sockets.close(1);
+    CHECK(rig.receive(2, 50) == held);
+    rig.acknowledge(2, held);
+    rig.check_counters();
+}
+
+TEST_CASE("a_frozen_socket_holds_few_messages_and_is_closed_only_under_memory_pressure") {
+    FaultyStore store;
+    Limits limits = room_for(100);
+    limits.unsent_bytes = 3 * message_bytes;
+    limits.send_timeout_ticks = 150;
+    Rig rig(store, limits);
+    rig.paging.on_subscribe(1, rig.add_filled("frozen", 20), 0);
+    rig.paging.on_subscribe(2, rig.add("idle"), 0);
+    for (int tick = 0; tick < 300; ++tick) rig.step();
+    CHECK_EQUAL(rig.sockets.clients[1].unsent.size(), 4);
+    rig.paging.on_subscribe(3, rig.add_filled("frozen later", 40), 0);
+    for (int tick = 0; tick < 100; ++tick) rig.step();
+    CHECK(rig.sockets.closed == std::vector<Connection>{1});
+}
+
+TEST_CASE("a_queue_that_is_empty_at_a_restart_does_not_reuse_a_sequence_number") {
+    FaultyStore store;
+    for (Sequence expected = 1; expected <= 2; ++expected) {
+        Rig rig(store, Limits{});
+        rig.paging.on_subscribe(1, rig.add_filled("a", 1), 1);
+        CHECK_EQUAL(rig.receive(1, 1).front(), expected);
+        rig.acknowledge(1, {expected});
+        rig.paging.stop();
+        CHECK_EQUAL(store.recover("a").messages, 0);
+    }
+}
+
+TEST_CASE("producers_wait_at_either_limit_and_leave_nothing_behind_when_they_disconnect") {
+    for (const auto limit : {&Limits::write_budget, &Limits::disk}) {
+        FaultyStore store;
+        Limits limits;
+        limits.*limit = message_bytes;
+        Rig rig(store, limits);
+        Queue& queue = rig.add("a");
+        for (const Connection connection : {1, 2, 3}) rig.paging.on_publish(connection, queue, body_of(connection));
+        CHECK(rig.sockets.clients[3].is_paused);
+        rig.paging.on_close(2);
+        rig.paging.on_subscribe(4, queue, 1);
+        for (int i = 0; i < 2; ++i) rig.acknowledge(4, rig.receive(4, 1));
+        CHECK_EQUAL(rig.sockets.clients[2].confirms.size(), 0);
+        CHECK(!rig.sockets.clients[3].is_paused);
+        rig.check_counters();
+    }
+}
+
+TEST_CASE("deletes_do_not_accumulate_while_the_store_is_stalled") {
+    FaultyStore store;
+    Limits limits;
+    limits.pending_deletes = 10;
+    Rig rig(store, limits);
+    Queue& queue = rig.add_filled("a", 100);
+    rig.paging.on_subscribe(1, queue, 4);
+    for (int i = 0; i < 20; ++i) {
+        rig.paging.before_sleep();
+        for (const auto& write : rig.sockets.receive(1)) rig.acknowledge(1, {write.sequence});
+    }
+    CHECK_EQUAL(queue.pending_deletes, 12);
+    CHECK_EQUAL(rig.receive(1, 1).front(), 13);
+}
+
+TEST_CASE("a_hung_query_is_cancelled_and_retried") {
+    FaultyStore store;
+    Rig(store, Limits{}).add_filled("a", 1);
+    store.is_hung = true;
+    Limits limits;
+    limits.read_timeout = std::chrono::milliseconds(50);
+    Rig rig(store, limits);
+    rig.paging.on_subscribe(1, rig.add("a"), 1);
+    CHECK_EQUAL(rig.receive(1, 1).front(), 1);
+    CHECK(rig.errors > 0);
+}
+
+TEST_CASE("the_loop_never_sleeps_through_a_delivery") {
+    constexpr Connection queues = 200;
+    FaultyStore store;
+    for (Connection i = 0; i < queues; ++i) store.insert(std::to_string(i), 1, body_of(i), [](bool) {});
+    store.drain();
+    Rig rig(store, Limits{});
+    for (Connection i = 0; i < queues; ++i) rig.paging.on_subscribe(i, rig.add(std::to_string(i)), 1);
+    rig.paging.before_sleep();
+    CHECK_AT_MOST(rig.sockets.clients.size(), queues - 1); // the sockets get a turn first
+    while (rig.sockets.clients.size() < queues) {          // without ticks, which would hide a missed wake-up
+        while (!rig.is_awake.exchange(false)) std::this_thread::yield();
+        rig.paging.before_sleep();
+    }
+}
