@@ -221,6 +221,24 @@ TEST_CASE("a_frozen_socket_holds_few_messages_and_is_closed_only_under_memory_pr
     CHECK(rig.sockets.closed == std::vector<Connection>{1});
 }
 
+TEST_CASE("a_slow_socket_at_a_full_broker_gets_no_more_messages_but_stays_open") {
+    FaultyStore store;
+    Limits limits = room_for(100);
+    limits.unsent_bytes = limits.memory;
+    limits.send_timeout_ticks = 50;
+    Rig rig(store, limits);
+    Queue& queue = rig.add_filled("a", 60);
+    rig.paging.on_subscribe(1, queue, 0);
+    rig.step();
+    for (std::size_t i = 0; i < 100; ++i) rig.paging.on_publish(producer, queue, body_of(i));
+    const auto& writes = rig.sockets.clients[1].unsent;
+    for (std::size_t tick = 0; tick < 120; ++tick) {
+        rig.step();
+        CHECK_EQUAL(writes.size(), 60);
+        if (tick % 40 == 0) writes[tick / 40].done();
+    }
+}
+
 TEST_CASE("a_queue_that_is_empty_at_a_restart_does_not_reuse_a_sequence_number") {
     FaultyStore store;
     for (Sequence expected = 1; expected <= 2; ++expected) {
