@@ -6,12 +6,14 @@
 #define EXAMPLE_INTEGRATION_PAGING_HPP
 
 #include "your_broker.hpp"
+// [includes]
 #include <queuecore/read_pool.hpp>
 
 #include <algorithm>
 #include <deque>
 #include <list>
 #include <unordered_map>
+// [includes]
 
 namespace integration {
 
@@ -20,7 +22,7 @@ struct Limits {
     std::uint64_t memory = 1 << 30, write_budget = 8 << 20, disk = 100ULL << 30; // in bytes
     std::uint64_t unsent_bytes = 256 << 10;                                      // per connection
     std::uint64_t send_timeout_ticks = 3'000;                                    // 30 s, with a tick every 10 ms
-    std::size_t pending_deletes = 10'000;                                        // per queue
+    std::size_t pending_deletes = 10'000;                                        // per queue, and at least 1
     std::size_t read_workers = 4, max_reads = 16;
     std::chrono::milliseconds read_timeout{10'000};
 };
@@ -72,9 +74,9 @@ class Paging {
     std::list<Publish> waiting_; // one message of each paused producer
     std::deque<Queue*> due_;     // queues whose consumers may have gained credit
     std::uint64_t ticks_ = 0;
-    // [state]
 
   public:
+    // [state]
     // [create]
     Paging(Dispatcher& dispatcher, Store& store, Sockets& sockets, const Limits& limits)
         : dispatcher_(dispatcher), store_(store), sockets_(sockets), limits_(limits) {
@@ -107,7 +109,7 @@ class Paging {
         if (++ticks_ % 100 == 0) close_frozen_connections();
     }
 
-    void before_sleep() { // at the end of every iteration of the loop
+    void before_sleep() { // last in every iteration of the loop
         admit_waiting_producers();
         for (int turn = 0; turn < 64; ++turn) {
             if (const auto ready = group_.next_ready()) deliver(*ready.store);
@@ -175,14 +177,16 @@ class Paging {
     // [disconnect]
 
     // [stop]
-    void stop() { // after the loop's last iteration
+    void stop() { // after the loop's last iteration, and before you flush and close the sockets
         store_.drain();
         pool_.stop();
     }
     // [stop]
 
+    // [counters]
     std::uint64_t missing_messages() const { return group_.missing_messages(); }
     std::int64_t counted_bytes() const { return memory_.bytes() + write_budget_.bytes() + disk_.bytes(); }
+    // [counters]
 
   private:
     // [loop]
@@ -245,6 +249,8 @@ class Paging {
             });
         } catch (const std::exception& error) { // a store read has failed, and the group will retry it
             dispatcher_.log_error(error.what());
+        } catch (...) {
+            dispatcher_.log_error("a store read failed with an unknown exception");
         }
     }
     // [deliver]
@@ -290,7 +296,9 @@ class Paging {
         }
     }
     // [frozen]
-};
+    // [counters]
+}; // class Paging
+// [counters]
 
 } // namespace integration
 

@@ -14,7 +14,8 @@ namespace integration {
 using Body = std::shared_ptr<const std::string>; // the cache, the store's writer and the sockets share one copy
 using Page = queuecore::owning::Page<Body>;
 
-constexpr std::uint64_t overhead = sizeof(Body) + sizeof(std::string) + QC_MESSAGE_OVERHEAD_BYTES;
+constexpr std::uint64_t heap_overhead = 56; // an estimate for the reference count and malloc's headers
+constexpr std::uint64_t overhead = sizeof(Body) + sizeof(std::string) + heap_overhead + QC_MESSAGE_OVERHEAD_BYTES;
 inline std::uint64_t size_of(const Body& body) { return body->size() + overhead; }
 // [message]
 
@@ -24,8 +25,8 @@ using Sequence = std::uint64_t;
 
 struct Dispatcher {
     virtual ~Dispatcher() = default;
-    virtual void wake() = 0; // ends the event loop's current or next sleep; any thread may call it
-    virtual void log_error(const char* text) = 0;
+    virtual void wake() = 0;                      // ends the event loop's current or next sleep; any thread may call it
+    virtual void log_error(const char* text) = 0; // rate-limit it, because an outage fails the reads of every queue
 };
 
 struct Store {

@@ -34,7 +34,10 @@ struct FaultyStore : MemoryStore {
         else MemoryStore::insert(queue, sequence, body, done);
     }
     void select(std::size_t worker, const std::string& queue, Page& page) override {
-        if (++selects % 5 == 0 && has_faults) throw std::runtime_error("the query failed");
+        struct DriverError {}; // not every database client derives its errors from std::exception
+        const int number = ++selects;
+        if (has_faults && number % 10 == 5) throw DriverError{};
+        if (has_faults && number % 10 == 0) throw std::runtime_error("the query failed");
         while (is_hung) std::this_thread::yield();
         MemoryStore::select(worker, queue, page);
     }
