@@ -19,8 +19,6 @@ COMMIT is the latest release by default. Counts of instructions need valgrind.
   full-broker    instructions per message in the demo's cursor scenario, at limits of 16 and 160 MiB; with --quick, only 16.
                  Its rows are the proposed fix, a bare cursor, and groups that keep and release bodies; COMMIT from 0.2.9 on
   broker         instructions per durable message in the C++ reference broker, including SQLite; COMMIT from 0.2.8 on
-  reclaim        instructions per sent message, and store reads of the seeded workloads, each with the commit's own way
-                 of releasing bodies; COMMIT from 0.2.9 on. With --quick, only the instructions
   rejections     store reads of seeded brokers and restarts whose consumers reject messages; COMMIT from 0.2.10 on.
                  FIRST_SEED and LOADS choose the seeds
   history        instructions for each message of a history
@@ -38,7 +36,7 @@ for word in "$@"; do
     if [[ $word == --quick ]]; then quick=(--quick); else words+=("$word"); fi
 done
 what=${words[0]:-}
-[[ $what =~ ^(checklist|cursor|group|weighted|paged|full-broker|broker|reclaim|rejections|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
+[[ $what =~ ^(checklist|cursor|group|weighted|paged|full-broker|broker|rejections|history|history-times|tracker|tracker-times|usage-times)$ && ${#words[@]} -le 2 ]] || usage
 commit=${words[1]:-$(awk '/^[0-9]/ { latest = $2 } END { print latest }' tests/compat/releases.txt)}
 if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null; then
     echo "$commit is no commit of this clone." >&2
@@ -166,7 +164,7 @@ compare_tracker_times() {
     done
 }
 
-if [[ $what == full-broker || $what == reclaim ]] && ! git cat-file -e "$commit:examples/broker/window.hpp" 2>/dev/null; then
+if [[ $what == full-broker ]] && ! git cat-file -e "$commit:examples/broker/window.hpp" 2>/dev/null; then
     echo "$what requires a commit from 0.2.9 on." >&2 && exit 2
 fi
 if [[ $what =~ ^(checklist|rejections)$ && ${#words[@]} == 2 ]] && ! git grep --quiet qc_group_sent "$commit" -- include; then
@@ -207,16 +205,6 @@ case $what in
         unit='instructions per message'
         build_in_both_trees benches/instructions/broker.cpp -pthread -lsqlite3
         compare count_in_broker
-        ;;
-    reclaim)
-        unit='instructions per message'
-        build_in_both_trees benches/instructions/reclaim.cpp
-        compare count_instructions
-        ((${#quick[@]} == 0)) || exit 0
-        unit='store reads'
-        cp tests/loads/restarts.hpp "$(sources_of "$commit")/tests/loads"
-        build_in_both_trees benches/cursor/reclaim_reads.cpp
-        compare count_reads
         ;;
     rejections)
         unit='store reads'

@@ -16,7 +16,7 @@ struct Rules {
 };
 
 struct Releasing : Broker {
-    explicit Releasing(const Rules& rules = {}, const Setup& setup = {limit}) : Broker(setup), sockets(*this, rules.sockets) {
+    explicit Releasing(const Rules& rules = {}, const Setup& setup = {limit}) : Broker(setup), sockets(rules.sockets) {
         if (rules.reclaim_percent) set_reclaim_percent(*rules.reclaim_percent);
         world.disk.read_time = 10 * millisecond;
     }

@@ -1,5 +1,4 @@
 // Seeded restarts in which the network, the consumers' links or the consumers are often slower than the store.
-// `benches/compare.sh reclaim` also compiles this file with the other headers of an earlier commit.
 #ifndef QUEUECORE_TESTS_LOADS_RESTARTS_HPP
 #define QUEUECORE_TESTS_LOADS_RESTARTS_HPP
 
@@ -105,7 +104,7 @@ inline Cost drain(const Restart& restart, PagingPolicy policy, const DeliveryRul
     const std::vector<paging::Clients>& clients = restart.load.queues;
     paging::Run<queuecore::Group> run(restart.load, {policy});
     Network network(run.world.schedule, restart.bandwidth);
-    Sockets sockets(run, rules);
+    const Sockets sockets(rules);
     for (std::size_t at = 0; at < clients.size(); ++at) sockets.connect(*run.queues[at], restart.socket_of(clients[at], network));
     const auto run_a_moment = [&] {
         run.run(millisecond);

@@ -17,7 +17,7 @@ Count reads_of_connection(std::uint64_t seed, bool shares_limit) {
     load.add(subscriptions, paging::draining(size, backlog, prefetch, 0));
     paging::Run<queuecore::Group> run(load, {policy_under_test()});
     Network network(run.world.schedule, Restart::unlimited);
-    Sockets sockets(run, {});
+    const Sockets sockets;
     const Write write = network.add_socket(between(dice, 1e7, 1e9));
     const auto shared = sockets.open(write);
     for (Queue* queue : run.queues) Sockets::subscribe(*queue, shares_limit ? shared : sockets.open(write));
@@ -51,7 +51,7 @@ bool completes_beside_frozen_connection(std::uint64_t seed, bool shares_limit) {
     const Bytes size = dice.one_of({1, 4}) * KiB;
     load.add(1'000, paging::draining(size, dice.one_of({50, 300}), 100, paging::never));
     paging::Run<queuecore::Group> run(load, {policy_under_test()});
-    Sockets sockets(run, {});
+    const Sockets sockets;
     const auto shared = sockets.open(never_completes);
     for (Queue* queue : run.queues) Sockets::subscribe(*queue, shares_limit ? shared : sockets.open(never_completes));
     run.run(dice.below(3 * second));

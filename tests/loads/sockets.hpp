@@ -19,8 +19,7 @@ struct DeliveryRules {
 // Gives a broker its sockets.
 class Sockets {
   public:
-    // The first parameter lets `benches/compare.sh reclaim` build the same workloads with the sockets of 0.2.9.
-    Sockets(Broker& /*broker*/, const DeliveryRules& rules) : rules_(rules) {}
+    explicit Sockets(const DeliveryRules& rules = {}) : rules_(rules) {}
 
     struct Socket {
         DeliveryRules rules;
