@@ -1,6 +1,7 @@
 // bench-broker [TEXT]: measures the reference broker end to end, in all workloads or in those whose name contains TEXT.
 // A message counts once its delete has committed. The database is in $TMPDIR, which should be on a real disk.
 // ROUNDS sets how often each workload runs; the default is 5.
+#include "../../cpp-example/median.hpp"
 #include "run.hpp"
 #include "transients.hpp"
 
@@ -63,7 +64,7 @@ std::vector<TransientWorkload> transient_workloads() {
 void print_cell(std::vector<double> values, int decimals) {
     std::sort(values.begin(), values.end());
     if (values.empty() || values.back() < 0) std::printf(" |");
-    else std::printf(" %.*f (%.*f-%.*f) |", decimals, values[values.size() / 2], decimals, values.front(), decimals, values.back());
+    else std::printf(" %.*f (%.*f-%.*f) |", decimals, median(values), decimals, values.front(), decimals, values.back());
 }
 
 void print_row(const Workload& workload, const std::vector<Result>& results, const std::vector<Result>* without_ids) {

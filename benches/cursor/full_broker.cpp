@@ -3,10 +3,10 @@
 #include "full_broker.hpp"
 
 #include "../../cpp-example/cursor/bare_queue.hpp"
-#include "../../cpp-example/cursor/owning_queue.hpp"
 #include "../../cpp-example/cursor/baselines.hpp"
+#include "../../cpp-example/cursor/owning_queue.hpp"
+#include "../../cpp-example/median.hpp"
 #include "repeating_store.hpp"
-#include "samples.hpp"
 #include "setups.hpp"
 
 #include <cstdio>
@@ -56,16 +56,17 @@ double drain(RepeatingStore& store, const CursorSettings& settings) {
 }
 
 struct Rounds {
-    Samples throughput;
-    Samples relative; // to the fix in the same round
+    std::vector<double> throughput;
+    std::vector<double> relative; // to the fix in the same round
 
     void add(double own, double of_fix) {
-        throughput.values.push_back(own);
-        relative.values.push_back(own / of_fix);
+        throughput.push_back(own);
+        relative.push_back(own / of_fix);
     }
-    void print(const char* name) {
-        std::printf("  %-24s %9.0f messages/s (%.0f to %.0f)   ratio %.2f (%.2f to %.2f)\n", name, throughput.median(), throughput.at(0.1),
-                    throughput.at(0.9), relative.median(), relative.at(0.1), relative.at(0.9));
+    void print(const char* name) const {
+        std::printf("  %-24s %9.0f messages/s (%.0f to %.0f)   ratio %.2f (%.2f to %.2f)\n", name, median(throughput),
+                    quantile(throughput, 0.1), quantile(throughput, 0.9), median(relative), quantile(relative, 0.1),
+                    quantile(relative, 0.9));
     }
 };
 
@@ -92,7 +93,7 @@ FullBroker measure_full_broker(const std::string& file) {
         cursor.print("bare cursor");
         group.print("raw group");
         owning.print("owning group");
-        lowest = {std::min(lowest.cursor, cursor.relative.median()), std::min(lowest.group, group.relative.median())};
+        lowest = {std::min(lowest.cursor, median(cursor.relative)), std::min(lowest.group, median(group.relative))};
     }
     return lowest;
 }

@@ -2,8 +2,8 @@
 // "in turn" and "oldest" cannot: they go through all of them.
 #include "scaling.hpp"
 
+#include "../../cpp-example/median.hpp"
 #include "group_setups.hpp"
-#include "samples.hpp"
 #include "setups.hpp"
 
 #include <cstdio>
@@ -18,16 +18,16 @@ double compare(const char* what, std::size_t size, std::initializer_list<std::pa
     double worst = 0;
     std::printf("With %zu and %zu %s\n", size, 10 * size, what);
     for (const auto& row : rows) {
-        const auto time = [&](Setup& setup, Samples& nanoseconds) {
+        const auto time = [&](Setup& setup, std::vector<double>& nanoseconds) {
             const std::clock_t begin = std::clock();
             for (int step = 0; step < steps; ++step) (setup.*row.second)();
-            return nanoseconds.values.emplace_back(static_cast<double>(std::clock() - begin) * (1e9 / CLOCKS_PER_SEC) / steps);
+            return nanoseconds.emplace_back(static_cast<double>(std::clock() - begin) * (1e9 / CLOCKS_PER_SEC) / steps);
         };
-        Samples few, many, ratios;
-        for (int round = 0; round < rounds; ++round) ratios.values.push_back(time(large, many) / time(usual, few));
-        std::printf("  %-34s %6.0f ns %6.0f ns   ratio %.2f (%.2f to %.2f)\n", row.first, few.median(), many.median(), ratios.median(),
-                    ratios.at(0.1), ratios.at(0.9));
-        worst = std::max(worst, ratios.median());
+        std::vector<double> few, many, ratios;
+        for (int round = 0; round < rounds; ++round) ratios.push_back(time(large, many) / time(usual, few));
+        std::printf("  %-34s %6.0f ns %6.0f ns   ratio %.2f (%.2f to %.2f)\n", row.first, median(few), median(many), median(ratios),
+                    quantile(ratios, 0.1), quantile(ratios, 0.9));
+        worst = std::max(worst, median(ratios));
     }
     return worst;
 }

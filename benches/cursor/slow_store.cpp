@@ -2,8 +2,8 @@
 // spins for each message, and has a prefetch of 32.
 #include "slow_store.hpp"
 
+#include "../../cpp-example/median.hpp"
 #include "../../examples/event_loop.hpp"
-#include "samples.hpp"
 #include "stores.hpp"
 #include <queuecore/owning.hpp>
 
@@ -99,21 +99,21 @@ double measure_slow_store(const std::string& file) {
     constexpr int rounds = 11;
     Sqlite sqlite(file, 40'000);
     EventLoop worker;
-    Samples medians;
+    std::vector<double> medians;
     std::puts("SQLite with a delay, on a worker: throughput relative to a double buffer");
     for (const Load& load : {Load{microseconds(20'000), microseconds(100), 4'000}, Load{microseconds(2'000), microseconds(10), 40'000}}) {
         Disk disk{load, sqlite, worker};
-        Samples off, on;
+        std::vector<double> off, on;
         for (int round = 0; round < rounds; ++round) {
             const double by_hand = seconds_of([&] { consume_with_double_buffer(disk); });
-            off.values.push_back(by_hand / seconds_of([&] { consume_with_group(disk, false); }));
-            on.values.push_back(by_hand / seconds_of([&] { consume_with_group(disk, true); }));
+            off.push_back(by_hand / seconds_of([&] { consume_with_group(disk, false); }));
+            on.push_back(by_hand / seconds_of([&] { consume_with_group(disk, true); }));
         }
         std::printf("  %2jd ms a read, %3jd us a message: read-ahead off %.2f (%.2f to %.2f), on %.2f (%.2f to %.2f)\n",
-                    std::intmax_t{load.delay.count() / 1000}, std::intmax_t{load.work.count()}, off.median(), off.at(0.1), off.at(0.9),
-                    on.median(), on.at(0.1), on.at(0.9));
-        medians.values.push_back(on.median());
+                    std::intmax_t{load.delay.count() / 1000}, std::intmax_t{load.work.count()}, median(off), quantile(off, 0.1),
+                    quantile(off, 0.9), median(on), quantile(on, 0.1), quantile(on, 0.9));
+        medians.push_back(median(on));
     }
     worker.stop();
-    return medians.at(0);
+    return quantile(medians, 0);
 }

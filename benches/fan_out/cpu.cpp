@@ -1,5 +1,6 @@
 // Measures the CPU time per delivery of the example broker, on all of its threads and including SQLite.
 // It alternates between 1,000 and 10,000 subscribers, whose sockets cost nothing.
+#include "../../cpp-example/median.hpp"
 #include "../../examples/fan_out/broker.hpp"
 #include "../../examples/store/temporary_file.hpp"
 #include "../../tests/check.h"
@@ -63,8 +64,7 @@ int main() {
         }
         for (auto& [subscribers, samples] : times) {
             std::sort(samples.begin(), samples.end());
-            std::printf("| %zu | %zu | %.0f | %.0f | %.0f |\n", message_kib, subscribers, samples[rounds / 2], samples.front(),
-                        samples.back());
+            std::printf("| %zu | %zu | %.0f | %.0f | %.0f |\n", message_kib, subscribers, median(samples), samples.front(), samples.back());
         }
     }
 }

@@ -1,6 +1,6 @@
 // How long the exporter's search for stalls pauses a dispatcher, against one pass over all queues. Each queue has a read that hangs.
+#include "../../cpp-example/median.hpp"
 #include "../../examples/prometheus/stall_watch.hpp"
-#include "../cursor/samples.hpp"
 #include <queuecore.hpp>
 
 #include <cstdio>
@@ -35,20 +35,21 @@ void measure(int queues) {
         watch.add(group, queue, "a queue with a long name, number " + std::to_string(i));
     }
 
-    Samples longest_tick, one_pass;
+    std::vector<double> longest_tick, one_pass;
     for (int sweep = 0; sweep < 7; ++sweep) {
         // With ticks of 10 ms, as in a broker, so that the processor's caches are cold.
         double longest = 0;
         for (const auto before = watch.longest()[0].duration; watch.longest()[0].duration == before; std::this_thread::sleep_for(10ms)) {
             longest = std::max(longest, milliseconds_of([&] { watch.tick(group); }));
         }
-        longest_tick.values.push_back(longest);
-        one_pass.values.push_back(milliseconds_of([&] {
+        longest_tick.push_back(longest);
+        one_pass.push_back(milliseconds_of([&] {
             for (const qc_queue_id queue : group.queues()) group.queue_stats(queue);
         }));
     }
     std::printf("%6d queues: the longest tick of a sweep %.2f ms (%.2f to %.2f); one pass %.1f ms (%.1f to %.1f)\n", queues,
-                longest_tick.median(), longest_tick.at(0), longest_tick.at(1), one_pass.median(), one_pass.at(0), one_pass.at(1));
+                median(longest_tick), quantile(longest_tick, 0), quantile(longest_tick, 1), median(one_pass), quantile(one_pass, 0),
+                quantile(one_pass, 1));
 }
 
 } // namespace

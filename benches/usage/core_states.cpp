@@ -3,12 +3,14 @@
 //
 // A core executes fewer instructions per cycle while its other hardware thread is busy, and a virtual machine can neither see nor
 // control that. So each sample is classified by how fast the core runs no-ops just before and after it.
+#include "../../cpp-example/median.hpp"
 #include "../../cpp-example/usage/activemq_counters.hpp"
 #include "../../cpp-example/usage/message_pattern.hpp"
 #include <queuecore.hpp>
 
 #include <algorithm>
 #include <cstdio>
+#include <functional>
 
 namespace {
 
@@ -47,6 +49,7 @@ template <typename Counter>
 struct Sample {
     double narrowest, widest; // of the core, before and after
     double atomic, tracker;   // nanoseconds per message
+    double ratio() const { return atomic / tracker; }
 };
 
 std::vector<Sample> measure() {
@@ -68,11 +71,10 @@ std::vector<Sample> measure() {
 }
 
 template <typename Figure>
-double quantile(const std::vector<Sample>& samples, double part, Figure figure) {
+std::vector<double> column(const std::vector<Sample>& samples, Figure figure) {
     std::vector<double> values(samples.size());
-    std::transform(samples.begin(), samples.end(), values.begin(), figure);
-    std::sort(values.begin(), values.end());
-    return values[static_cast<std::size_t>(part * static_cast<double>(values.size() - 1))];
+    std::transform(samples.begin(), samples.end(), values.begin(), std::mem_fn(figure));
+    return values;
 }
 
 template <typename Filter>
@@ -81,10 +83,10 @@ void print_state(const char* name, const std::vector<Sample>& all, Filter is_in_
     std::copy_if(all.begin(), all.end(), std::back_inserter(samples), is_in_state);
     std::printf("%-12s %7zu", name, samples.size());
     if (!samples.empty()) {
-        const auto median = [&](double Sample::* field) { return quantile(samples, 0.5, [&](const Sample& it) { return it.*field; }); };
-        const auto ratio = [&](double part) { return quantile(samples, part, [](const Sample& it) { return it.atomic / it.tracker; }); };
-        std::printf(" %7.1f %10.1f %11.1f   %.2f (%.2f to %.2f)", median(&Sample::narrowest), median(&Sample::atomic),
-                    median(&Sample::tracker), ratio(0.5), ratio(0.25), ratio(0.75));
+        const std::vector<double> ratios = column(samples, &Sample::ratio);
+        std::printf(" %7.1f %10.1f %11.1f   %.2f (%.2f to %.2f)", median(column(samples, &Sample::narrowest)),
+                    median(column(samples, &Sample::atomic)), median(column(samples, &Sample::tracker)), median(ratios),
+                    quantile(ratios, 0.25), quantile(ratios, 0.75));
     }
     std::puts("");
 }
@@ -94,7 +96,7 @@ void print_state(const char* name, const std::vector<Sample>& all, Filter is_in_
 int main(int argc, char** argv) try {
     const std::vector<Sample> samples = measure();
     // This assumes that the program had the core to itself for at least 1 % of the run. The widths of several runs show if it did.
-    const double full_width = quantile(samples, 0.99, [](const Sample& it) { return it.narrowest; });
+    const double full_width = quantile(column(samples, &Sample::narrowest), 0.99);
     std::printf("\none thread, %s library: throughput relative to an inlined atomic counter, with quartiles\n",
                 argc > 1 ? argv[1] : "this");
     std::printf("%-12s %7s %7s %10s %11s   %s\n", "", "samples", "width", "atomic, ns", "tracker, ns", "ratio");

@@ -2,14 +2,14 @@
 #ifndef BENCH_SPREAD_HPP
 #define BENCH_SPREAD_HPP
 
-#include <algorithm>
+#include "../../cpp-example/median.hpp"
+
 #include <cstdio>
 #include <vector>
 
 // The median, and the lowest and highest value.
-inline void print_spread(std::vector<double> runs) {
-    std::sort(runs.begin(), runs.end());
-    std::printf(" %6.2f (%5.2f to %5.2f)", runs[runs.size() / 2], runs.front(), runs.back());
+inline void print_spread(const std::vector<double>& runs) {
+    std::printf(" %6.2f (%5.2f to %5.2f)", median(runs), quantile(runs, 0), quantile(runs, 1));
 }
 
 #endif

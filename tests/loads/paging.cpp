@@ -1,5 +1,6 @@
 // Prints the store reads of both policies and of two hand-written pagers, for `make bench-paging`. Time is simulated, so
 // each run gives the same counts. LOADS sets the number of seeded workloads.
+#include "../../cpp-example/median.hpp"
 #include "case.hpp"
 #include "paging_workloads.hpp"
 #include "simple_pager.hpp"
@@ -55,7 +56,7 @@ void print(const std::string& name, const Row& row) {
 // Returns the highest ratio.
 double print_spread(const char* name, std::vector<double> ratios) {
     std::sort(ratios.begin(), ratios.end());
-    std::cout << name << ": " << ratios.front() << ", " << ratios[ratios.size() / 2] << ", " << ratios.back() << std::endl;
+    std::cout << name << ": " << ratios.front() << ", " << median(ratios) << ", " << ratios.back() << std::endl;
     return ratios.back();
 }
 
