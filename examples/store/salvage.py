@@ -23,6 +23,7 @@ import sys
 import tempfile
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -441,118 +442,185 @@ def is_whole_frame(content: bytes) -> bool:
     return rest.endswith(b"\0") and (b"\n" + headers).endswith(b"\ncontent-length:%d" % (len(rest) - 1))
 
 
-def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Table], new: sqlite3.Connection) -> list[str]:
-    """Fills the new database, and returns the lines of the report."""
-    is_stomp = tables["messages"].sql == STOMP["messages"].sql
-    source, leaves = sources[0], {each: each.find_leaves(tables) for each in sources}
+class OldStore:
+    """The readable rows of all sources. Reading rows also records, in their source, any damage that it finds."""
 
-    def rows(name: str, of: Source = source) -> Iterator[tuple[int, list[Any]]]:
-        return of.rows(name, tables[name].shape, leaves[of][name])
+    def __init__(self, sources: list[Source], tables: dict[str, Table], has_corrupt_log: bool) -> None:
+        self.sources, self.tables, self.has_corrupt_log = sources, tables, has_corrupt_log
+        self.newest = sources[0]
+        self.ranked = sorted(sources, key=lambda each: not each.has_priority)
+        self.leaves = {each: each.find_leaves(tables) for each in sources}
+        self.is_stomp = tables["messages"].sql == STOMP["messages"].sql
+        # Queue numbers start at 1 in the C++ store, where an empty name marks a deleted queue.
+        self.queue_numbers = range(0 if self.is_stomp else 1, 1 << 63 - SEQUENCE_BITS)
 
-    report, notes = [], []
-    new.executescript(f"PRAGMA page_size = {PAGE}; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN")
-    for table in tables.values():
-        new.execute(table.sql)
+    def rows(self, name: str, source: Source) -> Iterator[tuple[int, list[Any]]]:
+        return source.rows(name, self.tables[name].shape, self.leaves[source][name])
 
-    # Queue numbers start at 1 in the C++ store, where an empty name marks a deleted queue.
-    numbers = range(0 if is_stomp else 1, 1 << 63 - SEQUENCE_BITS)
-    ranked = sorted(sources, key=lambda each: not each.has_priority)
-    queues = {number: values for each in ranked[::-1] for number, values in rows("queues", each) if number in numbers}
 
-    def messages() -> Iterator[tuple[int, list[Any]]]:
-        """Renumbers an older source's queue if another one has its number now, so that they stay apart."""
-        in_use = {key >> SEQUENCE_BITS for each in sources for key, _ in rows("messages", each)} if sources[1:] else ()
-        # The STOMP broker avoids the number 0, whose message IDs resemble the counters of producers.
-        spare_numbers = (number for number in numbers if number and number not in queues and number not in in_use)
-        for each in ranked:
-            own, moved = dict(rows("queues", each)), dict[int, int]()
-            for key, values in rows("messages", each):
-                number = key >> SEQUENCE_BITS
-                if isinstance(each, LaterSource) and any(key & MAX_SEQUENCE < first for first in own.get(number, [])[1:]):
-                    continue  # an outdated page has kept it from a deleted queue with the same number
-                if number not in moved and number in own and queues.get(number, own[number]) != own[number]:
-                    moved[number] = next(spare_numbers, number)
-                    queues.setdefault(moved[number], own[number])
-                yield moved.get(number, number) << SEQUENCE_BITS | key & MAX_SEQUENCE, values
+Queues = dict[int, list[Any]]  # by number: the name and, in the C++ store, the first sequence number
 
-    counts, oldest = Counter[int](), dict[int, int]()
-    saved_bytes = deleted_bytes = deleted = highest = 0
-    insert = f"INSERT OR IGNORE INTO messages VALUES (?, {'?' if is_stomp else '?, ?'})"
-    for key, values in messages():
+
+@dataclass
+class Tally:
+    """The messages that were saved, and those that were dropped because their queue had been deleted."""
+
+    counts: Counter[int] = field(default_factory=Counter)  # of saved messages, by queue number
+    oldest: dict[int, int] = field(default_factory=dict)  # the lowest saved sequence number, by queue number
+    highest: int = 0  # the highest sequence number of any readable message
+    saved_bytes: int = 0
+    deleted: int = 0
+    deleted_bytes: int = 0
+
+
+def read_queues(old: OldStore) -> Queues:
+    """Where the sources disagree about a queue number, the one that ranks first wins."""
+    rows = (row for each in old.ranked[::-1] for row in old.rows("queues", each))
+    return {number: values for number, values in rows if number in old.queue_numbers}
+
+
+def merge_messages(old: OldStore, queues: Queues) -> Iterator[tuple[int, list[Any]]]:
+    """Yields the messages of all sources.
+
+    If another queue now has the number of an older source's queue, this adds the older one to `queues` under a spare
+    number, so that they stay apart.
+    """
+    in_use = set[int]()
+    if len(old.sources) > 1:
+        in_use = {key >> SEQUENCE_BITS for each in old.sources for key, _ in old.rows("messages", each)}
+    # The STOMP broker avoids the number 0, whose message IDs resemble the counters of producers.
+    spare_numbers = (number for number in old.queue_numbers if number and number not in queues and number not in in_use)
+    for each in old.ranked:
+        own, moved = dict(old.rows("queues", each)), dict[int, int]()
+        for key, values in old.rows("messages", each):
+            number = key >> SEQUENCE_BITS
+            if isinstance(each, LaterSource) and any(key & MAX_SEQUENCE < first for first in own.get(number, [])[1:]):
+                continue  # an outdated page has kept it from a deleted queue with the same number
+            if number not in moved and number in own and queues.get(number, own[number]) != own[number]:
+                moved[number] = next(spare_numbers, number)
+                queues.setdefault(moved[number], own[number])
+            yield moved.get(number, number) << SEQUENCE_BITS | key & MAX_SEQUENCE, values
+
+
+def copy_messages(old: OldStore, queues: Queues, new: sqlite3.Connection) -> Tally:
+    """Copies each well-formed message once, unless its queue was deleted. Adds renumbered queues to `queues`."""
+    tally = Tally()
+    # After a corrupt frame, the mark of a deleted queue may be out of date.
+    drops_deleted_queues = not old.is_stomp and not isinstance(old.newest, LaterSource)
+    insert = f"INSERT OR IGNORE INTO messages VALUES (?, {'?' if old.is_stomp else '?, ?'})"
+    for key, values in merge_messages(old, queues):
         number, sequence = divmod(key, 1 << SEQUENCE_BITS)
-        size, highest = disk_size(values), max(highest, sequence)
-        if number not in numbers or sequence == 0 or is_stomp and not is_whole_frame(values[0]):
-            source.damaged.add("messages")
-        # After a corrupt frame, the mark of a deleted queue may be out of date.
-        elif not is_stomp and number in queues and not queues[number][0] and not isinstance(source, LaterSource):
-            deleted, deleted_bytes = deleted + 1, deleted_bytes + size
+        size = disk_size(values)
+        tally.highest = max(tally.highest, sequence)
+        if number not in old.queue_numbers or sequence == 0 or old.is_stomp and not is_whole_frame(values[0]):
+            old.newest.damaged.add("messages")
+        elif drops_deleted_queues and number in queues and not queues[number][0]:
+            tally.deleted += 1
+            tally.deleted_bytes += size
         elif new.execute(insert, (key, *values)).rowcount:
-            counts[number], saved_bytes = counts[number] + 1, saved_bytes + size
-            oldest[number] = min(oldest.get(number, sequence), sequence)
+            tally.counts[number] += 1
+            tally.saved_bytes += size
+            tally.oldest[number] = min(tally.oldest.get(number, sequence), sequence)
+    return tally
 
-    names, has_renamed = set(), False
+
+def copy_queues(old: OldStore, queues: Queues, tally: Tally, new: sqlite3.Connection) -> tuple[list[str], bool]:
+    """Returns a line of the report for each queue that has messages, and whether any queue had to be renamed."""
+    report, names, has_renamed = [], set(), False
     # If a queue was created twice, the one in the source that appears to be the newest keeps the name.
-    age = {number: ranked.index(each) for each in ranked[::-1] for number, _ in rows("queues", each)}
-    for number in sorted({*queues, *counts}, key=lambda n: (n not in queues, age.get(n, len(sources)), n)):
+    age = {number: old.ranked.index(each) for each in old.ranked[::-1] for number, _ in old.rows("queues", each)}
+    for number in sorted({*queues, *tally.counts}, key=lambda n: (n not in queues, age.get(n, len(old.sources)), n)):
         name, *first_sequence = queues.get(number, [b""])
-        if is_stomp and not (name.startswith(b"/queue/") and name.decode(errors="ignore").encode() == name):
+        if old.is_stomp and not (name.startswith(b"/queue/") and name.decode(errors="ignore").encode() == name):
             name = b""
         reason = f" (it was also named {name.decode(errors='replace')!r})" if name else " (its name was lost)"
         if is_lost := not name or name in names:
-            if number not in counts:
+            if number not in tally.counts:
                 continue
-            name, has_renamed = (b"/queue/" if is_stomp else b"") + b"salvaged-%d" % number, True
+            name, has_renamed = (b"/queue/" if old.is_stomp else b"") + b"salvaged-%d" % number, True
             while name in names:
                 name += b"+"
         names.add(name)
-        if is_stomp:
+        if old.is_stomp:
             new.execute("INSERT INTO queues VALUES (?, ?)", (number, name.decode()))
         else:
-            first = max(1, min(*first_sequence, oldest.get(number, MAX_SEQUENCE), MAX_SEQUENCE))
+            first = max(1, min(*first_sequence, tally.oldest.get(number, MAX_SEQUENCE), MAX_SEQUENCE))
             new.execute("INSERT INTO queues VALUES (?, ?, ?)", (number, name, first))
-        if number in counts:
-            report.append(f"  {name.decode(errors='replace')!r}: {counts[number]}" + reason * is_lost)
+        if number in tally.counts:
+            report.append(f"  {name.decode(errors='replace')!r}: {tally.counts[number]}" + reason * is_lost)
+    return report, has_renamed
 
-    totals = next((values for _, values in rows("totals") if 0 <= values[1] <= MAX_SEQUENCE), None)
+
+def write_totals(old: OldStore, tally: Tally, has_renamed: bool, new: sqlite3.Connection) -> tuple[list[str], bool]:
+    """Writes the totals and, unless a message may have been lost, copies the deduplication keys.
+
+    Returns lines for the report, and whether the readable messages are exactly those of the saved total.
+    """
+    source = old.newest
+    totals = next((values for _, values in old.rows("totals", source) if 0 <= values[1] <= MAX_SEQUENCE), None)
     total_bytes, last_sequence, _, _, secret = totals or (None, 0, 0, 0, b"")
-    missing = None if total_bytes is None else total_bytes - saved_bytes - deleted_bytes
-    is_exact = missing == 0 and len(sources) == 1 and not source.has_orphans and "messages" not in source.damaged
-    if has_corrupt_log and is_exact:
-        notes.append("The log is corrupt or torn. The messages match the last readable total; later ones may be lost.")
-    elif has_corrupt_log:
-        notes.append("The log is corrupt or torn, so it is unknown how many bytes are missing.")
-    elif missing is None or missing < 0:
-        notes.append("The saved total is lost or out of date, so it is unknown how many bytes are missing.")
-    else:
-        notes.append(f"Missing: {missing} of the {total_bytes} bytes in the saved total.")
-    if totals is None or highest > last_sequence or has_corrupt_log:
-        last_sequence = max(last_sequence, highest)
+    missing = None if total_bytes is None else total_bytes - tally.saved_bytes - tally.deleted_bytes
+    is_exact = missing == 0 and len(old.sources) == 1 and not source.has_orphans and "messages" not in source.damaged
+    notes = [describe_loss(missing, total_bytes, old.has_corrupt_log, is_exact)]
+    if totals is None or tally.highest > last_sequence or old.has_corrupt_log:
+        last_sequence = max(last_sequence, tally.highest)
         last_sequence += min(1 << 40, (MAX_SEQUENCE - last_sequence) // 2)  # 127 days at 100,000 messages per second
         notes.append(f"The last sequence number is unknown, so new messages are numbered from {last_sequence + 1}.")
-    may_have_lost = missing != 0 or has_corrupt_log or source.may_have_stale_rows or has_renamed
+    may_have_lost = missing != 0 or old.has_corrupt_log or source.may_have_stale_rows or has_renamed
     if may_have_lost or len(secret) != 16:
         secret = os.urandom(16)
         notes.append("Dropped the deduplication keys, so that resending a lost message stores it again.")
     else:
-        new.executemany("INSERT OR IGNORE INTO keys VALUES (?, ?, ?)", ((key, *rest) for key, rest in rows("keys")))
-    inserts = counts.total() if is_stomp else 0  # its status line derives the backlog from inserts minus deletes
-    new.execute("INSERT INTO totals VALUES (?, ?, ?, 0, ?)", (saved_bytes, last_sequence, inserts, secret))
-    new.execute("PRAGMA user_version = 1")
-    new.execute("COMMIT")
-    new.execute("PRAGMA journal_mode = WAL")
+        keys = ((key, *rest) for key, rest in old.rows("keys", source))
+        new.executemany("INSERT OR IGNORE INTO keys VALUES (?, ?, ?)", keys)
+    # The STOMP broker's status line derives the backlog from inserts minus deletes.
+    inserts = tally.counts.total() if old.is_stomp else 0
+    new.execute("INSERT INTO totals VALUES (?, ?, ?, 0, ?)", (tally.saved_bytes, last_sequence, inserts, secret))
+    return notes, is_exact
 
-    if source.damaged:
-        notes.append(f"Corrupt tables: {', '.join(sorted(source.damaged))}.")
-    if has_corrupt_log or not is_exact:
+
+def describe_loss(missing: int | None, total_bytes: int | None, has_corrupt_log: bool, is_exact: bool) -> str:
+    if has_corrupt_log and is_exact:
+        return "The log is corrupt or torn. The messages match the last readable total; later ones may be lost."
+    if has_corrupt_log:
+        return "The log is corrupt or torn, so it is unknown how many bytes are missing."
+    if missing is None or missing < 0:
+        return "The saved total is lost or out of date, so it is unknown how many bytes are missing."
+    return f"Missing: {missing} of the {total_bytes} bytes in the saved total."
+
+
+def describe_damage(old: OldStore, tally: Tally, is_exact: bool) -> list[str]:
+    """Call this last, because the sources find damage only as their rows are read."""
+    notes = []
+    if old.newest.damaged:
+        notes.append(f"Corrupt tables: {', '.join(sorted(old.newest.damaged))}.")
+    if old.has_corrupt_log or not is_exact:
         notes.append("Some of the saved messages may already have been acknowledged.")
-    zeroed = len({key for each in sources for name, key in each.zeroed if name == "messages"})
-    if zeroed and source.skip_zeros:
+    zeroed = len({key for each in old.sources for name, key in each.zeroed if name == "messages"})
+    if zeroed and old.newest.skip_zeros:
         notes.append(f"Skipped {zeroed} messages with a block of zeros.")
     elif zeroed:
         notes.append(f"{zeroed} messages have a block of zeros. If yours cannot, they are corrupt: use --skip-zeros.")
-    if deleted:
-        notes.append(f"Dropped {deleted} messages of queues that had been deleted.")
-    return [f"Saved {counts.total()} messages ({saved_bytes} bytes).", *report, *notes]
+    if tally.deleted:
+        notes.append(f"Dropped {tally.deleted} messages of queues that had been deleted.")
+    return notes
+
+
+def rebuild(sources: list[Source], has_corrupt_log: bool, tables: dict[str, Table], new: sqlite3.Connection) -> list[str]:
+    """Fills the new database, and returns the lines of the report."""
+    old = OldStore(sources, tables, has_corrupt_log)
+    new.executescript(f"PRAGMA page_size = {PAGE}; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN")
+    for table in tables.values():
+        new.execute(table.sql)
+    queues = read_queues(old)
+    tally = copy_messages(old, queues, new)
+    queue_lines, has_renamed = copy_queues(old, queues, tally, new)
+    notes, is_exact = write_totals(old, tally, has_renamed, new)
+    new.execute("PRAGMA user_version = 1")
+    new.execute("COMMIT")
+    new.execute("PRAGMA journal_mode = WAL")
+    notes += describe_damage(old, tally, is_exact)
+    return [f"Saved {tally.counts.total()} messages ({tally.saved_bytes} bytes).", *queue_lines, *notes]
 
 
 def flush(path: Path) -> None:
